@@ -10,13 +10,13 @@ use syn::parse::Parser as _;
 use syn::punctuated::Punctuated;
 use syn::{Expr, Lit, LitStr, Token, parse2};
 
-use crate::arguments::{Argument, Arguments};
-use crate::errors::Errors;
+use crate::arguments::{MacroArgument, MacroArguments};
+use crate::errors::MacroErrors;
 use crate::{path, start_option};
 
 /// The maximum number of nodes in an argument. A larger number is assumed to be a typo.
 /// `StartOptions` has no such limit.
-const MOST_NODES: u32 = 1000;
+const MAX_NODES: u32 = 1000;
 
 /// Arguments that repeat a test or a group.
 pub(crate) const REPEATS: [&str; 5] = [
@@ -46,7 +46,7 @@ pub(crate) const START_OPTIONS: [&str; 13] = [
 
 /// Generates an initializer for each field that the arguments set. All other fields keep their
 /// default.
-pub(crate) fn fields(arguments: &Arguments, errors: &mut Errors) -> TokenStream {
+pub(crate) fn entry_fields(arguments: &MacroArguments, errors: &mut MacroErrors) -> TokenStream {
     let repeats: Vec<&Ident> = arguments
         .0
         .iter()
@@ -55,7 +55,7 @@ pub(crate) fn fields(arguments: &Arguments, errors: &mut Errors) -> TokenStream 
         .collect();
     if let [first, rest @ ..] = &repeats[..] {
         rest.iter().for_each(|second| {
-            errors.at(
+            errors.add_at(
                 second,
                 format!(
                     "`{first}` already sets how often the tests run: remove one of the two \
@@ -70,7 +70,7 @@ pub(crate) fn fields(arguments: &Arguments, errors: &mut Errors) -> TokenStream 
         .partition(|argument| START_OPTIONS.contains(&argument.example));
     let mut fields: TokenStream = others
         .iter()
-        .filter_map(|argument| field(argument, arguments, errors))
+        .filter_map(|argument| entry_field(argument, arguments, errors))
         .collect();
     let (mut common, mut of_member) = (TokenStream::new(), TokenStream::new());
     // A node with a `peer_down` option would ignore the test's `crashes` setting, so pass `crashes`
@@ -89,7 +89,7 @@ pub(crate) fn fields(arguments: &Arguments, errors: &mut Errors) -> TokenStream 
             Ok(Expr::Closure(closure)) => {
                 of_member.extend(start_option::for_member(&option.name, &closure, errors))
             }
-            Ok(value) => common.extend(start_option::call(&option.name, &value)),
+            Ok(value) => common.extend(start_option::method_call(&option.name, &value)),
             Err(error) => errors.add(error),
         }
     }
@@ -105,16 +105,20 @@ pub(crate) fn fields(arguments: &Arguments, errors: &mut Errors) -> TokenStream 
     fields
 }
 
-fn field(argument: &Argument, all: &Arguments, errors: &mut Errors) -> Option<TokenStream> {
-    let private = path::private();
+fn entry_field(
+    argument: &MacroArgument,
+    all: &MacroArguments,
+    errors: &mut MacroErrors,
+) -> Option<TokenStream> {
+    let private = path::private_alias();
     let key = &argument.name;
     let name = key.to_string();
     let value = match name.as_str() {
-        "nodes" => number(argument, 1..=MOST_NODES, errors)?,
-        "retries" => number(argument, 0..=100, errors)?,
-        "weight" => some(&number(argument, 1..=MOST_NODES, errors)?),
+        "nodes" => number_in_range(argument, 1..=MAX_NODES, errors)?,
+        "retries" => number_in_range(argument, 0..=100, errors)?,
+        "weight" => some(&number_in_range(argument, 1..=MAX_NODES, errors)?),
         "worker_threads" => {
-            let number = number(argument, 1..=u32::MAX, errors)?;
+            let number = number_in_range(argument, 1..=u32::MAX, errors)?;
             some(&quote!(#number as usize))
         }
         "connection" => match one_of(argument, ["stdio", "tcp", "distribution"], errors)? {
@@ -136,7 +140,7 @@ fn field(argument: &Argument, all: &Arguments, errors: &mut Errors) -> Option<To
             _ => quote!(#private::Crashes::Ignore),
         },
         "each" => {
-            let (private, function) = (path::private(), &argument.value);
+            let (private, function) = (path::private_alias(), &argument.value);
             some(
                 &quote!(|node, rank| ::std::boxed::Box::pin(async move { #private::outcome(#function(node, rank).await) })),
             )
@@ -145,23 +149,27 @@ fn field(argument: &Argument, all: &Arguments, errors: &mut Errors) -> Option<To
             let names = &argument.value;
             quote!(&#names)
         }
-        "allow" => warnings(argument, errors)?,
-        "timetrap" => timetrap(argument, errors)?,
-        "versions" => return versions(argument, all.get("nodes"), errors),
-        "shuffle" => return shuffle(argument, errors),
+        "allow" => allowed_warnings(argument, errors)?,
+        "timetrap" => timetrap_value(argument, errors)?,
+        "versions" => return versions_fields(argument, all.get("nodes"), errors),
+        "shuffle" => return shuffle_fields(argument, errors),
         "clocks" | "disks" | "exclusive" | "network" | "fillable" | "incremental_syncs"
         | "own_dirs" | "sequence" | "strict" => {
             quote!(true)
         }
         "everywhere" | "parallel" | "crate" => return None,
-        _ => return repeat(&name, argument, errors),
+        _ => return repeat_field(&name, argument, errors),
     };
     Some(quote!(#key: #value,))
 }
 
-fn repeat(name: &str, argument: &Argument, errors: &mut Errors) -> Option<TokenStream> {
-    let private = path::private();
-    let rounds = number(argument, 0..=u32::MAX, errors)?;
+fn repeat_field(
+    name: &str,
+    argument: &MacroArgument,
+    errors: &mut MacroErrors,
+) -> Option<TokenStream> {
+    let private = path::private_alias();
+    let rounds = number_in_range(argument, 0..=u32::MAX, errors)?;
     let until = match name.strip_prefix("repeat_until_") {
         Some("any_fail") => "AnyFail",
         Some("any_ok") => "AnyOk",
@@ -180,24 +188,24 @@ fn repeat(name: &str, argument: &Argument, errors: &mut Errors) -> Option<TokenS
 
 /// Generates the fields for `versions(..)`. Without a `nodes` argument, the test gets one node for
 /// each version.
-fn versions(
-    argument: &Argument,
-    nodes: Option<&Argument>,
-    errors: &mut Errors,
+fn versions_fields(
+    argument: &MacroArgument,
+    nodes: Option<&MacroArgument>,
+    errors: &mut MacroErrors,
 ) -> Option<TokenStream> {
     let list = Punctuated::<LitStr, Token![,]>::parse_terminated
         .parse2(argument.value.clone())
         .unwrap_or_default();
     let count = u32::try_from(list.len()).ok()?;
     if count == 0 {
-        errors.at(argument, format!("write `{}`", argument.example));
+        errors.add_at(argument, format!("write `{}`", argument.example));
     }
     let Some(nodes) = nodes else {
         return Some(quote!(versions: &[#list], nodes: #count,));
     };
     if matches!(literal(nodes), Some(Lit::Int(given)) if given.base10_parse().is_ok_and(|given: u32| given < count))
     {
-        errors.at(
+        errors.add_at(
             nodes,
             format!(
                 "{count} versions need at least {count} nodes: raise `nodes`, or remove the \
@@ -229,7 +237,7 @@ const WARNINGS: [&str; 16] = [
 ];
 
 /// Generates the value for `allow = ["panic", "exit"]` or `allow = "panic"`.
-fn warnings(argument: &Argument, errors: &mut Errors) -> Option<TokenStream> {
+fn allowed_warnings(argument: &MacroArgument, errors: &mut MacroErrors) -> Option<TokenStream> {
     let list = match argument
         .value
         .clone()
@@ -241,10 +249,10 @@ fn warnings(argument: &Argument, errors: &mut Errors) -> Option<TokenStream> {
         _ => argument.value.clone(),
     };
     let Ok(names) = Punctuated::<LitStr, Token![,]>::parse_terminated.parse2(list) else {
-        errors.at(argument, format!("write `{}`", argument.example));
+        errors.add_at(argument, format!("write `{}`", argument.example));
         return None;
     };
-    let (private, mut kinds) = (path::private(), Vec::new());
+    let (private, mut kinds) = (path::private_alias(), Vec::new());
     for name in names {
         match WARNINGS
             .iter()
@@ -255,7 +263,7 @@ fn warnings(argument: &Argument, errors: &mut Errors) -> Option<TokenStream> {
                 let all = WARNINGS
                     .map(|known| format!("\"{}\"", known.to_lowercase()))
                     .join(", ");
-                errors.at(
+                errors.add_at(
                     &name,
                     format!("unknown kind of warning: the kinds are {all}"),
                 );
@@ -265,7 +273,7 @@ fn warnings(argument: &Argument, errors: &mut Errors) -> Option<TokenStream> {
     Some(quote!(&[#(#private::Warning::#kinds),*]))
 }
 
-fn shuffle(argument: &Argument, errors: &mut Errors) -> Option<TokenStream> {
+fn shuffle_fields(argument: &MacroArgument, errors: &mut MacroErrors) -> Option<TokenStream> {
     if argument.value.is_empty() {
         return Some(quote!(shuffle: true,));
     }
@@ -274,7 +282,7 @@ fn shuffle(argument: &Argument, errors: &mut Errors) -> Option<TokenStream> {
         _ => None,
     };
     if seed.is_none() {
-        errors.at(
+        errors.add_at(
             &argument.value,
             "a seed is a whole number: write `shuffle = 42`",
         );
@@ -287,11 +295,11 @@ fn some(value: &TokenStream) -> TokenStream {
     quote!(::core::option::Option::Some(#value))
 }
 
-fn literal(argument: &Argument) -> Option<Lit> {
+fn literal(argument: &MacroArgument) -> Option<Lit> {
     syn::parse2(argument.value.clone()).ok()
 }
 
-fn text(argument: &Argument) -> Option<String> {
+fn string_value(argument: &MacroArgument) -> Option<String> {
     match literal(argument) {
         Some(Lit::Str(text)) => Some(text.value()),
         _ => None,
@@ -299,10 +307,10 @@ fn text(argument: &Argument) -> Option<String> {
 }
 
 /// Reads a number in the range `allowed`.
-fn number(
-    argument: &Argument,
+fn number_in_range(
+    argument: &MacroArgument,
     allowed: RangeInclusive<u32>,
-    errors: &mut Errors,
+    errors: &mut MacroErrors,
 ) -> Option<TokenStream> {
     let number = match literal(argument) {
         Some(Lit::Int(number)) if number.suffix().is_empty() => number.base10_parse().ok(),
@@ -310,12 +318,12 @@ fn number(
     };
     let number = number.filter(|number| allowed.contains(number));
     if number.is_none() {
-        let Argument { name, example, .. } = argument;
+        let MacroArgument { name, example, .. } = argument;
         let bounds = match (allowed.start(), allowed.end()) {
             (least, &u32::MAX) => format!("of at least {least}"),
             (least, most) => format!("from {least} to {most}"),
         };
-        errors.at(
+        errors.add_at(
             &argument.value,
             format!("`{name}` takes a number {bounds}: write `{example}`"),
         );
@@ -326,23 +334,23 @@ fn number(
 /// Returns the index of the argument's string value in `allowed`, or reports an error if the value
 /// is not listed.
 fn one_of<const N: usize>(
-    argument: &Argument,
+    argument: &MacroArgument,
     allowed: [&str; N],
-    errors: &mut Errors,
+    errors: &mut MacroErrors,
 ) -> Option<usize> {
-    let text = text(argument);
+    let text = string_value(argument);
     let found = allowed
         .iter()
         .position(|allowed| text.as_deref() == Some(allowed));
     if found.is_none() {
         let all = allowed.map(|allowed| format!("`{} = \"{allowed}\"`", argument.name));
-        errors.at(&argument.value, format!("write {}", all.join(" or ")));
+        errors.add_at(&argument.value, format!("write {}", all.join(" or ")));
     }
     found
 }
 
-fn timetrap(argument: &Argument, errors: &mut Errors) -> Option<TokenStream> {
-    match text(argument).as_deref().and_then(duration) {
+fn timetrap_value(argument: &MacroArgument, errors: &mut MacroErrors) -> Option<TokenStream> {
+    match string_value(argument).as_deref().and_then(duration) {
         Some(Duration::MAX) => Some(some(&quote!(::core::time::Duration::MAX))),
         Some(duration) => {
             let milliseconds = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
@@ -351,7 +359,7 @@ fn timetrap(argument: &Argument, errors: &mut Errors) -> Option<TokenStream> {
             ))
         }
         None => {
-            errors.at(
+            errors.add_at(
                 &argument.value,
                 "write a time such as \"30s\", \"500ms\", \"2m\" or \"1h\", or \"off\" for no \
                  limit",

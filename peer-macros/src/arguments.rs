@@ -3,36 +3,36 @@
 use proc_macro2::{Delimiter, Ident, TokenStream, TokenTree};
 use quote::{ToTokens, quote};
 
-use crate::errors::Errors;
+use crate::errors::MacroErrors;
 
 /// One parsed argument of an attribute. Its name has been checked: it is known to the attribute,
 /// and occurs only once.
-pub(crate) struct Argument {
+pub(crate) struct MacroArgument {
     pub(crate) name: Ident,
     pub(crate) value: TokenStream,
     /// An example of the argument, for error messages.
     pub(crate) example: &'static str,
 }
 
-pub(crate) struct Arguments(pub(crate) Vec<Argument>);
+pub(crate) struct MacroArguments(pub(crate) Vec<MacroArgument>);
 
-impl Arguments {
+impl MacroArguments {
     /// Splits and checks the arguments of `attribute`. `known` holds one example for each accepted
     /// argument. A one-word example denotes a flag, and square brackets mark an optional part, as
     /// in `shuffle[ = 42]`.
-    pub(crate) fn read(
+    pub(crate) fn parse(
         attribute: &str,
         input: TokenStream,
         known: &[&'static str],
-        errors: &mut Errors,
+        errors: &mut MacroErrors,
     ) -> Self {
         let mut found = Self(Vec::new());
-        for piece in split(input, errors) {
+        for piece in split_at_commas(input, errors) {
             let mut tokens = piece.clone().into_iter();
             let name = match tokens.next() {
                 Some(TokenTree::Ident(name)) => name,
                 _ => {
-                    errors.at(
+                    errors.add_at(
                         piece,
                         format!(
                             "each argument of this attribute must begin with its name, as in `{}`",
@@ -45,14 +45,14 @@ impl Arguments {
             let Some(example) = known
                 .iter()
                 .copied()
-                .find(|example| name == name_in(example))
+                .find(|example| name == name_in_example(example))
             else {
-                errors.at(&name, unknown(attribute, &name, known));
+                errors.add_at(&name, unknown_argument_message(attribute, &name, known));
                 continue;
             };
             let after_name = tokens.next();
             let rest: TokenStream = tokens.collect();
-            let form = example[name_in(example).len()..].chars().next();
+            let form = example[name_in_example(example).len()..].chars().next();
             let (is_valid, value) = match (form, after_name) {
                 (None | Some('['), None) => (true, rest),
                 (Some(' ' | '['), Some(TokenTree::Punct(sign))) => {
@@ -65,14 +65,14 @@ impl Arguments {
                 _ => (false, rest),
             };
             if !is_valid {
-                errors.at(
+                errors.add_at(
                     piece,
                     format!("write `{}`", example.replace("[ = 42]", " = 42")),
                 );
             } else if found.get(&name.to_string()).is_some() {
-                errors.at(&name, format!("duplicate argument `{name}`: remove one"));
+                errors.add_at(&name, format!("duplicate argument `{name}`: remove one"));
             } else {
-                found.0.push(Argument {
+                found.0.push(MacroArgument {
                     name,
                     value,
                     example,
@@ -82,23 +82,23 @@ impl Arguments {
         found
     }
 
-    pub(crate) fn get(&self, name: &str) -> Option<&Argument> {
+    pub(crate) fn get(&self, name: &str) -> Option<&MacroArgument> {
         self.0.iter().find(|argument| argument.name == name)
     }
 }
 
-fn name_in(example: &str) -> &str {
+fn name_in_example(example: &str) -> &str {
     example.split([' ', '[', '(']).next().unwrap_or(example)
 }
 
 /// Splits at the commas. A trailing comma is allowed.
-fn split(input: TokenStream, errors: &mut Errors) -> Vec<TokenStream> {
+fn split_at_commas(input: TokenStream, errors: &mut MacroErrors) -> Vec<TokenStream> {
     let mut pieces = vec![TokenStream::new()];
     for token in input {
         match (&token, pieces.last_mut()) {
             (TokenTree::Punct(comma), Some(piece)) if comma.as_char() == ',' => {
                 if piece.is_empty() {
-                    errors.at(
+                    errors.add_at(
                         &token,
                         "there is no argument before this comma: remove the comma",
                     );
@@ -115,7 +115,7 @@ fn split(input: TokenStream, errors: &mut Errors) -> Vec<TokenStream> {
     pieces
 }
 
-fn unknown(attribute: &str, name: &Ident, known: &[&str]) -> String {
+fn unknown_argument_message(attribute: &str, name: &Ident, known: &[&str]) -> String {
     let other = match name.to_string().as_str() {
         "ignore" => "#[ignore = \"why\"]",
         "should_panic" => "#[should_panic]",
@@ -123,7 +123,7 @@ fn unknown(attribute: &str, name: &Ident, known: &[&str]) -> String {
         _ => {
             let known: Vec<String> = known
                 .iter()
-                .map(|example| format!("`{}`", name_in(example)))
+                .map(|example| format!("`{}`", name_in_example(example)))
                 .collect();
             return format!(
                 "unknown argument `{name}`: `{attribute}` takes {}",
@@ -134,7 +134,7 @@ fn unknown(attribute: &str, name: &Ident, known: &[&str]) -> String {
     format!("`{name}` is an attribute of its own: write `{other}` below this one")
 }
 
-impl ToTokens for Argument {
+impl ToTokens for MacroArgument {
     fn to_tokens(&self, tokens: &mut TokenStream) {
         let Self { name, value, .. } = self;
         tokens.extend(if value.is_empty() {
@@ -151,10 +151,10 @@ mod tests {
 
     #[track_caller]
     fn check(input: &str, found: &[&str], messages: &[&str]) {
-        let mut errors = Errors::default();
+        let mut errors = MacroErrors::default();
         let known = ["nodes = 4", "shuffle[ = 42]", "exclusive"];
         let input = input.parse().expect("the test's own input is valid");
-        let arguments = Arguments::read("#[test]", input, &known, &mut errors);
+        let arguments = MacroArguments::parse("#[test]", input, &known, &mut errors);
         let arguments: Vec<String> = arguments
             .0
             .iter()

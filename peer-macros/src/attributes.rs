@@ -5,12 +5,12 @@ use quote::quote;
 use syn::punctuated::Punctuated;
 use syn::{Attribute, Expr, ExprLit, Lit, LitStr, Meta, MetaNameValue, Token};
 
-use crate::errors::Errors;
+use crate::errors::MacroErrors;
 use crate::path;
 
 /// The attributes of a test, sorted by where the generated code puts them.
 #[derive(Default)]
-pub(crate) struct Attributes {
+pub(crate) struct TestAttributes {
     /// Attributes for the generated `#[test]` function, which the default test harness runs:
     /// documentation, `ignore`, `should_panic` and lint levels.
     pub(crate) test: Vec<TokenStream>,
@@ -27,10 +27,10 @@ pub(crate) struct Attributes {
     pub(crate) may_panic: bool,
 }
 
-impl Attributes {
+impl TestAttributes {
     /// Sorts the attributes, including those in `cfg_attr`.
-    pub(crate) fn sort(attributes: &[Attribute], errors: &mut Errors) -> Self {
-        let private = path::private();
+    pub(crate) fn sort(attributes: &[Attribute], errors: &mut MacroErrors) -> Self {
+        let private = path::private_alias();
         let mut sorted = Self {
             ignore: quote!(::core::option::Option::None),
             should_panic: quote!(#private::ShouldPanic::No),
@@ -49,7 +49,7 @@ impl Attributes {
         meta: &Meta,
         condition: Option<&TokenStream>,
         whole: &Attribute,
-        errors: &mut Errors,
+        errors: &mut MacroErrors,
     ) {
         if meta.path().is_ident("cfg_attr") {
             return self.add_conditional(meta, condition, whole, errors);
@@ -65,16 +65,20 @@ impl Attributes {
                 match ignore_reason(meta) {
                     Some(reason) => {
                         let yes = quote!(::core::option::Option::Some(#reason));
-                        self.ignore = under(condition, &yes, &self.ignore);
+                        self.ignore = select_by_cfg(condition, &yes, &self.ignore);
                     }
-                    None => errors.at(meta, "write `#[ignore]` or `#[ignore = \"the reason\"]`"),
+                    None => {
+                        errors.add_at(meta, "write `#[ignore]` or `#[ignore = \"the reason\"]`")
+                    }
                 }
                 self.test.push(written);
             }
             Some("should_panic") => {
                 match expected_panic(meta) {
-                    Some(yes) => self.should_panic = under(condition, &yes, &self.should_panic),
-                    None => errors.at(
+                    Some(yes) => {
+                        self.should_panic = select_by_cfg(condition, &yes, &self.should_panic)
+                    }
+                    None => errors.add_at(
                         meta,
                         "write `#[should_panic]` or `#[should_panic(expected = \"part of the \
                          message\")]`",
@@ -98,7 +102,7 @@ impl Attributes {
         meta: &Meta,
         outer: Option<&TokenStream>,
         whole: &Attribute,
-        errors: &mut Errors,
+        errors: &mut MacroErrors,
     ) {
         let parts = meta
             .require_list()
@@ -126,7 +130,11 @@ impl Attributes {
 
 /// Generates an expression that evaluates to `yes` if the `cfg` predicate `condition` holds or is
 /// absent. Otherwise it evaluates to `before`, the value that the earlier attributes have produced.
-fn under(condition: Option<&TokenStream>, yes: &TokenStream, before: &TokenStream) -> TokenStream {
+fn select_by_cfg(
+    condition: Option<&TokenStream>,
+    yes: &TokenStream,
+    before: &TokenStream,
+) -> TokenStream {
     match condition {
         Some(condition) => quote!(if ::core::cfg!(#condition) { #yes } else { #before }),
         None => yes.clone(),
@@ -138,7 +146,7 @@ fn under(condition: Option<&TokenStream>, yes: &TokenStream, before: &TokenStrea
 fn ignore_reason(meta: &Meta) -> Option<String> {
     match meta {
         Meta::Path(_) => Some(String::new()),
-        Meta::NameValue(pair) => text(pair).map(|text| text.value()),
+        Meta::NameValue(pair) => string_literal(pair).map(|text| text.value()),
         Meta::List(_) => None,
     }
 }
@@ -146,22 +154,22 @@ fn ignore_reason(meta: &Meta) -> Option<String> {
 /// Generates the `ShouldPanic` value for a `#[should_panic]`. Returns `None` if the attribute is
 /// malformed.
 fn expected_panic(meta: &Meta) -> Option<TokenStream> {
-    let private = path::private();
+    let private = path::private_alias();
     let expected = match meta {
         Meta::Path(_) => return Some(quote!(#private::ShouldPanic::Yes)),
-        Meta::NameValue(pair) => text(pair)?,
+        Meta::NameValue(pair) => string_literal(pair)?,
         Meta::List(list) => {
             let pair: MetaNameValue = list.parse_args().ok()?;
             if !pair.path.is_ident("expected") {
                 return None;
             }
-            text(&pair)?
+            string_literal(&pair)?
         }
     };
     Some(quote!(#private::ShouldPanic::With(#expected)))
 }
 
-fn text(pair: &MetaNameValue) -> Option<LitStr> {
+fn string_literal(pair: &MetaNameValue) -> Option<LitStr> {
     match &pair.value {
         Expr::Lit(ExprLit {
             lit: Lit::Str(text),
@@ -176,9 +184,9 @@ mod tests {
     use super::*;
     use syn::parse_quote;
 
-    fn sort(attributes: &[Attribute]) -> (Attributes, Vec<String>) {
-        let mut errors = Errors::default();
-        let sorted = Attributes::sort(attributes, &mut errors);
+    fn sort(attributes: &[Attribute]) -> (TestAttributes, Vec<String>) {
+        let mut errors = MacroErrors::default();
+        let sorted = TestAttributes::sort(attributes, &mut errors);
         (sorted, errors.messages())
     }
 
@@ -200,7 +208,7 @@ mod tests {
             sorted.ignore.to_string(),
             quote!(::core::option::Option::Some("slow")).to_string()
         );
-        let private = path::private();
+        let private = path::private_alias();
         assert_eq!(
             sorted.should_panic.to_string(),
             quote!(#private::ShouldPanic::With("boom")).to_string()

@@ -7,26 +7,26 @@ use syn::ext::IdentExt as _;
 use syn::parse::{ParseStream, Parser as _};
 use syn::{Expr, Token};
 
-use crate::errors::Errors;
+use crate::errors::MacroErrors;
 use crate::{path, start_option};
 
 const USAGE: &str = "`ct_peer!` takes options and a release";
 
 pub(crate) fn expand(input: TokenStream) -> TokenStream {
-    let mut errors = Errors::default();
-    let (face, input) = path::split_face(input);
-    let private = path::private();
+    let mut errors = MacroErrors::default();
+    let (face, input) = path::split_crate_path(input);
+    let private = path::private_alias();
     let (input, release) = split_release(input);
     let release = only_expression(USAGE, release, &mut errors);
     let default = quote!(#private::StartOptions::new());
     let options = match only_group(&input) {
         Some((Delimiter::Brace, pairs)) => {
-            let calls = calls(pairs, &mut errors);
+            let calls = option_calls(pairs, &mut errors);
             quote!(#default #calls)
         }
         Some((Delimiter::Bracket, list)) if list.is_empty() => default,
         _ if begins_with_key(&input) => {
-            errors.at(
+            errors.add_at(
                 input,
                 "put the options in braces: `ct_peer!({ name: \"other\" })`",
             );
@@ -34,16 +34,16 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
         }
         _ => match only_expression(USAGE, input, &mut errors) {
             Some(Expr::Array(list)) => {
-                let arguments = start_option::arguments(list.elems.iter());
+                let arguments = start_option::argument_array(list.elems.iter());
                 quote!(#default.args(#arguments))
             }
             options => options.map_or(default, |options| quote!(#options)),
         },
     };
-    let here = here();
+    let here = enclosing_function_path();
     let start = match release {
         Some(Expr::Array(list)) => {
-            errors.at(
+            errors.add_at(
                 list,
                 "the second argument of `ct_peer!` selects a release and cannot be a list: put all \
                 command line arguments into one list",
@@ -55,7 +55,7 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
         }
         None => quote!(#private::ct_peer(#here, #options)),
     };
-    block(&face, &errors, &start)
+    wrap_in_block(&face, &errors, &start)
 }
 
 /// Splits input of the form `options, release` into its two parts. Input of any other form is
@@ -75,21 +75,21 @@ fn split_release(input: TokenStream) -> (TokenStream, TokenStream) {
 }
 
 pub(crate) fn expand_name(input: TokenStream) -> TokenStream {
-    let mut errors = Errors::default();
-    let (face, input) = path::split_face(input);
-    let private = path::private();
+    let mut errors = MacroErrors::default();
+    let (face, input) = path::split_crate_path(input);
+    let private = path::private_alias();
     let name = match only_expression("`ct_peer_name!` takes one argument", input, &mut errors) {
         Some(case) => quote!(#private::ct_peer_name_of(::core::module_path!(), #case)),
         None => {
-            let here = here();
+            let here = enclosing_function_path();
             quote!(#private::ct_peer_name(#here))
         }
     };
-    block(&face, &errors, &name)
+    wrap_in_block(&face, &errors, &name)
 }
 
 /// Generates code that returns the path of the surrounding function, with `::here` appended.
-fn here() -> TokenStream {
+fn enclosing_function_path() -> TokenStream {
     quote!({
         fn here() {}
         ::core::any::type_name_of_val(&here)
@@ -99,8 +99,12 @@ fn here() -> TokenStream {
 /// Wraps `expression` in a block that imports the `__private` module and emits a compile error for
 /// each of `errors`. The expression is kept even if there are errors, so that the compiler reports
 /// no follow-up errors.
-fn block(face: &TokenStream, errors: &Errors, expression: &TokenStream) -> TokenStream {
-    let import = path::import(face);
+fn wrap_in_block(
+    face: &TokenStream,
+    errors: &MacroErrors,
+    expression: &TokenStream,
+) -> TokenStream {
+    let import = path::import_private(face);
     quote!({ #import #errors #expression })
 }
 
@@ -129,7 +133,7 @@ fn only_group(input: &TokenStream) -> Option<(Delimiter, TokenStream)> {
 }
 
 /// Parses the whole input as one expression. Returns `None` for empty input, and after an error.
-fn only_expression(usage: &str, input: TokenStream, errors: &mut Errors) -> Option<Expr> {
+fn only_expression(usage: &str, input: TokenStream, errors: &mut MacroErrors) -> Option<Expr> {
     if input.is_empty() {
         return None;
     }
@@ -150,14 +154,14 @@ fn only_expression(usage: &str, input: TokenStream, errors: &mut Errors) -> Opti
 
 /// Turns `key: value, ..` into the calls `.key(value)`. The compiler reports an unknown key as a
 /// missing method.
-fn calls(input: TokenStream, errors: &mut Errors) -> TokenStream {
+fn option_calls(input: TokenStream, errors: &mut MacroErrors) -> TokenStream {
     let parser = |input: ParseStream<'_>| {
         let (mut calls, mut seen) = (TokenStream::new(), Vec::new());
         while !input.is_empty() {
-            let (key, value) = pair(input)?;
-            calls.extend(start_option::call(&key, &value));
+            let (key, value) = parse_option(input)?;
+            calls.extend(start_option::method_call(&key, &value));
             if seen.contains(&key) && key != "arg" && key != "env_var" {
-                errors.at(&key, format!("duplicate option `{key}`: remove one"));
+                errors.add_at(&key, format!("duplicate option `{key}`: remove one"));
             }
             seen.push(key);
             if !input.is_empty() {
@@ -172,7 +176,7 @@ fn calls(input: TokenStream, errors: &mut Errors) -> TokenStream {
     })
 }
 
-fn pair(input: ParseStream<'_>) -> syn::Result<(Ident, Expr)> {
+fn parse_option(input: ParseStream<'_>) -> syn::Result<(Ident, Expr)> {
     let key = Ident::parse_any(input)?;
     if !input.peek(Token![:]) || input.peek(Token![::]) {
         return Err(syn::Error::new(
@@ -196,8 +200,8 @@ mod tests {
 
     #[test]
     fn pairs_become_calls_in_their_order() {
-        let mut errors = Errors::default();
-        let text = calls(
+        let mut errors = MacroErrors::default();
+        let text = option_calls(
             quote!(name: "x", args: f::<u8, u8>(), connection: Connection::Tcp(0),),
             &mut errors,
         );

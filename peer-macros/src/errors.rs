@@ -8,12 +8,12 @@ use quote::ToTokens;
 /// The errors found in a macro's input. Converting the list to tokens emits one compile error for
 /// each.
 #[derive(Default)]
-pub(crate) struct Errors(Vec<syn::Error>);
+pub(crate) struct MacroErrors(Vec<syn::Error>);
 
-impl Errors {
+impl MacroErrors {
     /// Adds an error that points to `tokens`. The message should tell the user what to write
     /// instead.
-    pub(crate) fn at(&mut self, tokens: impl ToTokens, message: impl Display) {
+    pub(crate) fn add_at(&mut self, tokens: impl ToTokens, message: impl Display) {
         self.0.push(syn::Error::new_spanned(tokens, message));
     }
 
@@ -32,7 +32,7 @@ impl Errors {
     }
 }
 
-impl ToTokens for Errors {
+impl ToTokens for MacroErrors {
     fn to_tokens(&self, tokens: &mut TokenStream) {
         tokens.extend(self.0.iter().map(syn::Error::to_compile_error));
     }

@@ -9,11 +9,11 @@ use syn::{
     Visibility,
 };
 
-use crate::errors::Errors;
+use crate::errors::MacroErrors;
 use crate::path;
 
 /// A function that one of this crate's attributes is applied to, including its other attributes.
-pub(crate) struct Function {
+pub(crate) struct AnnotatedFunction {
     pub(crate) attributes: Vec<Attribute>,
     pub(crate) visibility: Visibility,
     pub(crate) signature: Signature,
@@ -21,7 +21,7 @@ pub(crate) struct Function {
     pub(crate) body: TokenStream,
 }
 
-impl ToTokens for Function {
+impl ToTokens for AnnotatedFunction {
     fn to_tokens(&self, tokens: &mut TokenStream) {
         let Self {
             attributes,
@@ -33,9 +33,13 @@ impl ToTokens for Function {
     }
 }
 
-impl Function {
+impl AnnotatedFunction {
     /// Parses the function that `attribute` is applied to. Any other kind of item is an error.
-    pub(crate) fn read(attribute: &str, item: TokenStream, errors: &mut Errors) -> Option<Self> {
+    pub(crate) fn parse(
+        attribute: &str,
+        item: TokenStream,
+        errors: &mut MacroErrors,
+    ) -> Option<Self> {
         let parser = |input: ParseStream<'_>| {
             let attributes = input.call(Attribute::parse_outer)?;
             let visibility = input.parse()?;
@@ -59,11 +63,11 @@ impl Function {
     }
 
     /// Finds the functions among the items of a module. The other items can be any tokens.
-    pub(crate) fn all_in(module: TokenStream) -> Vec<Self> {
-        fn function(input: ParseStream<'_>) -> syn::Result<Function> {
+    pub(crate) fn all_in_module(module: TokenStream) -> Vec<Self> {
+        fn function(input: ParseStream<'_>) -> syn::Result<AnnotatedFunction> {
             let attributes = input.call(Attribute::parse_outer)?;
             let (visibility, signature) = (input.parse()?, input.parse()?);
-            Ok(Function {
+            Ok(AnnotatedFunction {
                 attributes,
                 visibility,
                 signature,
@@ -109,7 +113,7 @@ impl Function {
     }
 
     /// The return type, if one is written.
-    pub(crate) fn result(&self) -> Option<&Type> {
+    pub(crate) fn return_type(&self) -> Option<&Type> {
         match &self.signature.output {
             ReturnType::Default => None,
             ReturnType::Type(_, ty) => Some(ty),
@@ -136,7 +140,7 @@ impl Function {
     }
 
     /// The `cfg` attributes of the function, which the generated items need, too.
-    pub(crate) fn conditions(&self) -> impl Iterator<Item = &Attribute> {
+    pub(crate) fn cfg_attributes(&self) -> impl Iterator<Item = &Attribute> {
         self.attributes
             .iter()
             .filter(|attribute| attribute.path().is_ident("cfg"))
@@ -144,19 +148,19 @@ impl Function {
 
     /// Rejects features that a registered function cannot have: `self`, generics, `unsafe`, an ABI,
     /// and `cfg` on parameters.
-    pub(crate) fn check(&self, errors: &mut Errors) {
+    pub(crate) fn check(&self, errors: &mut MacroErrors) {
         let signature = &self.signature;
         if let Safety::Unsafe(word) = &signature.safety {
-            errors.at(
+            errors.add_at(
                 word,
                 "this function cannot be unsafe: remove `unsafe`, or wrap it in a safe function",
             );
         }
         if let Some(abi) = &signature.abi {
-            errors.at(abi, "this function cannot be extern: remove `extern`");
+            errors.add_at(abi, "this function cannot be extern: remove `extern`");
         }
         for parameter in &signature.generics.params {
-            errors.at(
+            errors.add_at(
                 parameter,
                 match parameter {
                     GenericParam::Lifetime(_) => {
@@ -167,20 +171,20 @@ impl Function {
             );
         }
         if let Some(clause) = &signature.generics.where_clause {
-            errors.at(
+            errors.add_at(
                 clause,
                 "this function cannot have a `where` clause: remove it",
             );
         }
         if let Some(receiver) = signature.receiver() {
-            errors.at(receiver, "this function cannot be a method: remove `self`");
+            errors.add_at(receiver, "this function cannot be a method: remove `self`");
         }
         if let Some(variadic) = &signature.variadic {
-            errors.at(variadic, "remove this parameter");
+            errors.add_at(variadic, "remove this parameter");
         }
         for attribute in self.parameters().flat_map(|parameter| &parameter.attrs) {
             if attribute.path().is_ident("cfg") {
-                errors.at(
+                errors.add_at(
                     attribute,
                     "a parameter cannot have a `cfg`: put the `cfg` attribute on the function",
                 );
@@ -189,9 +193,9 @@ impl Function {
     }
 
     /// Rejects a test or a hook that is `const`.
-    pub(crate) fn check_not_const(&self, errors: &mut Errors) {
+    pub(crate) fn check_not_const(&self, errors: &mut MacroErrors) {
         if let Some(word) = &self.signature.constness {
-            errors.at(word, "this function cannot be const: remove `const`");
+            errors.add_at(word, "this function cannot be const: remove `const`");
         }
     }
 
@@ -200,16 +204,16 @@ impl Function {
     /// that converts the result. `future` is the type that `__run` returns.
     ///
     /// Parameters and the return type keep their spans, so that compile errors point to them.
-    pub(crate) fn registered(
+    pub(crate) fn entry_parts(
         &self,
         role: &TokenStream,
         outcome: &TokenStream,
         future: &TokenStream,
-    ) -> Registered {
-        let private = path::private();
+    ) -> EntryParts {
+        let private = path::private_alias();
         let (mut checks, mut inputs, mut arguments) = (Vec::new(), Vec::new(), Vec::new());
         for parameter in self.parameters() {
-            let (ty, (start, end)) = (&parameter.ty, ends(&parameter.ty));
+            let (ty, (start, end)) = (&parameter.ty, first_and_last_span(&parameter.ty));
             let from_inputs = quote_spanned!(start=> <#ty as #private::FromInputs<'_>>);
             let requires = quote_spanned!(start=> #from_inputs::REQUIRES);
             let check = quote_spanned!(end=> .check(#role));
@@ -218,12 +222,15 @@ impl Function {
             inputs.push(requires);
         }
         let mut callee = self.callee();
-        callee.set_span(self.result().map_or(callee.span(), |result| ends(result).0));
+        callee.set_span(
+            self.return_type()
+                .map_or(callee.span(), |result| first_and_last_span(result).0),
+        );
         let mut call = quote!(#callee(#(#arguments),*));
         if self.signature.asyncness.is_none() {
             call = quote!(#private::synchronous(move || #call));
         }
-        Registered {
+        EntryParts {
             checks: quote!(#(#checks)*),
             requires: quote!(&[#(#inputs),*]),
             // The compiler builds one `__run` function for every test. To keep compile times low,
@@ -238,7 +245,7 @@ impl Function {
 }
 
 /// The parts of a test's or hook's table entry that depend on its parameters.
-pub(crate) struct Registered {
+pub(crate) struct EntryParts {
     /// Constants that fail to compile if a parameter has the wrong type.
     pub(crate) checks: TokenStream,
     pub(crate) requires: TokenStream,
@@ -248,7 +255,7 @@ pub(crate) struct Registered {
 
 /// Returns the spans of the first and the last token. Both spans keep their source location, but
 /// get the hygiene of the macro call site, so that lints treat the code as generated.
-pub(crate) fn ends(tokens: &impl ToTokens) -> (Span, Span) {
+pub(crate) fn first_and_last_span(tokens: &impl ToTokens) -> (Span, Span) {
     let mut spans = tokens
         .to_token_stream()
         .into_iter()

@@ -4,9 +4,9 @@
 use proc_macro2::{Ident, Span, TokenStream};
 use quote::{quote, quote_spanned};
 
-use crate::arguments::Arguments;
-use crate::errors::Errors;
-use crate::function::{Function, ends};
+use crate::arguments::MacroArguments;
+use crate::errors::MacroErrors;
+use crate::function::{AnnotatedFunction, first_and_last_span};
 use crate::path;
 
 /// Expands the hook attribute named `attribute`. `moment` names the `Moment` variant that says when
@@ -17,16 +17,17 @@ pub(crate) fn expand(
     arguments: TokenStream,
     item: TokenStream,
 ) -> TokenStream {
-    let mut errors = Errors::default();
+    let mut errors = MacroErrors::default();
     let can_share = matches!(moment, "InitPerSuite" | "InitPerGroup");
-    let known = &["shared", path::CRATE][usize::from(!can_share)..];
-    let arguments = Arguments::read(&format!("#[{attribute}]"), arguments, known, &mut errors);
-    let import = path::import(&path::face(&arguments, &mut errors));
-    let entry =
-        Function::read(&format!("#[{attribute}]"), item.clone(), &mut errors).map(|function| {
+    let known = &["shared", path::CRATE_ARGUMENT][usize::from(!can_share)..];
+    let arguments =
+        MacroArguments::parse(&format!("#[{attribute}]"), arguments, known, &mut errors);
+    let import = path::import_private(&path::peer_crate_path(&arguments, &mut errors));
+    let entry = AnnotatedFunction::parse(&format!("#[{attribute}]"), item.clone(), &mut errors)
+        .map(|function| {
             function.check(&mut errors);
             function.check_not_const(&mut errors);
-            entry(
+            hook_entry(
                 &function,
                 moment,
                 &import,
@@ -44,7 +45,7 @@ pub(crate) fn expand(
 }
 
 /// The hooks that a group can have, as pairs of attribute name and `Moment` variant.
-const OF_GROUPS: [(&str, &str); 4] = [
+const GROUP_HOOKS: [(&str, &str); 4] = [
     ("init_per_group", "InitPerGroup"),
     ("end_per_group", "EndPerGroup"),
     ("init_per_testcase", "InitPerTestcase"),
@@ -54,15 +55,15 @@ const OF_GROUPS: [(&str, &str); 4] = [
 /// Generates hook entries for the functions of a group that count as hooks because of their name,
 /// without a hook attribute. Such a function is async, has the name of a hook, and has none of this
 /// library's attributes.
-pub(crate) fn by_name(
+pub(crate) fn entries_for_named_hooks(
     module: TokenStream,
     import: &TokenStream,
-    errors: &mut Errors,
+    errors: &mut MacroErrors,
 ) -> TokenStream {
-    let functions = Function::all_in(module);
-    let is_plain = |function: &Function| {
+    let functions = AnnotatedFunction::all_in_module(module);
+    let is_plain = |function: &AnnotatedFunction| {
         let mut ours =
-            OF_GROUPS
+            GROUP_HOOKS
                 .iter()
                 .map(|(name, _)| *name)
                 .chain(["peer_test", "test", "remote"]);
@@ -71,7 +72,7 @@ pub(crate) fn by_name(
     let mut entries = TokenStream::new();
     // An explicit attribute takes precedence. For example, if a function has `#[init_per_group]`,
     // then another function that is named `init_per_group` is an ordinary function, not a hook.
-    for (name, moment) in OF_GROUPS
+    for (name, moment) in GROUP_HOOKS
         .iter()
         .filter(|(name, _)| !functions.iter().any(|other| other.has_attribute(name)))
     {
@@ -80,22 +81,27 @@ pub(crate) fn by_name(
             .filter(|function| function.name() == *name && is_plain(function))
         {
             function.check(errors);
-            entries.extend(entry(function, moment, import, false));
+            entries.extend(hook_entry(function, moment, import, false));
         }
     }
     entries
 }
 
-fn entry(function: &Function, moment: &str, import: &TokenStream, is_shared: bool) -> TokenStream {
-    let (private, in_tests) = (path::private(), path::in_tests());
+fn hook_entry(
+    function: &AnnotatedFunction,
+    moment: &str,
+    import: &TokenStream,
+    is_shared: bool,
+) -> TokenStream {
+    let (private, in_tests) = (path::private_alias(), path::cfg_test());
     let is_init = moment.starts_with("Init");
     let moment = Ident::new(moment, Span::call_site());
     let moment = quote!(#private::Moment::#moment);
-    let (result, span) = match function.result() {
-        Some(ty) => (quote!(#ty), ends(ty).0),
+    let (result, span) = match function.return_type() {
+        Some(ty) => (quote!(#ty), first_and_last_span(ty).0),
         None => (quote!(()), Span::call_site()),
     };
-    let there = path::private_at(span);
+    let there = path::private_alias_at(span);
     let returned = quote_spanned!(span=> #there::Returned::<#result>);
     let (outcome, output) = if is_init {
         (
@@ -112,14 +118,14 @@ fn entry(function: &Function, moment: &str, import: &TokenStream, is_shared: boo
         true => quote_spanned!(span=> ::core::option::Option::Some(#returned::codec)),
         false => quote!(::core::option::Option::None),
     };
-    let registered = function.registered(
+    let registered = function.entry_parts(
         &quote!(#private::Role::Hook(#moment)),
         &outcome,
         &quote!(HookFuture),
     );
-    let place = path::place_of(function.signature.ident.span());
+    let place = path::source_location(function.signature.ident.span());
     let (checks, requires, run) = (registered.checks, registered.requires, registered.run);
-    let entry = path::entry(
+    let entry = path::table_entry(
         "HOOKS",
         "Hook",
         &quote! {
@@ -132,7 +138,7 @@ fn entry(function: &Function, moment: &str, import: &TokenStream, is_shared: boo
             run: __run,
         },
     );
-    let conditions = function.conditions();
+    let conditions = function.cfg_attributes();
     quote! {
         #in_tests
         #(#conditions)*

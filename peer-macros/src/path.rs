@@ -5,58 +5,62 @@ use proc_macro2::{Ident, Span, TokenStream};
 use quote::{quote, quote_spanned};
 use syn::{LitStr, Path};
 
-use crate::arguments::Arguments;
-use crate::errors::Errors;
+use crate::arguments::MacroArguments;
+use crate::errors::MacroErrors;
 
 /// An example of the `crate` argument. It gives the path of the `peer` crate in a package that does
 /// not depend on that crate directly.
-pub(crate) const CRATE: &str = "crate = \"mylib::peer\"";
+pub(crate) const CRATE_ARGUMENT: &str = "crate = \"mylib::peer\"";
 
 /// Returns the alias under which generated code refers to `peer::__private`. The generated code
-/// must also contain the `use` item from [`import`].
-pub(crate) fn private() -> TokenStream {
-    private_at(Span::call_site())
+/// must also contain the `use` item from [`import_private`].
+pub(crate) fn private_alias() -> TokenStream {
+    private_alias_at(Span::call_site())
 }
 
 /// Returns the name of the private module of `peer`, with a span that makes compile errors point to
 /// `span`.
-pub(crate) fn private_at(span: Span) -> TokenStream {
+pub(crate) fn private_alias_at(span: Span) -> TokenStream {
     quote_spanned!(span=> __peer)
 }
 
 /// Generates the `use` item for the private module of `peer`. `face` is the path of the `peer`
 /// crate.
-pub(crate) fn import(face: &TokenStream) -> TokenStream {
-    let (module, name) = (private_of(face), private());
+pub(crate) fn import_private(face: &TokenStream) -> TokenStream {
+    let (module, name) = (private_module_path(face), private_alias());
     quote!(use #module as #name;)
 }
 
-/// The full path of the private module, for code without [`import`].
-pub(crate) fn private_of(face: &TokenStream) -> TokenStream {
+/// The full path of the private module, for code without [`import_private`].
+pub(crate) fn private_module_path(face: &TokenStream) -> TokenStream {
     quote!(#face::__private)
 }
 
 /// Returns the path of the `peer` crate in the package being compiled. This is the `crate` argument
 /// if one is given. Otherwise it is the name of the dependency, which the package may have renamed.
-pub(crate) fn face(arguments: &Arguments, errors: &mut Errors) -> TokenStream {
-    path_of("peer", arguments, errors)
+pub(crate) fn peer_crate_path(arguments: &MacroArguments, errors: &mut MacroErrors) -> TokenStream {
+    crate_path_of("peer", arguments, errors)
 }
 
 /// Like [`face`], but returns the path of `package`. That is the crate through which the user
 /// reached the macro: `peer` or `peer-node`.
-pub(crate) fn path_of(package: &str, arguments: &Arguments, errors: &mut Errors) -> TokenStream {
+pub(crate) fn crate_path_of(
+    package: &str,
+    arguments: &MacroArguments,
+    errors: &mut MacroErrors,
+) -> TokenStream {
     let library = package.replace('-', "_");
     if let Some(argument) = arguments.get("crate") {
         match syn::parse2(argument.value.clone()).and_then(|path: LitStr| path.parse::<Path>()) {
             Ok(path) => return quote!(#path),
-            Err(_) => errors.at(
+            Err(_) => errors.add_at(
                 &argument.value,
-                format!("write the path of `{package}`: `{CRATE}`"),
+                format!("write the path of `{package}`: `{CRATE_ARGUMENT}`"),
             ),
         }
     }
     let rustc: Vec<String> = std::env::args().collect();
-    let name = dependency(&rustc, &library).unwrap_or_else(|| {
+    let name = dependency_name(&rustc, &library).unwrap_or_else(|| {
         // Report the error only under rustc. Editors also expand macros, in processes that have no
         // `--extern` arguments.
         if rustc.iter().any(|argument| argument == "--extern") && arguments.get("crate").is_none() {
@@ -64,7 +68,7 @@ pub(crate) fn path_of(package: &str, arguments: &Arguments, errors: &mut Errors)
                 Span::call_site(),
                 format!(
                     "this package does not depend on `{package}`: add the dependency, or write its \
-                     path, as in `{CRATE}`"
+                     path, as in `{CRATE_ARGUMENT}`"
                 ),
             ));
         }
@@ -76,14 +80,14 @@ pub(crate) fn path_of(package: &str, arguments: &Arguments, errors: &mut Errors)
 
 /// Splits the input into the leading `$crate` token, which the wrapper macro in `peer` adds, and
 /// the user's input.
-pub(crate) fn split_face(input: TokenStream) -> (TokenStream, TokenStream) {
+pub(crate) fn split_crate_path(input: TokenStream) -> (TokenStream, TokenStream) {
     let mut input = input.into_iter();
     (input.next().into_iter().collect(), input.collect())
 }
 
 /// Finds the name under which the package being compiled imports `library`. The name is taken from
 /// a rustc argument such as `--extern cluster=/target/debug/deps/libpeer-1f.rmeta`.
-fn dependency<'a>(rustc: &'a [String], library: &str) -> Option<&'a str> {
+fn dependency_name<'a>(rustc: &'a [String], library: &str) -> Option<&'a str> {
     let externs = rustc.iter().filter_map(|argument| argument.split_once('='));
     let mut names = externs.filter_map(|(name, file)| {
         // The crate name may have a prefix of options, as in `priv:name`.
@@ -99,8 +103,8 @@ fn dependency<'a>(rustc: &'a [String], library: &str) -> Option<&'a str> {
 
 /// Generates the `SourceLocation` of `span`. The generated `line!` and `column!` calls are given
 /// that span, so they report its position.
-pub(crate) fn place_of(span: Span) -> TokenStream {
-    let private = private_at(span);
+pub(crate) fn source_location(span: Span) -> TokenStream {
+    let private = private_alias_at(span);
     let (line, column) = written_at(span);
     quote_spanned! {span=>
         #private::SourceLocation {
@@ -126,7 +130,7 @@ fn written_at(span: Span) -> (u32, u32) {
 /// Generates `#[cfg(test)]` for items that only tests need. Generates nothing under
 /// `--cfg trybuild`, because the cases in `tests/ui` need these items but are not compiled as
 /// tests.
-pub(crate) fn in_tests() -> TokenStream {
+pub(crate) fn cfg_test() -> TokenStream {
     let is_case = std::env::args().any(|argument| argument == "trybuild");
     if is_case {
         TokenStream::new()
@@ -136,8 +140,8 @@ pub(crate) fn in_tests() -> TokenStream {
 }
 
 /// Generates the entry `ty { fields }` in the link-time table `table`.
-pub(crate) fn entry(table: &str, ty: &str, fields: &TokenStream) -> TokenStream {
-    let private = private();
+pub(crate) fn table_entry(table: &str, ty: &str, fields: &TokenStream) -> TokenStream {
+    let private = private_alias();
     let [table, ty] = [table, ty].map(|name| Ident::new(name, Span::call_site()));
     quote! {
         #[#private::linkme::distributed_slice(#private::#table)]
@@ -170,7 +174,7 @@ mod tests {
             ("metadata=1f", None),
         ] {
             let rustc = ["rustc", "--extern", argument].map(str::to_owned);
-            assert_eq!(dependency(&rustc, "peer"), name, "{argument}");
+            assert_eq!(dependency_name(&rustc, "peer"), name, "{argument}");
         }
     }
 
@@ -184,7 +188,10 @@ mod tests {
         ]
         .map(str::to_owned);
         assert_eq!(
-            [dependency(&rustc, "peer_node"), dependency(&rustc, "peer")],
+            [
+                dependency_name(&rustc, "peer_node"),
+                dependency_name(&rustc, "peer")
+            ],
             [Some("node"), Some("peer")]
         );
     }

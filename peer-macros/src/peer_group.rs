@@ -6,14 +6,14 @@ use quote::quote;
 use syn::parse::{ParseStream, Parser as _};
 use syn::{Attribute, Token, Visibility};
 
-use crate::arguments::Arguments;
-use crate::errors::Errors;
+use crate::arguments::MacroArguments;
+use crate::errors::MacroErrors;
 use crate::{argument_values, hook, path};
 
-const WARNINGS: [&str; 2] = ["strict", "allow = [\"panic\"]"];
+const WARNING_ARGUMENTS: [&str; 2] = ["strict", "allow = [\"panic\"]"];
 
 pub(crate) fn expand(arguments: TokenStream, item: TokenStream) -> TokenStream {
-    let mut errors = Errors::default();
+    let mut errors = MacroErrors::default();
     let known = [
         "parallel",
         "sequence",
@@ -21,19 +21,19 @@ pub(crate) fn expand(arguments: TokenStream, item: TokenStream) -> TokenStream {
         "timetrap = \"30s\"",
         "weight = 3",
         "network",
-        path::CRATE,
+        path::CRATE_ARGUMENT,
     ];
-    let known = [&known[..], &WARNINGS, &argument_values::REPEATS];
-    let arguments = Arguments::read("#[peer_group]", arguments, &known.concat(), &mut errors);
-    let fields = argument_values::fields(&arguments, &mut errors);
+    let known = [&known[..], &WARNING_ARGUMENTS, &argument_values::REPEATS];
+    let arguments = MacroArguments::parse("#[peer_group]", arguments, &known.concat(), &mut errors);
+    let fields = argument_values::entry_fields(&arguments, &mut errors);
     if let (Some(sequence), Some(_)) = (arguments.get("sequence"), arguments.get("parallel")) {
-        errors.at(
+        errors.add_at(
             sequence,
             "a group cannot be both `sequence` and `parallel`: remove one",
         );
     }
-    let import = path::import(&path::face(&arguments, &mut errors));
-    let module = module
+    let import = path::import_private(&path::peer_crate_path(&arguments, &mut errors));
+    let module = parse_module
         .parse2(item.clone())
         .map_err(|error| errors.add(error))
         .ok();
@@ -41,11 +41,11 @@ pub(crate) fn expand(arguments: TokenStream, item: TokenStream) -> TokenStream {
         return quote!(#item #errors);
     };
     let (private, in_tests, place) = (
-        path::private(),
-        path::in_tests(),
-        path::place_of(name.span()),
+        path::private_alias(),
+        path::cfg_test(),
+        path::source_location(name.span()),
     );
-    let entry = path::entry(
+    let entry = path::table_entry(
         "GROUPS",
         "Group",
         &quote! {
@@ -56,7 +56,7 @@ pub(crate) fn expand(arguments: TokenStream, item: TokenStream) -> TokenStream {
         },
     );
     let content = content.stream();
-    let hooks = hook::by_name(content.clone(), &import, &mut errors);
+    let hooks = hook::entries_for_named_hooks(content.clone(), &import, &mut errors);
     if !errors.is_empty() {
         return quote!(#item #errors);
     }
@@ -74,7 +74,7 @@ pub(crate) fn expand(arguments: TokenStream, item: TokenStream) -> TokenStream {
 
 /// Parses a module into three parts: the tokens before its name, its name, and its unparsed
 /// content.
-fn module(input: ParseStream<'_>) -> syn::Result<(TokenStream, Ident, Group)> {
+fn parse_module(input: ParseStream<'_>) -> syn::Result<(TokenStream, Ident, Group)> {
     let attributes = input.call(Attribute::parse_outer)?;
     let visibility: Visibility = input.parse()?;
     if !input.peek(Token![mod]) {
@@ -96,20 +96,24 @@ fn module(input: ParseStream<'_>) -> syn::Result<(TokenStream, Ident, Group)> {
 
 /// Expands the arguments of `peer::main!(timetrap = "30s", weight = 3)`, which follow `$crate`.
 pub(crate) fn expand_suite(input: TokenStream) -> TokenStream {
-    let (face, arguments) = path::split_face(input);
-    let mut errors = Errors::default();
+    let (face, arguments) = path::split_crate_path(input);
+    let mut errors = MacroErrors::default();
     let known = [
         &["timetrap = \"30s\"", "weight = 3", "network"][..],
-        &WARNINGS,
+        &WARNING_ARGUMENTS,
     ]
     .concat();
-    let arguments = Arguments::read("peer::main!", arguments, &known, &mut errors);
-    let fields = argument_values::fields(&arguments, &mut errors);
+    let arguments = MacroArguments::parse("peer::main!", arguments, &known, &mut errors);
+    let fields = argument_values::entry_fields(&arguments, &mut errors);
     if fields.is_empty() {
         return quote!(#errors);
     }
-    let (private, in_tests, import) = (path::private(), path::in_tests(), path::import(&face));
-    let entry = path::entry(
+    let (private, in_tests, import) = (
+        path::private_alias(),
+        path::cfg_test(),
+        path::import_private(&face),
+    );
+    let entry = path::table_entry(
         "GROUPS",
         "Group",
         &quote!(#fields ..#private::Group::DEFAULT),
@@ -144,7 +148,7 @@ mod tests {
             .expect("it ends with a brace")
             .trim_end();
         assert!(text.contains(unclosed) && text.ends_with('}'), "{text}");
-        let private = path::private();
+        let private = path::private_alias();
         let fields = quote! {
             sequence: true,
             shuffle: true,

@@ -9,13 +9,13 @@ use quote::{quote, quote_spanned};
 use syn::spanned::Spanned;
 use syn::{Attribute, Type};
 
-use crate::arguments::{Argument, Arguments};
-use crate::attributes::Attributes;
-use crate::errors::Errors;
-use crate::function::{Function, Registered, ends};
+use crate::arguments::{MacroArgument, MacroArguments};
+use crate::attributes::TestAttributes;
+use crate::errors::MacroErrors;
+use crate::function::{AnnotatedFunction, EntryParts, first_and_last_span};
 use crate::{argument_values, path};
 
-const KNOWN: [&str; 23] = [
+const KNOWN_ARGUMENTS: [&str; 23] = [
     "nodes = 4",
     "versions(\"v1.2\", \"self\")",
     "everywhere",
@@ -38,26 +38,27 @@ const KNOWN: [&str; 23] = [
     "fillable",
     "incremental_syncs",
     "ports = [\"client\", \"raft\"]",
-    path::CRATE,
+    path::CRATE_ARGUMENT,
 ];
 
 pub(crate) fn expand(written: TokenStream, item: TokenStream) -> TokenStream {
-    let mut errors = Errors::default();
+    let mut errors = MacroErrors::default();
     let known = [
-        &KNOWN[..],
+        &KNOWN_ARGUMENTS[..],
         &argument_values::START_OPTIONS,
         &argument_values::REPEATS,
     ]
     .concat();
-    let arguments = Arguments::read("#[peer_test]", written.clone(), &known, &mut errors);
-    let fields = argument_values::fields(&arguments, &mut errors);
+    let arguments = MacroArguments::parse("#[peer_test]", written.clone(), &known, &mut errors);
+    let fields = argument_values::entry_fields(&arguments, &mut errors);
     check_arguments(&arguments, &mut errors);
-    let face = path::face(&arguments, &mut errors);
-    let Some(mut function) = Function::read("#[peer_test]", item.clone(), &mut errors) else {
+    let face = path::peer_crate_path(&arguments, &mut errors);
+    let Some(mut function) = AnnotatedFunction::parse("#[peer_test]", item.clone(), &mut errors)
+    else {
         return quote!(#item #errors);
     };
     if function.attributes.iter().any(makes_cases) {
-        let Function {
+        let AnnotatedFunction {
             attributes,
             visibility,
             signature,
@@ -65,10 +66,10 @@ pub(crate) fn expand(written: TokenStream, item: TokenStream) -> TokenStream {
         } = function;
         return quote!(#(#attributes)* #[#face::test(#written)] #visibility #signature #body);
     }
-    let sorted = Attributes::sort(&function.attributes, &mut errors);
-    check(&function, &sorted, &arguments, &mut errors);
+    let sorted = TestAttributes::sort(&function.attributes, &mut errors);
+    check_function(&function, &sorted, &arguments, &mut errors);
     if errors.is_empty() {
-        return test(&function, &sorted, &arguments, &fields, &face);
+        return generate_test(&function, &sorted, &arguments, &fields, &face);
     }
     // Remove the test-only attributes, which would cause further compile errors on a plain
     // function.
@@ -79,25 +80,25 @@ pub(crate) fn expand(written: TokenStream, item: TokenStream) -> TokenStream {
 }
 
 /// Returns the argument that makes the test boot nodes: `nodes`, or else `versions`.
-fn nodes(arguments: &Arguments) -> Option<&Argument> {
+fn nodes_argument(arguments: &MacroArguments) -> Option<&MacroArgument> {
     arguments.get("nodes").or_else(|| arguments.get("versions"))
 }
 
 /// Rejects arguments that have no meaning without another one.
-fn check_arguments(arguments: &Arguments, errors: &mut Errors) {
-    let has_nodes = nodes(arguments).is_some();
+fn check_arguments(arguments: &MacroArguments, errors: &mut MacroErrors) {
+    let has_nodes = nodes_argument(arguments).is_some();
     match (arguments.get("exec"), arguments.get("versions")) {
         (None, Some(versions)) => {
-            errors.at(
+            errors.add_at(
                 &versions.name,
                 "`versions` needs a program: add `exec = env!(\"CARGO_BIN_EXE_mydb\")`",
             );
         }
         (Some(exec), _) if !has_nodes => {
-            errors.at(&exec.name, "`exec` needs nodes: add `nodes = 3`")
+            errors.add_at(&exec.name, "`exec` needs nodes: add `nodes = 3`")
         }
         (Some(exec), _) if arguments.get("everywhere").is_some() => {
-            errors.at(
+            errors.add_at(
                 &exec.name,
                 "`everywhere` runs the body of this test in each node, but the executable that \
                 `exec` names does not contain that body: remove `exec` or `everywhere`",
@@ -112,12 +113,12 @@ fn check_arguments(arguments: &Arguments, errors: &mut Errors) {
     .filter_map(|name| arguments.get(name))
     {
         if !has_nodes {
-            errors.at(
+            errors.add_at(
                 &option.name,
                 format!("`{}` needs nodes: add `nodes = 3`", option.name),
             );
         } else if option.name == "program" && arguments.get("everywhere").is_some() {
-            errors.at(
+            errors.add_at(
                 &option.name,
                 "`everywhere` runs the body of this test in each node, but a peer started with \
                 `program` cannot run test code: remove `program` or `everywhere`",
@@ -125,13 +126,13 @@ fn check_arguments(arguments: &Arguments, errors: &mut Errors) {
         }
     }
     if let Some(everywhere) = arguments.get("everywhere").filter(|_| !has_nodes) {
-        errors.at(
+        errors.add_at(
             everywhere,
             "`everywhere` needs nodes: write `#[peer_test(nodes = 3, everywhere)]`",
         );
     }
     if let Some(own_dirs) = arguments.get("own_dirs").filter(|_| !has_nodes) {
-        errors.at(
+        errors.add_at(
             own_dirs,
             "`own_dirs` needs nodes: add `nodes = 4`, or write `ct_peer!({ own_dir: true })`",
         );
@@ -140,7 +141,7 @@ fn check_arguments(arguments: &Arguments, errors: &mut Errors) {
         .get("flavor")
         .is_none_or(|flavor| flavor.value.to_string() == "\"current_thread\"");
     if let Some(threads) = arguments.get("worker_threads").filter(|_| current_thread) {
-        errors.at(
+        errors.add_at(
             threads,
             "only a multi-threaded runtime has worker threads: add `flavor = \"multi_thread\"`",
         );
@@ -150,16 +151,19 @@ fn check_arguments(arguments: &Arguments, errors: &mut Errors) {
 /// Whether the attribute generates several test cases from the function, as `#[rstest]` does. Such
 /// an attribute must expand before `#[peer_test]`, which is then applied to each case.
 fn makes_cases(attribute: &Attribute) -> bool {
-    matches!(&*name_of(attribute), "rstest" | "test_case" | "test_matrix")
+    matches!(
+        &*attribute_name(attribute),
+        "rstest" | "test_case" | "test_matrix"
+    )
 }
 
 /// Whether the attribute itself makes a test, as `#[test]` and `#[tokio::test]` do.
 fn makes_a_test(attribute: &Attribute) -> bool {
-    matches!(&*name_of(attribute), "test" | "peer_test")
+    matches!(&*attribute_name(attribute), "test" | "peer_test")
 }
 
 /// The last segment of the attribute's path.
-fn name_of(attribute: &Attribute) -> String {
+fn attribute_name(attribute: &Attribute) -> String {
     attribute
         .path()
         .segments
@@ -170,7 +174,7 @@ fn name_of(attribute: &Attribute) -> String {
 
 /// Whether another macro generated the function. The check searches the function body for `helper`,
 /// an identifier that occurs in the code that the other macro generates.
-fn was_written_by(function: &Function, helper: &str) -> bool {
+fn was_written_by(function: &AnnotatedFunction, helper: &str) -> bool {
     function.body.to_string().contains(helper)
 }
 
@@ -181,7 +185,12 @@ fn needs_a_test(attribute: &Attribute) -> bool {
             .any(|name| attribute.path().is_ident(name))
 }
 
-fn check(function: &Function, sorted: &Attributes, arguments: &Arguments, errors: &mut Errors) {
+fn check_function(
+    function: &AnnotatedFunction,
+    sorted: &TestAttributes,
+    arguments: &MacroArguments,
+    errors: &mut MacroErrors,
+) {
     function.check(errors);
     if let Some(other) = function
         .attributes
@@ -201,14 +210,14 @@ fn check(function: &Function, sorted: &Attributes, arguments: &Arguments, errors
             }
             false => "`#[peer_test]` already makes this function a test: remove this attribute",
         };
-        errors.at(other, remedy);
+        errors.add_at(other, remedy);
     }
     function.check_not_const(errors);
     if let Some(flavor) = arguments
         .get("flavor")
         .filter(|_| function.signature.asyncness.is_none())
     {
-        errors.at(
+        errors.add_at(
             flavor,
             "a synchronous test has no runtime: remove `flavor`, or write `async fn`",
         );
@@ -216,17 +225,17 @@ fn check(function: &Function, sorted: &Attributes, arguments: &Arguments, errors
     let is_serial = ["local_async_serial_core", "local_serial_core"]
         .iter()
         .any(|name| was_written_by(function, name));
-    let nodes = nodes(arguments).filter(|_| is_serial);
+    let nodes = nodes_argument(arguments).filter(|_| is_serial);
     let serial = function
         .attributes
         .iter()
-        .find(|attribute| name_of(attribute) == "serial");
+        .find(|attribute| attribute_name(attribute) == "serial");
     let serial = serial.filter(|_| function.parameters().next().is_some());
     if let Some(place) = nodes
         .map(|nodes| quote!(#nodes))
         .or_else(|| serial.map(|serial| quote!(#serial)))
     {
-        errors.at(
+        errors.add_at(
             place,
             "`#[serial]` does not work for tests with parameters: write `#[peer_test(exclusive)]` \
              instead",
@@ -234,10 +243,10 @@ fn check(function: &Function, sorted: &Attributes, arguments: &Arguments, errors
     }
     let is_unit = |ty: &&Type| matches!(ty, Type::Tuple(tuple) if tuple.elems.is_empty());
     if let Some(result) = function
-        .result()
+        .return_type()
         .filter(|ty| sorted.may_panic && !is_unit(ty))
     {
-        errors.at(
+        errors.add_at(
             result,
             "a test with `#[should_panic]` cannot return a value: remove the return type, or \
             `#[should_panic]`",
@@ -245,16 +254,16 @@ fn check(function: &Function, sorted: &Attributes, arguments: &Arguments, errors
     }
 }
 
-fn test(
-    function: &Function,
-    sorted: &Attributes,
-    arguments: &Arguments,
+fn generate_test(
+    function: &AnnotatedFunction,
+    sorted: &TestAttributes,
+    arguments: &MacroArguments,
     fields: &TokenStream,
     face: &TokenStream,
 ) -> TokenStream {
-    let (private, in_tests) = (path::private(), path::in_tests());
-    let (import, private_of_face) = (path::import(face), path::private_of(face));
-    let nodes = nodes(arguments);
+    let (private, in_tests) = (path::private_alias(), path::cfg_test());
+    let (import, private_of_face) = (path::import_private(face), path::private_module_path(face));
+    let nodes = nodes_argument(arguments);
     let (role, body) = if arguments.get("everywhere").is_some() {
         (quote!(#private::Role::Everywhere), quote!(Everywhere))
     } else {
@@ -267,25 +276,25 @@ fn test(
     // Use the span of the return type, so that the compile error for an invalid return type points
     // to it.
     let result = function
-        .result()
-        .map_or_else(Span::call_site, |result| ends(result).0);
-    let there = path::private_at(result);
+        .return_type()
+        .map_or_else(Span::call_site, |result| first_and_last_span(result).0);
+    let there = path::private_alias_at(result);
     let outcome = quote_spanned!(result=> #there::outcome);
-    let Registered {
+    let EntryParts {
         checks,
         requires,
         run,
-    } = function.registered(&role, &outcome, &quote!(BodyFuture));
+    } = function.entry_parts(&role, &outcome, &quote!(BodyFuture));
     let check_nodes = nodes
         .filter(|_| arguments.get("everywhere").is_none())
         .map(|nodes| {
-            let (start, end) = ends(nodes);
-            let private = path::private_at(start);
+            let (start, end) = first_and_last_span(nodes);
+            let private = path::private_alias_at(start);
             let check = quote_spanned!(start=> #private::Requirement::check_nodes);
             let list = quote_spanned!(end=> (#requires));
             quote!(const _: () = #check #list;)
         });
-    let Attributes {
+    let TestAttributes {
         test,
         cfg,
         body: on_body,
@@ -293,7 +302,7 @@ fn test(
         should_panic,
         ..
     } = sorted;
-    let Function {
+    let AnnotatedFunction {
         visibility,
         signature,
         body: block,
@@ -302,11 +311,11 @@ fn test(
     let (ident, name, place) = (
         &signature.ident,
         function.name(),
-        path::place_of(signature.ident.span()),
+        path::source_location(signature.ident.span()),
     );
     let is_synchronous = signature.asyncness.is_none();
     let parameters = function.parameter_names();
-    let entry = path::entry(
+    let entry = path::table_entry(
         "TESTS",
         "Test",
         &quote! {
@@ -370,7 +379,7 @@ mod tests {
             let x = 1 + 1;
         });
         let text = expand(arguments, quote!(async fn adds(nodes: Nodes) #body)).to_string();
-        let private = path::private();
+        let private = path::private_alias();
         let fields = quote! {
             nodes: 4u32,
             connection: #private::Connection::Tcp(0),

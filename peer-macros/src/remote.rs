@@ -4,29 +4,29 @@ use proc_macro2::{Delimiter, Group, TokenStream, TokenTree};
 use quote::{ToTokens as _, quote, quote_spanned};
 use syn::spanned::Spanned;
 
-use crate::arguments::Arguments;
-use crate::errors::Errors;
-use crate::function::Function;
+use crate::arguments::MacroArguments;
+use crate::errors::MacroErrors;
+use crate::function::AnnotatedFunction;
 use crate::path;
 
 /// The maximum number of arguments: the length of the longest tuple for which both serde and std
 /// implement their traits.
-const MOST_ARGUMENTS: usize = 12;
+const MAX_ARGUMENTS: usize = 12;
 
 /// Expands `#[remote]`. `package` is the crate through which the user reached the macro: `peer` or
 /// `peer-node`.
 pub(crate) fn expand(package: &str, arguments: TokenStream, item: TokenStream) -> TokenStream {
-    let mut errors = Errors::default();
-    let arguments = Arguments::read(
+    let mut errors = MacroErrors::default();
+    let arguments = MacroArguments::parse(
         "#[remote]",
         arguments,
-        &[path::CRATE, "erlang = \"mydb_admin\""],
+        &[path::CRATE_ARGUMENT, "erlang = \"mydb_admin\""],
         &mut errors,
     );
-    let import = path::import(&path::path_of(package, &arguments, &mut errors));
-    let entry = Function::read("#[remote]", item.clone(), &mut errors).map(|function| {
+    let import = path::import_private(&path::crate_path_of(package, &arguments, &mut errors));
+    let entry = AnnotatedFunction::parse("#[remote]", item.clone(), &mut errors).map(|function| {
         check(&function, &mut errors);
-        entry(&function, &arguments, &import)
+        remote_entry(&function, &arguments, &import)
     });
     if !errors.is_empty() {
         return quote!(#item #errors);
@@ -40,44 +40,44 @@ pub(crate) fn expand(package: &str, arguments: TokenStream, item: TokenStream) -
 
 /// Rejects argument and result types that would otherwise cause a confusing compile error. Other
 /// invalid types are left to the compiler, which reports that they lack serde's traits.
-fn check(function: &Function, errors: &mut Errors) {
+fn check(function: &AnnotatedFunction, errors: &mut MacroErrors) {
     function.check(errors);
-    if let Some(parameter) = function.parameters().nth(MOST_ARGUMENTS) {
-        errors.at(
+    if let Some(parameter) = function.parameters().nth(MAX_ARGUMENTS) {
+        errors.add_at(
             parameter,
             format!(
-                "a remote function takes at most {MOST_ARGUMENTS} arguments: put some into a struct"
+                "a remote function takes at most {MAX_ARGUMENTS} arguments: put some into a struct"
             ),
         );
     }
     for ty in function
         .parameters()
         .map(|parameter| &*parameter.ty)
-        .chain(function.result())
+        .chain(function.return_type())
     {
         check_type(ty.to_token_stream(), errors);
     }
 }
 
-fn check_type(ty: TokenStream, errors: &mut Errors) {
+fn check_type(ty: TokenStream, errors: &mut MacroErrors) {
     for token in ty {
         match &token {
             TokenTree::Group(group) => check_type(group.stream(), errors),
             TokenTree::Punct(sign) if sign.as_char() == '&' => {
-                errors.at(
+                errors.add_at(
                     token,
                     "a call cannot send a reference to another process: use an owned type, such as \
                      `String` for `&str`",
                 );
             }
             TokenTree::Ident(word) if word == "impl" => {
-                errors.at(
+                errors.add_at(
                     token,
                     "a remote function needs concrete types: replace `impl` with a concrete type \
                      (to return a future, write `async fn`)",
                 );
             }
-            TokenTree::Ident(word) if word == "_" => errors.at(
+            TokenTree::Ident(word) if word == "_" => errors.add_at(
                 token,
                 "a call can only send owned data: use a concrete type or the lifetime `'static` in \
                  place of `_`",
@@ -89,13 +89,17 @@ fn check_type(ty: TokenStream, errors: &mut Errors) {
 
 /// Generates the function's entry in the table of remote functions. A node looks it up by type
 /// name, or by module and name.
-fn entry(function: &Function, arguments: &Arguments, import: &TokenStream) -> TokenStream {
-    let private = path::private();
-    let conditions = function.conditions();
+fn remote_entry(
+    function: &AnnotatedFunction,
+    arguments: &MacroArguments,
+    import: &TokenStream,
+) -> TokenStream {
+    let private = path::private_alias();
+    let conditions = function.cfg_attributes();
     let assertions = assertions(function);
-    let place = path::place_of(function.signature.ident.span());
+    let place = path::source_location(function.signature.ident.span());
     let name = function.name();
-    let signature = signature(function);
+    let signature = signature_text(function);
     let callee = function.callee();
     let tuple = tuple_of_arguments(function);
     let inferred = inferred_function(function);
@@ -107,7 +111,7 @@ fn entry(function: &Function, arguments: &Arguments, import: &TokenStream) -> To
         Some(_) => (quote!(Async), quote!(answer_async)),
         None => (quote!(Sync), quote!(answer)),
     };
-    let entry = path::entry(
+    let entry = path::table_entry(
         "REMOTE_FUNCTIONS",
         "RemoteFunction",
         &quote! {
@@ -133,7 +137,7 @@ fn entry(function: &Function, arguments: &Arguments, import: &TokenStream) -> To
 }
 
 /// The signature as text, with roughly the spaces that rustfmt writes.
-fn signature(function: &Function) -> String {
+fn signature_text(function: &AnnotatedFunction) -> String {
     let mut text = function.signature.to_token_stream().to_string();
     for sign in ["::", "<", ">", "&"] {
         text = text.replace(&format!("{sign} "), sign);
@@ -148,20 +152,20 @@ fn signature(function: &Function) -> String {
 
 /// Generates code that requires serde's traits for the argument and result types, so that the
 /// compiler reports each invalid type at the function's definition.
-fn assertions(function: &Function) -> TokenStream {
+fn assertions(function: &AnnotatedFunction) -> TokenStream {
     let arguments = function.parameters().map(|parameter| {
-        let (ty, private) = (&parameter.ty, path::private_at(parameter.ty.span()));
+        let (ty, private) = (&parameter.ty, path::private_alias_at(parameter.ty.span()));
         quote_spanned!(ty.span()=> #private::assert_sendable::<#ty>();)
     });
-    let result = function.result().map(|ty| {
-        let private = path::private_at(ty.span());
+    let result = function.return_type().map(|ty| {
+        let private = path::private_alias_at(ty.span());
         quote_spanned!(ty.span()=> #private::assert_returnable::<#ty, _>();)
     });
     quote!(const _: fn() = || { #(#arguments)* #result };)
 }
 
 /// The types of the arguments as a tuple, with the span of the argument list.
-fn tuple_of_arguments(function: &Function) -> TokenStream {
+fn tuple_of_arguments(function: &AnnotatedFunction) -> TokenStream {
     let arguments = function.parameters().map(|parameter| &parameter.ty);
     let mut tuple = Group::new(Delimiter::Parenthesis, quote!(#(#arguments,)*));
     tuple.set_span(function.signature.paren_token.span.join());
@@ -171,9 +175,9 @@ fn tuple_of_arguments(function: &Function) -> TokenStream {
 /// Generates the `_` placeholder for the function's type in a list of generic arguments. The
 /// placeholder gets the span of the return type, because only an invalid return type can cause an
 /// error there.
-fn inferred_function(function: &Function) -> TokenStream {
+fn inferred_function(function: &AnnotatedFunction) -> TokenStream {
     let span = function
-        .result()
+        .return_type()
         .map_or(function.callee().span(), Spanned::span);
     quote_spanned!(span=> _)
 }
@@ -206,10 +210,11 @@ mod tests {
             "async fn lookup(key: String, deep: bool) -> Result<Option<String>, std::io::Error>",
             "const fn id(value: [u8; 16]) -> [u8; 16]",
         ] {
-            let mut errors = Errors::default();
+            let mut errors = MacroErrors::default();
             let item = format!("{written} {{}}").parse().expect("tokens");
-            let function = Function::read("#[remote]", item, &mut errors).expect("a function");
-            assert_eq!(signature(&function), written);
+            let function =
+                AnnotatedFunction::parse("#[remote]", item, &mut errors).expect("a function");
+            assert_eq!(signature_text(&function), written);
         }
     }
 

@@ -5,34 +5,35 @@ use proc_macro2::{Span, TokenStream, TokenTree};
 use quote::{ToTokens, format_ident, quote, quote_spanned};
 use syn::{FnArg, Pat, Signature, Type, parse_quote};
 
-use crate::arguments::Arguments;
-use crate::errors::Errors;
-use crate::function::{Function, ends};
+use crate::arguments::MacroArguments;
+use crate::errors::MacroErrors;
+use crate::function::{AnnotatedFunction, first_and_last_span};
 use crate::{argument_values, path};
 
 pub(crate) fn expand(arguments: TokenStream, item: TokenStream) -> TokenStream {
-    let mut errors = Errors::default();
-    let arguments = Arguments::read(
+    let mut errors = MacroErrors::default();
+    let arguments = MacroArguments::parse(
         "#[shared]",
         arguments,
-        &["timetrap = \"10m\"", path::CRATE],
+        &["timetrap = \"10m\"", path::CRATE_ARGUMENT],
         &mut errors,
     );
-    let face = path::face(&arguments, &mut errors);
-    let timetrap =
-        Some(argument_values::fields(&arguments, &mut errors)).filter(|field| !field.is_empty());
+    let face = path::peer_crate_path(&arguments, &mut errors);
+    let timetrap = Some(argument_values::entry_fields(&arguments, &mut errors))
+        .filter(|field| !field.is_empty());
     let timetrap = timetrap.unwrap_or_else(|| quote!(timetrap: ::core::option::Option::None,));
-    let expanded = Function::read("#[shared]", item.clone(), &mut errors).map(|function| {
-        function.check(&mut errors);
-        function.check_not_const(&mut errors);
-        if let Some(word) = find(function.signature.to_token_stream(), "Self") {
-            errors.at(
-                word,
-                "a shared function cannot use `Self`: write the name of the type",
-            );
-        }
-        wrapped(&function, &face, &timetrap, &mut errors)
-    });
+    let expanded =
+        AnnotatedFunction::parse("#[shared]", item.clone(), &mut errors).map(|function| {
+            function.check(&mut errors);
+            function.check_not_const(&mut errors);
+            if let Some(word) = find_token(function.signature.to_token_stream(), "Self") {
+                errors.add_at(
+                    word,
+                    "a shared function cannot use `Self`: write the name of the type",
+                );
+            }
+            generate_wrapper(&function, &face, &timetrap, &mut errors)
+        });
     if errors.is_empty() {
         quote!(#expanded)
     } else {
@@ -40,19 +41,19 @@ pub(crate) fn expand(arguments: TokenStream, item: TokenStream) -> TokenStream {
     }
 }
 
-fn wrapped(
-    function: &Function,
+fn generate_wrapper(
+    function: &AnnotatedFunction,
     face: &TokenStream,
     timetrap: &TokenStream,
-    errors: &mut Errors,
+    errors: &mut MacroErrors,
 ) -> TokenStream {
-    let Function {
+    let AnnotatedFunction {
         attributes,
         visibility,
         signature,
         body,
     } = function;
-    let (private, import) = (path::private(), path::import(face));
+    let (private, import) = (path::private_alias(), path::import_private(face));
     let (mut outer, inner) = (
         signature.clone(),
         Signature {
@@ -72,14 +73,14 @@ fn wrapped(
         };
         *parameter.pat = parse_quote!(#name);
         names.push(name);
-        decoded.push(decode(&parameter.ty, at, errors));
+        decoded.push(decode_parameter(&parameter.ty, at, errors));
     }
     let (result, span) = function
-        .result()
+        .return_type()
         .map_or((quote!(()), Span::call_site()), |ty| {
-            (quote!(#ty), ends(ty).0)
+            (quote!(#ty), first_and_last_span(ty).0)
         });
-    let there = path::private_at(span);
+    let there = path::private_alias_at(span);
     let convert = quote_spanned!(span=> #there::SharedResult::<#result>);
     let call = quote!(#private::call_shared(&__SHARED, ::std::vec![#(#private::encode_argument(&#names)),*]));
     let (run, reply) = match signature.asyncness {
@@ -89,7 +90,10 @@ fn wrapped(
             quote!(#face::block_on(#call)),
         ),
     };
-    let (name, place) = (function.name(), path::place_of(signature.ident.span()));
+    let (name, place) = (
+        function.name(),
+        path::source_location(signature.ident.span()),
+    );
     let (run, reply) = (
         quote_spanned!(span=> #convert::encode(#run)),
         quote_spanned!(span=> #convert::decode(&__SHARED, #reply)),
@@ -116,22 +120,22 @@ fn wrapped(
 }
 
 /// Generates the value of the parameter at the index `at`.
-fn decode(ty: &Type, at: usize, errors: &mut Errors) -> TokenStream {
-    let private = path::private();
+fn decode_parameter(ty: &Type, at: usize, errors: &mut MacroErrors) -> TokenStream {
+    let private = path::private_alias();
     match ty {
-        Type::Group(group) => return decode(&group.elem, at, errors),
-        _ if find(ty.to_token_stream().into_iter().skip(1).collect(), "&").is_some() => {
-            errors.at(
+        Type::Group(group) => return decode_parameter(&group.elem, at, errors),
+        _ if find_token(ty.to_token_stream().into_iter().skip(1).collect(), "&").is_some() => {
+            errors.add_at(
                 ty,
                 "only a whole argument can be a reference: write an owned type inside, as in \
                  `&[String]`",
             );
         }
         Type::ImplTrait(_) => {
-            errors.at(ty, "this function cannot be generic: write a concrete type")
+            errors.add_at(ty, "this function cannot be generic: write a concrete type")
         }
         Type::Reference(it) if it.mutability.is_some() => {
-            errors.at(
+            errors.add_at(
                 ty,
                 "a shared function gets a copy of its arguments: remove `mut`",
             );
@@ -147,9 +151,9 @@ fn decode(ty: &Type, at: usize, errors: &mut Errors) -> TokenStream {
     quote!(#private::decode_argument::<#ty>(&__arguments[#at])?)
 }
 
-fn find(tokens: TokenStream, text: &str) -> Option<TokenTree> {
+fn find_token(tokens: TokenStream, text: &str) -> Option<TokenTree> {
     tokens.into_iter().find_map(|token| match token {
-        TokenTree::Group(group) => find(group.stream(), text),
+        TokenTree::Group(group) => find_token(group.stream(), text),
         token => (token.to_string() == text).then_some(token),
     })
 }

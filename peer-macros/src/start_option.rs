@@ -4,18 +4,18 @@ use proc_macro2::{Ident, TokenStream};
 use quote::{quote, quote_spanned};
 use syn::{Expr, ExprClosure, Lit, Stmt};
 
-use crate::errors::Errors;
+use crate::errors::MacroErrors;
 use crate::path;
 
 /// Generates `.key(value)`. The compiler reports an unknown key as a missing method.
-pub(crate) fn call(key: &Ident, value: &Expr) -> TokenStream {
+pub(crate) fn method_call(key: &Ident, value: &Expr) -> TokenStream {
     let value = match value {
         Expr::Tuple(pair) if key == "env_var" => {
             let pair = &pair.elems;
             quote!(#pair)
         }
-        Expr::Array(list) if key == "args" => arguments(list.elems.iter()),
-        Expr::Lit(literal) => variant(key, &literal.lit).unwrap_or_else(|| quote!(#value)),
+        Expr::Array(list) if key == "args" => argument_array(list.elems.iter()),
+        Expr::Lit(literal) => enum_variant(key, &literal.lit).unwrap_or_else(|| quote!(#value)),
         _ => quote!(#value),
     };
     quote_spanned!(key.span()=> .#key(#value))
@@ -23,9 +23,13 @@ pub(crate) fn call(key: &Ident, value: &Expr) -> TokenStream {
 
 /// Generates a statement that sets an option for one node. The statement applies the user's closure
 /// to the generated variable `__member`, and stores the result in `__options`.
-pub(crate) fn for_member(key: &Ident, closure: &ExprClosure, errors: &mut Errors) -> TokenStream {
+pub(crate) fn for_member(
+    key: &Ident,
+    closure: &ExprClosure,
+    errors: &mut MacroErrors,
+) -> TokenStream {
     if closure.inputs.len() != 1 {
-        errors.at(
+        errors.add_at(
             closure,
             format!("the closure receives one `&Member`: write `{key} = |node| ..`"),
         );
@@ -40,13 +44,13 @@ pub(crate) fn for_member(key: &Ident, closure: &ExprClosure, errors: &mut Errors
         },
         body => (&[][..], body),
     };
-    let (parameter, call) = (closure.inputs.first(), call(key, value));
+    let (parameter, call) = (closure.inputs.first(), method_call(key, value));
     quote!(let __options = { let #parameter = __member; #(#before)* __options #call };)
 }
 
 /// Generates an `OsString` array from command-line arguments, which can have different types.
-pub(crate) fn arguments<'a>(elements: impl ExactSizeIterator<Item = &'a Expr>) -> TokenStream {
-    let (private, count) = (path::private(), elements.len());
+pub(crate) fn argument_array<'a>(elements: impl ExactSizeIterator<Item = &'a Expr>) -> TokenStream {
+    let (private, count) = (path::private_alias(), elements.len());
     let elements = elements.map(|element| quote!(#private::Argument(#element).os_string()));
     quote!({
         #[allow(unused_imports)]
@@ -57,8 +61,8 @@ pub(crate) fn arguments<'a>(elements: impl ExactSizeIterator<Item = &'a Expr>) -
 
 /// Converts a string value such as `peer_down = "crash"` to the enum variant that it names. Returns
 /// `None` for other values.
-fn variant(key: &Ident, value: &Lit) -> Option<TokenStream> {
-    let private = path::private();
+fn enum_variant(key: &Ident, value: &Lit) -> Option<TokenStream> {
+    let private = path::private_alias();
     let Lit::Str(text) = value else { return None };
     Some(match (key.to_string().as_str(), text.value().as_str()) {
         ("peer_down", "stop") => quote!(#private::PeerDown::Stop),

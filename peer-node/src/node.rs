@@ -8,11 +8,11 @@ use peer_base::util::name;
 use serde::Serialize;
 
 use crate::api::codec::Encoding;
-use crate::api::mailbox::{Destination, Message, Recipient, Target};
+use crate::api::mailbox::{Destination, MailboxMessage, MessageTarget, Recipient};
 
 mod async_call;
 mod async_runtime;
-pub mod awaits;
+pub mod await_location;
 mod barrier;
 mod boot;
 mod call;
@@ -32,22 +32,22 @@ mod serve;
 #[cfg_attr(not(feature = "erlang"), path = "node/tunnel/none.rs")]
 mod tunnel;
 
-pub use async_call::RANK;
+pub use async_call::RANK_BODY;
 pub use barrier::barrier;
 pub use halt::{halt, on_stop, stopping};
 
 /// Whether this process was started as a node, but has not called `enter` yet.
 pub fn has_not_entered() -> bool {
-    boot::PREPARED.lock().is_some()
+    boot::PREPARED_NODE.lock().is_some()
 }
 
 /// Sends a postcard value of this library to a Rust origin. It uses a mailbox, so an older origin
 /// just ignores it.
-pub fn tell_origin(mailbox: &str, payload: Vec<u8>) {
+pub fn send_internal_to_origin(mailbox: &str, payload: Vec<u8>) {
     if let Some(node) = runtime::get().filter(|node| node.erlang.is_none()) {
-        let to = Target::Name(mailbox.to_owned());
-        node.post(
-            &Message {
+        let to = MessageTarget::Name(mailbox.to_owned());
+        node.send_mailbox_message(
+            &MailboxMessage {
                 to,
                 type_name: String::new(),
                 encoding: Encoding::Postcard,
@@ -107,10 +107,10 @@ pub fn enter() -> Node {
 /// }
 /// ```
 pub fn enter_booting() -> Node {
-    let prepared = boot::PREPARED.lock().take();
+    let prepared = boot::PREPARED_NODE.lock().take();
     if let Some(prepared) = prepared {
-        halt::has_main();
-        serve::serve_beside(prepared);
+        halt::record_has_main();
+        serve::serve_in_background(prepared);
     }
     Node { _private: () }
 }
@@ -140,8 +140,8 @@ impl Node {
     /// which can happen at any time after this call.
     pub fn started(&self) {
         if let Some(node) = runtime::get() {
-            node.started();
-            halt::main_started();
+            node.report_started();
+            halt::record_main_started();
         }
     }
 }
@@ -163,7 +163,7 @@ pub fn is_node() -> bool {
 /// assert!(peer::node::name().contains('@'));
 /// ```
 pub fn name() -> String {
-    name::own()
+    name::own_full_name()
 }
 
 /// The IP address at which the test and other nodes reach this process. In the origin, `Peer::ip`
@@ -271,11 +271,11 @@ impl Origin {
         let Destination { target, build } = to.into().0;
         let encoding = match node.erlang {
             Some(_) => Encoding::Term,
-            None => Encoding::of_message(build.unwrap_or(node.spec.build), node.spec.build),
+            None => Encoding::for_message(build.unwrap_or(node.spec.build), node.spec.build),
         };
 
         match route::encode(target, encoding, &message) {
-            Ok(message) => node.post(&message, true),
+            Ok(message) => node.send_mailbox_message(&message, true),
             Err(problem) => node.report_lost(&problem.to_string()),
         }
     }

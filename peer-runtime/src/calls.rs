@@ -4,13 +4,13 @@
 //! It may use `state`, and the subjects before that one in `lib.rs`.
 //! It neither starts nor stops a peer.
 
-pub mod backtraces;
 mod barrier;
 pub(crate) mod call;
 pub(crate) mod call_all;
 pub(crate) mod connection;
 mod first_failure;
 pub(crate) mod heartbeat;
-pub(crate) mod lost;
+pub(crate) mod lost_errors;
+pub mod node_queries;
 pub(crate) mod send;
-mod spawned;
+mod spawned_tasks;

@@ -18,9 +18,9 @@ mod stacks;
 mod tools;
 mod tunnel;
 
-pub(crate) use command::request;
+pub(crate) use command::base_spawn_request;
 pub(crate) use connection::attach;
 pub use eval::Eval;
 pub(crate) use prepare::{prepare, verify};
-pub(crate) use stacks::places;
+pub(crate) use stacks::blocked_call_stacks;
 pub(crate) use tunnel::attach as attach_tunnel;

@@ -9,7 +9,7 @@
 //! It may use `options`, `verdicts` and `process`.
 
 pub mod clock;
-pub mod device;
+pub mod disk;
 pub(crate) mod network;
-pub mod session;
-pub mod table;
+pub mod network_session;
+pub mod provider;

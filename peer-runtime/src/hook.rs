@@ -6,57 +6,57 @@
 use std::ffi::OsString;
 use std::sync::Arc;
 
-use peer_keeper::wire::KEEPER;
+use peer_keeper::wire::KEEPER_ARGUMENT;
 use peer_node::api::barrier::BarrierGate;
-use peer_node::api::mailbox::{DeliveryProblem, Mailboxes, Message};
+use peer_node::api::mailbox::{DeliveryProblem, MailboxMessage, Mailboxes};
 use peer_node::diag::error::Error;
-use peer_node::node::extension::{CapturedStack, Extension, PEER_EXTENSIONS};
+use peer_node::node::extension::{CapturedStack, PEER_EXTENSIONS, ProcessExtension};
 
-use crate::faults::table as faults;
+use crate::faults::provider as faults;
 use crate::process::client;
 use crate::{hosts, os, scope};
 
 /// Has one entry if the executable links `peer-harness`.
 #[linkme::distributed_slice]
-pub static PEER_HARNESS: [Harness];
+pub static PEER_HARNESS: [HarnessCallbacks];
 
-pub struct Harness {
+pub struct HarnessCallbacks {
     /// Runs before `main`. Returns whether this executable has tests.
     pub before_main: fn() -> bool,
     /// Runs before `main` in a process that does not become a node.
-    pub before_main_of_origin: fn(&os::Start, &[OsString]),
-    pub threads: scope::Threads,
+    pub before_main_of_origin: fn(&os::BeforeMain, &[OsString]),
+    pub threads: scope::TestThreadHooks,
 }
 
 #[linkme::distributed_slice(PEER_EXTENSIONS)]
-static RUNTIME: &'static dyn Extension = &Runtime;
+static RUNTIME: &'static dyn ProcessExtension = &RuntimeExtension;
 
-struct Runtime;
+struct RuntimeExtension;
 
-impl Extension for Runtime {
-    fn before_main(&self, start: &os::Start, args: &[OsString]) -> bool {
-        os::open_files::record();
-        if args.len() == 2 && args[1] == KEEPER {
+impl ProcessExtension for RuntimeExtension {
+    fn before_main(&self, start: &os::BeforeMain, args: &[OsString]) -> bool {
+        os::open_files::record_initial_limit();
+        if args.len() == 2 && args[1] == KEEPER_ARGUMENT {
             peer_keeper::serve(start, faults::prepare_interception);
         }
-        hosts::serve_if_asked(args);
+        hosts::run_relay_if_asked(args);
         #[cfg(any(hosts, feature = "erlang"))]
         crate::process::proxy_shell::serve_if_asked(args);
-        faults::linked().inspect(|faults| faults.before_main(args));
+        faults::linked_provider().inspect(|faults| faults.before_main(args));
         // Exit handlers run in reverse order of registration. So these two run after all others:
         // first `leave_all`, then `end_keeper`.
         os::at_exit(client::end_keeper);
-        os::at_exit(hosts::leave_all);
+        os::at_exit(hosts::disconnect_all);
         PEER_HARNESS.iter().any(|harness| (harness.before_main)())
     }
 
-    fn before_main_of_origin(&self, start: &os::Start, args: &[OsString], has_tests: bool) {
+    fn before_main_of_origin(&self, start: &os::BeforeMain, args: &[OsString], has_tests: bool) {
         if has_tests {
-            client::run_by(std::os::unix::process::parent_id());
+            client::record_runner(std::os::unix::process::parent_id());
         }
-        faults::linked().inspect(|faults| faults.before_main_of_origin());
+        faults::linked_provider().inspect(|faults| faults.before_main_of_origin());
         for harness in PEER_HARNESS {
-            scope::find_tests_with(harness.threads);
+            scope::set_thread_hooks(harness.threads);
             (harness.before_main_of_origin)(start, args);
         }
     }
@@ -73,16 +73,20 @@ impl Extension for Runtime {
         scope::barrier_gate(name, origin)
     }
 
-    fn send_to_peer(&self, home: u128, message: &Message) -> Option<Result<(), DeliveryProblem>> {
+    fn send_to_peer(
+        &self,
+        home: u128,
+        message: &MailboxMessage,
+    ) -> Option<Result<(), DeliveryProblem>> {
         scope::send_to_peer(home, message)
     }
 
     fn before_halt(&self) {
-        scope::before_halt();
+        scope::report_crashes_before_halt();
     }
 
-    fn undelivered(&self, problem: &DeliveryProblem) {
-        scope::undelivered(problem);
+    fn report_undelivered(&self, problem: &DeliveryProblem) {
+        scope::report_undelivered(problem);
     }
 
     /// Unlike the standard library, this reads only the debug information that the captured frames

@@ -20,13 +20,15 @@ mod relayed;
 mod wire;
 
 #[cfg(not(hosts))]
-pub use none::leave_all;
+pub use none::disconnect_all;
 #[cfg(not(hosts))]
-pub(crate) use none::{HostConnection, HostLease, connect, serve_if_asked, spawn_beside};
+pub(crate) use none::{HostConnection, HostLease, connect, run_relay_if_asked, spawn_on_peer_host};
 #[cfg(hosts)]
-pub use relayed::leave_all;
+pub use relayed::disconnect_all;
 #[cfg(hosts)]
-pub(crate) use relayed::{HostConnection, HostLease, connect, serve_if_asked, spawn_beside};
+pub(crate) use relayed::{
+    HostConnection, HostLease, connect, run_relay_if_asked, spawn_on_peer_host,
+};
 
 /// Whether this build has the feature `hosts`.
 pub const IS_ENABLED: bool = cfg!(feature = "hosts");

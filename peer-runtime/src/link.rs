@@ -3,13 +3,13 @@
 //!
 //! It may use `options`. The messages belong to `peer-node`, and `calls` acts on them.
 
-pub(crate) mod first_edition;
 pub(crate) mod handshake;
+pub(crate) mod legacy_protocol;
 pub(crate) mod outbox;
 pub mod pending_calls;
+mod pending_handshakes;
 #[cfg(test)]
 mod pinned;
 mod probe;
 pub(crate) mod state;
 pub(crate) mod tcp;
-mod unconfirmed;

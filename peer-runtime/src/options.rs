@@ -11,40 +11,40 @@ use std::sync::Arc;
 
 use peer_node::diag::error::Error;
 
-pub(crate) mod answer;
 mod argument;
 mod command;
 mod endpoint;
 #[cfg_attr(not(feature = "erlang"), path = "options/erlang/none.rs")]
 mod erlang;
 mod host;
-pub(crate) mod kind;
 pub mod look;
-mod notice;
 pub(crate) mod peer_ip;
+pub(crate) mod peer_kind;
+pub(crate) mod poll_result;
 mod ready;
 pub mod resolved;
 pub(crate) mod restart;
 mod user;
 mod values;
 mod verify;
+mod wait_boot;
 
 pub use argument::{Argument, Displayed};
 pub use endpoint::Endpoint;
 pub use erlang::Erlang;
 pub use host::{Host, InvalidHost};
-pub(crate) use host::{Launcher, hosts};
-pub use notice::{BootNotice, BootNotices, BootNotify, WaitBoot};
+pub(crate) use host::{Launcher, parse_host_list};
 pub use ready::Ready;
 #[cfg(any(test, fuzzing))]
-pub(crate) use ready::Url;
-pub(crate) use ready::{Check, HttpRequest, ReadyCondition, Server, abstract_name};
+pub(crate) use ready::ReadyUrl;
+pub(crate) use ready::{HttpRequest, ReadyCheck, ReadyCondition, UrlHost, abstract_socket_name};
 pub use values::NamedPorts;
 pub use values::{Connection, Crashes, EnvValue, Exec, Input, PeerDown, Shutdown, Signal};
+pub use wait_boot::{BootNotice, BootNotices, BootNotify, WaitBoot};
 
 /// The callback of the option `post_process_args`. It receives all arguments after the executable,
 /// and returns the arguments to use.
-pub(crate) type PostProcess = Arc<dyn Fn(Vec<OsString>) -> Vec<OsString> + Send + Sync>;
+pub(crate) type PostProcessArgs = Arc<dyn Fn(Vec<OsString>) -> Vec<OsString> + Send + Sync>;
 
 /// The options for starting a peer. Each option has a default, and a setter method of the same
 /// name.
@@ -112,11 +112,11 @@ pub struct StartOptions {
     pub(crate) clears_env: bool,
     /// A setting that peers do not support, found in the `Command` from which these options were
     /// converted. Such a setting makes the start fail.
-    pub(crate) unsupported: Option<command::Unsupported>,
+    pub(crate) unsupported: Option<command::UnsupportedCommandSetting>,
     pub(crate) current_dir: Option<PathBuf>,
     pub(crate) own_dir: bool,
     pub(crate) own_tmp: bool,
-    pub(crate) user: Option<user::User>,
+    pub(crate) user: Option<user::UserSpec>,
     pub(crate) clock: bool,
     pub(crate) clock_at: Option<std::time::SystemTime>,
     pub(crate) disk: bool,
@@ -128,7 +128,7 @@ pub struct StartOptions {
     /// Whether the user has chosen `shutdown`, even if it has the default value.
     pub(crate) has_shutdown: bool,
     pub(crate) detached: Option<bool>,
-    pub(crate) post_process_args: Option<PostProcess>,
+    pub(crate) post_process_args: Option<PostProcessArgs>,
     pub(crate) input: Input,
     pub(crate) separate_stderr: bool,
     pub(crate) frame_limit: Option<usize>,
@@ -537,7 +537,7 @@ impl StartOptions {
     /// Docker container. Without `CAP_SYS_PTRACE`, reports lack the stacks of the peer.
     #[doc(alias = "uid")]
     pub fn user(mut self, user: impl fmt::Display) -> Self {
-        self.user = Some(user::User::Named(user.to_string()));
+        self.user = Some(user::UserSpec::Named(user.to_string()));
         self
     }
 
@@ -710,7 +710,7 @@ impl StartOptions {
     /// Fails if these options were converted from a `Command` with a setting that peers do not
     /// support.
     fn verify_command(&self) -> Result<(), Error> {
-        if let Some(command::Unsupported { what, hint }) = self.unsupported {
+        if let Some(command::UnsupportedCommandSetting { what, hint }) = self.unsupported {
             return Err(Error::bad_option(format!(
                 "the `Command` has {what}, which a peer cannot have"
             ))
@@ -798,12 +798,12 @@ impl<S: Into<OsString>> From<Vec<S>> for StartOptions {
 /// ```
 impl From<&Command> for StartOptions {
     fn from(command: &Command) -> Self {
-        let command::Hidden {
+        let command::HiddenCommandSettings {
             clears_env,
             pipes_input,
             user,
             unsupported,
-        } = command::Hidden::of(command);
+        } = command::HiddenCommandSettings::parse(command);
         let options = Self {
             clears_env,
             user,
@@ -817,9 +817,9 @@ impl From<&Command> for StartOptions {
             ..Self::default()
         };
         options
-            .program(command::program(command))
+            .program(command::program_path(command))
             .args(command.get_args())
-            .env(command::variables(command))
+            .env(command::env_changes(command))
     }
 }
 
@@ -897,7 +897,7 @@ impl fmt::Display for StartOptions {
             ("own_tmp", self.own_tmp.then(|| "true".to_owned())),
             ("user", self.user.as_ref().map(|user| format!("{user:?}"))),
             ("clock", self.clock.then(|| "true".to_owned())),
-            ("clock_at", self.clock_at.map(date)),
+            ("clock_at", self.clock_at.map(format_clock_at)),
             ("disk", self.disk.then(|| "true".to_owned())),
             ("fillable", self.fillable.then(|| "true".to_owned())),
             (
@@ -961,7 +961,7 @@ impl fmt::Debug for StartOptions {
 }
 
 /// Shows the value of `clock_at`.
-pub(crate) fn date(time: std::time::SystemTime) -> String {
+pub(crate) fn format_clock_at(time: std::time::SystemTime) -> String {
     /// The formatter takes only the years 1970 to 9999.
     const SECONDS: u64 = 253_402_300_800;
     match time.duration_since(std::time::UNIX_EPOCH) {
@@ -982,7 +982,7 @@ pub fn is_server(options: &StartOptions) -> bool {
 }
 
 /// Whether an argument or a variable contains the path of `directory`.
-pub fn mentions(options: &StartOptions, directory: &Path) -> bool {
+pub fn mentions_directory(options: &StartOptions, directory: &Path) -> bool {
     let has_it = |text: &OsStr| {
         text.to_string_lossy()
             .contains(&*directory.to_string_lossy())

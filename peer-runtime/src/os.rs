@@ -12,7 +12,7 @@ pub use peer_base::os::*;
 pub use peer_keeper::os::*;
 
 pub mod functions;
-pub(crate) mod startup;
+pub(crate) mod process_env;
 
 mod unix;
 pub use unix::*;

@@ -8,10 +8,10 @@
 pub mod crashes;
 #[allow(missing_debug_implementations, reason = "not public API")]
 pub mod excerpt;
+pub(crate) mod exit_explanation;
 pub(crate) mod journal;
-pub(crate) mod last_words;
 pub(crate) mod line;
 pub(crate) mod line_reader;
-pub(crate) mod lines;
+pub(crate) mod line_splitter;
 pub(crate) mod tail;
 pub(crate) mod transcript;

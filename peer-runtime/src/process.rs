@@ -9,5 +9,5 @@ pub mod launch;
 #[cfg(any(hosts, feature = "erlang"))]
 pub(crate) mod proxy_shell;
 pub(crate) mod release;
-pub mod run;
+pub mod run_identity;
 pub(crate) mod spawn_problem;

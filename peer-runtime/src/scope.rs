@@ -7,14 +7,14 @@
 mod barriers;
 mod cargo_bin;
 mod current;
-mod dump;
 mod end;
 mod events;
 mod eventually;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
-mod handle;
+mod excluded_time;
+mod failure_dump;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
-pub(crate) mod lane;
+mod handle;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod nested;
 mod nodes;
@@ -26,34 +26,37 @@ mod peers;
 pub mod progress;
 pub(crate) mod public;
 mod route;
-mod run;
-mod test_output;
+mod run_tool;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
-mod time_off;
+pub(crate) mod test_activity;
+mod test_output;
 
-pub use crate::output::transcript::Show;
+pub use crate::output::transcript::LiveOutputSink;
 pub use cargo_bin::cargo_bin;
 pub use current::{
-    Entered, Threads, allow, at_end, checked, entered, existing, free_port, priv_dir, root, scope,
-    start, start_link, test_name,
+    Entered, TestThreadHooks, allow, at_end, entered_scope, existing_scope, free_port, priv_dir,
+    require_open, root, scope, start, start_link, test_name,
 };
-pub(crate) use current::{barrier_gate, find_tests_with, mailboxes, undelivered};
-pub use dump::dump_on_failure;
-pub use end::conclusion::{Conclusion, Occasion};
-pub use end::guards::{Dropping, View, look_before_drops};
-pub(crate) use end::in_node::before_halt;
-pub use end::program::{end_by_harness, let_harness_end};
-pub use end::settle::{settle, settle_fully, settle_test, take_panic, unknown_crash};
-pub use end::sharing::share_without_scope;
-pub use end::stale::stale_handles;
+pub(crate) use current::{barrier_gate, mailboxes, report_undelivered, set_thread_hooks};
+pub use end::conclusion::{ScopeConclusion, ScopeEndReason};
+pub use end::guards::{GuardDropContext, PreDropView, set_before_drop_hook};
+pub use end::peer_sync::{
+    capture_panic, first_unobserved_crash, sync_failing_test, sync_with_peers,
+    wait_for_exiting_peers,
+};
+pub(crate) use end::report_to_origin::report_crashes_before_halt;
+pub use end::root_cleanup::{let_harness_end_root, run_harness_cleanup};
+pub use end::sharing::record_user_without_scope;
+pub use end::stale_handles::describe_stale_handles;
 pub use end::survivors::{UnlinkedExit, has_survivors, remaining_scopes};
 pub use eventually::eventually;
+pub use failure_dump::dump_on_failure;
 pub use handle::SharedServers;
-pub use handle::{Attachment, Dump, Replayable, Scope};
-pub use nested::Nested;
+pub use handle::{BundleAttachment, FailureDump, ReplayAttachment, Scope};
+pub use nested::NestedScope;
 pub use nodes::test_options;
 pub use nodes::{Nodes, ct_peer, ct_peer_labelled, ct_peer_name, ct_peer_name_of};
 pub use peer_slice::PeerSlice;
 pub(crate) use route::send_to_peer;
-pub use run::run;
+pub use run_tool::run;
 pub use test_output::{TestWriter, test_writer};

@@ -13,27 +13,27 @@ use peer_base::util::timeouts;
 use peer_report::facts::description::Description;
 
 use crate::link::pending_calls::CallInFlight;
-use crate::output::last_words::explained;
+use crate::output::exit_explanation::format_exit;
 use crate::state::address;
 use crate::state::incarnation::Incarnation;
 use crate::state::peer_state::PeerState;
 
 mod bundle;
-pub mod footprint;
-mod questions;
-mod standing;
+pub mod file_search;
+mod node_status;
+mod queries;
 
 /// Number of output lines in the description of a peer.
-const LINES: usize = 20;
+const MAX_OUTPUT_LINES: usize = 20;
 /// Maximum number of calls in flight, and of barriers, that the description of a peer lists.
-const SHOWN: usize = 5;
+const MAX_LISTED_ITEMS: usize = 5;
 
 /// The state of a peer at one moment, for example when a test failed.
 #[derive(Clone)]
-pub struct Snapshot {
+pub struct PeerSnapshot {
     peer: Arc<Incarnation>,
     state: PeerState,
-    at: Instant,
+    taken_at: Instant,
     paused: bool,
     calls: Vec<CallInFlight>,
     last_err: Option<(Arc<str>, Instant)>,
@@ -41,17 +41,17 @@ pub struct Snapshot {
     barriers: Vec<(String, Duration)>,
 }
 
-impl Snapshot {
-    pub(crate) fn of(peer: &Arc<Incarnation>) -> Self {
+impl PeerSnapshot {
+    pub(crate) fn capture(peer: &Arc<Incarnation>) -> Self {
         let (state, paused, calls) = (
-            peer.life.state(),
+            peer.lifecycle.state(),
             peer.pause.is_paused(),
             peer.link.calls.in_flight(),
         );
         let last_err = peer.link.calls.last_err();
         Self {
             state,
-            at: Instant::now(),
+            taken_at: Instant::now(),
             paused,
             calls,
             last_err,
@@ -64,8 +64,8 @@ impl Snapshot {
     /// was already exiting then, the state is `Down`.
     fn state(&self) -> PeerState {
         self.peer
-            .life
-            .ended_by(self.at)
+            .lifecycle
+            .own_exit_before(self.taken_at)
             .map_or_else(|| self.state.clone(), PeerState::Down)
     }
 
@@ -73,7 +73,7 @@ impl Snapshot {
     pub fn include_later_crash(&mut self) {
         if let Some(exit) = self
             .peer
-            .life
+            .lifecycle
             .unexpected
             .get()
             .filter(|_| self.peer.has_crashed())
@@ -82,13 +82,13 @@ impl Snapshot {
         }
     }
 
-    pub(crate) fn at_barriers(mut self, barriers: Vec<(String, Duration)>) -> Self {
+    pub(crate) fn with_barriers(mut self, barriers: Vec<(String, Duration)>) -> Self {
         self.barriers = barriers;
         self
     }
 
     /// Describes the peer's state and current activity in one line.
-    pub fn doing(&self) -> String {
+    pub fn activity_summary(&self) -> String {
         let Description {
             state,
             barriers,
@@ -105,7 +105,10 @@ impl Snapshot {
             PeerState::Booting => {
                 format!(
                     "{state}, for {}{doing}",
-                    timeouts::tenths(self.at.saturating_duration_since(self.peer.identity.since))
+                    timeouts::format_tenths(
+                        self.taken_at
+                            .saturating_duration_since(self.peer.identity.spawned_at)
+                    )
                 )
             }
             // Only a node can be reported as idle. The origin does not know what other peers are
@@ -125,26 +128,26 @@ impl Snapshot {
         &self.peer.identity.name
     }
 
-    pub(crate) fn node(&self) -> String {
+    pub(crate) fn node_name(&self) -> String {
         self.peer.identity.node()
     }
 
     pub fn description(&self) -> Description {
-        self.description_with_places(|_| None)
+        self.description_with_locations(|_| None)
     }
 
     /// Describes the peer. `place_of` takes the function name of a call in flight, and returns
     /// where that call is waiting.
-    pub fn description_with_places<'a>(
+    pub fn description_with_locations<'a>(
         &self,
         mut place_of: impl FnMut(&str) -> Option<&'a str>,
     ) -> Description {
         let state = self.state();
         let paused = self.paused && !matches!(state, PeerState::Down(_));
-        let calls = first(self.calls.iter().map(
+        let calls = truncate_list(self.calls.iter().map(
             |CallInFlight {
                  name,
-                 time,
+                 elapsed: time,
                  has_caller,
              }| {
                 let more = if *has_caller {
@@ -152,18 +155,18 @@ impl Snapshot {
                 } else {
                     ", its caller has stopped waiting"
                 };
-                doing_for(&name.shown(), place_of(&name.function), *time) + more
+                format_activity(&name.display_name(), place_of(&name.function), *time) + more
             },
         ));
-        let barriers = first(
+        let barriers = truncate_list(
             self.barriers
                 .iter()
-                .map(|(name, time)| doing_for(name, None, *time)),
+                .map(|(name, time)| format_activity(name, None, *time)),
         );
         let last_err = self.last_err.as_ref().map(|(function, at)| {
             format!(
                 "`{function}`, {} ago",
-                timeouts::tenths(self.at.saturating_duration_since(*at))
+                timeouts::format_tenths(self.taken_at.saturating_duration_since(*at))
             )
         });
         Description {
@@ -176,19 +179,19 @@ impl Snapshot {
 }
 
 /// Shows the description, in several lines.
-impl fmt::Display for Snapshot {
+impl fmt::Display for PeerSnapshot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(&self.description(), f)
     }
 }
 
 /// The command line, quoted for a shell.
-pub(crate) fn command_line(peer: &Incarnation) -> String {
+pub(crate) fn quoted_command_line(peer: &Incarnation) -> String {
     let words: Vec<_> = peer
         .identity
         .command_line
         .iter()
-        .map(|part| quote(&part.to_string_lossy()))
+        .map(|part| shell_quote(&part.to_string_lossy()))
         .collect();
     sanitize::without_cookies(&words.join(" "))
 }
@@ -196,14 +199,14 @@ pub(crate) fn command_line(peer: &Incarnation) -> String {
 /// Describes a peer in this `state`, without its calls and barriers. `more` is appended to the
 /// state.
 pub(crate) fn describe(peer: &Incarnation, state: &PeerState, more: &str) -> Description {
-    let host = address::other_host(peer)
+    let host = address::remote_host_name(peer)
         .map(|host| format!(" on {host}"))
         .unwrap_or_default();
     let (crash, crash_location) = match state {
         PeerState::Down(reason) if peer.has_crashed() => {
             let explanation = peer.explanation(reason);
             (
-                Some(explained(reason, explanation.as_ref())),
+                Some(format_exit(reason, explanation.as_ref())),
                 explanation.and_then(|it| it.location),
             )
         }
@@ -217,8 +220,8 @@ pub(crate) fn describe(peer: &Incarnation, state: &PeerState, more: &str) -> Des
         process: format!("os pid {}{host}", peer.identity.os_pid()),
         state: format!("{state}{more}"),
         is_running: *state == PeerState::Running,
-        has_started: peer.life.ready_at.get().is_some(),
-        has_hung: peer.crash_site.hung.get().is_some(),
+        has_started: peer.lifecycle.ready_at.get().is_some(),
+        has_hung: peer.crash_site.hung_stacks.get().is_some(),
         crash,
         crash_location,
         crash_frames,
@@ -226,33 +229,33 @@ pub(crate) fn describe(peer: &Incarnation, state: &PeerState, more: &str) -> Des
         calls: Vec::new(),
         last_err: None,
         barriers: Vec::new(),
-        command_line: command_line(peer),
+        command_line: quoted_command_line(peer),
         // Omit the option `name`, because the field `node` already contains the name.
-        options: sanitize::without_cookies(&peer.identity.options.written().to_string()),
+        options: sanitize::without_cookies(&peer.identity.options.as_written().to_string()),
         network: address::loopback_hint(peer),
-        output: peer.console.tail().lines(LINES),
+        output: peer.console.tail().last_lines(MAX_OUTPUT_LINES),
         activities: Vec::new(),
         limits: None,
         is_foreign: false,
     }
 }
 
-fn doing_for(name: &str, place: Option<&str>, time: Duration) -> String {
+fn format_activity(name: &str, place: Option<&str>, time: Duration) -> String {
     let place = place.map(|place| format!(" {place}")).unwrap_or_default();
-    format!("`{name}`{place}, for {}", timeouts::tenths(time))
+    format!("`{name}`{place}, for {}", timeouts::format_tenths(time))
 }
 
-/// Returns the first [`SHOWN`] items, followed by a count of the omitted items.
-fn first(all: impl ExactSizeIterator<Item = String>) -> Vec<String> {
-    let others = all.len().saturating_sub(SHOWN);
-    let mut first: Vec<String> = all.take(SHOWN).collect();
+/// Returns the first [`MAX_LISTED_ITEMS`] items, followed by a count of the omitted items.
+fn truncate_list(all: impl ExactSizeIterator<Item = String>) -> Vec<String> {
+    let others = all.len().saturating_sub(MAX_LISTED_ITEMS);
+    let mut first: Vec<String> = all.take(MAX_LISTED_ITEMS).collect();
     if others > 0 {
         first.push(format!("and {others} more"));
     }
     first
 }
 
-fn quote(word: &str) -> String {
+fn shell_quote(word: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./=:,@%+".contains(c);
     if !word.is_empty() && word.chars().all(plain) {
         word.to_owned()

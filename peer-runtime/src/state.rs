@@ -7,11 +7,11 @@
 
 pub(crate) mod address;
 pub(crate) mod boot_failure;
-pub mod condition;
 pub(crate) mod console;
 mod crash_site;
 #[cfg_attr(not(feature = "erlang"), path = "state/erlang_peer/none.rs")]
 pub(crate) mod erlang_peer;
+pub mod exit_detection;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod handle;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
@@ -19,8 +19,7 @@ pub(crate) mod identity;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod incarnation;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
-pub(crate) mod life;
-pub mod loan;
+pub(crate) mod lifecycle_state;
 pub(crate) mod machine;
 pub(crate) mod nickname;
 pub(crate) mod own_files;
@@ -28,4 +27,5 @@ mod pause;
 pub mod peer_state;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub(crate) mod scoped_names;
+pub mod thread_loan;
 pub(crate) mod timeline;

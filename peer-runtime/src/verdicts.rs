@@ -4,22 +4,22 @@
 //! It may use `options` and `output`. It touches no process.
 
 pub(crate) mod announcements;
-#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
-pub mod caveat;
 pub(crate) mod ending;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
+pub(crate) mod fault_allowances;
 pub mod fault_band;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod incident;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod incidents;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
-pub(crate) mod leniency;
-#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod lost_error;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod observation;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod owner;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
+pub mod pending_warning;
 pub(crate) mod teardown;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod unexpected_exit;

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use peer::prelude::*;
 use peer_base::diag::node_id::NodeId;
-use peer_inspect::{Functions, Stacks};
+use peer_inspect::{RemoteFunctionPaths, Stacks};
 use support::until;
 
 use crate::hangs;
@@ -14,7 +14,7 @@ fn deadlocks(stacks: &Stacks) -> usize {
         None,
         Instant::now(),
         false,
-        &Functions {
+        &RemoteFunctionPaths {
             remote: Vec::new(),
             in_flight: Vec::new(),
         },

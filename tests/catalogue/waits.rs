@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use peer::prelude::*;
-use peer_base::os::procfs::Proc;
+use peer_base::os::procfs::ProcDir;
 use support::DEADLINE;
 
 /// The limit of a wait that can only time out.
@@ -25,7 +25,9 @@ pub(crate) async fn time_out_after_end(pid: u32) -> peer::Result {
 pub(crate) async fn at_rest(node: &Peer) -> peer::Result {
     let pid = node.os_pid().unwrap();
     let status = |tid| {
-        let status = Proc::of(tid).text("status").unwrap_or_default();
+        let status = ProcDir::for_pid(tid)
+            .read_text("status")
+            .unwrap_or_default();
         (
             tid,
             status
@@ -35,7 +37,7 @@ pub(crate) async fn at_rest(node: &Peer) -> peer::Result {
         )
     };
     let look = || {
-        Proc::of(pid)
+        ProcDir::for_pid(pid)
             .threads()
             .map(status)
             .collect::<BTreeMap<_, _>>()

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
-use peer_runtime::verdicts::caveat::Doubt;
+use peer_runtime::verdicts::pending_warning::WarningMessage;
 use support::dumps::{bundles, dumping, text};
 use support::outcomes::{ANY, faults_in, lines_like};
 use support::{Folder, driven, run, says};
@@ -98,8 +98,8 @@ async fn reads_no_clock(nodes: Nodes) -> peer::Result {
 async fn an_unread_fault_is_one_warning() {
     let printed = run(&mut driven!("reads_no_clock")).passed().text();
     let doubts = [
-        Doubt::ClockNotRead(ANY.into()),
-        Doubt::FaultIdle(ANY.into()),
+        WarningMessage::ClockNotRead(ANY.into()),
+        WarningMessage::FaultIdle(ANY.into()),
     ];
     assert_eq!(
         doubts

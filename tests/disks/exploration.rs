@@ -7,7 +7,7 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt};
 
 use peer::exploration::{Acks, Coverage, CrashState, Exploration};
 use peer::prelude::*;
-use peer_runtime::verdicts::caveat::Doubt;
+use peer_runtime::verdicts::pending_warning::WarningMessage;
 use support::outcomes::{ANY, lines_like};
 use support::{DEADLINE, driven, run, says, wording};
 
@@ -729,7 +729,7 @@ async fn the_caveats_and_leaks_of_a_check_are_printed() {
     assert_ne!(
         lines_like(
             &text,
-            Doubt::NoSync {
+            WarningMessage::NoSync {
                 node: ANY.into(),
                 fault: ANY.into()
             }

@@ -6,7 +6,7 @@ use std::future::{pending, ready};
 use peer::history::{History, Lists, Registers, Step, Verdict};
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
-use peer_runtime::verdicts::caveat::Doubt;
+use peer_runtime::verdicts::pending_warning::WarningMessage;
 use support::outcomes::is_crash_under_nemesis;
 use support::{DEADLINE, SHORT, driven, run, says, wording};
 
@@ -165,7 +165,7 @@ fn a_plain_test_heals_its_peers_and_must_check_its_history() {
     is_silent(&run(driven!("plain_history").env("CHECKS", "1")));
     run(&mut driven!("plain_history"))
         .passed()
-        .says(&[&Doubt::UncheckedHistory {
+        .says(&[&WarningMessage::UncheckedHistory {
             was_checked_before: false,
         }
         .to_string()]);

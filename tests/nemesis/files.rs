@@ -6,7 +6,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
-use peer_runtime::verdicts::caveat::Doubt;
+use peer_runtime::verdicts::pending_warning::WarningMessage;
 use support::dumps::{bundles, dumping, text};
 use support::outcomes::{faults_in, is_crash_under_nemesis};
 use support::{Folder, driven, run, says, sum};
@@ -186,5 +186,5 @@ async fn only_one_node_has_the_file(nodes: Nodes) -> peer::Result {
 #[peer_test]
 async fn a_line_of_a_schedule_that_damaged_nothing_is_named() {
     let ran = run(&mut driven!("only_one_node_has_the_file")).passed();
-    ran.says(&[&Doubt::FaultIdle("flip_bit 1 \"data\" 1 for 1ms".into()).to_string()]);
+    ran.says(&[&WarningMessage::FaultIdle("flip_bit 1 \"data\" 1 for 1ms".into()).to_string()]);
 }

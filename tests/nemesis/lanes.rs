@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use peer::history::{History, Registers};
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
-use peer_runtime::verdicts::caveat::Doubt;
+use peer_runtime::verdicts::pending_warning::WarningMessage;
 use support::outcomes::{ANY, is_stall, lines_like};
 use support::{SHORT, driven, run, says, sum};
 use tokio::sync::Notify;
@@ -254,10 +254,10 @@ async fn a_lane_that_never_overlapped_is_named() {
     let report = run(&mut driven!("three_lanes")).passed().text();
     says(
         &report,
-        &[&Doubt::LaneAlone("`custom alone`".into()).to_string()],
+        &[&WarningMessage::LaneNeverOverlapped("`custom alone`".into()).to_string()],
     );
     assert_eq!(
-        lines_like(&report, Doubt::LaneAlone(ANY.into())),
+        lines_like(&report, WarningMessage::LaneNeverOverlapped(ANY.into())),
         1,
         "{report}"
     );

@@ -5,7 +5,7 @@ use std::future::{pending, ready};
 
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
-use peer_runtime::verdicts::caveat::Doubt;
+use peer_runtime::verdicts::pending_warning::WarningMessage;
 use support::dumps::{bundles, dumping, text};
 use support::{Folder, driven, run, says, variable};
 
@@ -130,7 +130,7 @@ async fn has_no_leader(nodes: Nodes) -> peer::Result {
 
 #[peer_test]
 async fn a_role_that_is_never_found_is_a_warning() {
-    let warning = Doubt::RoleNotFound("leader".into()).to_string();
+    let warning = WarningMessage::RoleNotFound("leader".into()).to_string();
     run(&mut driven!("has_no_leader"))
         .failed()
         .says(&[&warning, "injected 5 of 5 faults"]);

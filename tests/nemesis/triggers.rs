@@ -4,7 +4,7 @@ use std::future::{pending, ready};
 
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
-use peer_runtime::verdicts::caveat::Doubt;
+use peer_runtime::verdicts::pending_warning::WarningMessage;
 use support::campaigns::summary;
 use support::dumps::{bundles, dumping, text};
 use support::outcomes::faults_in;
@@ -123,7 +123,7 @@ async fn waits_in_vain(nodes: Nodes) -> peer::Result {
 
 #[peer_test]
 async fn a_trigger_that_never_fires_is_one_warning_also_in_a_campaign() {
-    let warning = &Doubt::TriggerNotFired("kill when \"compacting\"".into()).to_string();
+    let warning = &WarningMessage::TriggerNotFired("kill when \"compacting\"".into()).to_string();
     for campaign in ["", "100ms"] {
         let (lenient, strict) = (Folder::new(), Folder::new());
         let test = |strict, folder| {

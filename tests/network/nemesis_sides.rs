@@ -5,7 +5,7 @@ use std::future::pending;
 use peer::Net;
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
-use peer_runtime::verdicts::caveat::Doubt;
+use peer_runtime::verdicts::pending_warning::WarningMessage;
 use support::outcomes::{ANY, lines_like};
 use support::{driven, run};
 
@@ -46,8 +46,8 @@ async fn silent(nodes: Nodes) -> peer::Result {
 async fn a_fault_that_another_one_has_silenced_counts_as_not_run() {
     let ran = run(&mut driven!("silent")).passed();
     ran.says(&[
-        &Doubt::NoTraffic("isolate: nodes[0]".into()).to_string(),
-        &Doubt::FaultIdle("isolate 1 for 1ms".into()).to_string(),
+        &WarningMessage::NoTraffic("isolate: nodes[0]".into()).to_string(),
+        &WarningMessage::FaultIdle("isolate 1 for 1ms".into()).to_string(),
     ]);
     // The count of the nemesis leaves that fault out.
     assert_eq!(
@@ -57,7 +57,7 @@ async fn a_fault_that_another_one_has_silenced_counts_as_not_run() {
         ran.stderr
     );
     assert_eq!(
-        lines_like(&ran.stderr, Doubt::NoTraffic(ANY.into())),
+        lines_like(&ran.stderr, WarningMessage::NoTraffic(ANY.into())),
         1,
         "{}",
         ran.stderr

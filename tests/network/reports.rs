@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use peer::prelude::*;
-use peer_runtime::verdicts::caveat::Doubt;
+use peer_runtime::verdicts::pending_warning::WarningMessage;
 use serde_json::Value;
 use support::dumps::{bundles, dumping, text};
 use support::installed::installed;
@@ -37,11 +37,11 @@ async fn faults_and_frames_are_reported() {
         &report,
         &[
             "to the end loss 50 %: nodes[1] <-> nodes[2]",
-            &Doubt::NoTraffic("cut: nodes[0] -> nodes[2], port 2380".into()).to_string(),
+            &WarningMessage::NoTraffic("cut: nodes[0] -> nodes[2], port 2380".into()).to_string(),
         ],
     );
     assert!(
-        !report.contains(&Doubt::NoTraffic("isolate: nodes[0]".into()).to_string()),
+        !report.contains(&WarningMessage::NoTraffic("isolate: nodes[0]".into()).to_string()),
         "{report}"
     );
     assert_eq!(
@@ -92,12 +92,12 @@ async fn a_flood_is_reported_as_overload() {
 async fn a_pass_notes_a_fault_without_traffic() {
     run(&mut suite("suite_network", &["passes_without_traffic"]))
         .passed()
-        .says(&[&Doubt::NoTraffic("isolate: nodes[0]".into()).to_string()]);
+        .says(&[&WarningMessage::NoTraffic("isolate: nodes[0]".into()).to_string()]);
     let text = run(&mut suite("suite_network", &["idle_fault_of_a_group"]))
         .passed()
         .text();
     assert_ne!(
-        lines_like(&text, Doubt::NoTraffic(format!("{ANY}port 2830"))),
+        lines_like(&text, WarningMessage::NoTraffic(format!("{ANY}port 2830"))),
         0,
         "{text}"
     );

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use peer_base::util::variables::KNOWN;
+use peer_base::util::variables::KNOWN_VARIABLES;
 
 use crate::source::{Source, Violations};
 
@@ -14,7 +14,9 @@ pub(crate) fn differences() -> Violations {
         .filter(|it| it.starts_with("PEER_"))
         .collect();
     let mut violations = Violations::default();
-    for name in described.symmetric_difference(&KNOWN.iter().map(|known| known.name).collect()) {
+    for name in
+        described.symmetric_difference(&KNOWN_VARIABLES.iter().map(|known| known.name).collect())
+    {
         let remedy = "list it both here and in crates/peer-base/src/util/variables.rs";
         violations.add(
             &page.path,

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use peer::history::{History, Registers};
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
-use peer_runtime::verdicts::caveat::{Doubt, Escalation};
+use peer_runtime::verdicts::pending_warning::{StopEscalation, WarningMessage};
 use support::outcomes::{ANY, lines_like};
 use support::{driven, run, until};
 
@@ -232,9 +232,9 @@ async fn stubborn_servers() -> peer::Result {
 
 #[peer_test]
 async fn a_stop_that_needed_sigkill_is_named() {
-    let why = Escalation::Overdue(Duration::from_secs(1));
+    let why = StopEscalation::Overdue(Duration::from_secs(1));
     let killed = |name| {
-        Doubt::Killed {
+        WarningMessage::Killed {
             node: format!("{name}-{ANY}"),
             why,
             place: None,

@@ -6,7 +6,7 @@ use std::path::Path;
 use peer::history::{History, RegisterInput, Registers};
 use peer::nemesis::Nemesis;
 use peer::prelude::*;
-use peer_runtime::verdicts::caveat::Doubt;
+use peer_runtime::verdicts::pending_warning::WarningMessage;
 use serde_json::Value;
 use support::outcomes::{ANY, failed_result, failed_summary, lines_like};
 use support::{DEADLINE, Ran, driven, run, says, sum};
@@ -298,7 +298,7 @@ mod shared_history {
 #[peer_test]
 async fn the_history_of_a_group_consumes_errors_and_must_be_checked() {
     has_crashed("shared_history::records_by_hand", &EXITED, 1);
-    ran("shared_history::records_by_hand").says(&[&Doubt::UncheckedHistory {
+    ran("shared_history::records_by_hand").says(&[&WarningMessage::UncheckedHistory {
         was_checked_before: false,
     }
     .to_string()]);

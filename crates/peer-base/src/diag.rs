@@ -3,16 +3,16 @@
 pub mod backtrace;
 pub mod crash_report;
 pub mod hang;
+pub mod history_evidence;
 pub mod libraries;
 pub mod location;
 pub mod node_id;
 pub mod own_code;
-pub mod place;
 pub mod reason;
-pub mod span;
 pub mod stack_frame;
 pub mod stacks;
 pub mod trace;
+pub mod user_frames;
 
 /// The prefix of the console lines that this library itself writes.
-pub const NOTE: &str = "[peer] ";
+pub const CONSOLE_PREFIX: &str = "[peer] ";

@@ -5,7 +5,7 @@ pub mod interrupt;
 pub mod io_thread;
 pub mod mutex;
 pub mod name;
-pub mod network_host;
+pub mod network_member;
 pub mod setting;
 pub mod sort;
 pub mod threads;

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use peer_base::os::processes;
-use peer_base::os::procfs::Proc;
+use peer_base::os::procfs::ProcDir;
 use peer_base::util::mutex::{Condvar, Mutex};
-use peer_base::util::timeouts::KEEPER_ANSWER;
+use peer_base::util::timeouts::KEEPER_ANSWER_TIMEOUT;
 use peer_seccomp::Answer;
 
 use crate::interface::{Escape, Event, Observer};
@@ -53,7 +53,7 @@ impl Errands {
     pub(crate) fn wait(&self) {
         let next = NEXT.load(Ordering::SeqCst);
         self.finished
-            .wait_while_for(self.open.lock(), KEEPER_ANSWER, |open| {
+            .wait_while_for(self.open.lock(), KEEPER_ANSWER_TIMEOUT, |open| {
                 open.range(..next).count() > 0
             });
     }
@@ -68,7 +68,7 @@ impl Errands {
     /// Reports that the kernel has refused an access to a thread, unless the end of that thread
     /// explains it.
     pub(crate) fn refused(&self, tid: u32, escape: Escape) {
-        if Proc::Task(tid, tid)
+        if ProcDir::Task(tid, tid)
             .stat()
             .is_ok_and(|stat| !processes::is_thread_exiting(&stat))
         {
@@ -79,7 +79,7 @@ impl Errands {
     pub(crate) fn unfollowed(&self, tid: u32, escape: Escape) {
         if self.reported.lock().insert(escape) {
             (self.observer)(Event::Unfollowed {
-                program: processes::name(processes::of_thread(tid)),
+                program: processes::name(processes::pid_of_thread(tid)),
                 escape,
             });
         }

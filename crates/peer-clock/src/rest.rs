@@ -9,7 +9,7 @@ use std::mem::replace;
 use std::time::Duration;
 
 use peer_base::os::processes;
-use peer_base::os::procfs::{Proc, RunState};
+use peer_base::os::procfs::{ProcDir, RunState};
 
 use crate::deadlines::members::{Processes, blocked_call};
 use crate::formula::SECOND;
@@ -95,7 +95,7 @@ impl<'a> Node<'a> {
             .iter()
             .flat_map(|(pid, tids)| tids.iter().map(move |tid| (*pid, *tid)));
         let look = |(pid, tid)| {
-            let is_paused = match Proc::Task(pid, tid).stat().ok()?.state()? {
+            let is_paused = match ProcDir::Task(pid, tid).stat().ok()?.state()? {
                 // The parent of a traced process learns of its end only after the tracer.
                 RunState::Ended if self.processes[&pid].len() == 1 && processes::is_traced(pid) => {
                     false

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use peer_base::os::procfs::Proc;
-use peer_base::util::timeouts::STOP_POLL;
+use peer_base::os::procfs::ProcDir;
+use peer_base::util::timeouts::STOP_POLL_INTERVAL;
 use peer_inspect::copy_descriptor;
 use peer_report::facts::clock_fault::ClockFault;
 
@@ -61,7 +61,7 @@ pub(crate) fn skip(
             by = by.min(pace.step(&timers));
             if now - last_step < pace.grace(by) && nodes.iter().any(Node::may_await_reply) {
                 thaw();
-                std::thread::park_timeout(STOP_POLL);
+                std::thread::park_timeout(STOP_POLL_INTERVAL);
                 continue;
             }
             // A timer or a reply may have woken a thread meanwhile, so this check comes last.
@@ -113,7 +113,7 @@ impl Node<'_> {
     /// clock.
     fn may_await_reply(&self) -> bool {
         let sockets = |pid| {
-            Proc::Id(pid)
+            ProcDir::Id(pid)
                 .sockets()
                 .into_iter()
                 .flat_map(move |(fd, _)| copy_descriptor(pid, fd))

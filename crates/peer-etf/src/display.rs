@@ -23,7 +23,7 @@ pub(super) fn shown(bytes: &[u8]) -> String {
     struct Short(String);
     impl Write for Short {
         fn write_str(&mut self, text: &str) -> fmt::Result {
-            let start = truncate::start(text, SHOWN + secrets::CONTEXT - self.0.len());
+            let start = truncate::prefix(text, SHOWN + secrets::CUT_CONTEXT_BYTES - self.0.len());
             self.0.push_str(start);
             if start.len() < text.len() {
                 Err(fmt::Error)
@@ -38,7 +38,7 @@ pub(super) fn shown(bytes: &[u8]) -> String {
     };
     let mut short = Short(String::new());
     if write!(short, "{term}").is_err() || short.0.len() > SHOWN {
-        return format!("{}...", truncate::start(&short.0, SHOWN));
+        return format!("{}...", truncate::prefix(&short.0, SHOWN));
     }
     short.0
 }

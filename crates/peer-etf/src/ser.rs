@@ -217,7 +217,7 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Result {
         // Write a byte sequence as a binary, unless it is empty: every empty sequence becomes a
         // list.
-        if let Some(bytes) = byte_vec::bytes(&items).filter(|bytes| !bytes.is_empty()) {
+        if let Some(bytes) = byte_vec::as_bytes(&items).filter(|bytes| !bytes.is_empty()) {
             (self.style, self.last) = (Style::Binary, Last::Other);
             return self.serialize_bytes(bytes);
         }

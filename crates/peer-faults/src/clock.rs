@@ -12,13 +12,13 @@ use peer_base::diag::node_id::NodeId;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
 use peer_clock::{Clock, FirstExec, Injected, Refusal};
-use peer_node::diag::error::{Error, ErrorKind, Operation};
+use peer_node::diag::error::{Error, ErrorKind, FailedOperation};
 use peer_report::facts::clock_fault::{ClockFault, in_one_unit};
-use peer_runtime::faults::clock::{ClockDevice, Passage};
-use peer_runtime::faults::device::Answer;
-use peer_runtime::verdicts::caveat::{Caveat, Doubt};
+use peer_runtime::faults::clock::{ClockDevice, ClockSkip};
+use peer_runtime::faults::disk::FaultFuture;
 use peer_runtime::verdicts::fault_band::FaultBand;
-use peer_runtime::verdicts::owner::{Owner, PeerEvent};
+use peer_runtime::verdicts::owner::{PeerEvent, PeerOwner};
+use peer_runtime::verdicts::pending_warning::{PendingWarning, WarningMessage};
 use peer_seccomp::Service;
 use tokio::sync::oneshot;
 
@@ -26,7 +26,7 @@ use self::escapes::{Change, Escapes};
 
 pub(crate) struct NodeClock {
     id: NodeId,
-    owner: Arc<dyn Owner>,
+    owner: Arc<dyn PeerOwner>,
     clock: Clock,
     escapes: Arc<Mutex<Escapes>>,
     /// The faults in effect, oldest first. The lock is held during each change of the clock.
@@ -37,11 +37,11 @@ pub(crate) struct ActiveFault {
     injected: Injected,
     pub(crate) band: FaultBand,
     /// The warning that no process has read the clock during this fault.
-    pub(crate) unread: Caveat,
+    pub(crate) unread: PendingWarning,
 }
 
 impl NodeClock {
-    pub(crate) fn new(id: &NodeId, owner: Arc<dyn Owner>) -> Result<Self, Error> {
+    pub(crate) fn new(id: &NodeId, owner: Arc<dyn PeerOwner>) -> Result<Self, Error> {
         let escapes = Arc::new(Mutex::new(Escapes::new(
             id.name.to_string(),
             Arc::clone(&owner),
@@ -53,7 +53,7 @@ impl NodeClock {
                     io::ErrorKind::Unsupported => Error::option("clock", true, error),
                     _ => Error::new(
                         ErrorKind::Io,
-                        Operation::Start,
+                        FailedOperation::Start,
                         format!("cannot set up its `clock`: {error}"),
                     ),
                 }
@@ -87,17 +87,18 @@ impl NodeClock {
         let mut active = self.active.lock();
         let name = &self.id.name;
         // The band begins first, so that no consequence of the fault seems to precede it.
-        let text = format!("{}: {fault}", self.id.shown());
+        let text = format!("{}: {fault}", self.id.display_name());
         let band = band(&text, &[self]);
         let (injected, witness) = self
             .clock
             .inject(fault)
             .map_err(|why| refused(operation, why))?;
-        let unread = Caveat::unless(Doubt::ClockNotRead(text), witness);
+        let unread = PendingWarning::unless(WarningMessage::ClockNotRead(text), witness);
         self.escapes.lock().changed(Change::ClockDevice);
-        self.owner.event(name, PeerEvent::Band(&band));
+        self.owner.on_event(name, PeerEvent::FaultBand(&band));
         self.note(&fault.to_string());
-        self.owner.event(name, PeerEvent::Caveat(unread.clone()));
+        self.owner
+            .on_event(name, PeerEvent::PendingWarning(unread.clone()));
         let begun = Arc::new(ActiveFault {
             injected,
             band,
@@ -170,7 +171,7 @@ impl NodeClock {
                 )
             }
         };
-        self.owner.event(
+        self.owner.on_event(
             &self.id.name,
             PeerEvent::Note(&format!("{change}: the clock {state}")),
         );
@@ -191,16 +192,16 @@ fn band(text: &str, clocks: &[&NodeClock]) -> FaultBand {
             )
         })
         .unzip();
-    FaultBand::of_clocks(text, nodes, lists)
+    FaultBand::begin_clock_change(text, nodes, lists)
 }
 
 /// Lets time pass on these clocks. Returns the band, and the warning that no process has noticed
 /// it.
 pub(crate) async fn skip(
     all: Vec<Arc<dyn ClockDevice>>,
-    passage: Passage,
-) -> Result<(FaultBand, Caveat), Error> {
-    let failed = |why: String| Error::new(ErrorKind::Io, passage.operation(), why);
+    passage: ClockSkip,
+) -> Result<(FaultBand, PendingWarning), Error> {
+    let failed = |why: String| Error::new(ErrorKind::Io, passage.operation_name(), why);
     let (sender, result) = oneshot::channel();
     let run = move || {
         let clocks = Vec::from_iter(all.iter().map(|clock| NodeClock::of(&**clock)));
@@ -213,10 +214,16 @@ pub(crate) async fn skip(
 
 fn skip_blocking(
     nodes: &[&NodeClock],
-    passage: Passage,
+    passage: ClockSkip,
     goes_on: &dyn Fn() -> bool,
-) -> Result<(FaultBand, Caveat), Error> {
-    let (operation, Passage { time, is_stepped }) = (passage.operation(), passage);
+) -> Result<(FaultBand, PendingWarning), Error> {
+    let (
+        operation,
+        ClockSkip {
+            duration: time,
+            is_stepped,
+        },
+    ) = (passage.operation_name(), passage);
     let what = if is_stepped {
         format!("run_for {}", in_one_unit(time))
     } else {
@@ -224,13 +231,14 @@ fn skip_blocking(
     };
     let text = format!(
         "{}: {what}",
-        Vec::from_iter(nodes.iter().map(|node| node.id.shown().to_string())).join(", ")
+        Vec::from_iter(nodes.iter().map(|node| node.id.display_name().to_string())).join(", ")
     );
     // A node may crash during the skip, and the report must then have the band.
     let band = band(&text, nodes);
-    nodes
-        .iter()
-        .for_each(|node| node.owner.event(&node.id.name, PeerEvent::Band(&band)));
+    nodes.iter().for_each(|node| {
+        node.owner
+            .on_event(&node.id.name, PeerEvent::FaultBand(&band))
+    });
     nodes
         .iter()
         .for_each(|node| node.escapes.lock().changed(Change::AllClocks));
@@ -242,29 +250,29 @@ fn skip_blocking(
     band.end();
     let witnesses = skipped.map_err(|why| refused(operation, why))?;
     nodes.iter().for_each(|node| node.note(&what));
-    let unread = Caveat::unless(Doubt::SkipNotRead(text), move || {
+    let unread = PendingWarning::unless(WarningMessage::SkipNotRead(text), move || {
         witnesses.is_empty() || witnesses.iter().any(|it| it())
     });
     nodes.iter().for_each(|node| {
         node.owner
-            .event(&node.id.name, PeerEvent::Caveat(unread.clone()))
+            .on_event(&node.id.name, PeerEvent::PendingWarning(unread.clone()))
     });
     Ok((band, unread))
 }
 
 impl ClockDevice for NodeClock {
-    fn check_skip(&self, passage: Passage) -> Result<(), Error> {
-        self.check_before_change(passage.operation())?;
+    fn check_skip(&self, passage: ClockSkip) -> Result<(), Error> {
+        self.check_before_change(passage.operation_name())?;
         self.clock
-            .check_skip(passage.time)
-            .map_err(|why| refused(passage.operation(), why))
+            .check_skip(passage.duration)
+            .map_err(|why| refused(passage.operation_name(), why))
     }
 
     fn skip(
         &self,
         all: Vec<Arc<dyn ClockDevice>>,
-        passage: Passage,
-    ) -> Answer<'static, Result<(), Error>> {
+        passage: ClockSkip,
+    ) -> FaultFuture<'static, Result<(), Error>> {
         Box::pin(async move { skip(all, passage).await.map(drop) })
     }
 

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use peer_base::diag::node_id::NodeId;
-use peer_node::diag::error::{Error, ErrorKind, Operation};
+use peer_node::diag::error::{Error, ErrorKind, FailedOperation};
 use peer_report::facts::disk::loss::PowerLoss;
 use peer_runtime::control::peer::Peer;
-use peer_runtime::faults::device::{Answer, Change, Device, DiskOptions};
-use peer_runtime::verdicts::owner::Owner;
+use peer_runtime::faults::disk::{DiskCommand, DiskDevice, DiskOptions, FaultFuture};
+use peer_runtime::verdicts::owner::PeerOwner;
 use peer_seccomp::Service;
 
 mod reporter;
@@ -23,8 +23,8 @@ struct Simulated(peer_disk::Device);
 pub(crate) fn create(
     peer: &NodeId,
     options: &DiskOptions,
-    owner: Arc<dyn Owner>,
-) -> Result<Arc<dyn Device>, Error> {
+    owner: Arc<dyn PeerOwner>,
+) -> Result<Arc<dyn DiskDevice>, Error> {
     if !peer_base::os::IS_LINUX_BACKEND {
         return Err(Error::option(
             "disk",
@@ -49,7 +49,7 @@ pub(crate) fn device(peer: &Peer, operation: &str) -> Result<peer_disk::Device, 
 }
 
 /// Turns the power on for a new process. The result must receive the system calls of that process.
-pub(crate) async fn before_spawn(disk: &dyn Device) -> Result<Arc<dyn Service>, Error> {
+pub(crate) async fn before_spawn(disk: &dyn DiskDevice) -> Result<Arc<dyn Service>, Error> {
     let disk = simulated(disk);
     disk.before_spawn().await.map_err(not_started)
 }
@@ -61,12 +61,12 @@ fn simulated(disk: &dyn Any) -> &peer_disk::Device {
         .0
 }
 
-impl Device for Simulated {
+impl DiskDevice for Simulated {
     fn before_stop(&self, is_final: bool) {
         self.0.before_stop(is_final);
     }
 
-    fn after_end(&self) -> Answer<'_, ()> {
+    fn after_end(&self) -> FaultFuture<'_, ()> {
         Box::pin(self.0.after_end())
     }
 
@@ -74,18 +74,18 @@ impl Device for Simulated {
         self.0.stall_flag()
     }
 
-    fn change(&self, change: Change) -> Answer<'_, io::Result<()>> {
+    fn apply_command(&self, change: DiskCommand) -> FaultFuture<'_, io::Result<()>> {
         match change {
-            Change::Inject(fault) => Box::pin(self.0.inject(fault)),
-            Change::Tear(seed) => Box::pin(self.0.tear(seed)),
-            Change::Fill => Box::pin(self.0.fill()),
-            Change::Heal => Box::pin(self.0.heal()),
-            Change::HealIo => Box::pin(self.0.heal_io()),
-            Change::Sync => Box::pin(self.0.sync()),
+            DiskCommand::Inject(fault) => Box::pin(self.0.inject(fault)),
+            DiskCommand::Tear(seed) => Box::pin(self.0.tear(seed)),
+            DiskCommand::Fill => Box::pin(self.0.fill()),
+            DiskCommand::Heal => Box::pin(self.0.heal()),
+            DiskCommand::HealIo => Box::pin(self.0.heal_io()),
+            DiskCommand::Sync => Box::pin(self.0.sync()),
         }
     }
 
-    fn held(&self, completes: bool) -> Answer<'_, Option<PathBuf>> {
+    fn wait_for_held_sync(&self, completes: bool) -> FaultFuture<'_, Option<PathBuf>> {
         if completes {
             Box::pin(self.0.step())
         } else {
@@ -97,7 +97,7 @@ impl Device for Simulated {
         self.0.cut_power();
     }
 
-    fn lose_power(&self, tear: Option<u64>) -> Answer<'_, io::Result<PowerLoss>> {
+    fn lose_power(&self, tear: Option<u64>) -> FaultFuture<'_, io::Result<PowerLoss>> {
         Box::pin(self.0.lose_power(tear))
     }
 }
@@ -105,7 +105,7 @@ impl Device for Simulated {
 fn not_started(error: io::Error) -> Error {
     Error::new(
         ErrorKind::Io,
-        Operation::Start,
+        FailedOperation::Start,
         format!("cannot set up its `disk`: {error}"),
     )
 }

@@ -1,10 +1,10 @@
 //! Ends all faults of a scope.
 
-use peer_base::util::io_thread::{self, Pending};
+use peer_base::util::io_thread::{self, PendingFutures};
 use peer_node::diag::error::Error;
 use peer_runtime::control::peer::Peer;
 use peer_runtime::scope::{self, Scope};
-use peer_runtime::verdicts::caveat::Doubt;
+use peer_runtime::verdicts::pending_warning::WarningMessage;
 
 use super::clock::NodeClock;
 use super::network::Net;
@@ -17,12 +17,12 @@ pub(crate) async fn heal_all() -> Result<(), Error> {
         net.heal().await?;
     }
     // Heal the peers concurrently, because a node may not become ready without the others.
-    let peers = scope.handles().into_iter();
-    let mut pending: Pending<Result<(), Error>> = peers
+    let peers = scope.peer_handles().into_iter();
+    let mut pending: PendingFutures<Result<(), Error>> = peers
         .map(|peer| Box::pin(heal(peer, scope.clone())) as _)
         .collect();
     let mut result = Ok(());
-    while let Some(healed) = io_thread::next(&mut pending).await {
+    while let Some(healed) = io_thread::next_completed(&mut pending).await {
         result = result.and(healed);
     }
     result
@@ -39,13 +39,15 @@ async fn heal(peer: Peer, scope: Scope) -> Result<(), Error> {
     {
         peer.clock().heal().await?;
     }
-    if peer.handle.current().life.was_killed() {
+    if peer.handle.current().lifecycle.was_killed() {
         match peer.restart().await {
             // This is no error, because the test may have replaced the peer with another one.
             Err(error) if error.is_name_in_use() => {
                 scope
                     .incidents()
-                    .raise(Doubt::NotRestarted(peer.handle.id().name.to_string()));
+                    .raise_warning(WarningMessage::NotRestarted(
+                        peer.handle.id().name.to_string(),
+                    ));
                 Ok(())
             }
             restarted => restarted,

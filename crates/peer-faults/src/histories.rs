@@ -18,13 +18,13 @@ pub(super) fn add(outcome: &mut AttemptOutcome, histories: &[Arc<dyn Recording>]
         } else {
             format!("history-{number}")
         };
-        outcome.contents.attachments.push((
+        outcome.bundle_contents.attachments.push((
             format!("{name}.txt"),
             sanitize::text(&history.listing()).as_bytes().into(),
         ));
         match history.saved() {
             Ok(bytes) => outcome
-                .contents
+                .bundle_contents
                 .attachments
                 .push((format!("{name}.bin"), bytes.into())),
             Err(error) => outcome
@@ -49,7 +49,7 @@ pub(super) fn add(outcome: &mut AttemptOutcome, histories: &[Arc<dyn Recording>]
         outcome.attempt.comments.extend(
             checked
                 .iter()
-                .flat_map(|checked| &checked.doubts)
+                .flat_map(|checked| &checked.coverage_gaps)
                 .map(ToString::to_string),
         );
         if let Some(Checked {

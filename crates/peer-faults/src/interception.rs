@@ -3,11 +3,11 @@
 use std::io;
 
 use peer_base::util::io_thread;
-use peer_base::util::timeouts::{Deadline, keeper_answer};
-use peer_node::diag::error::{Error, ErrorKind, Operation};
+use peer_base::util::timeouts::{Deadline, keeper_answer_timeout};
+use peer_node::diag::error::{Error, ErrorKind, FailedOperation};
 use peer_runtime::faults::clock::ClockDevice;
-use peer_runtime::faults::device::Device;
-use peer_runtime::faults::table::Attached;
+use peer_runtime::faults::disk::DiskDevice;
+use peer_runtime::faults::provider::InterceptionAttached;
 use peer_runtime::process::client::SpawnRequest;
 use peer_seccomp::Interception;
 
@@ -15,15 +15,15 @@ use super::clock::NodeClock;
 use super::disk;
 
 pub(crate) async fn intercept(
-    disk: Option<&dyn Device>,
+    disk: Option<&dyn DiskDevice>,
     clock: Option<&dyn ClockDevice>,
     request: &mut SpawnRequest,
-) -> Result<Attached, Error> {
+) -> Result<InterceptionAttached, Error> {
     let option = if disk.is_some() { "disk" } else { "clock" };
     let failed = move |error| {
         Error::new(
             ErrorKind::Io,
-            Operation::Start,
+            FailedOperation::Start,
             format!("cannot set up its `{option}`: {error}"),
         )
     };
@@ -44,7 +44,7 @@ pub(crate) async fn intercept(
         let Some(first_exec) = first_exec else {
             return Ok(());
         };
-        match io_thread::within(Deadline::after(keeper_answer()), first_exec).await {
+        match io_thread::within(Deadline::after(keeper_answer_timeout()), first_exec).await {
             None => Err(failed(io::ErrorKind::TimedOut.into())),
             Some(Ok(Err(error))) if error.kind() == io::ErrorKind::PermissionDenied => {
                 Err(untraceable(&error))

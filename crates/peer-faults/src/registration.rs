@@ -7,16 +7,16 @@ use std::sync::Arc;
 
 use peer_base::diag::node_id::NodeId;
 use peer_harness::private::{FromInputs, Inputs, Requirement};
-use peer_harness::run::nemesis::{PEER_TRIALS, Trials};
-use peer_keeper::os::Interception;
+use peer_harness::run::nemesis::{PEER_TRIALS, TrialTable};
+use peer_keeper::os::PreExecHook;
 use peer_node::diag::error::Error;
 use peer_runtime::faults::clock::ClockDevice;
-use peer_runtime::faults::device::{Answer, Device, DiskOptions};
-use peer_runtime::faults::session::{OnLost, Session};
-use peer_runtime::faults::table::{Attached, Faults, PEER_FAULTS};
+use peer_runtime::faults::disk::{DiskDevice, DiskOptions, FaultFuture};
+use peer_runtime::faults::network_session::{OnSwitchLost, ScopeNetworkSession};
+use peer_runtime::faults::provider::{FaultProvider, InterceptionAttached, PEER_FAULTS};
 use peer_runtime::options::Endpoint;
 use peer_runtime::process::client::SpawnRequest;
-use peer_runtime::verdicts::owner::Owner;
+use peer_runtime::verdicts::owner::PeerOwner;
 use tokio::net::TcpStream;
 
 use super::clock::NodeClock;
@@ -26,10 +26,10 @@ use crate::nemesis::watch_histories;
 use crate::network::Net;
 
 #[linkme::distributed_slice(PEER_FAULTS)]
-static FAULTS: &'static dyn Faults = &Linked;
+static FAULTS: &'static dyn FaultProvider = &Linked;
 
 #[linkme::distributed_slice(PEER_TRIALS)]
-static TRIALS: Trials = Trials {
+static TRIALS: TrialTable = TrialTable {
     add_evidence: trials::add_evidence,
     attempt: trials::attempt,
     campaign: trials::campaign,
@@ -37,7 +37,7 @@ static TRIALS: Trials = Trials {
 
 struct Linked;
 
-impl Faults for Linked {
+impl FaultProvider for Linked {
     fn before_main(&self, args: &[OsString]) {
         peer_switch::serve_if_asked(args);
     }
@@ -46,7 +46,7 @@ impl Faults for Linked {
         watch_histories();
     }
 
-    fn prepare_interception(&self, request: &[u8]) -> io::Result<Interception> {
+    fn prepare_interception(&self, request: &[u8]) -> io::Result<PreExecHook> {
         peer_seccomp::prepare_interception(request)
     }
 
@@ -54,46 +54,52 @@ impl Faults for Linked {
         &self,
         peer: &NodeId,
         options: &DiskOptions,
-        owner: Arc<dyn Owner>,
-    ) -> Result<Arc<dyn Device>, Error> {
+        owner: Arc<dyn PeerOwner>,
+    ) -> Result<Arc<dyn DiskDevice>, Error> {
         disk::create(peer, options, owner)
     }
 
     fn create_clock(
         &self,
         peer: &NodeId,
-        owner: Arc<dyn Owner>,
+        owner: Arc<dyn PeerOwner>,
     ) -> Result<Arc<dyn ClockDevice>, Error> {
         Ok(Arc::new(NodeClock::new(peer, owner)?))
     }
 
     fn intercept<'a>(
         &self,
-        disk: Option<&'a dyn Device>,
+        disk: Option<&'a dyn DiskDevice>,
         clock: Option<&'a dyn ClockDevice>,
         request: &'a mut SpawnRequest,
-    ) -> Answer<'a, Result<Attached, Error>> {
+    ) -> FaultFuture<'a, Result<InterceptionAttached, Error>> {
         Box::pin(interception::intercept(disk, clock, request))
     }
 
     fn start_network(
         &self,
-        on_lost: OnLost,
+        on_lost: OnSwitchLost,
         seed: Option<u64>,
-    ) -> Answer<'static, Result<Arc<dyn Session>, Error>> {
-        Box::pin(async move { Ok(start::start(on_lost, seed).await? as Arc<dyn Session>) })
+    ) -> FaultFuture<'static, Result<Arc<dyn ScopeNetworkSession>, Error>> {
+        Box::pin(
+            async move { Ok(start::start(on_lost, seed).await? as Arc<dyn ScopeNetworkSession>) },
+        )
     }
 
-    fn enter<'a>(
+    fn enter_network<'a>(
         &self,
         endpoint: Endpoint,
         name: Option<String>,
         request: &'a mut SpawnRequest,
-    ) -> Answer<'a, Result<(), Error>> {
+    ) -> FaultFuture<'a, Result<(), Error>> {
         Box::pin(joining::enter(endpoint, name, request))
     }
 
-    fn connect(&self, from: Endpoint, to: SocketAddr) -> Answer<'static, io::Result<TcpStream>> {
+    fn connect(
+        &self,
+        from: Endpoint,
+        to: SocketAddr,
+    ) -> FaultFuture<'static, io::Result<TcpStream>> {
         Box::pin(joining::connect_from(from, to))
     }
 }

@@ -18,17 +18,17 @@
 //! | taken for secrets | PEM private keys, `kubeconfig`, `.env`, `.ssh`, `.git` and the like; the cookie and the configuration of an Erlang release |
 
 pub(crate) mod campaign;
-mod contents;
-pub(crate) mod cores;
+pub(crate) mod core_files;
 mod error;
-mod files;
-pub(crate) mod github;
-pub(crate) mod index;
-mod run;
-pub(crate) mod sources;
+mod file_contents;
+pub(crate) mod github_summary;
+mod node_files;
+mod run_directory;
+pub(crate) mod run_index;
+pub(crate) mod source_excerpts;
 mod write;
 
-pub(crate) use error::WriteError;
-pub(crate) use files::Files;
-pub(crate) use run::{executable, is_wanted, save};
+pub(crate) use error::BundleWriteError;
+pub(crate) use node_files::StagedNodeFiles;
+pub(crate) use run_directory::{executable_name, is_enabled, save_run_file};
 pub(crate) use write::Bundle;

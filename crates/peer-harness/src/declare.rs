@@ -14,10 +14,10 @@ mod status;
 mod synchronous;
 mod test;
 
-pub(crate) use body::{BodyError, Content};
+pub(crate) use body::{BodyError, BodyErrorContent};
 pub use body::{BodyFuture, outcome, run};
 pub use fixture::Kind;
-pub(crate) use fixture::{Fixtures, Value};
+pub(crate) use fixture::{FixtureValue, Fixtures};
 pub use group::{GROUPS, Group, Repeat, Until};
 pub use hook::{HOOKS, Hook, HookFuture, Infallible, Returned, ended};
 pub use inputs::{FromInputs, Inputs, Requirement, Role};
@@ -26,12 +26,12 @@ pub use moment::Moment;
 pub use rank::Rank;
 pub use runtime::Flavor;
 pub(crate) use runtime::RuntimeSpec;
-pub(crate) use shared_function::{Arguments, Encoded};
+pub(crate) use shared_function::{Encoded, EncodedArguments};
 pub use shared_function::{
     SHARED, SharedFunction, SharedResult, SharedValue, decode_argument, encode_argument,
 };
 pub use status::TestStatus;
-pub(crate) use synchronous::drive;
+pub(crate) use synchronous::block_on_body;
 pub use synchronous::synchronous;
 pub use test::{Body, Leaks, TESTS, Test};
-pub(crate) use test::{Each, Given, is_test_executable, tests};
+pub(crate) use test::{EachNodeFn, ScenarioBody, all_tests, is_test_executable};

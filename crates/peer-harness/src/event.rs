@@ -9,15 +9,15 @@ use peer_report::campaign::Campaign;
 use peer_report::report::{Blocked, Report};
 use peer_report::verdict::TestVerdict;
 use peer_runtime::resources::slots::SlotWait;
-use peer_runtime::scope::{Scope, Show};
+use peer_runtime::scope::{LiveOutputSink, Scope};
 
-use super::outcome::Finished;
+use super::outcome::FinishedUnit;
 
 pub(crate) mod running;
 
 /// The maximum number of bytes of output that may be queued for display. Further lines are dropped,
 /// so that a stuck reader cannot block a test.
-const OUTPUT_QUEUE: usize = 16 << 20;
+const MAX_QUEUED_OUTPUT_BYTES: usize = 16 << 20;
 
 /// Whether a *unit*, which is anything that the harness runs and reports, is a test or a hook. A
 /// result is reported for a hook only if the hook did not pass.
@@ -33,17 +33,17 @@ pub(crate) enum UnitKind {
     not(feature = "harness"),
     allow(dead_code, reason = "only `peer::main!()` shows it")
 )]
-pub(crate) struct Running {
+pub(crate) struct RunningAttempt {
     /// The path within the crate: `quick::a_leader_is_elected`, `quick::end_per_group`.
     pub(crate) name: String,
     pub(crate) kind: UnitKind,
-    pub(crate) since: Instant,
+    pub(crate) started_at: Instant,
     /// The scope that owns the nodes of the attempt.
     pub(crate) scope: Scope,
 }
 
 impl UnitKind {
-    pub(crate) fn of(report: &Report) -> Self {
+    pub(crate) fn from_report(report: &Report) -> Self {
         if report.test().is_some() {
             Self::Test
         } else {
@@ -53,10 +53,10 @@ impl UnitKind {
 }
 
 /// A message that is not a result. Reports show it in one line.
-pub enum Note {
+pub enum RunNote {
     /// A warning about an incident that has not failed its test. This note is shown even under
     /// nextest.
-    Caveat(String),
+    Warning(String),
     /// The directory of a test or a group is kept.
     DirectoryKept(PathBuf),
     /// A thread that ran a test or a group's hooks stayed blocked, and was abandoned.
@@ -77,7 +77,7 @@ pub enum Note {
 
 /// How a run ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Summary {
+pub(crate) struct RunSummary {
     pub(crate) passed: usize,
     pub(crate) failed: usize,
     /// The number of tests that were ignored or skipped.
@@ -91,7 +91,7 @@ pub(crate) struct Summary {
     pub(crate) took: Duration,
 }
 
-impl Summary {
+impl RunSummary {
     /// Counts one more result.
     pub(crate) fn count(&mut self, kind: UnitKind, verdict: &TestVerdict) {
         match verdict {
@@ -111,7 +111,7 @@ impl Summary {
     not(feature = "harness"),
     allow(dead_code, reason = "only `peer::main!()` shows every event")
 )]
-pub(crate) enum Event {
+pub(crate) enum RunEvent {
     /// The run starts. `tests` is the number of tests, each of which may run several times.
     RunStarted {
         tests: usize,
@@ -119,7 +119,10 @@ pub(crate) enum Event {
         slots: u32,
     },
     /// An attempt starts.
-    UnitStarted { running: Arc<Running>, attempt: u32 },
+    UnitStarted {
+        running: Arc<RunningAttempt>,
+        attempt: u32,
+    },
     /// A hook passed. No `UnitFinished` event is sent for such a hook.
     HookPassed { name: String },
     /// A test or a hook has been waiting a long time to start, because other test runs occupy the
@@ -138,25 +141,25 @@ pub(crate) enum Event {
     /// This many lines of output were dropped here, because the reader was too slow.
     OutputDropped { lines: usize },
     /// A note about the test, hook or group `name`, or about the run if `name` is empty.
-    Noted { name: String, note: Note },
+    Noted { name: String, note: RunNote },
     /// The run was interrupted for the first time.
     Interrupted,
     /// An attempt of a test failed, and the test will be retried. The value holds only the failed
     /// attempt, with all its evidence.
-    Retried(Box<Finished>),
+    Retried(Box<FinishedUnit>),
     /// While a schedule was shrunk, a run of the test failed in another way. That is no result of
     /// the test.
-    FailedAside(Box<Finished>),
+    FailedWhileShrinking(Box<FinishedUnit>),
     /// The summary of a campaign has changed.
-    Campaign(Box<Campaign>),
+    CampaignUpdated(Box<Campaign>),
     /// A round of a test has a result, or a hook did not pass. `done` tests of the run have a
     /// result by now.
     UnitFinished {
-        finished: Box<Finished>,
+        finished: Box<FinishedUnit>,
         done: usize,
     },
     /// The last event of a run.
-    RunFinished(Summary),
+    RunFinished(RunSummary),
     /// A test has called `exit`. `running` names the tests and hooks that were running at that
     /// time. Once the reporter has written the reports, it wakes the exiting thread by sending on
     /// `printed` or by dropping that sender.
@@ -170,7 +173,7 @@ pub(crate) enum Event {
 /// continues without reports.
 #[derive(Clone)]
 pub struct EventSink {
-    sender: mpsc::Sender<Event>,
+    sender: mpsc::Sender<RunEvent>,
     output: Arc<OutputQueue>,
 }
 
@@ -181,13 +184,13 @@ struct OutputQueue {
 }
 
 /// Receives events.
-pub(crate) struct Events {
-    receiver: mpsc::Receiver<Event>,
+pub(crate) struct RunEventReceiver {
+    receiver: mpsc::Receiver<RunEvent>,
     output: Arc<OutputQueue>,
 }
 
 /// Creates an event queue, and returns its sending and receiving sides.
-pub(crate) fn events() -> (EventSink, Events) {
+pub(crate) fn event_channel() -> (EventSink, RunEventReceiver) {
     let (sender, receiver) = mpsc::channel();
     let output = Arc::<OutputQueue>::default();
     (
@@ -195,37 +198,37 @@ pub(crate) fn events() -> (EventSink, Events) {
             sender,
             output: Arc::clone(&output),
         },
-        Events { receiver, output },
+        RunEventReceiver { receiver, output },
     )
 }
 
 impl EventSink {
-    pub(crate) fn send(&self, event: Event) {
+    pub(crate) fn send(&self, event: RunEvent) {
         let lines = self.output.dropped.swap(0, Ordering::Relaxed);
         if lines > 0 {
-            let _ = self.sender.send(Event::OutputDropped { lines });
+            let _ = self.sender.send(RunEvent::OutputDropped { lines });
         }
         let _ = self.sender.send(event);
     }
 
-    pub fn note(&self, name: &str, note: Note) {
-        self.send(Event::Noted {
+    pub fn send_note(&self, name: &str, note: RunNote) {
+        self.send(RunEvent::Noted {
             name: name.to_owned(),
             note,
         });
     }
 
     /// Returns a callback that sends each line of output of the test or hook `name`.
-    pub(crate) fn show(&self, name: &str) -> Show {
+    pub(crate) fn output_callback(&self, name: &str) -> LiveOutputSink {
         let (sink, name) = (self.clone(), Arc::<str>::from(name));
         Arc::new(move |label, line| {
             let queue = &sink.output;
-            if queue.bytes.load(Ordering::Relaxed) > OUTPUT_QUEUE {
+            if queue.bytes.load(Ordering::Relaxed) > MAX_QUEUED_OUTPUT_BYTES {
                 queue.dropped.fetch_add(1, Ordering::Relaxed);
                 return;
             }
             queue.bytes.fetch_add(line.len(), Ordering::Relaxed);
-            sink.send(Event::Output {
+            sink.send(RunEvent::Output {
                 name: Arc::clone(&name),
                 label,
                 line,
@@ -234,15 +237,18 @@ impl EventSink {
     }
 }
 
-impl Events {
+impl RunEventReceiver {
     /// Waits for the next event. Returns `None` after `timeout`, and an error if no further event
     /// can come.
-    pub(crate) fn next(&self, timeout: Duration) -> Result<Option<Event>, mpsc::RecvTimeoutError> {
+    pub(crate) fn recv_timeout(
+        &self,
+        timeout: Duration,
+    ) -> Result<Option<RunEvent>, mpsc::RecvTimeoutError> {
         let event = match self.receiver.recv_timeout(timeout) {
             Err(mpsc::RecvTimeoutError::Timeout) => return Ok(None),
             event => event?,
         };
-        if let Event::Output { line, .. } = &event {
+        if let RunEvent::Output { line, .. } = &event {
             self.output.bytes.fetch_sub(line.len(), Ordering::Relaxed);
         }
         Ok(Some(event))

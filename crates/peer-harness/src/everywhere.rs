@@ -3,5 +3,5 @@
 mod node;
 mod origin;
 
-pub(crate) use node::{FUNCTIONS, comment, share_secret};
+pub(crate) use node::{RANK_FUNCTIONS, forward_comment, forward_secret};
 pub(crate) use origin::run;

@@ -9,17 +9,17 @@
 //! process exit.
 
 mod api;
-mod awaits;
-mod boots;
+mod await_point;
 #[cfg(feature = "harness")]
 mod bundle;
+mod concurrent_boot;
 pub mod context;
 mod declare;
-mod ending;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod event;
 mod everywhere;
-mod fixture_host;
+mod exit_handler;
+mod fixture_process;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod outcome;
 mod plain_test;
@@ -30,7 +30,7 @@ mod report;
 pub mod run;
 mod runners;
 mod termination;
-mod variables;
+mod variable_check;
 
 pub use api::cluster::cluster;
 pub use api::secrets;
@@ -56,5 +56,5 @@ pub mod private {
     };
     #[cfg(feature = "harness")]
     pub use crate::runners::cli::main;
-    pub use crate::runners::stock::run_test;
+    pub use crate::runners::stock_libtest::run_test;
 }

@@ -7,21 +7,23 @@
 mod attempt;
 #[cfg(feature = "harness")]
 mod bundle_facts;
-mod collect;
-#[cfg(feature = "harness")]
-mod dumps;
 mod errors;
-mod finished;
+mod evidence_collector;
+#[cfg(feature = "harness")]
+mod failure_dumps;
+mod finished_unit;
+mod fixture_evidence;
 mod incidents;
+mod kernel_readings;
 mod node_panics;
-mod peers;
-mod readings;
-mod remote;
-mod standings;
+mod node_statuses;
+mod peer_snapshots;
 
 pub use attempt::AttemptOutcome;
-pub(crate) use errors::{Raised, claim_panic, not_booted, returned};
-pub(crate) use finished::{Finished, Subject};
-pub(crate) use incidents::{Consequences, Ended};
-pub(crate) use peers::Peers;
-pub(crate) use remote::Remote;
+pub(crate) use errors::{
+    UnresolvedProblem, move_panic_into_problem, problem_from_body_error, problem_from_boot_error,
+};
+pub(crate) use finished_unit::{FinishedUnit, ReportSubject};
+pub(crate) use fixture_evidence::FixtureEvidence;
+pub(crate) use incidents::{BodyStatus, IncidentSummary};
+pub(crate) use peer_snapshots::PeerSnapshots;

@@ -6,7 +6,7 @@ mod order;
 mod tree;
 pub(crate) mod weight;
 
-pub(crate) use check::problems;
-pub(crate) use order::shuffled;
-pub(crate) use tree::{Branch, Item, before_in_sequence};
-pub(crate) use weight::{reservation, weight};
+pub(crate) use check::declaration_errors;
+pub(crate) use order::shuffle;
+pub(crate) use tree::{GroupPlan, PlanItem, position_in_sequence};
+pub(crate) use weight::{slots_for_group, slots_for_test};

@@ -4,16 +4,16 @@ use std::ffi::OsString;
 
 use peer_node::diag::panic;
 use peer_node::protocol::registry;
-use peer_runtime::hook::{Harness, PEER_HARNESS};
-use peer_runtime::os::Start;
+use peer_runtime::hook::{HarnessCallbacks, PEER_HARNESS};
+use peer_runtime::os::BeforeMain;
 
-use super::{declare, everywhere, fixture_host, plain_test, variables};
+use super::{declare, everywhere, fixture_process, plain_test, variable_check};
 
 #[linkme::distributed_slice(PEER_HARNESS)]
-static HARNESS: Harness = Harness {
+static HARNESS: HarnessCallbacks = HarnessCallbacks {
     before_main,
     before_main_of_origin,
-    threads: plain_test::THREADS,
+    threads: plain_test::THREAD_HOOKS,
 };
 
 /// Returns whether this executable has tests. If it does, also registers the remote functions that
@@ -21,15 +21,15 @@ static HARNESS: Harness = Harness {
 fn before_main() -> bool {
     let is_test = declare::is_test_executable();
     if is_test {
-        registry::add(&everywhere::FUNCTIONS);
+        registry::register_library_functions(&everywhere::RANK_FUNCTIONS);
     }
     is_test
 }
 
-fn before_main_of_origin(start: &Start, args: &[OsString]) {
+fn before_main_of_origin(start: &BeforeMain, args: &[OsString]) {
     panic::wrap_default_hook();
-    plain_test::follow_threads();
-    variables::share_uses();
-    fixture_host::serve_if_asked(start, args);
-    variables::check(args);
+    plain_test::track_threads();
+    variable_check::share_uses_across_run();
+    fixture_process::serve_if_asked(start, args);
+    variable_check::check_environment(args);
 }

@@ -1,7 +1,7 @@
 //! Reports for people and for programs. No other module of the harness prints.
 //!
 //! Under `peer::main!()`, one thread receives the events of the run and owns all reporters
-//! ([`start`]). Under stock libtest, each test's own thread prints the events ([`Libtest`]).
+//! ([`start_reporter`]). Under stock libtest, each test's own thread prints the events ([`LibtestReporter`]).
 //!
 //! The output of other processes is stored unchanged, because `--format json` needs it that way.
 //! Control characters are replaced where text is displayed, because only the code that prints knows
@@ -12,14 +12,12 @@ mod bundle;
 mod campaign;
 mod early_exit;
 mod formats;
-mod forwarded;
-mod length;
 mod libtest;
-mod live;
+mod live_output;
 #[cfg(feature = "harness")]
 mod message;
 mod notes;
-mod plain;
+mod output_forwarder;
 mod plain_test;
 #[cfg(feature = "harness")]
 mod progress;
@@ -29,23 +27,25 @@ mod reporter;
 mod running;
 #[cfg(feature = "harness")]
 mod settings;
+mod stderr;
 #[cfg(feature = "harness")]
 mod terminal;
 mod uncaptured;
+mod verbosity;
 
 pub(crate) use early_exit::early_exit;
-pub(crate) use forwarded::Forwarded;
-pub(crate) use libtest::{Destination, Libtest};
-pub(crate) use live::{flush as flush_live, sink as live_sink};
-pub(crate) use notes::note;
-pub(crate) use plain::problems;
+pub(crate) use libtest::{LibtestReporter, ReportDestination};
+pub(crate) use live_output::{flush as flush_live, sink as live_sink};
+pub(crate) use notes::render_note;
+pub(crate) use output_forwarder::OutputForwarder;
 pub(crate) use plain_test::{
-    PlainReport, print_all_postponed, print_captured, print_muted, print_postponed, save_output,
+    PlainTestReport, print_all_postponed, print_captured, print_muted, print_postponed, save_output,
 };
 #[cfg(feature = "harness")]
-pub(crate) use reporter::{list, print, start};
+pub(crate) use reporter::{print_test_list, print_to_stdout, start_reporter};
 #[cfg(feature = "harness")]
 pub(crate) use running::print_running;
 #[cfg(feature = "harness")]
-pub(crate) use settings::{Format, ReportSettings};
-pub(crate) use uncaptured::{after_run, print_cleared, print_note};
+pub(crate) use settings::{ReportFormat, ReportSettings};
+pub(crate) use stderr::print_problems;
+pub(crate) use uncaptured::{print_cleanup_result, print_events_after_run, print_note};

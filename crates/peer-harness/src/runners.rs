@@ -3,8 +3,8 @@
 
 #[cfg(feature = "harness")]
 pub(crate) mod cli;
-#[cfg(feature = "harness")]
-mod quit;
 pub(crate) mod scenario;
-mod single;
-pub(crate) mod stock;
+#[cfg(feature = "harness")]
+mod sigquit;
+mod single_test;
+pub(crate) mod stock_libtest;

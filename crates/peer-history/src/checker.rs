@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use peer_base::diag::span::Dependency;
+use peer_base::diag::history_evidence::TransactionDependency;
 use peer_base::util::timeouts::Deadline;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -96,7 +96,7 @@ pub enum Finding {
     /// No reply is wrong.
     Valid,
     /// No reply is wrong, but the result proves less than it seems to.
-    Doubtful(Vec<Doubt>),
+    ValidWithGaps(Vec<CoverageGap>),
     /// A reply is wrong. `what` is the text that follows the key in the report, such as "is not
     /// linearizable". `clues` lists the operations to show, starting with the one that got the
     /// wrong reply.
@@ -111,7 +111,7 @@ pub enum Finding {
 
 /// A reason why a valid history proves less than it seems to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Doubt {
+pub enum CoverageGap {
     /// The last read of a client lacks elements. That read does not count, because it may have been
     /// stale.
     IncompleteRead {
@@ -123,7 +123,7 @@ pub enum Doubt {
     NothingRead,
 }
 
-impl fmt::Display for Doubt {
+impl fmt::Display for CoverageGap {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::IncompleteRead {
@@ -152,7 +152,7 @@ pub struct Anomaly {
     pub(crate) transactions: Vec<usize>,
     /// The transaction to mark as the one with the wrong reply.
     pub(crate) wrong: usize,
-    pub(crate) cycle: Vec<Dependency>,
+    pub(crate) cycle: Vec<TransactionDependency>,
     /// The lines of the explanation that follow those of the cycle.
     pub(crate) sentences: Vec<String>,
 }

@@ -4,7 +4,7 @@ use std::fmt::{Debug, Display};
 use std::marker::PhantomData;
 use std::time::Duration;
 
-use peer_base::diag::span::Violation;
+use peer_base::diag::history_evidence::HistoryViolation;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -160,7 +160,7 @@ pub fn decide_with<C: Checker>(
     let headline = message.lines().next().unwrap_or_default().to_owned();
     Checked::invalid((
         text,
-        Violation {
+        HistoryViolation {
             headline,
             rows,
             cycle: Vec::new(),

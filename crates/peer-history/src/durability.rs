@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt::Debug;
 use std::hash::Hash;
 
-use super::checker::{Checker, Clue, Doubt, Finding, Op};
+use super::checker::{Checker, Clue, CoverageGap, Finding, Op};
 use super::explain;
 use super::operation::Operation;
 
@@ -98,7 +98,7 @@ impl<'a, I, O, T: Debug + Eq + Hash> Durability<'a, I, O, T> {
             .filter(|(read, _)| counts(self.operations[*read]))
             .collect();
         let loss = counted.iter().find_map(|read| self.loss(read, &counted));
-        loss.or_else(|| last.map(|_| Finding::Doubtful(self.incomplete_clients())))
+        loss.or_else(|| last.map(|_| Finding::ValidWithGaps(self.incomplete_clients())))
     }
 
     /// Returns the elements that `read` should have, in the order in which they became certain.
@@ -186,7 +186,7 @@ impl<'a, I, O, T: Debug + Eq + Hash> Durability<'a, I, O, T> {
         Some(Finding::Invalid { what, clues })
     }
 
-    fn incomplete_clients(&self) -> Vec<Doubt> {
+    fn incomplete_clients(&self) -> Vec<CoverageGap> {
         let last: BTreeMap<_, _> = self
             .reads
             .iter()
@@ -194,7 +194,7 @@ impl<'a, I, O, T: Debug + Eq + Hash> Durability<'a, I, O, T> {
             .collect();
         let doubt = |(client, read): (usize, &FullRead<'a, T>)| {
             let missing = Some(self.missing(read).len()).filter(|missing| *missing > 0)?;
-            Some(Doubt::IncompleteRead {
+            Some(CoverageGap::IncompleteRead {
                 client,
                 key: self.operations[read.0].key.clone(),
                 missing,

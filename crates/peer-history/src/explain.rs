@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use peer_base::diag::span::{Span, SpanKind, Violation};
+use peer_base::diag::history_evidence::{HistoryViolation, OperationSpan, OperationSpanKind};
 use peer_base::text::secrets;
 
 use super::checker::{Anomaly, Checker, Clue, Op};
@@ -20,7 +20,7 @@ pub(super) fn counterexample<C: Checker>(
     clues: &[Clue],
     is_wrong: impl Fn(usize) -> bool,
     offset: Duration,
-) -> Vec<Span> {
+) -> Vec<OperationSpan> {
     let mut notes = BTreeMap::<usize, Vec<&str>>::new();
     clues
         .iter()
@@ -35,7 +35,7 @@ pub(super) fn counterexample<C: Checker>(
         .keys()
         .filter_map(|index| first_difference(&secrets::mask(&wrong), &secrets::mask(&text(index))))
         .max();
-    let noted = |(index, notes): (usize, Vec<&str>)| Span {
+    let noted = |(index, notes): (usize, Vec<&str>)| OperationSpan {
         note: notes.join("; "),
         ..row::<C>(operations[index], is_wrong(index), offset, difference)
     };
@@ -47,7 +47,7 @@ pub(super) fn anomaly<C: Checker>(
     operations: &[&Op<C>],
     anomaly: Anomaly,
     offset: Duration,
-) -> (String, Violation) {
+) -> (String, HistoryViolation) {
     let Anomaly {
         what,
         transactions,
@@ -55,11 +55,11 @@ pub(super) fn anomaly<C: Checker>(
         cycle,
         sentences,
     } = anomaly;
-    let labelled = |(at, index): (usize, &usize)| Span {
+    let labelled = |(at, index): (usize, &usize)| OperationSpan {
         label: Some(label(at)),
         ..row::<C>(operations[*index], *index == wrong, offset, None)
     };
-    let mut rows: Vec<Span> = transactions.iter().enumerate().map(labelled).collect();
+    let mut rows: Vec<OperationSpan> = transactions.iter().enumerate().map(labelled).collect();
     let headline = format!("the history {what}");
     let lines = cycle
         .iter()
@@ -69,7 +69,9 @@ pub(super) fn anomaly<C: Checker>(
         text + "\n" + line
     });
     if cycle.is_empty() {
-        let wrong = rows.iter_mut().filter(|row| row.kind == SpanKind::Wrong);
+        let wrong = rows
+            .iter_mut()
+            .filter(|row| row.kind == OperationSpanKind::Wrong);
         wrong
             .zip(sentences)
             .for_each(|(row, sentence)| row.note = sentence);
@@ -77,7 +79,7 @@ pub(super) fn anomaly<C: Checker>(
     rows.sort_by_key(|row| row.begin);
     (
         text,
-        Violation {
+        HistoryViolation {
             headline,
             rows,
             cycle,
@@ -95,15 +97,15 @@ fn row<C: Checker>(
     is_wrong: bool,
     offset: Duration,
     difference: Option<usize>,
-) -> Span {
+) -> OperationSpan {
     let kind = match operation.outcome {
-        _ if is_wrong => SpanKind::Wrong,
-        Outcome::Ok(_) => SpanKind::Ok,
-        Outcome::Fail(_) => SpanKind::Fail,
-        Outcome::Unknown(_) => SpanKind::Unknown,
+        _ if is_wrong => OperationSpanKind::Wrong,
+        Outcome::Ok(_) => OperationSpanKind::Ok,
+        Outcome::Fail(_) => OperationSpanKind::Fail,
+        Outcome::Unknown(_) => OperationSpanKind::Unknown,
     };
     let request = C::describe(&operation.input, operation.output());
-    Span {
+    OperationSpan {
         kind,
         begin: operation.begin + offset,
         end: operation.end + offset,
@@ -168,13 +170,13 @@ pub fn times(begin: Duration, end: Duration) -> String {
 }
 
 /// Formats the rows as a table. Each row is one line, preceded by a line break.
-pub(crate) fn table(rows: &[Span]) -> String {
+pub(crate) fn table(rows: &[OperationSpan]) -> String {
     let noted = rows.iter().filter(|row| !row.note.is_empty());
     let width = noted
         .map(|row| row.text.chars().count())
         .max()
         .unwrap_or_default();
-    let line = |Span {
+    let line = |OperationSpan {
                     kind,
                     begin,
                     end,
@@ -182,8 +184,12 @@ pub(crate) fn table(rows: &[Span]) -> String {
                     label,
                     text,
                     note,
-                }: &Span| {
-        let mark = if *kind == SpanKind::Wrong { '>' } else { ' ' };
+                }: &OperationSpan| {
+        let mark = if *kind == OperationSpanKind::Wrong {
+            '>'
+        } else {
+            ' '
+        };
         let label = label
             .as_ref()
             .map(|label| format!("{label}: "))

@@ -24,7 +24,7 @@ mod versions;
 use self::anomaly::Anomalies;
 pub use self::transaction::{Isolation, Step};
 use self::versions::Versions;
-use super::checker::{Budget, Checker, Doubt, Finding, Op};
+use super::checker::{Budget, Checker, CoverageGap, Finding, Op};
 
 /// The estimated memory that the check needs for each transaction and for each step, in bytes.
 const BYTES: usize = 400;
@@ -108,7 +108,7 @@ fn search(
             "the check of the transactions needs more memory; raise `memory_limit`".to_owned(),
         );
     }
-    let in_time = || match budget.deadline.left().is_zero() {
+    let in_time = || match budget.deadline.remaining().is_zero() {
         true => Err("the check of the transactions ran out of time; raise `time_limit`".to_owned()),
         false => Ok(()),
     };
@@ -131,7 +131,7 @@ fn search(
     Ok(match anomalies.into_first(isolation) {
         Some(anomaly) => Finding::Anomalous(anomaly),
         None if versions.lists.iter().all(|list| list.order.is_empty()) => {
-            Finding::Doubtful(vec![Doubt::NothingRead])
+            Finding::ValidWithGaps(vec![CoverageGap::NothingRead])
         }
         None => Finding::Valid,
     })

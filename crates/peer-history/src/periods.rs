@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use peer_base::diag::span::Period;
+use peer_base::diag::history_evidence::WorkloadPeriod;
 
 use super::operation::{Operation, Outcome};
 
@@ -13,7 +13,7 @@ const FEWEST_OPERATIONS: usize = 10;
 
 /// Divides the time of `all` into equal periods, and counts each operation where it ended. `offset`
 /// is added to all times. The operations must be sorted by start time.
-pub fn periods<I, O>(all: &[Operation<I, O>], offset: Duration) -> Vec<Period> {
+pub fn periods<I, O>(all: &[Operation<I, O>], offset: Duration) -> Vec<WorkloadPeriod> {
     let ended = || {
         all.iter()
             .filter(|operation| operation.is_ok() || operation.is_error())
@@ -26,10 +26,10 @@ pub fn periods<I, O>(all: &[Operation<I, O>], offset: Duration) -> Vec<Period> {
     };
     let count = (ended().count() / FEWEST_OPERATIONS).clamp(1, MOST);
     let took = (end - first.begin) / count as u32 + Duration::from_nanos(1);
-    let period = |number| Period {
+    let period = |number| WorkloadPeriod {
         at: first.begin + offset + took * number as u32,
         took,
-        ..Period::default()
+        ..WorkloadPeriod::default()
     };
     let mut periods: Vec<_> = (0..count)
         .map(|number| (period(number), Vec::new()))
@@ -43,13 +43,13 @@ pub fn periods<I, O>(all: &[Operation<I, O>], offset: Duration) -> Vec<Period> {
             Outcome::Unknown(_) => period.unknown += 1,
         }
     }
-    let with_latencies = |(period, mut latencies): (Period, Vec<Duration>)| {
+    let with_latencies = |(period, mut latencies): (WorkloadPeriod, Vec<Duration>)| {
         latencies.sort_unstable();
         let (median, slowest) = (
             latencies.get(latencies.len() / 2).copied(),
             latencies.last().copied(),
         );
-        Period {
+        WorkloadPeriod {
             ok: latencies.len(),
             median,
             slowest,

@@ -123,7 +123,7 @@ impl Search<'_> {
             if bytes + self.machine.bytes() > budget.bytes {
                 return Searched::OutOfMemory;
             }
-            if step % STEPS_PER_READING == 0 && budget.deadline.left().is_zero() {
+            if step % STEPS_PER_READING == 0 && budget.deadline.remaining().is_zero() {
                 return Searched::OutOfTime;
             }
             if let Some((choice, state)) = self.choose(frame) {

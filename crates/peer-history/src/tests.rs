@@ -3,13 +3,13 @@
 use std::io::ErrorKind;
 use std::time::Duration;
 
-use peer_base::diag::span::{Period, SpanKind};
+use peer_base::diag::history_evidence::{OperationSpanKind, WorkloadPeriod};
 
 use super::KeyValueInput::{Append, Get, Put};
 use super::Outcome::{Fail, Ok, Unknown};
 use super::RegisterInput::{CompareAndSet, Read, Write};
 use super::RegisterOutput::{Done, Empty, Mismatch, Value};
-use super::checker::Doubt;
+use super::checker::CoverageGap;
 use super::{
     Checked, Checker, KeyValue, Limits, Model, Op, Operation, Outcome, RegisterOutput, Registers,
     Set, SetInput, Verdict, decide, file, periods,
@@ -79,7 +79,7 @@ fn wrong<C: Checker>(history: &[Op<C>]) -> Option<usize> {
     let rows = violation.unwrap_or_default().rows;
     let wrong: Vec<_> = rows
         .iter()
-        .filter(|row| row.kind == SpanKind::Wrong)
+        .filter(|row| row.kind == OperationSpanKind::Wrong)
         .collect();
     match (&verdict, &wrong[..]) {
         (Verdict::Valid, []) => None,
@@ -293,8 +293,8 @@ fn an_incomplete_read_counts_if_it_is_final_or_overlaps_the_last_one() {
     let stale = check::<Set<u8>>(&history);
     assert_eq!(stale.verdict, Verdict::Valid);
     assert_eq!(
-        stale.doubts,
-        [Doubt::IncompleteRead {
+        stale.coverage_gaps,
+        [CoverageGap::IncompleteRead {
             client: 2,
             key: "x".to_owned(),
             missing: 1
@@ -303,7 +303,7 @@ fn an_incomplete_read_counts_if_it_is_final_or_overlaps_the_last_one() {
 
     let (mut repeated, mut overlapping, mut marked) = (history.clone(), history.clone(), history);
     repeated[3].client = 2;
-    assert_eq!(check::<Set<u8>>(&repeated).doubts, []);
+    assert_eq!(check::<Set<u8>>(&repeated).coverage_gaps, []);
     overlapping[2].end = overlapping[3].begin;
     assert_eq!(wrong::<Set<u8>>(&overlapping), Some(2));
     marked[2].is_final = true;
@@ -377,7 +377,10 @@ fn the_last_read_of_a_test_that_was_cut_short_may_be_stale() {
         },
         Duration::ZERO,
     );
-    assert_eq!((checked.verdict, checked.doubts.len()), (Verdict::Valid, 1));
+    assert_eq!(
+        (checked.verdict, checked.coverage_gaps.len()),
+        (Verdict::Valid, 1)
+    );
 }
 
 #[test]
@@ -421,7 +424,7 @@ fn periods_count_operations_where_they_end() {
     };
     let mut history = sequence((0..20).map(|number| (Write(1_u8), outcome(number))));
     history[9].end += Duration::from_secs(2);
-    let summary = |period: Period| {
+    let summary = |period: WorkloadPeriod| {
         let seconds = [period.median, period.slowest].map(|latency| latency.unwrap().as_secs());
         (
             period.at.as_secs(),
@@ -503,7 +506,7 @@ fn a_damaged_file_is_refused() {
     );
 }
 
-fn rows(history: &[Op<KeyValue>]) -> Vec<peer_base::diag::span::Span> {
+fn rows(history: &[Op<KeyValue>]) -> Vec<peer_base::diag::history_evidence::OperationSpan> {
     check::<KeyValue>(history).violation.unwrap().rows
 }
 

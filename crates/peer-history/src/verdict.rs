@@ -5,10 +5,10 @@ use std::hash::Hash;
 use std::mem::discriminant;
 use std::time::Duration;
 
-use peer_base::diag::span::Violation;
+use peer_base::diag::history_evidence::HistoryViolation;
 use peer_base::util::timeouts::Deadline;
 
-use super::checker::{Budget, Checker, Doubt, Finding, Op};
+use super::checker::{Budget, Checker, CoverageGap, Finding, Op};
 use super::explain;
 use super::operation::Operation;
 
@@ -70,26 +70,26 @@ pub struct Checked {
     /// The result.
     pub verdict: Verdict,
     /// The evidence for the verdict `Invalid`.
-    pub violation: Option<Violation>,
+    pub violation: Option<HistoryViolation>,
     /// The reasons why the verdict `Valid` proves less than it seems to.
-    pub doubts: Vec<Doubt>,
+    pub coverage_gaps: Vec<CoverageGap>,
 }
 
 impl Checked {
-    pub(crate) fn invalid((text, violation): (String, Violation)) -> Self {
+    pub(crate) fn invalid((text, violation): (String, HistoryViolation)) -> Self {
         Self {
             verdict: Verdict::Invalid(text),
             violation: Some(violation),
-            doubts: Vec::new(),
+            coverage_gaps: Vec::new(),
         }
     }
 
     /// Returns the verdict for a history in which no reply is wrong.
-    pub(crate) fn unless_vacuous<C: Checker>(all: &[Op<C>], doubts: Vec<Doubt>) -> Self {
+    pub(crate) fn unless_vacuous<C: Checker>(all: &[Op<C>], doubts: Vec<CoverageGap>) -> Self {
         Self {
             verdict: vacuous::<C>(all).map_or(Verdict::Valid, Verdict::Vacuous),
             violation: None,
-            doubts,
+            coverage_gaps: doubts,
         }
     }
 }
@@ -128,7 +128,7 @@ pub fn decide<C: Checker>(
             },
         ) {
             Finding::Valid => {}
-            Finding::Doubtful(more) => doubts.extend(more),
+            Finding::ValidWithGaps(more) => doubts.extend(more),
             Finding::OutOfSteps => turns.push_back((steps.saturating_mul(GROWTH), operations)),
             Finding::Undecided(why) => {
                 undecided.get_or_insert(format!(
@@ -153,7 +153,7 @@ pub fn decide<C: Checker>(
                 );
                 return Checked::invalid((
                     text,
-                    Violation {
+                    HistoryViolation {
                         headline,
                         rows,
                         cycle: Vec::new(),
@@ -166,17 +166,17 @@ pub fn decide<C: Checker>(
         Some(why) => Checked {
             verdict: Verdict::Undecided(why),
             violation: None,
-            doubts: Vec::new(),
+            coverage_gaps: Vec::new(),
         },
         None => Checked::unless_vacuous::<C>(all, once_per_client(doubts)),
     }
 }
 
 /// Keeps only the first doubt about each client, which may have many keys.
-fn once_per_client(mut doubts: Vec<Doubt>) -> Vec<Doubt> {
+fn once_per_client(mut doubts: Vec<CoverageGap>) -> Vec<CoverageGap> {
     let mut named = HashSet::new();
     doubts.retain(
-        |doubt| !matches!(doubt, Doubt::IncompleteRead { client, .. } if !named.insert(*client)),
+        |doubt| !matches!(doubt, CoverageGap::IncompleteRead { client, .. } if !named.insert(*client)),
     );
     doubts
 }

@@ -5,13 +5,13 @@ use std::pin::Pin;
 use std::time::Instant;
 
 use peer_base::diag::crash_report::CrashReport;
-use peer_base::diag::hang::Hang;
+use peer_base::diag::hang::HangEvidence;
 use peer_base::diag::node_id::NodeId;
-use peer_base::diag::trace::Trace;
+use peer_base::diag::trace::UserTrace;
 use peer_base::os::crash_notice::CrashNotice;
-use peer_base::os::stack_copy::ProcessCopy;
+use peer_base::os::stack_copy::ProcessStackCopy;
 
-use super::view::{Functions, NodeStacks};
+use super::view::{NodeStacks, RemoteFunctionPaths};
 
 /// A stand-in for the stacks of several nodes. It is always empty.
 #[derive(Clone, Debug, Default)]
@@ -19,7 +19,7 @@ pub struct Stacks;
 
 impl Stacks {
     /// Returns an empty value without sampling the nodes.
-    pub fn of(_: Vec<(NodeId, Option<u32>)>, _: impl Fn(&str) -> Option<ProcessCopy>) -> Self {
+    pub fn of(_: Vec<(NodeId, Option<u32>)>, _: impl Fn(&str) -> Option<ProcessStackCopy>) -> Self {
         Self
     }
 
@@ -39,20 +39,20 @@ impl Stacks {
     }
 
     /// Does nothing, because this build cannot read tasks.
-    pub fn inspect(&self, _: Option<Instant>, _: Instant, _: bool, _: &Functions) {}
+    pub fn inspect(&self, _: Option<Instant>, _: Instant, _: bool, _: &RemoteFunctionPaths) {}
 
     /// Returns no evidence of a hang.
-    pub fn hang(&self) -> Hang {
-        Hang::default()
+    pub fn hang(&self) -> HangEvidence {
+        HangEvidence::default()
     }
 
     /// Returns no connections.
-    pub fn connections(&self) -> &[super::view::Connection] {
+    pub fn connections(&self) -> &[super::view::ObservedConnection] {
         &[]
     }
 
     /// Returns no running remote functions.
-    pub fn running(&self, _: &Functions) -> Vec<(String, String, Trace)> {
+    pub fn running(&self, _: &RemoteFunctionPaths) -> Vec<(String, String, UserTrace)> {
         Vec::new()
     }
 }
@@ -82,7 +82,7 @@ impl OwnStack {
     }
 
     /// Returns `None`, because the source location is unknown.
-    pub fn trace(self) -> Option<Trace> {
+    pub fn trace(self) -> Option<UserTrace> {
         None
     }
 }
@@ -114,7 +114,7 @@ impl OwnFuture {
     }
 
     /// Returns `None`, because the source location is unknown.
-    pub fn trace(self) -> Option<Trace> {
+    pub fn trace(self) -> Option<UserTrace> {
         None
     }
 }
@@ -130,7 +130,7 @@ impl OwnThread {
     }
 
     /// Returns `None`, because the source location is unknown.
-    pub fn trace(self) -> Option<Trace> {
+    pub fn trace(self) -> Option<UserTrace> {
         None
     }
 }

@@ -24,7 +24,7 @@ pub(crate) mod tracer;
 pub(crate) use blocked_call::blocked_call;
 pub(crate) use map::map_file;
 pub(crate) use motion::{Counters, Motion};
-pub(crate) use peer_base::os::procfs::{Proc, RunState};
+pub(crate) use peer_base::os::procfs::{ProcDir, RunState};
 pub(crate) use peer_base::os::*;
 pub(crate) use ptrace::{Stop, StopCause};
 pub(crate) use readable::readable_sockets;

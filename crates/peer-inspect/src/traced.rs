@@ -28,17 +28,17 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use peer_base::diag::crash_report::CrashReport;
-use peer_base::diag::hang::Hang;
+use peer_base::diag::hang::HangEvidence;
 use peer_base::diag::node_id::NodeId;
-use peer_base::diag::place;
 use peer_base::diag::stack_frame::StackFrame;
-use peer_base::diag::trace::Trace;
-use peer_base::util::timeouts::{Deadline, STOPPED};
+use peer_base::diag::trace::UserTrace;
+use peer_base::diag::user_frames;
+use peer_base::util::timeouts::{Deadline, THREAD_STOP_TIMEOUT};
 
-use super::view::{Functions, NodeStacks};
+use super::view::{NodeStacks, RemoteFunctionPaths};
 use crate::os;
 use crate::os::crash_notice::CrashNotice;
-use crate::os::stack_copy::{ProcessCopy, ThreadSample};
+use crate::os::stack_copy::{ProcessStackCopy, ThreadSample};
 
 pub use blocked::BlockedStack;
 use code::names::Lines;
@@ -76,7 +76,7 @@ impl Stacks {
     /// stacks. The node is left out if `ask` returns `None`.
     pub fn of(
         nodes: Vec<(NodeId, Option<u32>)>,
-        ask: impl Fn(&str) -> Option<ProcessCopy>,
+        ask: impl Fn(&str) -> Option<ProcessStackCopy>,
     ) -> Self {
         let pids: Vec<Option<u32>> = nodes.iter().map(|(_, pid)| *pid).collect();
         let unchanged =
@@ -112,7 +112,7 @@ impl Stacks {
         since: Option<Instant>,
         failed_at: Instant,
         is_interrupted: bool,
-        functions: &Functions,
+        functions: &RemoteFunctionPaths,
     ) {
         self.0.inspect(
             &traffic::connections::period(since, failed_at),
@@ -126,7 +126,7 @@ impl Stacks {
     }
 
     /// Returns the possible reasons why the nodes do not answer.
-    pub fn hang(&self) -> Hang {
+    pub fn hang(&self) -> HangEvidence {
         self.0
             .found
             .get()
@@ -135,13 +135,13 @@ impl Stacks {
     }
 
     /// Returns the TCP connections from this process to the nodes.
-    pub fn connections(&self) -> &[super::view::Connection] {
+    pub fn connections(&self) -> &[super::view::ObservedConnection] {
         self.0.found.get().map_or(&[], |found| &found.connections)
     }
 
     /// Returns the remote functions that are running, each as node name, function path and current
     /// source location.
-    pub fn running(&self, functions: &Functions) -> Vec<(String, String, Trace)> {
+    pub fn running(&self, functions: &RemoteFunctionPaths) -> Vec<(String, String, UserTrace)> {
         self.0
             .threads()
             .flat_map(|(node, threads)| running(&node.id.name, threads, functions))
@@ -192,7 +192,7 @@ pub fn place_of_main(pid: u32) -> Option<String> {
             memory: &memory,
             image,
         };
-        place::place(
+        user_frames::format_location(
             &tasks
                 .read(tasks.blocked_on(&main)?)
                 .branches
@@ -204,7 +204,7 @@ pub fn place_of_main(pid: u32) -> Option<String> {
         .is_in_block_on()
         .then(awaited)
         .flatten()
-        .or_else(|| place::place(&main.frames))
+        .or_else(|| user_frames::format_location(&main.frames))
 }
 
 /// A copy of the stack of the thread that created this value.
@@ -225,8 +225,8 @@ impl OwnStack {
     }
 
     /// Returns the frames of user code in this stack.
-    pub fn trace(self) -> Option<Trace> {
-        place::trace(&frames(
+    pub fn trace(self) -> Option<UserTrace> {
+        user_frames::extract_trace(&frames(
             Lines::OfUser,
             &Sample::copied(std::process::id(), vec![self.0?]).ok()?,
         )?)
@@ -245,7 +245,7 @@ impl OwnFuture {
 
     /// Reads the `await` at which the future is suspended from its state. The result is arbitrary
     /// if the pointer has moved since.
-    pub fn trace(self) -> Option<Trace> {
+    pub fn trace(self) -> Option<UserTrace> {
         let pid = std::process::id();
         let (module, image) = module::executable(&Sample::copied(pid, Vec::new()).ok()?)?;
         let tasks = tasks::Tasks {
@@ -257,7 +257,7 @@ impl OwnFuture {
             .read(tasks.boxed(self.0)?)
             .branches
             .iter()
-            .find_map(|branch| place::trace(&branch.frames))
+            .find_map(|branch| user_frames::extract_trace(&branch.frames))
     }
 }
 
@@ -272,12 +272,15 @@ impl OwnThread {
     }
 
     /// Returns the current frames of user code in this thread.
-    pub fn trace(self) -> Option<Trace> {
-        place::trace(&frames(
+    pub fn trace(self) -> Option<UserTrace> {
+        user_frames::extract_trace(&frames(
             Lines::OfUser,
             &Sample::copied(
                 std::process::id(),
-                vec![os::copy_stack(self.0, Deadline::after(STOPPED))?],
+                vec![os::copy_stack(
+                    self.0,
+                    Deadline::after(THREAD_STOP_TIMEOUT),
+                )?],
             )
             .ok()?,
         )?)
@@ -299,22 +302,22 @@ pub fn describe(crash: &Sample) -> CrashReport {
         "  threads:      {}\n  stack of the thread that ended it:\n",
         status("Threads")
     );
-    text.extend(frames.iter().map(StackFrame::listed));
+    text.extend(frames.iter().map(StackFrame::format_for_listing));
     let all = frames
         .iter()
         .filter_map(|frame| frame.location.clone())
         .collect();
     let frames = if crash.has_overflowed() {
-        place::recursion(&frames)
+        user_frames::from_recursive_call(&frames)
     } else {
         &frames
     };
     let location = frames
         .iter()
-        .find(|frame| frame.is_of_user())
+        .find(|frame| frame.is_user_code())
         .and_then(|it| it.location.clone());
     CrashReport {
-        place: place::place(frames),
+        place: user_frames::format_location(frames),
         details: text,
         is_overflow: false,
         location,
@@ -332,8 +335,8 @@ fn frames(lines: Lines, sample: &Sample) -> Option<Vec<StackFrame>> {
 fn running<'a>(
     node: &'a str,
     threads: &'a [Thread],
-    functions: &'a Functions,
-) -> impl Iterator<Item = (String, String, Trace)> + 'a {
+    functions: &'a RemoteFunctionPaths,
+) -> impl Iterator<Item = (String, String, UserTrace)> + 'a {
     // Check that the remote call is still in flight. A remote function can start a thread that
     // keeps running after the function has returned.
     let is_called = move |function: &str| {
@@ -348,7 +351,7 @@ fn running<'a>(
         Some((
             node.to_owned(),
             function.to_owned(),
-            place::trace(&thread.frames).filter(|_| runs)?,
+            user_frames::extract_trace(&thread.frames).filter(|_| runs)?,
         ))
     };
     threads.iter().filter_map(running)

@@ -31,34 +31,34 @@ use peer_node::diag::panic;
 use rustix::process::Signal;
 
 use crate::os::tree;
-use crate::os::{self, Interceptor, Orphans, ProcessHandle, Start};
+use crate::os::{self, BeforeMain, OrphanTracker, PreExecHookFactory, ProcessHandle};
 use crate::wire::{FromKeeper, ProcessRequest, ToKeeper};
 
 mod origin_socket;
 mod spawn;
 mod supervisor;
 
-use origin_socket::{OriginSocket, Received, Request};
+use origin_socket::{OriginRequest, OriginSocket, ReceiveOutcome};
 use supervisor::Supervisor;
 
 /// When the test runner (cargo or nextest) exits, the keeper kills the origin after this delay.
-/// `RUNNER_INTERRUPTED` applies instead if the origin reports an interrupt.
-const RUNNER_GONE: Duration = Duration::from_millis(500);
-/// The delay that replaces `RUNNER_GONE` if the origin has reported an interrupt and is shutting
+/// `KILL_DELAY_AFTER_INTERRUPT` applies instead if the origin reports an interrupt.
+const KILL_DELAY_AFTER_RUNNER_EXIT: Duration = Duration::from_millis(500);
+/// The delay that replaces `KILL_DELAY_AFTER_RUNNER_EXIT` if the origin has reported an interrupt and is shutting
 /// down cleanly. It is longer than all of the origin's cleanup steps take.
-const RUNNER_INTERRUPTED: Duration = Duration::from_secs(30);
+const KILL_DELAY_AFTER_INTERRUPT: Duration = Duration::from_secs(30);
 
 /// The first file descriptor after the standard streams.
-const FIRST_FREE: u32 = 3;
+const FIRST_NON_STDIO_FD: u32 = 3;
 
-const MOST_URGENT: i32 = -20;
+const HIGHEST_PRIORITY: i32 = -20;
 
 /// Runs the keeper. It serves the origin over the socket on standard input, and exits when the
 /// origin exits.
-pub fn serve(start: &Start, interceptor: Interceptor) -> ! {
-    if let Err(error) = begin(start, interceptor) {
+pub fn serve(start: &BeforeMain, interceptor: PreExecHookFactory) -> ! {
+    if let Err(error) = set_up_and_serve(start, interceptor) {
         // Report the error to the origin. Sending fails if the origin has already exited.
-        let unable = FromKeeper::Unable {
+        let unable = FromKeeper::Failed {
             why: error.to_string(),
         };
         let _ = OriginSocket::take_stdin().and_then(|mut socket| socket.send(&unable));
@@ -68,17 +68,17 @@ pub fn serve(start: &Start, interceptor: Interceptor) -> ! {
 
 /// Sets this process up as a keeper, and handles the origin's requests until the origin exits.
 /// Returns an error if the setup fails.
-fn begin(start: &Start, interceptor: Interceptor) -> io::Result<()> {
+fn set_up_and_serve(start: &BeforeMain, interceptor: PreExecHookFactory) -> io::Result<()> {
     let with = |what: &'static str| move |error| io::Error::other(format!("{what}: {error}"));
-    os::close_from(start, FIRST_FREE);
-    os::open_files::raise_to(os::open_files::PLENTY);
+    os::close_from(start, FIRST_NON_STDIO_FD);
+    os::open_files::raise_to(os::open_files::KEEPER_LIMIT);
     let signals = os::block_signals(start).map_err(with("signalfd"))?;
     // Start a new session, so that an interrupt from the origin's terminal does not kill the
     // keeper.
     rustix::process::setsid()
         .map_err(io::Error::from)
         .map_err(with("setsid"))?;
-    let orphans = Orphans::adopt()?;
+    let orphans = OrphanTracker::adopt()?;
     let origin = std::os::unix::process::parent_id();
     let handle = ProcessHandle::open(origin).map_err(with(ProcessHandle::FACILITY))?;
     let nice = raise_priority().map_err(with("getpriority"))?;
@@ -89,7 +89,9 @@ fn begin(start: &Start, interceptor: Interceptor) -> io::Result<()> {
         nice,
         interceptor,
     );
-    let served = catch_unwind(AssertUnwindSafe(|| run(&mut supervisor, &handle, origin)));
+    let served = catch_unwind(AssertUnwindSafe(|| {
+        run_event_loop(&mut supervisor, &handle, origin)
+    }));
     let mut origin_goes_on = false;
     if let Err(error) =
         served.unwrap_or_else(|payload| Err(io::Error::other(panic::message(&*payload))))
@@ -97,7 +99,7 @@ fn begin(start: &Start, interceptor: Interceptor) -> io::Result<()> {
         // Sending fails if the origin has already exited.
         origin_goes_on = supervisor
             .socket
-            .send(&FromKeeper::Unable {
+            .send(&FromKeeper::Failed {
                 why: error.to_string(),
             })
             .is_ok();
@@ -112,25 +114,29 @@ fn begin(start: &Start, interceptor: Interceptor) -> io::Result<()> {
 /// to kill it.
 fn raise_priority() -> io::Result<i32> {
     let before = rustix::process::getpriority_process(None)?;
-    os::set_session_priority(MOST_URGENT);
+    os::set_session_priority(HIGHEST_PRIORITY);
     // Often fails for lack of permission.
-    let _ = rustix::process::setpriority_process(None, MOST_URGENT);
+    let _ = rustix::process::setpriority_process(None, HIGHEST_PRIORITY);
     Ok(before)
 }
 
-fn run(supervisor: &mut Supervisor, handle: &ProcessHandle, origin: u32) -> io::Result<()> {
+fn run_event_loop(
+    supervisor: &mut Supervisor,
+    handle: &ProcessHandle,
+    origin: u32,
+) -> io::Result<()> {
     let mut runner: Option<ProcessHandle> = None;
     let mut runner_gone: Option<Instant> = None;
     let mut is_interrupted = false;
     loop {
         let grace = if is_interrupted {
-            RUNNER_INTERRUPTED
+            KILL_DELAY_AFTER_INTERRUPT
         } else {
-            RUNNER_GONE
+            KILL_DELAY_AFTER_RUNNER_EXIT
         };
         let left = runner_gone.map_or(UNLIMITED, |at| grace.saturating_sub(at.elapsed()));
         let limit = supervisor.poll_children()?.min(left);
-        let (socket, signals) = supervisor.awaited();
+        let (socket, signals) = supervisor.poll_fds();
         let watched: Vec<_> = std::iter::once(handle).chain(&runner).collect();
         let ready = ProcessHandle::poll(&watched, vec![socket, signals], limit);
         let ready = ready.map_err(|error| io::Error::other(format!("poll: {error}")))?;
@@ -150,21 +156,21 @@ fn run(supervisor: &mut Supervisor, handle: &ProcessHandle, origin: u32) -> io::
             continue;
         }
         let requests = match supervisor.receive()? {
-            Received::Nothing => continue,
-            Received::End => return Ok(()),
-            Received::Some(requests) => requests,
+            ReceiveOutcome::Nothing => continue,
+            ReceiveOutcome::Closed => return Ok(()),
+            ReceiveOutcome::Requests(requests) => requests,
         };
-        for Request {
+        for OriginRequest {
             message,
             descriptors,
         } in requests
         {
             match message {
-                ToKeeper::Keep {
+                ToKeeper::Hello {
                     origin: pid,
                     runner: None,
                 } if pid == origin => {}
-                ToKeeper::Keep {
+                ToKeeper::Hello {
                     origin: pid,
                     runner: Some(pid_of_runner),
                 } if pid == origin => {
@@ -175,7 +181,7 @@ fn run(supervisor: &mut Supervisor, handle: &ProcessHandle, origin: u32) -> io::
                 }
                 // The origin that the request names is not the keeper's parent process, so stop
                 // serving.
-                ToKeeper::Keep { .. } => return Ok(()),
+                ToKeeper::Hello { .. } => return Ok(()),
                 ToKeeper::Spawn(spawn) => supervisor.spawn(&spawn, descriptors)?,
                 ToKeeper::Process { tag, request } => match request {
                     ProcessRequest::Release => supervisor.release(tag),
@@ -198,5 +204,5 @@ fn run(supervisor: &mut Supervisor, handle: &ProcessHandle, origin: u32) -> io::
 /// parent.
 fn open_runner(runner: u32, origin: u32) -> Option<ProcessHandle> {
     let handle = ProcessHandle::open(runner).ok()?;
-    (tree::Seen::read(origin)?.parent == runner).then_some(handle)
+    (tree::ProcessTableEntry::read(origin)?.parent == runner).then_some(handle)
 }

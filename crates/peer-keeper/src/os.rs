@@ -12,8 +12,8 @@ pub(crate) use peer_base::os::*;
 mod children;
 pub mod directory;
 pub mod process_tag;
-pub use children::{Credentials, Exit, Interception, Interceptor, Step};
-pub(crate) use children::{SpawnPlan, next_ended};
+pub use children::{ChildExit, PreExecHook, PreExecHookFactory, SpawnStep, UserCredentials};
+pub(crate) use children::{SpawnPlan, peek_exited_child};
 
 #[cfg(linux_backend)]
 mod linux;

@@ -5,28 +5,28 @@ use std::ffi::{CString, OsString};
 
 use serde::{Deserialize, Serialize};
 
-use crate::os::Credentials;
+use crate::os::UserCredentials;
 use crate::os::process_tag::ProcessTag;
-use crate::os::segments::Segment;
-pub use crate::os::tree::{KEEPER, LeakedProcess};
-pub use crate::os::{Exit, Step};
+use crate::os::segments::SharedMemorySegment;
+pub use crate::os::tree::{KEEPER_ARGUMENT, LeakedProcess};
+pub use crate::os::{ChildExit, SpawnStep};
 pub use peer_inspect::{CheckDepth, Condition};
 
 /// The frame limit. It exceeds the kernel's size limit for the arguments and environment of one
 /// process.
-pub const LIMIT: usize = 64 << 20;
+pub const KEEPER_FRAME_LIMIT: usize = 64 << 20;
 /// The number of file descriptors sent with every [`ToKeeper::Spawn`]: the working directory, and
 /// standard input, output and error.
-pub const DESCRIPTORS: usize = 4;
+pub const SPAWN_DESCRIPTOR_COUNT: usize = 4;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub enum ToKeeper {
     /// The first message. It carries the pid of the origin. If the origin must not outlive its
     /// parent, the test runner, `runner` holds the pid of that parent.
-    Keep { origin: u32, runner: Option<u32> },
+    Hello { origin: u32, runner: Option<u32> },
     /// Spawns a process. The keeper answers with `Spawned` and, if the spawn succeeded, later sends
     /// `Exited` and `Gone`.
-    Spawn(Spawn),
+    Spawn(SpawnMessage),
     Process {
         tag: ProcessTag,
         request: ProcessRequest,
@@ -59,7 +59,7 @@ pub enum ProcessRequest {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Spawn {
+pub struct SpawnMessage {
     pub tag: ProcessTag,
     /// The name of the socket that reserves the peer's name. The keeper holds it until the peer and
     /// all its descendants have exited.
@@ -73,10 +73,10 @@ pub struct Spawn {
     /// The umask of the origin, if it is known.
     pub umask: Option<u32>,
     /// The soft limit on open files that the user chose for the origin.
-    pub open_files: u64,
+    pub open_files_limit: u64,
     /// Whether the spawn fails if the process cannot enter its working directory. This is true if
     /// the user chose the directory.
-    pub directory_matters: bool,
+    pub is_directory_required: bool,
     /// Whether the standard error is a pipe that the origin has created for this process alone.
     pub has_own_stderr: bool,
     /// Whether this is a guard process. A guard creates an external resource, such as a container,
@@ -84,13 +84,13 @@ pub struct Spawn {
     pub is_guard: bool,
     /// Whether the process stops before the first instruction of its program. The origin can then
     /// attach with ptrace before it resumes the process.
-    pub is_held: bool,
+    pub stops_at_exec: bool,
     /// The paths of the namespaces that the process joins.
     pub namespaces: Vec<String>,
     /// The argument for the keeper's `Interceptor`, if the process has a simulated disk or a clock.
     pub intercept: Option<Vec<u8>>,
     /// The user of the process, if it is not that of the origin.
-    pub user: Option<Credentials>,
+    pub user: Option<UserCredentials>,
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -105,16 +105,19 @@ pub enum FromKeeper {
         event: ProcessEvent,
     },
     /// The keeper cannot start or cannot continue. This is its last message.
-    Unable { why: String },
+    Failed { why: String },
     /// The process, or one of its descendants, has created a System V segment. Sent before `Gone`.
-    Created { tag: ProcessTag, segment: Segment },
+    SegmentCreated {
+        tag: ProcessTag,
+        segment: SharedMemorySegment,
+    },
 }
 
 /// An event of a process that was spawned.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ProcessEvent {
     /// The process itself has exited. Its descendants may still be running.
-    Exited(Exit),
+    Exited(ChildExit),
     /// The process and all its descendants have exited. This is the last event for the process.
     Gone { leaked: Vec<LeakedProcess> },
     /// The answer to `Pause` and `Resume`, with an error number if a process could not be stopped
@@ -141,6 +144,6 @@ pub struct CrashedChild {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SpawnFailure {
-    pub step: Step,
+    pub step: SpawnStep,
     pub errno: i32,
 }

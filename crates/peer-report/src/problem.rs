@@ -322,12 +322,14 @@ impl fmt::Display for Problem {
             Self::Returned(error) | Self::Boot(error) => f.write_str(&error.text),
             Self::Rank(failure) => write!(f, "{} {}", failure.subject(), failure.reason()),
             Self::Crashed(report) => write!(f, "a node went down: {report}"),
-            Self::TimedOut(limit) => write!(f, "timed out after {}", timeouts::display(*limit)),
+            Self::TimedOut(limit) => {
+                write!(f, "timed out after {}", timeouts::format_duration(*limit))
+            }
             Self::GraceExpired(limit) => {
                 write!(
                     f,
                     "still running {} after the interrupt",
-                    timeouts::display(*limit)
+                    timeouts::format_duration(*limit)
                 )
             }
             Self::Leaked(leaks) => {

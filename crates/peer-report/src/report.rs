@@ -8,8 +8,8 @@ use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
+use peer_base::diag::history_evidence::{HistoryViolation, WorkloadPeriod};
 use peer_base::diag::location::Location;
-use peer_base::diag::span::{Period, Violation};
 use peer_base::diag::stacks::NodeStacks;
 use serde::{Deserialize, Serialize};
 
@@ -142,9 +142,9 @@ pub struct BundleFacts {
     /// The async functions that were waiting in the nodes.
     pub awaits: Vec<RunningFunction>,
     /// If the checker rejected a history of operations, the operations that show the violation.
-    pub violation: Violation,
+    pub violation: HistoryViolation,
     /// The name of each history, with its throughput and latency.
-    pub workloads: Vec<(String, Vec<Period>)>,
+    pub workloads: Vec<(String, Vec<WorkloadPeriod>)>,
     /// How to replay the schedule of a nemesis, or the crash state of an exploration.
     pub replay: Option<Replay>,
     /// The line below the command that reruns the test.

@@ -12,7 +12,7 @@ use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixListener, UnixStream};
 use std::sync::{Arc, Weak};
 
-use peer_base::os::UNINTERCEPTED;
+use peer_base::os::SECCOMP_BYPASS_MARK;
 use peer_base::util::threads;
 use rand::RngExt;
 use rand::rand_core::UnwrapErr;
@@ -46,7 +46,7 @@ pub fn prepare_interception(request: &[u8]) -> io::Result<Box<dyn Fn() -> io::Re
     let (name, rules): (String, Vec<Rule>) =
         postcard::from_bytes(request).map_err(io::Error::other)?;
     let origin = UnixStream::connect_addr(&SocketAddr::from_abstract_name(name)?)?;
-    let filter = Filter::new(&rules).except_tagged(UNINTERCEPTED);
+    let filter = Filter::new(&rules).except_tagged(SECCOMP_BYPASS_MARK);
     Ok(Box::new(move || hand_over(&filter, &origin)))
 }
 

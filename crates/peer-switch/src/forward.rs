@@ -11,7 +11,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinSet};
 
 use crate::network::Network;
-use crate::subnet::CLIENT;
+use crate::subnet::TEST_MEMBER;
 
 /// Starts forwarding a new loopback port to `to`. Returns the loopback address, and a handle to the
 /// forwarding task.
@@ -41,7 +41,7 @@ pub fn start(network: Arc<Network>, to: SocketAddr) -> io::Result<(SocketAddr, A
 
 async fn relay(mut client: TcpStream, network: Arc<Network>, to: SocketAddr) {
     let relayed = async {
-        let mut server = network.connect(CLIENT, to).await?;
+        let mut server = network.connect(TEST_MEMBER, to).await?;
         server.set_nodelay(true).and(client.set_nodelay(true))?;
         tokio::io::copy_bidirectional(&mut client, &mut server).await
     };

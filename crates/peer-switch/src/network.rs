@@ -20,7 +20,7 @@ use tokio::net::{TcpSocket, TcpStream};
 use crate::os;
 use crate::protocol::{self, Request, Setup};
 use crate::rule::Hosts;
-use crate::subnet::{CLIENT, NODES, Subnet};
+use crate::subnet::{NODES, Subnet, TEST_MEMBER};
 
 /// How long a switch may take to answer.
 const ANSWER: Duration = Duration::from_secs(30);
@@ -219,5 +219,7 @@ fn has_network() -> bool {
 
 fn client_socket(ip: Ipv4Addr, arguments: [i32; 3]) -> io::Result<OwnedFd> {
     let network = mark_of(ip).and_then(|id| Network::of(id, ip));
-    network.ok_or(Errno::NETUNREACH)?.socket(CLIENT, arguments)
+    network
+        .ok_or(Errno::NETUNREACH)?
+        .socket(TEST_MEMBER, arguments)
 }

@@ -140,7 +140,7 @@ impl fmt::Display for Effect {
         let mut parts: Vec<String> = self.is_cut.then(|| "cut".to_owned()).into_iter().collect();
         parts.extend(
             self.times()
-                .map(|(name, time)| format!("{name} {}", timeouts::display(time))),
+                .map(|(name, time)| format!("{name} {}", timeouts::format_duration(time))),
         );
         parts.extend(
             self.shares()

@@ -16,7 +16,7 @@ use crate::frame;
 use crate::os::{self, Fabric};
 use crate::protocol::{self, Request, SWITCH, Setup, Traffic};
 use crate::rule::{Hosts, Rule};
-use crate::subnet::{CLIENT, NODES, host_name};
+use crate::subnet::{NODES, TEST_MEMBER, member_name};
 
 /// How many frames of one host are read before the next host has its turn.
 const BATCH: usize = 32;
@@ -76,9 +76,9 @@ fn transmit(fabric: &Fabric) -> impl FnMut(u8, &[u8]) -> bool {
 
 impl Switch {
     fn new(setup: Setup) -> io::Result<Self> {
-        let line = |host| format!("{} {}\n", setup.subnet.ip(host), host_name(host));
+        let line = |host| format!("{} {}\n", setup.subnet.ip(host), member_name(host));
         let fabric = Fabric::new(
-            &NODES.chain([CLIENT]).map(line).collect::<String>(),
+            &NODES.chain([TEST_MEMBER]).map(line).collect::<String>(),
             frame::MAC,
         )?;
         let (forwarder, buffer) = (
@@ -95,14 +95,14 @@ impl Switch {
             unread,
             buffer,
         };
-        switch.add_hosts([CLIENT]).map(|()| switch)
+        switch.add_hosts([TEST_MEMBER]).map(|()| switch)
     }
 
     fn add_hosts(&mut self, hosts: impl IntoIterator<Item = u8>) -> io::Result<()> {
         for host in hosts {
             if !self.forwarder.hosts.contains(&host) {
                 self.fabric
-                    .add(self.setup.subnet.ip(host), &host_name(host))?;
+                    .add(self.setup.subnet.ip(host), &member_name(host))?;
                 self.forwarder.hosts.insert(host);
             }
         }

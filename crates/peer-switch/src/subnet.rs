@@ -4,11 +4,11 @@ use std::fmt;
 use std::net::Ipv4Addr;
 use std::ops::Range;
 
-pub use peer_base::util::network_host::{CLIENT, host_name};
+pub use peer_base::util::network_member::{TEST_MEMBER, member_name};
 use serde::{Deserialize, Serialize};
 
 /// The range of host numbers that nodes can have.
-pub const NODES: Range<u8> = 1..CLIENT;
+pub const NODES: Range<u8> = 1..TEST_MEMBER;
 
 /// The subnet `198.19.N.0/24`. RFC 2544 reserves these addresses for tests, so they cannot shadow a
 /// real host.

@@ -11,19 +11,19 @@ use std::time::Duration;
 
 use peer_base::text::truncate;
 use peer_base::util::threads;
-use peer_base::util::timeouts::BARRIER;
+use peer_base::util::timeouts::BARRIER_TIMEOUT;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
-use crate::diag::error::{Break, Error, ErrorKind};
+use crate::diag::error::{BarrierBreakCause, Error, ErrorKind};
 
 /// The maximum length of a barrier name, in bytes. A name of this length fits in one protocol
 /// frame, whatever the frame size limit is.
-const LONGEST_NAME: usize = 256;
+const MAX_NAME_BYTES: usize = 256;
 
 /// Which participants must arrive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Members {
+pub enum BarrierMembers {
     /// All nodes, and the origin if it takes part.
     All,
     /// All nodes, without the origin.
@@ -34,7 +34,7 @@ pub enum Members {
 
 /// A participant, as the scope identifies it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Who {
+pub enum BarrierParticipant {
     /// The process that owns the scope. It calls [`BarrierGate::arrive`] directly, not through a
     /// control connection.
     Origin,
@@ -42,7 +42,7 @@ pub enum Who {
     Node(Arc<str>),
 }
 
-impl Who {
+impl BarrierParticipant {
     pub fn is_node(&self, node: &str) -> bool {
         matches!(self, Self::Node(name) if **name == *node)
     }
@@ -51,12 +51,12 @@ impl Who {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BarrierOutcome {
     Passed,
-    Broken(Broken),
+    Broken(BrokenBarrier),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Broken {
-    pub why: Break,
+pub struct BrokenBarrier {
+    pub cause: BarrierBreakCause,
     pub text: String,
     pub hint: Option<String>,
     /// The name of the node that went down, if that broke the barrier. `output` holds its last
@@ -65,10 +65,10 @@ pub struct Broken {
     pub output: String,
 }
 
-impl Broken {
-    pub fn new(why: Break, text: impl Into<String>) -> Self {
+impl BrokenBarrier {
+    pub fn new(why: BarrierBreakCause, text: impl Into<String>) -> Self {
         Self {
-            why,
+            cause: why,
             text: text.into(),
             hint: None,
             node: None,
@@ -76,22 +76,23 @@ impl Broken {
         }
     }
 
-    pub fn hint(self, hint: impl Into<String>) -> Self {
+    pub fn with_hint(self, hint: impl Into<String>) -> Self {
         Self {
             hint: Some(hint.into()),
             ..self
         }
     }
 
-    fn error(self, name: &str) -> Error {
+    fn into_error(self, name: &str) -> Error {
         let Self {
-            why,
+            cause: why,
             text,
             hint,
             node,
             output,
         } = self;
-        let mut error = Error::new(ErrorKind::Barrier(why), operation(name), text).output(output);
+        let mut error =
+            Error::new(ErrorKind::Barrier(why), operation_name(name), text).output(output);
         if let Some(hint) = hint {
             error = error.hint(hint);
         }
@@ -103,22 +104,22 @@ impl Broken {
 }
 
 /// A callback that receives the verdict of a barrier wait.
-pub type AnswerFn = Box<dyn FnOnce(BarrierOutcome) + Send>;
+pub type BarrierCallback = Box<dyn FnOnce(BarrierOutcome) + Send>;
 
-pub struct Arrival {
+pub struct BarrierArrival {
     /// Identifies the arrival. The id is unique within the arriving process.
     pub id: u64,
     pub name: String,
-    pub members: Members,
+    pub members: BarrierMembers,
     pub timeout: Duration,
-    pub answer: AnswerFn,
+    pub on_outcome: BarrierCallback,
 }
 
 pub trait BarrierGate: Send + Sync {
     /// Registers the arrival of `who`. The callback `arrival.answer` receives the verdict.
-    fn arrive(&self, who: Who, arrival: Arrival);
+    fn arrive(&self, who: BarrierParticipant, arrival: BarrierArrival);
 
-    fn withdraw(&self, who: &Who, id: u64);
+    fn withdraw(&self, who: &BarrierParticipant, id: u64);
 }
 
 /// A `'static` future that waits at a barrier. The caller arrives at the barrier when the future is
@@ -170,14 +171,14 @@ pub trait BarrierGate: Send + Sync {
 #[must_use = "a barrier does nothing until it is awaited"]
 pub struct Barrier {
     name: String,
-    members: Members,
+    members: BarrierMembers,
     timeout: Duration,
-    state: WaitState,
+    state: BarrierWaitState,
 }
 
-enum WaitState {
+enum BarrierWaitState {
     Failed(Option<Error>),
-    Before(Arc<dyn BarrierGate>),
+    NotArrived(Arc<dyn BarrierGate>),
     Waiting {
         gate: Arc<dyn BarrierGate>,
         id: u64,
@@ -189,14 +190,14 @@ enum WaitState {
 impl Barrier {
     #[doc(hidden)]
     pub fn new(name: &str, gate: Result<Arc<dyn BarrierGate>, Error>) -> Self {
-        let state = match gate.and_then(|gate| check(name).map(|()| gate)) {
-            Ok(gate) => WaitState::Before(gate),
-            Err(error) => WaitState::Failed(Some(error)),
+        let state = match gate.and_then(|gate| check_name(name).map(|()| gate)) {
+            Ok(gate) => BarrierWaitState::NotArrived(gate),
+            Err(error) => BarrierWaitState::Failed(Some(error)),
         };
         Self {
             name: name.to_owned(),
-            members: Members::All,
-            timeout: BARRIER,
+            members: BarrierMembers::All,
+            timeout: BARRIER_TIMEOUT,
             state,
         }
     }
@@ -229,12 +230,12 @@ impl Barrier {
     /// ```
     pub fn parties(mut self, parties: usize) -> Self {
         // Saturating is harmless, because there cannot be more than `u32::MAX` participants.
-        self.members = Members::Count(u32::try_from(parties).unwrap_or(u32::MAX));
+        self.members = BarrierMembers::Count(u32::try_from(parties).unwrap_or(u32::MAX));
         if parties == 0 {
             let what = "`.parties(0)`: no participant would ever arrive";
-            self.state = WaitState::Failed(Some(Error::new(
+            self.state = BarrierWaitState::Failed(Some(Error::new(
                 ErrorKind::BadOption,
-                operation(&self.name),
+                operation_name(&self.name),
                 what,
             )));
         }
@@ -244,7 +245,7 @@ impl Barrier {
     /// Makes the barrier open when all nodes have arrived, without waiting for the origin. This is
     /// the default in a group, where several tests may share the nodes.
     pub fn among_nodes(mut self) -> Self {
-        self.members = Members::Nodes;
+        self.members = BarrierMembers::Nodes;
         self
     }
 
@@ -258,58 +259,65 @@ impl Barrier {
     }
 
     /// Registers the arrival with the `BarrierGate`. Returns that gate and the arrival's id.
-    fn arrive(&mut self, answer: AnswerFn) -> Result<(Arc<dyn BarrierGate>, u64), Error> {
+    fn arrive(&mut self, answer: BarrierCallback) -> Result<(Arc<dyn BarrierGate>, u64), Error> {
         static NEXT: AtomicU64 = AtomicU64::new(1);
         let again = || {
             Error::new(
                 ErrorKind::Io,
-                operation(&self.name),
+                operation_name(&self.name),
                 "it was polled after completion",
             )
         };
-        match std::mem::replace(&mut self.state, WaitState::Done) {
-            WaitState::Before(gate) => {
+        match std::mem::replace(&mut self.state, BarrierWaitState::Done) {
+            BarrierWaitState::NotArrived(gate) => {
                 let id = NEXT.fetch_add(1, Ordering::Relaxed);
                 let (name, members, timeout) = (self.name.clone(), self.members, self.timeout);
                 gate.arrive(
-                    Who::Origin,
-                    Arrival {
+                    BarrierParticipant::Origin,
+                    BarrierArrival {
                         id,
                         name,
                         members,
                         timeout,
-                        answer,
+                        on_outcome: answer,
                     },
                 );
                 Ok((gate, id))
             }
-            WaitState::Failed(error) => Err(error.unwrap_or_else(again)),
-            WaitState::Waiting { .. } | WaitState::Done => Err(again()),
+            BarrierWaitState::Failed(error) => Err(error.unwrap_or_else(again)),
+            BarrierWaitState::Waiting { .. } | BarrierWaitState::Done => Err(again()),
         }
     }
 
     fn finish(&self, verdict: Option<BarrierOutcome>) -> Result<(), Error> {
         match verdict {
             Some(BarrierOutcome::Passed) => Ok(()),
-            Some(BarrierOutcome::Broken(broken)) => Err(broken.error(&self.name)),
-            None => Err(Broken::new(Break::Ended, "its scope has ended").error(&self.name)),
+            Some(BarrierOutcome::Broken(broken)) => Err(broken.into_error(&self.name)),
+            None => Err(
+                BrokenBarrier::new(BarrierBreakCause::Ended, "its scope has ended")
+                    .into_error(&self.name),
+            ),
         }
     }
 }
 
-fn operation(name: &str) -> String {
+fn operation_name(name: &str) -> String {
     format!("barrier `{name}`")
 }
 
 /// Checks the name of a barrier.
-pub fn check(name: &str) -> Result<(), Error> {
+pub fn check_name(name: &str) -> Result<(), Error> {
     let problem = match name.len() {
         0 => "a barrier needs a name",
-        length if length > LONGEST_NAME => "the name of a barrier must not exceed 256 bytes",
+        length if length > MAX_NAME_BYTES => "the name of a barrier must not exceed 256 bytes",
         _ => return Ok(()),
     };
-    let short = truncate::start(name, LONGEST_NAME);
-    Err(Error::new(ErrorKind::BadOption, operation(short), problem))
+    let short = truncate::prefix(name, MAX_NAME_BYTES);
+    Err(Error::new(
+        ErrorKind::BadOption,
+        operation_name(short),
+        problem,
+    ))
 }
 
 impl Future for Barrier {
@@ -317,27 +325,27 @@ impl Future for Barrier {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = &mut *self;
-        if !matches!(this.state, WaitState::Waiting { .. }) {
+        if !matches!(this.state, BarrierWaitState::Waiting { .. }) {
             let (answer, verdict) = oneshot::channel();
             // Sending fails only if the `Barrier` future was dropped.
             let (gate, id) = this.arrive(Box::new(move |passed| drop(answer.send(passed))))?;
-            this.state = WaitState::Waiting { gate, id, verdict };
+            this.state = BarrierWaitState::Waiting { gate, id, verdict };
         }
-        let WaitState::Waiting { verdict, .. } = &mut this.state else {
+        let BarrierWaitState::Waiting { verdict, .. } = &mut this.state else {
             return Poll::Pending;
         };
         let Poll::Ready(verdict) = Pin::new(verdict).poll(cx) else {
             return Poll::Pending;
         };
-        this.state = WaitState::Done;
+        this.state = BarrierWaitState::Done;
         Poll::Ready(this.finish(verdict.ok()))
     }
 }
 
 impl Drop for Barrier {
     fn drop(&mut self) {
-        if let WaitState::Waiting { gate, id, .. } = &self.state {
-            gate.withdraw(&Who::Origin, *id);
+        if let BarrierWaitState::Waiting { gate, id, .. } = &self.state {
+            gate.withdraw(&BarrierParticipant::Origin, *id);
         }
     }
 }

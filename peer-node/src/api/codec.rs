@@ -45,8 +45,8 @@ pub enum CodecError {
 impl Encoding {
     /// The encoding of a message for a process of the build `reader`, which a process of the build
     /// `relay` passes on. An older release cannot even pass on an encoding that it does not know.
-    pub fn of_message(reader: u128, relay: u128) -> Self {
-        if !os::reads_values(reader) || !os::reads_values(relay) {
+    pub fn for_message(reader: u128, relay: u128) -> Self {
+        if !os::knows_value_encoding(reader) || !os::knows_value_encoding(relay) {
             Self::MessagePack
         } else if reader == os::build_id() {
             Self::TypedValue
@@ -86,14 +86,14 @@ impl Encoding {
 
 pub fn to_postcard<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), CodecError> {
     let before = out.len();
-    postcard::serialize_with_flavor(value, Appending(out))
+    postcard::serialize_with_flavor(value, AppendFlavor(out))
         .inspect_err(|_| out.truncate(before))
         .map_err(CodecError::from)
 }
 
 /// Encodes a value with postcard. The value must have one of this crate's own types, whose encoding
 /// cannot fail.
-pub fn encoded<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
+pub fn to_postcard_vec<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
     let mut out = Vec::new();
     // Encoding our own types into memory cannot fail.
     to_postcard(value, &mut out)
@@ -114,12 +114,12 @@ pub fn to_message_pack<T: Serialize + ?Sized>(
 
 pub fn from_postcard<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
     let (value, rest) = postcard::take_from_bytes(bytes)?;
-    whole(value, rest)
+    reject_extra_bytes(value, rest)
 }
 
 pub fn from_message_pack<T: DeserializeOwned>(mut bytes: &[u8]) -> Result<T, CodecError> {
     let value = T::deserialize(&mut rmp_serde::Deserializer::new(&mut bytes))?;
-    whole(value, bytes)
+    reject_extra_bytes(value, bytes)
 }
 
 pub fn from_term<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
@@ -133,7 +133,7 @@ pub fn is_err<T>(bytes: &[u8]) -> bool {
         && std::any::type_name::<T>().starts_with("core::result::Result<")
 }
 
-fn whole<T>(value: T, rest: &[u8]) -> Result<T, CodecError> {
+fn reject_extra_bytes<T>(value: T, rest: &[u8]) -> Result<T, CodecError> {
     if rest.is_empty() {
         Ok(value)
     } else {
@@ -143,9 +143,9 @@ fn whole<T>(value: T, rest: &[u8]) -> Result<T, CodecError> {
 
 /// Makes postcard append to a borrowed buffer. Postcard's own flavors own the buffer, and drop it
 /// on an error.
-struct Appending<'a>(&'a mut Vec<u8>);
+struct AppendFlavor<'a>(&'a mut Vec<u8>);
 
-impl Flavor for Appending<'_> {
+impl Flavor for AppendFlavor<'_> {
     type Output = ();
 
     fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
@@ -173,9 +173,9 @@ mod tests {
         let other = own ^ (1 << 127);
         let older = own ^ 1;
 
-        assert_eq!(Encoding::of_message(own, other), Encoding::TypedValue);
-        assert_eq!(Encoding::of_message(other, own), Encoding::Value);
-        assert_eq!(Encoding::of_message(older, own), Encoding::MessagePack);
-        assert_eq!(Encoding::of_message(own, older), Encoding::MessagePack);
+        assert_eq!(Encoding::for_message(own, other), Encoding::TypedValue);
+        assert_eq!(Encoding::for_message(other, own), Encoding::Value);
+        assert_eq!(Encoding::for_message(older, own), Encoding::MessagePack);
+        assert_eq!(Encoding::for_message(own, older), Encoding::MessagePack);
     }
 }

@@ -13,23 +13,23 @@ pub const VARIABLE: &str = "PEER_IP";
 
 pub const LOOPBACK: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
-pub fn parse(text: &str) -> Result<IpAddr, setting::Expected> {
+pub fn parse(text: &str) -> Result<IpAddr, setting::ExpectedSetting> {
     text.trim()
         .parse()
-        .map_err(|_| setting::Expected::IpAddress)
+        .map_err(|_| setting::ExpectedSetting::IpAddress)
 }
 
-pub fn of_variable() -> Result<Option<IpAddr>, setting::InvalidVariable> {
-    setting::variable(VARIABLE, parse)
+pub fn from_env() -> Result<Option<IpAddr>, setting::InvalidVariable> {
+    setting::parse_variable(VARIABLE, parse)
 }
 
 /// The address in `PEER_IP`, if it is set and valid. An invalid value is reported when a peer
 /// starts.
-pub(crate) fn chosen() -> Option<IpAddr> {
-    of_variable().ok()?
+pub(crate) fn configured() -> Option<IpAddr> {
+    from_env().ok()?
 }
 
 /// The address of this process.
 pub fn own() -> IpAddr {
-    chosen().unwrap_or(LOOPBACK)
+    configured().unwrap_or(LOOPBACK)
 }

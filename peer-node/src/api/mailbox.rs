@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
-use peer_base::util::timeouts::{CALL, Deadline};
+use peer_base::util::timeouts::{CALL_TIMEOUT, Deadline};
 use rand::RngExt;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
@@ -27,34 +27,34 @@ mod address;
 #[cfg(feature = "erlang")]
 mod pid;
 
-pub(crate) use address::ROOT;
-pub use address::Target;
+pub use address::MessageTarget;
+pub(crate) use address::ROOT_TABLE_ID;
 pub use address::{Address, Destination, Recipient};
 
 /// The maximum number of messages queued in one mailbox. In a full mailbox, each new message
 /// replaces the oldest one, which is a warning.
-const ROOM: usize = 65_536;
+const MAX_QUEUED_MESSAGES: usize = 65_536;
 /// The maximum total payload size of the messages queued in one mailbox, in bytes.
-const BYTES: usize = 256 << 20;
+const MAX_QUEUED_BYTES: usize = 256 << 20;
 
 #[derive(Clone, Debug)]
-pub struct Message {
-    pub to: Target,
+pub struct MailboxMessage {
+    pub to: MessageTarget,
     pub type_name: String,
     pub encoding: Encoding,
     pub payload: Vec<u8>,
 }
 
-impl Message {
+impl MailboxMessage {
     /// Encodes `message` for the target `to`. The error says why the message cannot be encoded.
     pub fn new<M: Serialize + ?Sized>(
-        to: Target,
+        to: MessageTarget,
         encoding: Encoding,
         message: &M,
     ) -> Result<Self, CodecError> {
         let mut payload = Vec::new();
         encoding.append(message, &mut payload)?;
-        let type_name = owned_name(std::any::type_name::<M>());
+        let type_name = owned_type_name(std::any::type_name::<M>());
         Ok(Self {
             to,
             type_name,
@@ -124,7 +124,7 @@ impl DeliveryProblem {
 
 /// Maps the name of a sent type to the name of the type that the receiver gets. References, strings
 /// and slices arrive as owned types.
-fn owned_name(name: &str) -> String {
+fn owned_type_name(name: &str) -> String {
     let name = name.trim_start_matches('&');
     match name
         .strip_prefix('[')
@@ -137,7 +137,7 @@ fn owned_name(name: &str) -> String {
 }
 
 /// The random id that identifies this process in mailbox addresses.
-pub(crate) fn home() -> u128 {
+pub(crate) fn own_home_id() -> u128 {
     static HOME: OnceLock<u128> = OnceLock::new();
     *HOME.get_or_init(|| UnwrapErr(SysRng).random::<u128>())
 }
@@ -153,21 +153,21 @@ pub struct Mailboxes {
 
 #[derive(Debug, Default)]
 struct QueueTable {
-    queues: HashMap<String, Arc<Queue>>,
+    queues: HashMap<String, Arc<MailboxQueue>>,
     /// The reason why all mailboxes were closed, if they were. Mailboxes that are opened later are
     /// closed, too.
     closed: Option<String>,
 }
 
 #[derive(Debug, Default)]
-struct Queue {
+struct MailboxQueue {
     waiting: Mutex<WaitingMessages>,
     arrived: Notify,
 }
 
 #[derive(Debug, Default)]
 struct WaitingMessages {
-    messages: VecDeque<Message>,
+    messages: VecDeque<MailboxMessage>,
     /// Whether the mailbox was ever opened.
     opened: bool,
     bytes: usize,
@@ -175,11 +175,11 @@ struct WaitingMessages {
     closed: Option<String>,
 }
 
-impl Queue {
+impl MailboxQueue {
     /// Waits for the next message. Returns `Err` with the reason if the mailbox is closed and
     /// empty, and `None` after `timeout`.
-    async fn next(&self, timeout: Duration) -> Option<Result<Message, String>> {
-        io_thread::within(Deadline::of_user(timeout), async {
+    async fn next(&self, timeout: Duration) -> Option<Result<MailboxMessage, String>> {
+        io_thread::within(Deadline::after_unless_debugging(timeout), async {
             loop {
                 let arrived = self.arrived.notified();
                 {
@@ -204,7 +204,7 @@ impl Queue {
 
 impl Mailboxes {
     pub fn new(build: u128) -> Self {
-        static NEXT: AtomicU64 = AtomicU64::new(ROOT + 1);
+        static NEXT: AtomicU64 = AtomicU64::new(ROOT_TABLE_ID + 1);
         Self {
             id: NEXT.fetch_add(1, Ordering::Relaxed),
             build,
@@ -216,7 +216,7 @@ impl Mailboxes {
         self.id
     }
 
-    fn queue(&self, name: &str) -> Arc<Queue> {
+    fn queue(&self, name: &str) -> Arc<MailboxQueue> {
         let mut table = self.table.lock();
         let QueueTable { queues, closed } = &mut *table;
         let queue = queues.entry(name.to_owned()).or_default();
@@ -230,7 +230,7 @@ impl Mailboxes {
         queue.waiting.lock().opened = true;
         Mailbox {
             address: Address {
-                home: home(),
+                home: own_home_id(),
                 build: self.build,
                 table: self.id,
                 name: name.to_owned(),
@@ -242,12 +242,18 @@ impl Mailboxes {
 
     /// Puts `message` into its mailbox. Returns `Err` with a note for the console if a message was
     /// dropped, or if the mailbox is not open yet.
-    pub(crate) fn put(&self, message: Message) -> Result<(), DeliveryProblem> {
+    pub(crate) fn put(&self, message: MailboxMessage) -> Result<(), DeliveryProblem> {
         let name = message.to.name().to_owned();
         // The nodes that run the same test body (the ranks) may send to each other before all of
         // them have opened their mailboxes. So an early message to a mailbox of the root scope
         // causes no console note.
-        let may_be_early = matches!(message.to, Target::Address { table: ROOT, .. });
+        let may_be_early = matches!(
+            message.to,
+            MessageTarget::Address {
+                table: ROOT_TABLE_ID,
+                ..
+            }
+        );
         let queue = self.queue(&name);
         let mut waiting = queue.waiting.lock();
         if let Some(why) = &waiting.closed {
@@ -258,7 +264,7 @@ impl Mailboxes {
         }
         waiting.bytes += message.payload.len();
         let before = waiting.dropped;
-        while (waiting.messages.len() >= ROOM || waiting.bytes > BYTES)
+        while (waiting.messages.len() >= MAX_QUEUED_MESSAGES || waiting.bytes > MAX_QUEUED_BYTES)
             && let Some(oldest) = waiting.messages.pop_front()
         {
             waiting.bytes -= oldest.payload.len();
@@ -316,7 +322,7 @@ impl Mailboxes {
 /// # peer.stop().await?; Ok(()) }
 /// ```
 pub struct Mailbox<T> {
-    queue: Arc<Queue>,
+    queue: Arc<MailboxQueue>,
     address: Address<T>,
 }
 
@@ -342,7 +348,7 @@ impl<T: DeserializeOwned> Mailbox<T> {
     /// - `is_noconnection`: the scope of the mailbox has ended.
     /// - `is_codec`: the message is not a `T`, or `T` refuses it. Only that message is lost.
     pub async fn recv(&self) -> Result<T, Error> {
-        self.recv_within(CALL).await
+        self.recv_within(CALL_TIMEOUT).await
     }
 
     /// Waits for the next message, at most `timeout`, which can be [`UNLIMITED`](crate::UNLIMITED).

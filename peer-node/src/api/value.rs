@@ -28,12 +28,12 @@ mod writer;
 
 pub use error::ValueError;
 pub use inspect::{describe, is_err, is_negative};
-use reader::{Doubts, Presentation, Reader};
+use reader::{Ambiguities, Presentation, ValueReader};
 pub use token::MAX_DEPTH;
-use writer::Writer;
+use writer::ValueWriter;
 
 /// The presentations to try after the usual one. Those that can lose a `Some` come last.
-const OTHERS_BY_NAME: [Presentation; 4] = [
+const FALLBACK_PRESENTATIONS: [Presentation; 4] = [
     Presentation::Json,
     Presentation::Exact,
     Presentation::UsualWithoutSome,
@@ -43,7 +43,7 @@ const OTHERS_BY_NAME: [Presentation; 4] = [
 /// Appends `value` to `out`. An error leaves `out` unchanged.
 pub fn append<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), ValueError> {
     let length = out.len();
-    let result = value.serialize(&mut Writer::new(out));
+    let result = value.serialize(&mut ValueWriter::new(out));
     if result.is_err() {
         out.truncate(length);
     }
@@ -60,13 +60,16 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, ValueError> {
 /// again, in any order.
 pub fn decode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<T, ValueError> {
     let mut fallback = match read(bytes, Presentation::Usual) {
-        Ok(first) if first.doubts == Doubts::NONE || encodes_to(&first.value, bytes) => {
+        Ok(first) if first.ambiguities == Ambiguities::NONE || encodes_to(&first.value, bytes) => {
             return Ok(first.value);
         }
         first => first.map(|first| first.value),
     };
 
-    for presentation in OTHERS_BY_NAME.into_iter().chain([Presentation::ByPosition]) {
+    for presentation in FALLBACK_PRESENTATIONS
+        .into_iter()
+        .chain([Presentation::ByPosition])
+    {
         let Ok(other) = read(bytes, presentation) else {
             continue;
         };
@@ -91,24 +94,24 @@ pub fn decode_by_name<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ValueError
 /// Decodes a type without `Serialize`, from a value that was written as that same type.
 pub fn decode_same_type<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ValueError> {
     let by_name = match read_by_name(bytes) {
-        Ok(decoded) if !decoded.doubts.has_unknown_name => return Ok(decoded.value),
+        Ok(decoded) if !decoded.ambiguities.has_unknown_name => return Ok(decoded.value),
         by_name => by_name.map(|decoded| decoded.value),
     };
     match read(bytes, Presentation::ByPosition) {
-        Ok(decoded) if !decoded.doubts.may_be_shifted => Ok(decoded.value),
+        Ok(decoded) if !decoded.ambiguities.may_be_shifted => Ok(decoded.value),
         _ => by_name,
     }
 }
 
-struct Decoded<T> {
+struct DecodedValue<T> {
     value: T,
-    doubts: Doubts,
+    ambiguities: Ambiguities,
 }
 
 /// Returns the first success, or else the first error.
-fn read_by_name<T: DeserializeOwned>(bytes: &[u8]) -> Result<Decoded<T>, ValueError> {
+fn read_by_name<T: DeserializeOwned>(bytes: &[u8]) -> Result<DecodedValue<T>, ValueError> {
     read(bytes, Presentation::Usual).or_else(|first_error| {
-        OTHERS_BY_NAME
+        FALLBACK_PRESENTATIONS
             .into_iter()
             .find_map(|presentation| read(bytes, presentation).ok())
             .ok_or(first_error)
@@ -118,16 +121,16 @@ fn read_by_name<T: DeserializeOwned>(bytes: &[u8]) -> Result<Decoded<T>, ValueEr
 fn read<T: DeserializeOwned>(
     bytes: &[u8],
     presentation: Presentation,
-) -> Result<Decoded<T>, ValueError> {
-    let mut reader = Reader::new(bytes, presentation);
+) -> Result<DecodedValue<T>, ValueError> {
+    let mut reader = ValueReader::new(bytes, presentation);
     loop {
         let result = T::deserialize(&mut reader);
         match reader.retry(bytes) {
             Some(next) => reader = next,
             None => {
-                return Ok(Decoded {
+                return Ok(DecodedValue {
                     value: result?,
-                    doubts: reader.finish()?,
+                    ambiguities: reader.finish()?,
                 });
             }
         }
@@ -138,12 +141,13 @@ fn read<T: DeserializeOwned>(
 /// `HashMap` does.
 fn encodes_to<T: Serialize>(value: &T, bytes: &[u8]) -> bool {
     encode(value).is_ok_and(|again| {
-        again == bytes || again.len() == bytes.len() && counts(&again) == counts(bytes)
+        again == bytes
+            || again.len() == bytes.len() && byte_histogram(&again) == byte_histogram(bytes)
     })
 }
 
 /// How often each value of a byte occurs.
-fn counts(bytes: &[u8]) -> [usize; 256] {
+fn byte_histogram(bytes: &[u8]) -> [usize; 256] {
     let mut counts = [0; 256];
     for byte in bytes {
         counts[usize::from(*byte)] += 1;

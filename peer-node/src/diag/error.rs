@@ -40,14 +40,14 @@ pub use exception::{Class, Exception};
 /// # peer.stop().await?; Ok(()) }
 /// ```
 #[derive(Clone)]
-pub struct Error(Box<Repr>);
+pub struct Error(Box<ErrorDetails>);
 
 #[derive(Clone)]
-struct Repr {
+struct ErrorDetails {
     kind: ErrorKind,
-    operation: Operation,
+    operation: FailedOperation,
     node: Option<String>,
-    what: String,
+    description: String,
     /// The advice to set a longer time limit. It is displayed before `hint`.
     timeout_hint: Option<&'static str>,
     hint: Option<String>,
@@ -60,22 +60,22 @@ struct Repr {
 /// Learns whether any code has looked at an error. It is dropped with the last clone of that error.
 pub trait ErrorWatcher: Send + Sync + RefUnwindSafe {
     /// The error was formatted, or one of its public methods was called.
-    fn read(&self) {}
+    fn on_read(&self) {}
 
     /// The error was asked whether it is a panic.
-    fn panic_read(&self) {}
+    fn on_panic_read(&self) {}
 }
 
 /// The operation that failed.
 #[derive(Clone)]
-pub enum Operation {
+pub enum FailedOperation {
     /// The start of a peer.
     Start,
     /// Any other operation, such as "call to `suite::sum`".
     Named(String),
 }
 
-impl<T: Into<String>> From<T> for Operation {
+impl<T: Into<String>> From<T> for FailedOperation {
     fn from(name: T) -> Self {
         Self::Named(name.into())
     }
@@ -114,12 +114,12 @@ pub enum ErrorKind {
     /// A value that could not be encoded or decoded.
     Codec,
     NoScope,
-    Barrier(Break),
+    Barrier(BarrierBreakCause),
     Io,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Break {
+pub enum BarrierBreakCause {
     /// The participants disagree on who takes part in the barrier, or the caller is not a
     /// participant.
     Refused,
@@ -132,14 +132,18 @@ impl Error {
     /// Creates the error of an `operation`, such as "call to `suite::sum`". `what` says what
     /// happened.
     #[doc(hidden)]
-    pub fn new(kind: ErrorKind, operation: impl Into<Operation>, what: impl Into<String>) -> Self {
+    pub fn new(
+        kind: ErrorKind,
+        operation: impl Into<FailedOperation>,
+        what: impl Into<String>,
+    ) -> Self {
         let (operation, what) = (operation.into(), what.into());
         let (node, timeout_hint, hint, output, context) = Default::default();
-        Self(Box::new(Repr {
+        Self(Box::new(ErrorDetails {
             kind,
             operation,
             node,
-            what,
+            description: what,
             timeout_hint,
             hint,
             output,
@@ -157,12 +161,15 @@ impl Error {
     /// Creates the error of start options that cannot work. `what` says why.
     #[doc(hidden)]
     pub fn bad_option(what: String) -> Self {
-        Self::new(ErrorKind::BadOption, Operation::Start, what)
+        Self::new(ErrorKind::BadOption, FailedOperation::Start, what)
     }
 
     #[doc(hidden)]
     pub fn timeout(operation: impl Into<String>, limit: Duration, waited_for: &str) -> Self {
-        let what = format!("no {waited_for} within {}", timeouts::display(limit));
+        let what = format!(
+            "no {waited_for} within {}",
+            timeouts::format_duration(limit)
+        );
         Self::new(ErrorKind::Timeout, operation, what)
     }
 
@@ -204,7 +211,7 @@ impl Error {
     #[doc(hidden)]
     pub fn is_infrastructure(&self) -> bool {
         matches!(
-            &self.read().kind,
+            &self.watched_details().kind,
             ErrorKind::BootFailed {
                 is_infrastructure: true,
                 ..
@@ -243,9 +250,9 @@ impl Error {
     #[doc(hidden)]
     pub fn unwatched_text(&self) -> String {
         match &self.0.kind {
-            ErrorKind::Panic(panic) => panic.without_backtrace() + &self.0.what,
+            ErrorKind::Panic(panic) => panic.without_backtrace() + &self.0.description,
             ErrorKind::Raised(exception) => exception.to_string(),
-            _ => self.0.what.clone(),
+            _ => self.0.description.clone(),
         }
     }
 
@@ -253,14 +260,14 @@ impl Error {
     #[doc(hidden)]
     pub fn unwatched_summary(&self) -> String {
         match &self.0.operation {
-            Operation::Named(operation) => format!("{operation}: {}", self.unwatched_text()),
-            Operation::Start => self.unwatched_text(),
+            FailedOperation::Named(operation) => format!("{operation}: {}", self.unwatched_text()),
+            FailedOperation::Start => self.unwatched_text(),
         }
     }
 
-    fn read(&self) -> &Repr {
+    fn watched_details(&self) -> &ErrorDetails {
         for watcher in &self.0.watchers {
-            watcher.read();
+            watcher.on_read();
         }
         &self.0
     }
@@ -268,7 +275,7 @@ impl Error {
     /// Adds a line below the description of the error.
     #[doc(hidden)]
     pub fn note(mut self, note: &str) -> Self {
-        self.0.what.extend(["\n", note]);
+        self.0.description.extend(["\n", note]);
         self
     }
 }
@@ -296,8 +303,8 @@ impl Error {
     /// ```
     #[doc(alias = "timeout")]
     pub fn is_timeout(&self) -> bool {
-        match &self.read().kind {
-            ErrorKind::Timeout | ErrorKind::Barrier(Break::TimedOut) => true,
+        match &self.watched_details().kind {
+            ErrorKind::Timeout | ErrorKind::Barrier(BarrierBreakCause::TimedOut) => true,
             ErrorKind::BootFailed { reason, .. } => *reason == Some(Reason::BootTimeout),
             _ => false,
         }
@@ -325,9 +332,9 @@ impl Error {
     /// Returns the panic of the remote function, or `None` for any other error.
     pub fn panic(&self) -> Option<&RemotePanic> {
         for watcher in &self.0.watchers {
-            watcher.panic_read();
+            watcher.on_panic_read();
         }
-        match &self.read().kind {
+        match &self.watched_details().kind {
             ErrorKind::Panic(panic) => Some(panic),
             _ => None,
         }
@@ -351,7 +358,7 @@ impl Error {
     /// # peer.stop().await?; Ok(()) }
     /// ```
     pub fn is_returned(&self) -> bool {
-        self.read().kind == ErrorKind::Returned
+        self.watched_details().kind == ErrorKind::Returned
     }
 
     /// Returns the exception that a function on an Erlang node raised, or `None` for any other
@@ -360,44 +367,44 @@ impl Error {
     /// Needs the feature `erlang`.
     #[cfg(feature = "erlang")]
     pub fn exception(&self) -> Option<&Exception> {
-        match &self.read().kind {
+        match &self.watched_details().kind {
             ErrorKind::Raised(exception) => Some(exception),
             _ => None,
         }
     }
 
     fn is_erlang_error(&self, reason: &str) -> bool {
-        matches!(&self.read().kind, ErrorKind::Raised(exception) if exception.is_error(reason))
+        matches!(&self.watched_details().kind, ErrorKind::Raised(exception) if exception.is_error(reason))
     }
 
     /// Whether the node does not have the function. OTP's `undef`.
     #[doc(alias = "undef")]
     pub fn is_undef(&self) -> bool {
-        self.read().kind == ErrorKind::Undef || self.is_erlang_error("undef")
+        self.watched_details().kind == ErrorKind::Undef || self.is_erlang_error("undef")
     }
 
     /// Whether the arguments did not match the function's parameters. OTP's `badarg`.
     #[doc(alias = "badarg")]
     pub fn is_badarg(&self) -> bool {
-        self.read().kind == ErrorKind::BadArg || self.is_erlang_error("badarg")
+        self.watched_details().kind == ErrorKind::BadArg || self.is_erlang_error("badarg")
     }
 
     /// Whether a start option was invalid; the text names the option and the value. Also true if an
     /// operation needs an option that the peer was started without.
     pub fn is_bad_option(&self) -> bool {
-        self.read().kind == ErrorKind::BadOption
+        self.watched_details().kind == ErrorKind::BadOption
     }
 
     /// Whether the requested name is already in use by another node.
     pub fn is_name_in_use(&self) -> bool {
-        self.read().kind == ErrorKind::NameInUse
+        self.watched_details().kind == ErrorKind::NameInUse
     }
 
     /// Whether the OTP release that `StartOptions::release` requests is not installed. Common
     /// Test's `not_available`.
     #[doc(alias = "not_available")]
     pub fn is_not_available(&self) -> bool {
-        matches!(self.read().kind, ErrorKind::NotAvailable)
+        matches!(self.watched_details().kind, ErrorKind::NotAvailable)
     }
 
     /// Whether the node was not connected, because it was booting, stopping or down. OTP's
@@ -406,8 +413,10 @@ impl Error {
     #[doc(alias = "noconnection")]
     pub fn is_noconnection(&self) -> bool {
         matches!(
-            self.read().kind,
-            ErrorKind::NoConnection(_) | ErrorKind::NoProcess(_) | ErrorKind::Barrier(Break::Ended)
+            self.watched_details().kind,
+            ErrorKind::NoConnection(_)
+                | ErrorKind::NoProcess(_)
+                | ErrorKind::Barrier(BarrierBreakCause::Ended)
         )
     }
 
@@ -415,7 +424,7 @@ impl Error {
     /// [`is_noconnection`](Self::is_noconnection) is then true, too. OTP's `noproc`.
     #[doc(alias = "noproc")]
     pub fn is_noproc(&self) -> bool {
-        matches!(self.read().kind, ErrorKind::NoProcess(_))
+        matches!(self.watched_details().kind, ErrorKind::NoProcess(_))
     }
 
     /// Whether the peer could not boot. OTP's `boot_failed`. If the peer's process was spawned,
@@ -433,29 +442,29 @@ impl Error {
     /// ```
     #[doc(alias = "boot_failed")]
     pub fn is_boot_failed(&self) -> bool {
-        matches!(self.read().kind, ErrorKind::BootFailed { .. })
+        matches!(self.watched_details().kind, ErrorKind::BootFailed { .. })
     }
 
     /// Whether a message exceeded the limit of the connection, `StartOptions::frame_limit`.
     pub fn is_too_large(&self) -> bool {
-        self.read().kind == ErrorKind::TooLarge
+        self.watched_details().kind == ErrorKind::TooLarge
     }
 
     /// Whether a value could not be encoded or decoded: an argument, a result or a message.
     pub fn is_codec(&self) -> bool {
-        self.read().kind == ErrorKind::Codec
+        self.watched_details().kind == ErrorKind::Codec
     }
 
     /// Whether the thread had no scope, or its scope had ended.
     pub fn is_noscope(&self) -> bool {
-        self.read().kind == ErrorKind::NoScope
+        self.watched_details().kind == ErrorKind::NoScope
     }
 
     /// Whether a barrier failed: a participant went down ([`down_reason`](Self::down_reason)), the
     /// wait timed out ([`is_timeout`](Self::is_timeout)), the scope ended, or the participants
     /// disagreed.
     pub fn is_barrier(&self) -> bool {
-        matches!(self.read().kind, ErrorKind::Barrier(_))
+        matches!(self.watched_details().kind, ErrorKind::Barrier(_))
     }
 
     /// If the operation failed because the node is down, returns why the node went down. For
@@ -463,11 +472,13 @@ impl Error {
     ///
     /// See [`is_boot_failed`](Self::is_boot_failed) for an example.
     pub fn down_reason(&self) -> Option<&Reason> {
-        match &self.read().kind {
+        match &self.watched_details().kind {
             ErrorKind::NoConnection(reason)
             | ErrorKind::NoProcess(reason)
             | ErrorKind::BootFailed { reason, .. } => reason.as_ref(),
-            ErrorKind::Barrier(Break::Down(reason)) | ErrorKind::ToolFailed(reason) => Some(reason),
+            ErrorKind::Barrier(BarrierBreakCause::Down(reason)) | ErrorKind::ToolFailed(reason) => {
+                Some(reason)
+            }
             _ => None,
         }
     }
@@ -475,23 +486,23 @@ impl Error {
     /// Returns the full name, `name@host`, of the node that this error is about, if there is such a
     /// node.
     pub fn node(&self) -> Option<&str> {
-        self.read().node.as_deref()
+        self.watched_details().node.as_deref()
     }
 }
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Repr {
+        let ErrorDetails {
             kind,
             operation,
             node,
-            what,
+            description: what,
             timeout_hint,
             hint,
             output,
             context,
             ..
-        } = self.read();
+        } = self.watched_details();
         let what = match kind {
             ErrorKind::Panic(panic) => &format!("{panic}{what}"),
             ErrorKind::Raised(exception) => &exception.to_string(),
@@ -501,17 +512,17 @@ impl fmt::Display for Error {
             write!(f, "{}: ", sanitize::text(context))?;
         }
         match (operation, node) {
-            (Operation::Start, Some(node)) => write!(f, "starting peer `{node}`")?,
-            (Operation::Start, None) => f.write_str("starting a peer")?,
-            (Operation::Named(name), Some(node)) => {
+            (FailedOperation::Start, Some(node)) => write!(f, "starting peer `{node}`")?,
+            (FailedOperation::Start, None) => f.write_str("starting a peer")?,
+            (FailedOperation::Named(name), Some(node)) => {
                 write!(f, "{} on node `{node}`", sanitize::text(name))?
             }
-            (Operation::Named(name), None) => f.write_str(&sanitize::text(name))?,
+            (FailedOperation::Named(name), None) => f.write_str(&sanitize::text(name))?,
         }
         write!(
             f,
             " failed: {}",
-            sanitize::for_job(&sanitize::text(what)).replace('\n', "\n  ")
+            sanitize::escape_workflow_commands(&sanitize::text(what)).replace('\n', "\n  ")
         )?;
         let hints: Vec<&str> = timeout_hint
             .iter()
@@ -523,7 +534,7 @@ impl fmt::Display for Error {
         }
         if let Some(output) = output {
             f.write_str("\n  last output of the node:")?;
-            for line in sanitize::for_job(&sanitize::text(output)).lines() {
+            for line in sanitize::escape_workflow_commands(&sanitize::text(output)).lines() {
                 write!(f, "\n    | {line}")?;
             }
         }
@@ -547,12 +558,15 @@ mod tests {
 
     #[test]
     fn only_a_start_names_its_node_as_the_peer() {
-        let text = |operation: Operation| {
+        let text = |operation: FailedOperation| {
             Error::new(ErrorKind::Io, operation, "no")
                 .on("kv@host")
                 .to_string()
         };
-        assert_eq!(text(Operation::Start), "starting peer `kv@host` failed: no");
+        assert_eq!(
+            text(FailedOperation::Start),
+            "starting peer `kv@host` failed: no"
+        );
         assert_eq!(
             text("waiting for a peer".into()),
             "waiting for a peer on node `kv@host` failed: no"

@@ -40,24 +40,24 @@ pub struct Failure {
 }
 
 /// Whether this process has created a [`Failure`].
-static MADE: AtomicBool = AtomicBool::new(false);
+static ANY_CREATED: AtomicBool = AtomicBool::new(false);
 
 static OBSERVER: OnceLock<fn()> = OnceLock::new();
 
 /// A callback that receives each failure that is formatted with `Debug`. libtest formats the error
 /// that a test returns in this way.
-static READER: OnceLock<fn(&Failure) -> Option<String>> = OnceLock::new();
+static DEBUG_HOOK: OnceLock<fn(&Failure) -> Option<String>> = OnceLock::new();
 
 /// Sets the callback that receives each failure that is formatted with `Debug`. Only the first call
 /// has an effect.
 ///
 /// The text that `reader` returns is printed after the failure.
-pub fn read_when_printed(reader: fn(&Failure) -> Option<String>) {
-    let _ = READER.set(reader);
+pub fn set_debug_hook(reader: fn(&Failure) -> Option<String>) {
+    let _ = DEBUG_HOOK.set(reader);
 }
 
-pub fn has_been_made() -> bool {
-    MADE.load(Ordering::Relaxed)
+pub fn any_created() -> bool {
+    ANY_CREATED.load(Ordering::Relaxed)
 }
 
 /// The result of a test or a remote function. Operations of this crate return
@@ -97,7 +97,7 @@ impl Failure {
 
 /// Calls the callback that `observe` has set. Runs on the thread that panics or returns an error
 /// with `?`, before that thread drops any values.
-pub fn met() {
+pub fn notify_observer() {
     if let Some(observer) = OBSERVER.get() {
         observer();
     }
@@ -105,15 +105,15 @@ pub fn met() {
 
 /// Sets a callback that runs at every later panic, and whenever a `Failure` is created. Only the
 /// first call has an effect.
-pub fn observe(observer: fn()) {
+pub fn set_observer(observer: fn()) {
     let _ = OBSERVER.set(observer);
 }
 
 impl<E: Into<Box<dyn StdError + Send + Sync>>> From<E> for Failure {
     #[track_caller]
     fn from(error: E) -> Self {
-        MADE.store(true, Ordering::Relaxed);
-        met();
+        ANY_CREATED.store(true, Ordering::Relaxed);
+        notify_observer();
         Self {
             error: error.into(),
             location: Location::caller(),
@@ -138,7 +138,7 @@ impl fmt::Display for Failure {
 
 impl fmt::Debug for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let report = READER.get().and_then(|reader| reader(self));
+        let report = DEBUG_HOOK.get().and_then(|reader| reader(self));
         write!(
             f,
             "{}\n  at {}{}",

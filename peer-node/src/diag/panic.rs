@@ -12,13 +12,16 @@ mod payload;
 mod remote;
 
 pub use default_hook::{start_masking, wrap_default_hook};
-pub use frames::Frames;
+pub use frames::PanicFrames;
 pub(crate) use hook::finish_printing;
 pub use hook::{
-    ABORTING, BACKTRACE_OF, IN_CLEANUP, PanicOutput, Record, after_printing, backtrace,
-    have_happened, is_caught, last, record_panics, when_and_where,
+    ABORT_MESSAGES, BACKTRACE_HEADING, CLEANUP_ABORT_MESSAGE, PanicOutput, PanicRecord,
+    any_recorded, backtrace, describe_last, is_caught, mark_caught_and_locate, record_panics,
+    set_after_print_hook,
 };
-pub use list::{LIST, Listed};
-pub(crate) use payload::quietly;
-pub use payload::{Skip, message};
-pub use remote::{REMOTE_BACKTRACE, RemoteBacktrace, RemotePanic, caught, caught_at};
+pub use list::{LIST_ALL_PANICS, PanicListEntry};
+pub(crate) use payload::ignore_drop_panic;
+pub use payload::{SkipPayload, message};
+pub use remote::{
+    REMOTE_BACKTRACE_HEADING, RemoteBacktrace, RemotePanic, from_payload, from_payload_with_time,
+};

@@ -8,15 +8,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use peer_base::util::io_thread;
-use peer_base::util::timeouts::{CALL, Deadline};
+use peer_base::util::timeouts::{CALL_TIMEOUT, Deadline};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::cluster::Cluster;
 use super::encoded::atom;
-use super::functions::{Outcome, execute_call, outcome};
+use super::functions::{RpcOutcome, decode_erpc_outcome, execute_call_arguments};
+use super::local_node::LocalNode;
 use super::process::Process;
-use super::table::Event;
+use super::process_table::InboxEvent;
 use crate::diag::error::{Error, ErrorKind, Exception};
 use crate::term::{self, Atom, Pid, Term};
 
@@ -45,7 +45,7 @@ use crate::term::{self, Atom, Pid, Term};
 /// ```
 #[must_use = "a call is not sent until it is awaited; to send without waiting, use `cast`"]
 pub struct RemoteCall<T> {
-    cluster: Arc<Cluster>,
+    cluster: Arc<LocalNode>,
     node: Atom,
     module: String,
     function: String,
@@ -56,7 +56,7 @@ pub struct RemoteCall<T> {
 
 impl<T> RemoteCall<T> {
     pub(super) fn new(
-        cluster: Arc<Cluster>,
+        cluster: Arc<LocalNode>,
         node: &str,
         [module, function]: [&str; 2],
         arguments: Result<Vec<u8>, Error>,
@@ -69,7 +69,7 @@ impl<T> RemoteCall<T> {
             module,
             function,
             arguments,
-            timeout: CALL,
+            timeout: CALL_TIMEOUT,
             result: PhantomData,
         }
     }
@@ -99,7 +99,7 @@ impl<T: DeserializeOwned + 'static> IntoFuture for RemoteCall<T> {
             } = self;
             let operation = format!("call to `{module}:{function}`");
             let failed = |kind, what: String| Error::new(kind, &*operation, what).on(node.as_str());
-            match run(
+            match erpc_call(
                 cluster,
                 None,
                 &node,
@@ -109,17 +109,17 @@ impl<T: DeserializeOwned + 'static> IntoFuture for RemoteCall<T> {
             )
             .await?
             {
-                Outcome::Returned(value) => term::decode(&value).map_err(|problem| {
+                RpcOutcome::Returned(value) => term::decode(&value).map_err(|problem| {
                     let wanted = std::any::type_name::<T>();
                     failed(
                         ErrorKind::Codec,
                         format!(
                             "cannot decode the reply `{}` as `{wanted}`: {problem}",
-                            shown(&value)
+                            display_term(&value)
                         ),
                     )
                 }),
-                Outcome::Raised {
+                RpcOutcome::Raised {
                     class,
                     reason,
                     stack,
@@ -157,29 +157,29 @@ impl<T> fmt::Debug for RemoteCall<T> {
     }
 }
 
-fn shown(term: &[u8]) -> String {
+fn display_term(term: &[u8]) -> String {
     Term::decode(term).map_or_else(|problem| problem.to_string(), |term| term.to_string())
 }
 
 /// Calls a function on `node` with an encoded argument list, like OTP's `erpc:call/5`. The
 /// function's output goes to the group leader `leader`.
-pub(crate) async fn run(
-    cluster: Arc<Cluster>,
+pub(crate) async fn erpc_call(
+    cluster: Arc<LocalNode>,
     leader: Option<Pid>,
     node: &Atom,
     [module, function]: [&str; 2],
     arguments: &[u8],
     timeout: Duration,
-) -> Result<Outcome, Error> {
-    let deadline = Deadline::of_user(timeout);
+) -> Result<RpcOutcome, Error> {
+    let deadline = Deadline::after_unless_debugging(timeout);
     let operation = || format!("call to `{module}:{function}`");
     let late = || Error::timeout(operation(), timeout, "reply").on(node.as_str());
-    io_thread::within(deadline, cluster.reach(node))
+    io_thread::within(deadline, cluster.prepare_to_send(node))
         .await
         .ok_or_else(late)??;
     let mut process = Process::new(cluster.clone());
-    let arguments = (4, execute_call(module, function, arguments));
-    cluster.spawn(
+    let arguments = (4, execute_call_arguments(module, function, arguments));
+    cluster.request_spawn(
         process.pid(),
         node,
         ["erpc", "execute_call"],
@@ -188,21 +188,21 @@ pub(crate) async fn run(
         leader,
     );
     match process
-        .next(deadline, |event| matches!(event, Event::Down { .. }))
+        .next(deadline, |event| matches!(event, InboxEvent::Down { .. }))
         .await
     {
-        Some(Event::Down { reason, .. }) if reason == atom("noconnection") => {
+        Some(InboxEvent::Down { reason, .. }) if reason == atom("noconnection") => {
             let what = "the connection to the node is lost";
             Err(Error::new(ErrorKind::NoConnection(None), operation(), what).on(node.as_str()))
         }
-        Some(Event::Down { reason, .. }) => Ok(outcome(&reason)),
+        Some(InboxEvent::Down { reason, .. }) => Ok(decode_erpc_outcome(&reason)),
         _ => Err(late()),
     }
 }
 
 /// Encodes `arguments` as an Erlang list. Also checks that the module and function names in
 /// `function` fit in an atom.
-pub(super) fn arguments<T: Serialize + ?Sized>(
+pub(super) fn encode_arguments<T: Serialize + ?Sized>(
     function: [&str; 2],
     arguments: &T,
 ) -> Result<Vec<u8>, Error> {

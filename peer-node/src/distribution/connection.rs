@@ -14,26 +14,26 @@ use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::{self, Deadline};
 use tokio::sync::Notify;
 
-use super::control::LARGEST;
-use super::handshake::Capabilities;
+use super::control::MAX_FRAME_BYTES;
+use super::handshake::CapabilityFlags;
 
 pub(crate) mod readers;
 
 /// An incoming tick is answered only if this node has sent nothing for this long. Otherwise two
 /// nodes would keep answering each other's ticks. Must be less than a quarter of
 /// `SHORTEST_TICKTIME`.
-const TICK_ANSWER: Duration = Duration::from_millis(500);
+const MIN_IDLE_BEFORE_TICK_REPLY: Duration = Duration::from_millis(500);
 /// How long a spawn reply is held back, so that it can be sent together with the result of the
 /// spawned function.
-const NEXT_FRAME: Duration = Duration::from_millis(1);
+const MAX_FRAME_DELAY: Duration = Duration::from_millis(1);
 
 /// Senders wait while the send queue holds more than this many bytes.
-const FULL: usize = 1 << 20;
+const MAX_QUEUED_BYTES: usize = 1 << 20;
 /// A tick: an empty frame that shows that the sender is alive.
 const TICK: [u8; 4] = [0; 4];
 /// The other node counts as lost after this many consecutive checks find that it has sent nothing.
 /// A check runs every quarter of the ticktime.
-const SILENT: u32 = 4;
+const MAX_SILENT_CHECKS: u32 = 4;
 
 /// Why a connection ended.
 pub(super) enum DisconnectReason {
@@ -49,7 +49,7 @@ impl fmt::Display for DisconnectReason {
                 write!(
                     f,
                     "it was silent for {}, the `net_ticktime`",
-                    timeouts::display(*ticktime)
+                    timeouts::format_duration(*ticktime)
                 )
             }
             Self::Other(why) => f.write_str(why),
@@ -58,20 +58,20 @@ impl fmt::Display for DisconnectReason {
 }
 
 #[derive(Debug)]
-pub(super) struct Connection {
+pub(super) struct DistConnection {
     /// The non-blocking socket. It is not registered with the I/O thread, because every incoming
     /// message would then wake that thread.
     stream: Arc<TcpStream>,
-    pub(super) capabilities: Capabilities,
+    pub(super) capabilities: CapabilityFlags,
     queue: Mutex<SendQueue>,
     /// Notified when the queue has something to write.
-    left: Notify,
+    write_needed: Notify,
     /// Notified when a frame is held back to be sent together with the next frame.
-    waits: Notify,
+    frame_delayed: Notify,
     /// Notified when the send queue has shrunk and is not full.
-    room: Notify,
+    space_available: Notify,
     /// How many bytes have arrived since `tick` last checked for silence.
-    heard: AtomicUsize,
+    received_bytes: AtomicUsize,
 }
 
 #[derive(Debug)]
@@ -83,8 +83,8 @@ struct SendQueue {
     last_sent: Instant,
 }
 
-impl Connection {
-    pub(super) fn new(stream: TcpStream, capabilities: Capabilities) -> Self {
+impl DistConnection {
+    pub(super) fn new(stream: TcpStream, capabilities: CapabilityFlags) -> Self {
         let queue = SendQueue {
             bytes: Vec::new(),
             written: 0,
@@ -96,38 +96,38 @@ impl Connection {
             stream: Arc::new(stream),
             capabilities,
             queue: Mutex::new(queue),
-            left,
-            waits,
-            room,
-            heard,
+            write_needed: left,
+            frame_delayed: waits,
+            space_available: room,
+            received_bytes: heard,
         }
     }
 
     /// Sends a frame after all earlier ones. Returns false if the connection is closed.
     pub(super) fn send(&self, head: &[u8], payload: &[u8]) -> bool {
-        let Some(mut queue) = self.queued(head, payload) else {
+        let Some(mut queue) = self.enqueue(head, payload) else {
             return false;
         };
         // Ignore the result: the I/O thread writes any remaining bytes, and detects errors.
         let _ = queue.write(&self.stream);
         if !queue.bytes.is_empty() {
-            self.left.notify_one();
+            self.write_needed.notify_one();
         }
         if !queue.is_full() {
-            self.room.notify_waiters();
+            self.space_available.notify_waiters();
         }
         true
     }
 
-    /// Queues a frame to be sent together with the next frame, or after [`NEXT_FRAME`] if no other
+    /// Queues a frame to be sent together with the next frame, or after [`MAX_FRAME_DELAY`] if no other
     /// frame follows. Returns false if the connection is closed.
     pub(super) fn send_with_next(&self, head: &[u8], payload: &[u8]) -> bool {
-        let is_queued = self.queued(head, payload).is_some();
-        self.waits.notify_one();
+        let is_queued = self.enqueue(head, payload).is_some();
+        self.frame_delayed.notify_one();
         is_queued
     }
 
-    fn queued(&self, head: &[u8], payload: &[u8]) -> Option<MutexGuard<'_, SendQueue>> {
+    fn enqueue(&self, head: &[u8], payload: &[u8]) -> Option<MutexGuard<'_, SendQueue>> {
         let mut queue = self.queue.lock();
         if queue.is_closed {
             return None;
@@ -139,18 +139,18 @@ impl Connection {
     }
 
     /// Waits until the queue is not full, or the connection is closed.
-    pub(super) async fn has_room(&self) {
-        self.wait(|queue| !queue.is_full()).await;
+    pub(super) async fn wait_for_space(&self) {
+        self.wait_until(|queue| !queue.is_full()).await;
     }
 
     /// Waits until the queue is written, or the connection is closed.
-    pub(super) async fn is_written(&self) {
-        self.wait(|queue| queue.bytes.is_empty()).await;
+    pub(super) async fn flush(&self) {
+        self.wait_until(|queue| queue.bytes.is_empty()).await;
     }
 
-    async fn wait(&self, is_met: fn(&SendQueue) -> bool) {
+    async fn wait_until(&self, is_met: fn(&SendQueue) -> bool) {
         loop {
-            let room = self.room.notified();
+            let room = self.space_available.notified();
             // Register for notifications before checking the condition, so that none is missed.
             tokio::pin!(room);
             room.as_mut().enable();
@@ -171,7 +171,7 @@ impl Connection {
         // harmless.
         let _ = self.stream.shutdown(Shutdown::Both);
         drop(queue);
-        self.room.notify_waiters();
+        self.space_available.notify_waiters();
     }
 
     /// Reads frames, writes the queue and sends ticks, until the connection ends. Returns why it
@@ -182,15 +182,15 @@ impl Connection {
         probe: impl Fn(),
         handle: impl FnMut(&[u8]) -> bool + Send + 'static,
     ) -> DisconnectReason {
-        let mut read = std::pin::pin!(self.read(handle));
+        let mut read = std::pin::pin!(self.read_frames(handle));
         let why = tokio::select! {
             why = &mut read => {
                 self.close();
                 return DisconnectReason::Other(why);
             }
-            Err(error) = self.write() => DisconnectReason::Other(error.to_string()),
-            never = self.write_waiting() => match never {},
-            () = self.tick(ticktime, probe) => DisconnectReason::Silent(ticktime),
+            Err(error) = self.write_queued() => DisconnectReason::Other(error.to_string()),
+            never = self.flush_delayed_frames() => match never {},
+            () = self.tick_until_silent(ticktime, probe) => DisconnectReason::Silent(ticktime),
         };
         self.close();
         // Let the reader finish first. Processes must receive the messages that have already
@@ -199,13 +199,14 @@ impl Connection {
         why
     }
 
-    async fn read(
+    async fn read_frames(
         self: &Arc<Self>,
         mut handle: impl FnMut(&[u8]) -> bool + Send + 'static,
     ) -> String {
         let (this, mut frames) = (Arc::clone(self), FrameSplitter::default());
         let consume = move |bytes: &[u8]| {
-            this.heard.fetch_add(bytes.len(), Ordering::Relaxed);
+            this.received_bytes
+                .fetch_add(bytes.len(), Ordering::Relaxed);
             let mut take = |frame: &[u8]| {
                 if frame.is_empty() {
                     this.answer_tick();
@@ -218,22 +219,22 @@ impl Connection {
                 Err("it sent an invalid message".to_owned())
             }
         };
-        let ended = readers::read(Arc::clone(&self.stream), Box::new(consume)).await;
+        let ended = readers::read_until_closed(Arc::clone(&self.stream), Box::new(consume)).await;
         ended.unwrap_or_else(|error| format!("this node cannot read the connection: {error}"))
     }
 
     /// Writes the bytes that senders have left in the queue. Returns only when a write fails.
-    async fn write(&self) -> io::Result<Infallible> {
+    async fn write_queued(&self) -> io::Result<Infallible> {
         let write = || {
             let mut queue = self.queue.lock();
             queue.write(&self.stream)?;
             if !queue.is_full() {
-                self.room.notify_waiters();
+                self.space_available.notify_waiters();
             }
             io::Result::Ok(())
         };
         loop {
-            self.left.notified().await;
+            self.write_needed.notified().await;
             while !self.queue.lock().bytes.is_empty() {
                 match write() {
                     Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
@@ -249,11 +250,11 @@ impl Connection {
 
     /// Makes sure that a frame from `send_with_next` is written after a short delay, even if no
     /// other frame follows it.
-    async fn write_waiting(&self) -> Infallible {
+    async fn flush_delayed_frames(&self) -> Infallible {
         loop {
-            self.waits.notified().await;
-            Deadline::after(NEXT_FRAME).passed().await;
-            self.left.notify_one();
+            self.frame_delayed.notified().await;
+            Deadline::after(MAX_FRAME_DELAY).wait().await;
+            self.write_needed.notify_one();
         }
     }
 
@@ -262,19 +263,21 @@ impl Connection {
     /// A live node can be silent too, because Erlang nodes do not answer ticks and may have a
     /// longer ticktime. So halfway to the limit, this method calls `probe`, which sends a request
     /// that the other node must answer.
-    async fn tick(&self, ticktime: Duration, probe: impl Fn()) {
+    async fn tick_until_silent(&self, ticktime: Duration, probe: impl Fn()) {
         let mut silent = 0;
-        while silent < SILENT {
-            Deadline::after(ticktime / 4).passed().await;
+        while silent < MAX_SILENT_CHECKS {
+            Deadline::after(ticktime / 4).wait().await;
             // Count loop iterations instead of elapsed time. If this process was suspended, much
             // time has passed, but data from the other node may be waiting unread.
-            silent = if self.heard.swap(0, Ordering::Relaxed) == 0 {
+            silent = if self.received_bytes.swap(0, Ordering::Relaxed) == 0 {
                 silent + 1
             } else {
                 0
             };
             self.send_tick();
-            if silent == SILENT / 2 && self.capabilities.has(Capabilities::MONITOR_NAME) {
+            if silent == MAX_SILENT_CHECKS / 2
+                && self.capabilities.has(CapabilityFlags::MONITOR_NAME)
+            {
                 probe();
             }
         }
@@ -282,7 +285,9 @@ impl Connection {
 
     /// Answers an incoming tick, because the other node may have a shorter ticktime than this node.
     fn answer_tick(&self) {
-        if timeouts::now().saturating_duration_since(self.queue.lock().last_sent) > TICK_ANSWER {
+        if timeouts::now().saturating_duration_since(self.queue.lock().last_sent)
+            > MIN_IDLE_BEFORE_TICK_REPLY
+        {
             self.send_tick();
         }
     }
@@ -297,7 +302,7 @@ impl Connection {
 
 impl SendQueue {
     fn is_full(&self) -> bool {
-        self.bytes.len() - self.written > FULL
+        self.bytes.len() - self.written > MAX_QUEUED_BYTES
     }
 
     /// Writes as many queued bytes as the kernel accepts.
@@ -333,7 +338,7 @@ impl FrameSplitter {
                 .partial
                 .first_chunk()
                 .map(|length| u32::from_be_bytes(*length) as usize);
-            if length.is_some_and(|length| length > LARGEST) {
+            if length.is_some_and(|length| length > MAX_FRAME_BYTES) {
                 return false;
             }
             let whole = 4 + length.unwrap_or_default();

@@ -3,26 +3,26 @@
 
 use peer_base::util::buffers;
 
-use super::handshake::Capabilities;
+use super::handshake::CapabilityFlags;
 use crate::term::reader::{Problem, Reader, Token};
 use crate::term::{Atom, Pid, Reference, Term, tag, writer};
 
 /// The maximum size of a frame, in bytes.
-pub(crate) const LARGEST: usize = 1 << 30;
+pub(crate) const MAX_FRAME_BYTES: usize = 1 << 30;
 
 /// The first byte of every frame that does not use the atom cache.
 const PASS_THROUGH: u8 = 112;
 
 /// A process, by its pid or by its registered name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Item {
+pub enum PidOrName {
     Pid(Pid),
     Name(Atom),
 }
 
 /// A control message. On the wire, its payload follows it: a message or an exit reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Control {
+pub(crate) enum DistMessage {
     Send {
         to: Pid,
     },
@@ -43,7 +43,7 @@ pub(crate) enum Control {
         from: Pid,
         to: Pid,
     },
-    Unlinked {
+    UnlinkAck {
         id: u64,
         from: Pid,
         to: Pid,
@@ -60,23 +60,23 @@ pub(crate) enum Control {
     },
     Monitor {
         from: Pid,
-        item: Item,
+        item: PidOrName,
         reference: Reference,
     },
     Demonitor {
         from: Pid,
-        item: Item,
+        item: PidOrName,
         reference: Reference,
     },
     /// A monitored process has ended.
     Down {
-        item: Item,
+        item: PidOrName,
         to: Pid,
         reference: Reference,
     },
     /// A request to spawn a process. The payload is the argument list.
-    Spawn(Spawn),
-    Spawned {
+    Spawn(DistSpawnRequest),
+    SpawnReply {
         request: Reference,
         to: Pid,
         flags: u8,
@@ -86,10 +86,10 @@ pub(crate) enum Control {
 
 /// The request for a new process.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Spawn {
+pub(crate) struct DistSpawnRequest {
     pub request: Reference,
     pub from: Pid,
-    pub leader: Pid,
+    pub group_leader: Pid,
     pub module: Atom,
     pub function: Atom,
     pub arity: u64,
@@ -97,35 +97,35 @@ pub(crate) struct Spawn {
     pub(crate) is_monitored: bool,
 }
 
-impl Spawn {
+impl DistSpawnRequest {
     /// Returns the flags with which the spawn reply confirms the `link` and `monitor` options.
-    pub(crate) fn flags(&self) -> u8 {
+    pub(crate) fn reply_flags(&self) -> u8 {
         u8::from(self.is_linked) | u8::from(self.is_monitored) << 1
     }
 }
 
-fn pid(parts: &mut Reader<'_>) -> Result<Pid, Problem> {
+fn read_pid(parts: &mut Reader<'_>) -> Result<Pid, Problem> {
     match Term::decode(parts.skip()?)? {
         Term::Pid(pid) => Ok(pid),
         _ => Err(Problem::Other("a pid")),
     }
 }
 
-fn reference(parts: &mut Reader<'_>) -> Result<Reference, Problem> {
+fn read_reference(parts: &mut Reader<'_>) -> Result<Reference, Problem> {
     match Term::decode(parts.skip()?)? {
         Term::Reference(reference) => Ok(reference),
         _ => Err(Problem::Other("a reference")),
     }
 }
 
-fn atom(parts: &mut Reader<'_>) -> Result<Atom, Problem> {
+fn read_atom(parts: &mut Reader<'_>) -> Result<Atom, Problem> {
     Ok(Atom::new(parts.atom()?.into_owned()))
 }
 
-fn item(parts: &mut Reader<'_>) -> Result<Item, Problem> {
+fn read_pid_or_name(parts: &mut Reader<'_>) -> Result<PidOrName, Problem> {
     match Term::decode(parts.skip()?)? {
-        Term::Pid(pid) => Ok(Item::Pid(pid)),
-        Term::Atom(name) => Ok(Item::Name(name)),
+        Term::Pid(pid) => Ok(PidOrName::Pid(pid)),
+        Term::Atom(name) => Ok(PidOrName::Name(name)),
         _ => Err(Problem::Other("a pid or a name")),
     }
 }
@@ -133,7 +133,7 @@ fn item(parts: &mut Reader<'_>) -> Result<Item, Problem> {
 /// Decodes a frame that is not a tick. Returns its control message and its payload, which is a term
 /// without the version byte. Returns `None` for a message that concerns no local process, such as a
 /// message to an alias.
-pub(crate) fn decode(frame: &[u8]) -> Result<Option<(Control, Vec<u8>)>, Problem> {
+pub(crate) fn decode(frame: &[u8]) -> Result<Option<(DistMessage, Vec<u8>)>, Problem> {
     let [PASS_THROUGH, tag::VERSION, rest @ ..] = frame else {
         return Err(Problem::Other("a control message"));
     };
@@ -149,35 +149,38 @@ pub(crate) fn decode(frame: &[u8]) -> Result<Option<(Control, Vec<u8>)>, Problem
     // Several operation numbers share a match arm. For example, the traced variant of an operation
     // differs only by a trace token at the end.
     let control = match operation {
-        1 => Control::Link {
-            from: pid(&mut parts)?,
-            to: pid(&mut parts)?,
+        1 => DistMessage::Link {
+            from: read_pid(&mut parts)?,
+            to: read_pid(&mut parts)?,
         },
         2 | 12 | 22 | 23 => {
             parts.skip()?;
-            Control::Send {
-                to: pid(&mut parts)?,
+            DistMessage::Send {
+                to: read_pid(&mut parts)?,
             }
         }
         // These older exit operations carry the reason inside the control tuple, not in the
         // payload.
         3 | 8 | 13 | 18 => {
-            let (from, to) = (pid(&mut parts)?, pid(&mut parts)?);
+            let (from, to) = (read_pid(&mut parts)?, read_pid(&mut parts)?);
             if matches!(operation, 13 | 18) {
                 let _trace_token = parts.skip()?;
             }
             let control = if matches!(operation, 3 | 13) {
-                Control::LinkExit { from, to }
+                DistMessage::LinkExit { from, to }
             } else {
-                Control::Exit { from, to }
+                DistMessage::Exit { from, to }
             };
             return Ok(Some((control, parts.skip()?.to_vec())));
         }
         21 => {
-            let (item, to, reference) =
-                (item(&mut parts)?, pid(&mut parts)?, reference(&mut parts)?);
+            let (item, to, reference) = (
+                read_pid_or_name(&mut parts)?,
+                read_pid(&mut parts)?,
+                read_reference(&mut parts)?,
+            );
             return Ok(Some((
-                Control::Down {
+                DistMessage::Down {
                     item,
                     to,
                     reference,
@@ -186,74 +189,74 @@ pub(crate) fn decode(frame: &[u8]) -> Result<Option<(Control, Vec<u8>)>, Problem
             )));
         }
         6 | 16 => {
-            let from = pid(&mut parts)?;
+            let from = read_pid(&mut parts)?;
             parts.skip()?;
-            Control::SendToName {
+            DistMessage::SendToName {
                 from,
-                name: atom(&mut parts)?,
+                name: read_atom(&mut parts)?,
             }
         }
-        19 => Control::Monitor {
-            from: pid(&mut parts)?,
-            item: item(&mut parts)?,
-            reference: reference(&mut parts)?,
+        19 => DistMessage::Monitor {
+            from: read_pid(&mut parts)?,
+            item: read_pid_or_name(&mut parts)?,
+            reference: read_reference(&mut parts)?,
         },
-        20 => Control::Demonitor {
-            from: pid(&mut parts)?,
-            item: item(&mut parts)?,
-            reference: reference(&mut parts)?,
+        20 => DistMessage::Demonitor {
+            from: read_pid(&mut parts)?,
+            item: read_pid_or_name(&mut parts)?,
+            reference: read_reference(&mut parts)?,
         },
-        24 | 25 => Control::LinkExit {
-            from: pid(&mut parts)?,
-            to: pid(&mut parts)?,
+        24 | 25 => DistMessage::LinkExit {
+            from: read_pid(&mut parts)?,
+            to: read_pid(&mut parts)?,
         },
-        26 | 27 => Control::Exit {
-            from: pid(&mut parts)?,
-            to: pid(&mut parts)?,
+        26 | 27 => DistMessage::Exit {
+            from: read_pid(&mut parts)?,
+            to: read_pid(&mut parts)?,
         },
-        28 => Control::Down {
-            item: item(&mut parts)?,
-            to: pid(&mut parts)?,
-            reference: reference(&mut parts)?,
+        28 => DistMessage::Down {
+            item: read_pid_or_name(&mut parts)?,
+            to: read_pid(&mut parts)?,
+            reference: read_reference(&mut parts)?,
         },
-        29 | 30 => Control::Spawn(spawn(&mut parts)?),
+        29 | 30 => DistMessage::Spawn(read_spawn_request(&mut parts)?),
         31 | 32 => {
-            let (request, to) = (reference(&mut parts)?, pid(&mut parts)?);
+            let (request, to) = (read_reference(&mut parts)?, read_pid(&mut parts)?);
             let flags = u8::try_from(parts.unsigned()?).unwrap_or_default();
-            let result = match item(&mut parts)? {
-                Item::Pid(pid) => Ok(pid),
-                Item::Name(reason) => Err(reason),
+            let result = match read_pid_or_name(&mut parts)? {
+                PidOrName::Pid(pid) => Ok(pid),
+                PidOrName::Name(reason) => Err(reason),
             };
-            Control::Spawned {
+            DistMessage::SpawnReply {
                 request,
                 to,
                 flags,
                 result,
             }
         }
-        35 => Control::Unlink {
+        35 => DistMessage::Unlink {
             id: parts.unsigned()?,
-            from: pid(&mut parts)?,
-            to: pid(&mut parts)?,
+            from: read_pid(&mut parts)?,
+            to: read_pid(&mut parts)?,
         },
-        36 => Control::Unlinked {
+        36 => DistMessage::UnlinkAck {
             id: parts.unsigned()?,
-            from: pid(&mut parts)?,
-            to: pid(&mut parts)?,
+            from: read_pid(&mut parts)?,
+            to: read_pid(&mut parts)?,
         },
         _ => return Ok(None),
     };
     Ok(Some((control, buffers::copy(payload))))
 }
 
-fn spawn(parts: &mut Reader<'_>) -> Result<Spawn, Problem> {
-    let (request, from, leader) = (reference(parts)?, pid(parts)?, pid(parts)?);
+fn read_spawn_request(parts: &mut Reader<'_>) -> Result<DistSpawnRequest, Problem> {
+    let (request, from, leader) = (read_reference(parts)?, read_pid(parts)?, read_pid(parts)?);
     parts.tuple()?;
-    let (module, function, arity) = (atom(parts)?, atom(parts)?, parts.unsigned()?);
-    let mut spawn = Spawn {
+    let (module, function, arity) = (read_atom(parts)?, read_atom(parts)?, parts.unsigned()?);
+    let mut spawn = DistSpawnRequest {
         request,
         from,
-        leader,
+        group_leader: leader,
         module,
         function,
         arity,
@@ -279,7 +282,7 @@ fn spawn(parts: &mut Reader<'_>) -> Result<Spawn, Problem> {
     Ok(spawn)
 }
 
-impl Item {
+impl PidOrName {
     pub fn append(&self, out: &mut Vec<u8>) {
         match self {
             Self::Pid(pid) => pid.append(out),
@@ -288,23 +291,29 @@ impl Item {
     }
 }
 
-impl Control {
+impl DistMessage {
     /// Encodes the part of this message's frame that precedes the payload. The caller must send
     /// that part and then `payload`, which is a term without the version byte. Returns `None` if
-    /// the frame would exceed [`LARGEST`].
-    pub(crate) fn frame(&self, payload: &[u8], receiver: Capabilities) -> Option<Vec<u8>> {
+    /// the frame would exceed [`MAX_FRAME_BYTES`].
+    pub(crate) fn encode_frame_head(
+        &self,
+        payload: &[u8],
+        receiver: CapabilityFlags,
+    ) -> Option<Vec<u8>> {
         let mut out = vec![0, 0, 0, 0, PASS_THROUGH, tag::VERSION];
         // In the older form of an exit, the reason is the last item of the tuple.
         let has_reason = matches!(
             self,
             Self::LinkExit { .. } | Self::Exit { .. } | Self::Down { .. }
-        ) && !receiver.has(Capabilities::EXIT_PAYLOAD);
+        ) && !receiver.has(CapabilityFlags::EXIT_PAYLOAD);
         self.append(&mut out, has_reason);
         if !payload.is_empty() && !has_reason {
             out.push(tag::VERSION);
         }
         let length = out.len() - 4 + payload.len();
-        let prefix = u32::try_from(length).ok().filter(|_| length <= LARGEST)?;
+        let prefix = u32::try_from(length)
+            .ok()
+            .filter(|_| length <= MAX_FRAME_BYTES)?;
         out[..4].copy_from_slice(&prefix.to_be_bytes());
         Some(out)
     }
@@ -341,7 +350,7 @@ impl Control {
                 from.append(out);
                 alias.append(out);
             }
-            Self::Unlink { id, from, to } | Self::Unlinked { id, from, to } => {
+            Self::Unlink { id, from, to } | Self::UnlinkAck { id, from, to } => {
                 begin(
                     out,
                     if matches!(self, Self::Unlink { .. }) {
@@ -396,7 +405,7 @@ impl Control {
                 begin(out, 29, 5);
                 spawn.request.append(out);
                 spawn.from.append(out);
-                spawn.leader.append(out);
+                spawn.group_leader.append(out);
                 writer::tuple(out, 3);
                 writer::atom(out, spawn.module.as_str());
                 writer::atom(out, spawn.function.as_str());
@@ -409,7 +418,7 @@ impl Control {
                 }
                 writer::nil(out);
             }
-            Self::Spawned {
+            Self::SpawnReply {
                 request,
                 to,
                 flags,
@@ -429,7 +438,7 @@ impl Control {
 
     /// Returns the reply that the sender must receive when the destination node is not connected,
     /// or `None` if this message needs no reply.
-    pub(crate) fn unreachable(self) -> Option<Self> {
+    pub(crate) fn reply_if_unreachable(self) -> Option<Self> {
         match self {
             Self::Link { from, to } => Some(Self::LinkExit { from: to, to: from }),
             Self::Monitor {
@@ -441,8 +450,8 @@ impl Control {
                 to: from,
                 reference,
             }),
-            Self::Spawn(Spawn { request, from, .. }) => Some(Self::Down {
-                item: Item::Name(Atom::new("")),
+            Self::Spawn(DistSpawnRequest { request, from, .. }) => Some(Self::Down {
+                item: PidOrName::Name(Atom::new("")),
                 to: from,
                 reference: request,
             }),
@@ -472,12 +481,12 @@ mod tests {
             creation: 5,
             numbers: vec![1, 2, 3],
         };
-        let by_name = Item::Name(Atom::new("rex"));
+        let by_name = PidOrName::Name(Atom::new("rex"));
         let spawn = |is_linked, is_monitored| {
-            Control::Spawn(Spawn {
+            DistMessage::Spawn(DistSpawnRequest {
                 request: reference.clone(),
                 from: from.clone(),
-                leader: to.clone(),
+                group_leader: to.clone(),
                 module: Atom::new("erpc"),
                 function: Atom::new("execute_call"),
                 arity: 4,
@@ -485,51 +494,51 @@ mod tests {
                 is_monitored,
             })
         };
-        let spawned = |result| Control::Spawned {
+        let spawned = |result| DistMessage::SpawnReply {
             request: reference.clone(),
             to: to.clone(),
             flags: 2,
             result,
         };
         for control in [
-            Control::Link {
+            DistMessage::Link {
                 from: from.clone(),
                 to: to.clone(),
             },
-            Control::Unlink {
+            DistMessage::Unlink {
                 id: u64::MAX,
                 from: from.clone(),
                 to: to.clone(),
             },
-            Control::Unlinked {
+            DistMessage::UnlinkAck {
                 id: 1,
                 from: from.clone(),
                 to: to.clone(),
             },
-            Control::LinkExit {
+            DistMessage::LinkExit {
                 from: from.clone(),
                 to: to.clone(),
             },
-            Control::Exit {
+            DistMessage::Exit {
                 from: from.clone(),
                 to: to.clone(),
             },
-            Control::Send { to: to.clone() },
-            Control::SendToName {
+            DistMessage::Send { to: to.clone() },
+            DistMessage::SendToName {
                 from: from.clone(),
                 name: Atom::new("größe"),
             },
-            Control::Monitor {
+            DistMessage::Monitor {
                 from: from.clone(),
                 item: by_name.clone(),
                 reference: reference.clone(),
             },
-            Control::Demonitor {
+            DistMessage::Demonitor {
                 from: from.clone(),
-                item: Item::Pid(to.clone()),
+                item: PidOrName::Pid(to.clone()),
                 reference: reference.clone(),
             },
-            Control::Down {
+            DistMessage::Down {
                 item: by_name,
                 to: to.clone(),
                 reference: reference.clone(),
@@ -540,9 +549,9 @@ mod tests {
             spawned(Ok(from.clone())),
             spawned(Err(Atom::new("badopt"))),
         ] {
-            let (new, old) = (Capabilities::EXIT_PAYLOAD, Capabilities::SPAWN);
+            let (new, old) = (CapabilityFlags::EXIT_PAYLOAD, CapabilityFlags::SPAWN);
             for (payload, receiver) in [(&[][..], new), (&[97, 5], new), (&[97, 5], old)] {
-                let mut frame = control.frame(payload, receiver).unwrap();
+                let mut frame = control.encode_frame_head(payload, receiver).unwrap();
                 frame.extend_from_slice(payload);
                 assert_eq!(
                     frame[..4],
@@ -569,7 +578,7 @@ mod tests {
     #[test]
     fn traced_exits_have_their_reason_behind_the_token() {
         let (from, to) = (some_pid(1), some_pid(2));
-        let linked = Control::LinkExit {
+        let linked = DistMessage::LinkExit {
             from: from.clone(),
             to: to.clone(),
         };
@@ -577,7 +586,7 @@ mod tests {
             (13, linked),
             (
                 18,
-                Control::Exit {
+                DistMessage::Exit {
                     from: from.clone(),
                     to: to.clone(),
                 },

@@ -2,14 +2,14 @@
 
 /// The environment variables that hold `erl` flags. The flags of the first variable go before the
 /// command line, and those of the other two go after it.
-pub const VARIABLES: [&str; 3] = ["ERL_AFLAGS", "ERL_FLAGS", "ERL_ZFLAGS"];
+pub const FLAG_VARIABLES: [&str; 3] = ["ERL_AFLAGS", "ERL_FLAGS", "ERL_ZFLAGS"];
 
 /// The maximum nesting depth of argument files.
-const DEPTH: usize = 16;
+const MAX_ARGS_FILE_DEPTH: usize = 16;
 
 /// A flag, including its leading `-` or `+`, and the values up to the next flag.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Flag {
+pub struct ErlFlag {
     pub name: String,
     pub values: Vec<String>,
 }
@@ -29,12 +29,12 @@ pub(crate) fn is_flag(word: &str) -> bool {
     word.starts_with(['-', '+'])
 }
 
-pub fn group(words: impl IntoIterator<Item = String>) -> Vec<Flag> {
-    let mut flags: Vec<Flag> = Vec::new();
+pub fn from_words(words: impl IntoIterator<Item = String>) -> Vec<ErlFlag> {
+    let mut flags: Vec<ErlFlag> = Vec::new();
     for word in words {
         match flags.last_mut() {
             Some(last) if !is_flag(&word) || last.name == "-extra" => last.values.push(word),
-            _ => flags.push(Flag {
+            _ => flags.push(ErlFlag {
                 name: word,
                 values: Vec::new(),
             }),
@@ -45,18 +45,18 @@ pub fn group(words: impl IntoIterator<Item = String>) -> Vec<Flag> {
 
 /// Parses the flags in the text of an environment variable or argument file. `source` names the
 /// variable or file in errors.
-pub fn parse(text: &str, source: &str) -> Result<Vec<Flag>, FlagsError> {
+pub fn parse(text: &str, source: &str) -> Result<Vec<ErlFlag>, FlagsError> {
     shlex::split(text)
-        .map(group)
+        .map(from_words)
         .ok_or_else(|| FlagsError::OpenQuote(source.to_owned()))
 }
 
 /// Replaces each `-args_file` by the flags in its file.
-pub fn expand(flags: Vec<Flag>) -> Result<Vec<Flag>, FlagsError> {
-    expand_within(flags, DEPTH)
+pub fn expand_args_files(flags: Vec<ErlFlag>) -> Result<Vec<ErlFlag>, FlagsError> {
+    expand_within(flags, MAX_ARGS_FILE_DEPTH)
 }
 
-fn expand_within(flags: Vec<Flag>, depth: usize) -> Result<Vec<Flag>, FlagsError> {
+fn expand_within(flags: Vec<ErlFlag>, depth: usize) -> Result<Vec<ErlFlag>, FlagsError> {
     let mut all = Vec::new();
     for flag in flags {
         let Some(path) = flag.values.first().filter(|_| flag.name == "-args_file") else {
@@ -77,7 +77,7 @@ fn expand_within(flags: Vec<Flag>, depth: usize) -> Result<Vec<Flag>, FlagsError
 }
 
 /// Formats `flags` as the content of an argument file.
-pub fn write(flags: &[Flag]) -> String {
+pub fn format_args_file(flags: &[ErlFlag]) -> String {
     // `erl` reads single-quoted text as a shell does, except for backslashes. So treat a backslash
     // like a quote character: close the quotes, write the escaped character, and reopen the quotes.
     let quoted = |char: char| {
@@ -88,7 +88,7 @@ pub fn write(flags: &[Flag]) -> String {
         }
     };
     let word = |word: &String| format!("'{}'", word.chars().map(quoted).collect::<String>());
-    let line = |flag: &Flag| {
+    let line = |flag: &ErlFlag| {
         [&flag.name]
             .into_iter()
             .chain(&flag.values)

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
-use super::control::{LARGEST, Spawn};
+use super::control::{DistSpawnRequest, MAX_FRAME_BYTES};
 use super::encoded::{atom, list, tuple};
 pub use crate::diag::error::Class;
 use crate::term::reader::{Problem, Reader, Token};
@@ -11,50 +11,50 @@ use crate::term::{Atom, Pid};
 use peer_base::util::buffers;
 
 /// The functions that other nodes can call.
-pub trait Functions: Send + Sync {
+pub trait RpcHandler: Send + Sync {
     /// Starts a call. Must return without blocking, because it may run on the I/O thread.
-    fn run(&self, call: Invocation, done: Done);
+    fn run(&self, call: RpcCall, done: RpcResponder);
 }
 
 /// The functions that every node in this process serves.
-static FUNCTIONS: OnceLock<Arc<dyn Functions>> = OnceLock::new();
+static RPC_HANDLER: OnceLock<Arc<dyn RpcHandler>> = OnceLock::new();
 
 /// Sets the functions that nodes of this process serve. Call it before main.
-pub fn serve(functions: impl Functions + 'static) {
+pub fn set_rpc_handler(functions: impl RpcHandler + 'static) {
     // `serve` is called only once, so `set` cannot fail.
-    let _ = FUNCTIONS.set(Arc::new(functions));
+    let _ = RPC_HANDLER.set(Arc::new(functions));
 }
 
-pub(super) fn of_this_process() -> Arc<dyn Functions> {
-    FUNCTIONS
+pub(super) fn rpc_handler() -> Arc<dyn RpcHandler> {
+    RPC_HANDLER
         .get()
         .cloned()
         .unwrap_or_else(|| Arc::new(NoFunctions))
 }
 
-/// The `Functions` of a node that serves no functions of its own: every call fails with `undef`.
+/// The `RpcHandler` of a node that serves no functions of its own: every call fails with `undef`.
 pub(super) struct NoFunctions;
 
-impl Functions for NoFunctions {
-    fn run(&self, call: Invocation, done: Done) {
-        done.send(Outcome::undef(&call));
+impl RpcHandler for NoFunctions {
+    fn run(&self, call: RpcCall, done: RpcResponder) {
+        done.send(RpcOutcome::undef(&call));
     }
 }
 
 /// A function call from another node. The arguments are not validated, and may be any bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Invocation {
+pub struct RpcCall {
     pub module: Atom,
     pub function: Atom,
     /// The arguments, as an encoded list.
     pub arguments: Vec<u8>,
     /// The process that receives the output of the call.
-    pub leader: Option<Pid>,
+    pub group_leader: Option<Pid>,
 }
 
 /// How a call ended. All terms are encoded without the version byte.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum RpcOutcome {
     Returned(Vec<u8>),
     Raised {
         class: Class,
@@ -63,7 +63,7 @@ pub enum Outcome {
     },
 }
 
-impl Outcome {
+impl RpcOutcome {
     /// Creates an `error` exception with an empty stack trace.
     pub fn error(reason: &str) -> Self {
         Self::Raised {
@@ -74,7 +74,7 @@ impl Outcome {
     }
 
     /// Creates the `undef` error for a call to a function that this node does not have.
-    pub(crate) fn undef(call: &Invocation) -> Self {
+    pub(crate) fn undef(call: &RpcCall) -> Self {
         let [module, function] = [&call.module, &call.function].map(|name| atom(name.as_str()));
         let frame = tuple(&[&module, &function, &call.arguments, &list(&[])]);
         Self::Raised {
@@ -87,24 +87,24 @@ impl Outcome {
 
 /// The callback that receives the outcome of a call. If it is dropped unused, the caller receives
 /// the exit reason `killed`.
-pub struct Done(Option<Box<dyn FnOnce(Outcome) + Send>>);
+pub struct RpcResponder(Option<Box<dyn FnOnce(RpcOutcome) + Send>>);
 
-impl Done {
-    pub fn new(done: impl FnOnce(Outcome) + Send + 'static) -> Self {
+impl RpcResponder {
+    pub fn new(done: impl FnOnce(RpcOutcome) + Send + 'static) -> Self {
         Self(Some(Box::new(done)))
     }
 
-    pub fn send(mut self, outcome: Outcome) {
+    pub fn send(mut self, outcome: RpcOutcome) {
         if let Some(done) = self.0.take() {
             done(outcome);
         }
     }
 }
 
-impl Drop for Done {
+impl Drop for RpcResponder {
     fn drop(&mut self) {
         if let Some(done) = self.0.take() {
-            done(Outcome::Raised {
+            done(RpcOutcome::Raised {
                 class: Class::Exit,
                 reason: atom("killed"),
                 stack: list(&[]),
@@ -113,7 +113,7 @@ impl Drop for Done {
     }
 }
 
-impl fmt::Debug for Done {
+impl fmt::Debug for RpcResponder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Done")
     }
@@ -121,29 +121,29 @@ impl fmt::Debug for Done {
 
 /// The call that a spawned process runs.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Task {
-    pub(super) call: Invocation,
+pub(super) struct SpawnTask {
+    pub(super) call: RpcCall,
     /// Set for an `erpc` call. `erpc` receives the outcome as the exit reason of the process, and
     /// that reason is a tuple that starts with this tag.
-    tag: Option<Vec<u8>>,
+    erpc_tag: Option<Vec<u8>>,
 }
 
-impl Task {
-    pub(super) fn new(spawn: &Spawn, arguments: Vec<u8>) -> Result<Self, Problem> {
-        let leader = Some(spawn.leader.clone());
+impl SpawnTask {
+    pub(super) fn new(spawn: &DistSpawnRequest, arguments: Vec<u8>) -> Result<Self, Problem> {
+        let leader = Some(spawn.group_leader.clone());
         let parts = match (spawn.module.as_str(), spawn.function.as_str(), spawn.arity) {
             ("erpc", "execute_call", 4) => 4,
             ("erpc", "execute_cast", 3) => 3,
             _ => {
                 let (module, function) = (spawn.module.clone(), spawn.function.clone());
                 return Ok(Self {
-                    call: Invocation {
+                    call: RpcCall {
                         module,
                         function,
                         arguments,
-                        leader,
+                        group_leader: leader,
                     },
-                    tag: None,
+                    erpc_tag: None,
                 });
             }
         };
@@ -156,76 +156,76 @@ impl Task {
         } else {
             None
         };
-        let call = invocation(&mut reader, leader)?;
+        let call = read_call(&mut reader, leader)?;
         buffers::recycle(arguments);
-        Ok(Self { call, tag })
+        Ok(Self {
+            call,
+            erpc_tag: tag,
+        })
     }
 
     /// Encodes `outcome` as the exit reason of the spawned process.
-    pub(super) fn reason(tag: Option<Vec<u8>>, outcome: Outcome) -> Vec<u8> {
+    pub(super) fn encode_exit_reason(tag: Option<Vec<u8>>, outcome: RpcOutcome) -> Vec<u8> {
         let reason = match (&tag, outcome) {
-            (Some(tag), Outcome::Returned(value)) => {
+            (Some(tag), RpcOutcome::Returned(value)) => {
                 let reason = tuple(&[tag, &atom("return"), &value]);
                 buffers::recycle(value);
                 reason
             }
             (
                 Some(tag),
-                Outcome::Raised {
+                RpcOutcome::Raised {
                     class: Class::Error,
                     reason,
                     stack,
                 },
             ) => tuple(&[tag, &atom("error"), &reason, &stack]),
-            (Some(tag), Outcome::Raised { class, reason, .. }) => {
+            (Some(tag), RpcOutcome::Raised { class, reason, .. }) => {
                 tuple(&[tag, &atom(class.name()), &reason])
             }
             (None, outcome) => exit_reason(outcome),
         };
         // The other node could not read an oversized reason, so send `system_limit` instead.
-        if reason.len() < LARGEST / 2 {
+        if reason.len() < MAX_FRAME_BYTES / 2 {
             reason
         } else {
             atom("system_limit")
         }
     }
 
-    pub(super) fn split(self) -> (Invocation, Option<Vec<u8>>) {
-        (self.call, self.tag)
+    pub(super) fn into_parts(self) -> (RpcCall, Option<Vec<u8>>) {
+        (self.call, self.erpc_tag)
     }
 }
 
 /// Reads a module, a function and a list of arguments.
-pub(super) fn invocation(
-    reader: &mut Reader<'_>,
-    leader: Option<Pid>,
-) -> Result<Invocation, Problem> {
+pub(super) fn read_call(reader: &mut Reader<'_>, leader: Option<Pid>) -> Result<RpcCall, Problem> {
     let mut name = || Ok(Atom::new(reader.atom()?.into_owned()));
     let (module, function) = (name()?, name()?);
-    Ok(Invocation {
+    Ok(RpcCall {
         module,
         function,
         arguments: buffers::copy(reader.skip()?),
-        leader,
+        group_leader: leader,
     })
 }
 
 /// Converts the outcome of a function to the exit reason of the process that was spawned to run it,
 /// without `erpc`.
-fn exit_reason(outcome: Outcome) -> Vec<u8> {
+fn exit_reason(outcome: RpcOutcome) -> Vec<u8> {
     match outcome {
-        Outcome::Returned(_) => atom("normal"),
-        Outcome::Raised {
+        RpcOutcome::Returned(_) => atom("normal"),
+        RpcOutcome::Raised {
             class: Class::Exit,
             reason,
             ..
         } => reason,
-        Outcome::Raised {
+        RpcOutcome::Raised {
             class: Class::Error,
             reason,
             stack,
         } => tuple(&[&reason, &stack]),
-        Outcome::Raised {
+        RpcOutcome::Raised {
             class: Class::Throw,
             reason,
             stack,
@@ -234,10 +234,10 @@ fn exit_reason(outcome: Outcome) -> Vec<u8> {
 }
 
 /// Encodes an outcome as the value that `rpc` returns to its caller.
-pub(super) fn rpc_reply(outcome: Outcome) -> Vec<u8> {
+pub(super) fn rpc_reply(outcome: RpcOutcome) -> Vec<u8> {
     match outcome {
-        Outcome::Returned(value)
-        | Outcome::Raised {
+        RpcOutcome::Returned(value)
+        | RpcOutcome::Raised {
             class: Class::Throw,
             reason: value,
             ..
@@ -251,20 +251,20 @@ pub(super) fn rpc_reply(outcome: Outcome) -> Vec<u8> {
 
 /// The tag that this node passes as the first argument of `erpc:execute_call/4`: the encoded
 /// integer 0.
-const TAG: [u8; 2] = [97, 0];
+const ERPC_TAG: [u8; 2] = [97, 0];
 
 /// The arguments of `erpc:execute_call/4`.
-pub(super) fn execute_call(module: &str, function: &str, arguments: &[u8]) -> Vec<u8> {
-    list(&[&TAG, &atom(module), &atom(function), arguments])
+pub(super) fn execute_call_arguments(module: &str, function: &str, arguments: &[u8]) -> Vec<u8> {
+    list(&[&ERPC_TAG, &atom(module), &atom(function), arguments])
 }
 
 /// The arguments of `erpc:execute_cast/3`.
-pub(super) fn execute_cast(module: &str, function: &str, arguments: &[u8]) -> Vec<u8> {
+pub(super) fn execute_cast_arguments(module: &str, function: &str, arguments: &[u8]) -> Vec<u8> {
     list(&[&atom(module), &atom(function), arguments])
 }
 
 /// Decodes the outcome of `erpc:execute_call/4` from the exit reason of the process that ran it.
-pub(super) fn outcome(reason: &[u8]) -> Outcome {
+pub(super) fn decode_erpc_outcome(reason: &[u8]) -> RpcOutcome {
     let read = || {
         let mut reader = Reader::new(reason);
         let parts = reader.tuple()?;
@@ -274,7 +274,7 @@ pub(super) fn outcome(reason: &[u8]) -> Outcome {
         let kind = reader.atom()?;
         let value = reader.skip()?.to_vec();
         let class = match &*kind {
-            "return" => return Ok(Outcome::Returned(value)),
+            "return" => return Ok(RpcOutcome::Returned(value)),
             "throw" => Class::Throw,
             "exit" => Class::Exit,
             "error" => Class::Error,
@@ -285,14 +285,14 @@ pub(super) fn outcome(reason: &[u8]) -> Outcome {
         } else {
             list(&[])
         };
-        Ok(Outcome::Raised {
+        Ok(RpcOutcome::Raised {
             class,
             reason: value,
             stack,
         })
     };
     // An exit reason of any other shape means that the process was killed.
-    read().unwrap_or_else(|_| Outcome::Raised {
+    read().unwrap_or_else(|_| RpcOutcome::Raised {
         class: Class::Exit,
         reason: reason.to_vec(),
         stack: list(&[]),
@@ -306,25 +306,28 @@ mod tests {
     #[test]
     fn outcomes_survive_the_way_back() {
         let (reason, stack) = (atom("badarg"), list(&[]));
-        let raised = |class| Outcome::Raised {
+        let raised = |class| RpcOutcome::Raised {
             class,
             reason: reason.clone(),
             stack: stack.clone(),
         };
         for expected in [
-            Outcome::Returned(atom("ok")),
+            RpcOutcome::Returned(atom("ok")),
             raised(Class::Throw),
             raised(Class::Exit),
             raised(Class::Error),
         ] {
             assert_eq!(
-                outcome(&Task::reason(Some(TAG.to_vec()), expected.clone())),
+                decode_erpc_outcome(&SpawnTask::encode_exit_reason(
+                    Some(ERPC_TAG.to_vec()),
+                    expected.clone()
+                )),
                 expected
             );
         }
         assert_eq!(
-            outcome(&atom("killed")),
-            Outcome::Raised {
+            decode_erpc_outcome(&atom("killed")),
+            RpcOutcome::Raised {
                 class: Class::Exit,
                 reason: atom("killed"),
                 stack
@@ -335,10 +338,12 @@ mod tests {
     #[test]
     fn a_dropped_call_ends() {
         let (send, receive) = std::sync::mpsc::channel();
-        drop(Done::new(move |outcome| send.send(outcome).unwrap()));
+        drop(RpcResponder::new(move |outcome| {
+            send.send(outcome).unwrap()
+        }));
         assert!(matches!(
             receive.recv().unwrap(),
-            Outcome::Raised {
+            RpcOutcome::Raised {
                 class: Class::Exit,
                 ..
             }

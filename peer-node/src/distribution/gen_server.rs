@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::control::Control;
+use super::control::DistMessage;
 use super::encoded::{atom, term, tuple};
-use super::table::Sent;
+use super::process_table::OutgoingSignal;
 use crate::term::reader::{Problem, Reader, Token};
 use crate::term::{Atom, Pid, Reference, Term};
 
@@ -35,34 +35,34 @@ impl Caller {
 
     /// Builds the reply message for an encoded answer. If the caller has a process alias, the reply
     /// goes to the alias. Erlang then drops a reply that arrives after the caller has timed out.
-    pub(super) fn reply(&self, server: &Pid, answer: &[u8]) -> Sent {
+    pub(super) fn reply_message(&self, server: &Pid, answer: &[u8]) -> OutgoingSignal {
         let Self(pid, tag) = self;
-        let control = match alias(tag) {
-            Some(alias) => Control::SendToAlias {
+        let control = match alias_in_tag(tag) {
+            Some(alias) => DistMessage::SendToAlias {
                 from: server.clone(),
                 alias: alias.clone(),
             },
-            None => Control::Send { to: pid.clone() },
+            None => DistMessage::Send { to: pid.clone() },
         };
-        Sent::new(pid, control, reply(&term(tag), answer))
+        OutgoingSignal::new(pid, control, encode_reply(&term(tag), answer))
     }
 }
 
 /// The alias in the tag `[alias | Alias]` or `[[alias | Alias] | _]`.
-fn alias(tag: &Term) -> Option<&Reference> {
+fn alias_in_tag(tag: &Term) -> Option<&Reference> {
     match tag {
         Term::ImproperList(items, tail) => match (&items[..], &**tail) {
             ([Term::Atom(name)], Term::Reference(alias)) if name == "alias" => Some(alias),
-            _ => alias(items.first()?),
+            _ => alias_in_tag(items.first()?),
         },
-        Term::List(items) => alias(items.first()?),
+        Term::List(items) => alias_in_tag(items.first()?),
         _ => None,
     }
 }
 
 /// A message to a server.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Request<'a> {
+pub enum GenServerRequest<'a> {
     /// A call. The caller expects an answer that is built with [`reply`].
     Call {
         from: Pid,
@@ -74,12 +74,12 @@ pub enum Request<'a> {
     Message(&'a [u8]),
 }
 
-impl<'a> Request<'a> {
+impl<'a> GenServerRequest<'a> {
     pub fn read(message: &'a [u8]) -> Self {
-        Self::general(message).unwrap_or(Self::Message(message))
+        Self::read_call_or_cast(message).unwrap_or(Self::Message(message))
     }
 
-    fn general(message: &'a [u8]) -> Result<Self, Problem> {
+    fn read_call_or_cast(message: &'a [u8]) -> Result<Self, Problem> {
         let mut reader = Reader::new(message);
         let parts = reader.tuple()?;
         match (parts, &*reader.atom()?) {
@@ -101,12 +101,12 @@ impl<'a> Request<'a> {
 }
 
 /// Encodes the reply to the call that has this `tag`.
-pub fn reply(tag: &[u8], reply: &[u8]) -> Vec<u8> {
+pub fn encode_reply(tag: &[u8], reply: &[u8]) -> Vec<u8> {
     tuple(&[tag, reply])
 }
 
 /// Encodes a `gen_server` call from the process `from`. Use [`answer`] to read the server's reply.
-pub fn call(from: &Pid, reference: &Reference, request: &[u8]) -> Vec<u8> {
+pub fn encode_call(from: &Pid, reference: &Reference, request: &[u8]) -> Vec<u8> {
     let (mut pid, mut tag) = (Vec::new(), Vec::new());
     from.append(&mut pid);
     reference.append(&mut tag);
@@ -114,7 +114,7 @@ pub fn call(from: &Pid, reference: &Reference, request: &[u8]) -> Vec<u8> {
 }
 
 /// Extracts the answer from `message`, if the message is the reply to the call with this reference.
-pub fn answer<'a>(reference: &Reference, message: &'a [u8]) -> Option<&'a [u8]> {
+pub fn match_reply<'a>(reference: &Reference, message: &'a [u8]) -> Option<&'a [u8]> {
     let mut reader = Reader::new(message);
     if reader.next().ok()? != Token::Tuple(2) {
         return None;
@@ -126,7 +126,7 @@ pub fn answer<'a>(reference: &Reference, message: &'a [u8]) -> Option<&'a [u8]> 
 
 /// Splits a tagged tuple such as `{is_auth, Node}` into its tag and a reader for the other
 /// elements. A bare atom counts as a tag without elements.
-pub(crate) fn tagged(request: &[u8]) -> Option<(Atom, Reader<'_>)> {
+pub(crate) fn split_tagged_tuple(request: &[u8]) -> Option<(Atom, Reader<'_>)> {
     let mut reader = Reader::new(request);
     if let Ok(Token::Tuple(_)) = reader.clone().next() {
         reader.next().ok()?;
@@ -152,31 +152,31 @@ mod tests {
             creation: 3,
             numbers: vec![4],
         };
-        let message = call(&from, &reference, &atom("group_leader"));
-        let Request::Call {
+        let message = encode_call(&from, &reference, &atom("group_leader"));
+        let GenServerRequest::Call {
             from: caller,
             tag,
             request,
-        } = Request::read(&message)
+        } = GenServerRequest::read(&message)
         else {
             panic!("{message:?}")
         };
         assert_eq!(
-            (caller, tagged(request).unwrap().0),
+            (caller, split_tagged_tuple(request).unwrap().0),
             (from, Atom::new("group_leader"))
         );
         assert_eq!(
-            answer(&reference, &reply(tag, &atom("yes"))),
+            match_reply(&reference, &encode_reply(tag, &atom("yes"))),
             Some(&*atom("yes"))
         );
         assert_eq!(
-            answer(&reference, &reply(&atom("other"), &atom("yes"))),
+            match_reply(&reference, &encode_reply(&atom("other"), &atom("yes"))),
             None
         );
         for cut in 0..message.len() {
             assert_eq!(
-                Request::read(&message[..cut]),
-                Request::Message(&message[..cut])
+                GenServerRequest::read(&message[..cut]),
+                GenServerRequest::Message(&message[..cut])
             );
         }
     }

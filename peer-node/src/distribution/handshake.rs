@@ -9,20 +9,20 @@ use rand::rngs::SysRng;
 use crate::term::Atom;
 
 /// The individual capability flags that OTP 25 and later require.
-const MANDATORY: u64 = 0x0107_0F94;
-/// A single flag that stands for all `MANDATORY` flags. Newer OTP releases may send only this flag.
+const MANDATORY_FLAGS: u64 = 0x0107_0F94;
+/// A single flag that stands for all `MANDATORY_FLAGS` flags. Newer OTP releases may send only this flag.
 const MANDATORY_DIGEST: u64 = 0x0400_0000;
 /// The optional capabilities that this node supports: monitors (by pid and by name), Unicode I/O,
 /// small atoms, trace labels, exit payloads, unlink IDs, spawn requests, large pids, aliases and
 /// native records. The node supports neither the atom cache nor fragments.
-const UNDERSTOOD: u64 = 0x0000_004D_0250_5028;
+const OPTIONAL_FLAGS: u64 = 0x0000_004D_0250_5028;
 
 /// The capability flags of another node. Nodes written in C or Java lack some flags that every
 /// `erl` node has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Capabilities(u64);
+pub(crate) struct CapabilityFlags(u64);
 
-impl Capabilities {
+impl CapabilityFlags {
     pub(crate) const MONITOR_NAME: Self = Self(0x20);
     pub(crate) const EXIT_PAYLOAD: Self = Self(0x40_0000);
     pub(crate) const SPAWN: Self = Self(1 << 32);
@@ -36,7 +36,7 @@ impl Capabilities {
 
 /// The name, creation number and cookies with which a node identifies itself in a handshake.
 #[derive(Clone)]
-pub(crate) struct Identity {
+pub(crate) struct DistIdentity {
     /// The full name, `name@host`.
     pub name: Atom,
     /// The creation number, which changes each time the node starts.
@@ -46,7 +46,7 @@ pub(crate) struct Identity {
     pub cookies: Vec<(String, String)>,
 }
 
-impl Identity {
+impl DistIdentity {
     pub(crate) fn cookie_for(&self, node: &Atom) -> &str {
         self.cookies
             .iter()
@@ -57,18 +57,18 @@ impl Identity {
 
 /// Returns a random creation number, which distinguishes this run of a node from earlier runs with
 /// the same name. It is never 0 to 3, because those values denote releases before OTP 23.
-pub(crate) fn creation() -> u32 {
+pub(crate) fn random_creation() -> u32 {
     UnwrapErr(SysRng).random::<u32>() | 4
 }
 
 /// Encodes the status message that accepts a connecting node and assigns it a name.
-pub(crate) fn named(name: &str) -> Vec<u8> {
+pub(crate) fn encode_named_status(name: &str) -> Vec<u8> {
     let length = u16::try_from(name.len()).unwrap_or(u16::MAX).to_be_bytes();
     [
         b"snamed:",
         &length[..],
         name.as_bytes(),
-        &creation().to_be_bytes(),
+        &random_creation().to_be_bytes(),
     ]
     .concat()
 }
@@ -76,7 +76,7 @@ pub(crate) fn named(name: &str) -> Vec<u8> {
 /// The status that the accepting node sends in answer to the first handshake message of the
 /// connecting node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Status {
+pub(crate) enum HandshakeStatus {
     Ok,
     /// Both nodes are connecting at the same time, and the node that sends this status abandons its
     /// own attempt.
@@ -89,56 +89,56 @@ pub(crate) enum Status {
     Alive,
 }
 
-const STATUSES: [(Status, &str); 5] = [
-    (Status::Ok, "ok"),
-    (Status::OkSimultaneous, "ok_simultaneous"),
-    (Status::Nok, "nok"),
-    (Status::NotAllowed, "not_allowed"),
-    (Status::Alive, "alive"),
+const STATUS_NAMES: [(HandshakeStatus, &str); 5] = [
+    (HandshakeStatus::Ok, "ok"),
+    (HandshakeStatus::OkSimultaneous, "ok_simultaneous"),
+    (HandshakeStatus::Nok, "nok"),
+    (HandshakeStatus::NotAllowed, "not_allowed"),
+    (HandshakeStatus::Alive, "alive"),
 ];
 
-impl Status {
-    pub(crate) fn message(self) -> Vec<u8> {
-        let text = STATUSES
+impl HandshakeStatus {
+    pub(crate) fn encode(self) -> Vec<u8> {
+        let text = STATUS_NAMES
             .iter()
             .find(|(status, _)| *status == self)
             .map_or("", |(_, text)| text);
         [b"s", text.as_bytes()].concat()
     }
 
-    pub(crate) fn read(message: &[u8]) -> Option<Self> {
+    pub(crate) fn decode(message: &[u8]) -> Option<Self> {
         let text = message.strip_prefix(b"s")?;
-        STATUSES
+        STATUS_NAMES
             .iter()
             .find(|(_, known)| known.as_bytes() == text)
             .map(|(status, _)| *status)
     }
 }
 
-/// Encodes the answer to [`Status::Alive`]. If `is_lost` is true, the old connection is dead and
+/// Encodes the answer to [`HandshakeStatus::Alive`]. If `is_lost` is true, the old connection is dead and
 /// the new one replaces it.
-pub(crate) fn replaces(is_lost: bool) -> &'static [u8] {
+pub(crate) fn encode_alive_answer(is_lost: bool) -> &'static [u8] {
     if is_lost { b"strue" } else { b"sfalse" }
 }
 
 /// The handshake message in which a node states its name. The accepting node also includes its
 /// challenge.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Introduction {
+pub(crate) struct NameMessage {
     pub name: Atom,
     pub(crate) challenge: Option<u32>,
-    pub capabilities: Capabilities,
-    is_complete: bool,
+    pub capabilities: CapabilityFlags,
+    has_mandatory_flags: bool,
 }
 
-impl Introduction {
+impl NameMessage {
     /// Encodes the handshake message in which this node states its name. On the accepting side,
     /// `challenge` holds this node's challenge and the connecting node's capabilities.
-    pub(crate) fn message(own: &Identity, challenge: Option<(u32, Capabilities)>) -> Vec<u8> {
+    pub(crate) fn encode(own: &DistIdentity, challenge: Option<(u32, CapabilityFlags)>) -> Vec<u8> {
         let mut out = vec![b'N'];
         // A connecting node accepts its assigned name only if the `NAME_ME` flag is echoed back.
-        let echoed = challenge.map_or(0, |(_, caller)| caller.0 & Capabilities::NAME_ME.0);
-        out.extend((MANDATORY | MANDATORY_DIGEST | UNDERSTOOD | echoed).to_be_bytes());
+        let echoed = challenge.map_or(0, |(_, caller)| caller.0 & CapabilityFlags::NAME_ME.0);
+        out.extend((MANDATORY_FLAGS | MANDATORY_DIGEST | OPTIONAL_FLAGS | echoed).to_be_bytes());
         out.extend(
             challenge
                 .iter()
@@ -153,7 +153,7 @@ impl Introduction {
 
     /// Parses the other node's introduction. `is_accepting` is true if the other node is the
     /// accepting side.
-    pub(crate) fn read(message: &[u8], is_accepting: bool) -> Option<Self> {
+    pub(crate) fn decode(message: &[u8], is_accepting: bool) -> Option<Self> {
         let (flags, mut rest) = message.strip_prefix(b"N")?.split_first_chunk()?;
         let flags = u64::from_be_bytes(*flags);
         let challenge;
@@ -164,18 +164,19 @@ impl Introduction {
         let (_creation, rest) = rest.split_first_chunk::<4>()?;
         let (length, rest) = rest.split_first_chunk()?;
         let name = std::str::from_utf8(rest.get(..u16::from_be_bytes(*length).into())?).ok()?;
-        let is_complete = flags & MANDATORY_DIGEST != 0 || flags & MANDATORY == MANDATORY;
+        let is_complete =
+            flags & MANDATORY_DIGEST != 0 || flags & MANDATORY_FLAGS == MANDATORY_FLAGS;
         Some(Self {
             name: Atom::new(name.to_owned()),
             challenge,
-            capabilities: Capabilities(flags),
-            is_complete,
+            capabilities: CapabilityFlags(flags),
+            has_mandatory_flags: is_complete,
         })
     }
 
     /// Returns the reason why this node cannot talk to the other node, if there is one.
-    pub(crate) fn problem(&self) -> Option<&'static str> {
-        if !self.is_complete {
+    pub(crate) fn incompatibility(&self) -> Option<&'static str> {
+        if !self.has_mandatory_flags {
             Some("it is older than OTP 25")
         } else if !self.name.as_str().contains('@') {
             Some("the other node has no name of its own; start it with `-sname` or `-name`")
@@ -186,7 +187,7 @@ impl Introduction {
 }
 
 /// Returns a random challenge, which the other node must answer with a digest.
-pub(crate) fn challenge() -> u32 {
+pub(crate) fn random_challenge() -> u32 {
     UnwrapErr(SysRng).random::<u32>()
 }
 
@@ -201,7 +202,7 @@ fn digest(cookie: &str, challenge: u32) -> [u8; 16] {
 
 /// Encodes the reply to the accepting node's challenge `theirs`. The reply also carries this node's
 /// challenge `ours`.
-pub(crate) fn reply(cookie: &str, theirs: u32, ours: u32) -> Vec<u8> {
+pub(crate) fn encode_reply(cookie: &str, theirs: u32, ours: u32) -> Vec<u8> {
     [&b"r"[..], &ours.to_be_bytes(), &digest(cookie, theirs)].concat()
 }
 
@@ -209,22 +210,22 @@ pub(crate) fn reply(cookie: &str, theirs: u32, ours: u32) -> Vec<u8> {
 /// digest is correct.
 pub(crate) fn check_reply(cookie: &str, ours: u32, message: &[u8]) -> Option<u32> {
     let (theirs, proof) = message.strip_prefix(b"r")?.split_first_chunk()?;
-    is_same(proof, &digest(cookie, ours)).then(|| u32::from_be_bytes(*theirs))
+    constant_time_eq(proof, &digest(cookie, ours)).then(|| u32::from_be_bytes(*theirs))
 }
 
 /// Answers the challenge of the connecting node.
-pub(crate) fn acknowledgement(cookie: &str, theirs: u32) -> Vec<u8> {
+pub(crate) fn encode_acknowledgement(cookie: &str, theirs: u32) -> Vec<u8> {
     [&b"a"[..], &digest(cookie, theirs)].concat()
 }
 
 pub(crate) fn check_acknowledgement(cookie: &str, ours: u32, message: &[u8]) -> bool {
     message
         .strip_prefix(b"a")
-        .is_some_and(|proof| is_same(proof, &digest(cookie, ours)))
+        .is_some_and(|proof| constant_time_eq(proof, &digest(cookie, ours)))
 }
 
 /// Compares the received digest `proof` with the expected `digest`, in constant time.
-fn is_same(proof: &[u8], digest: &[u8; 16]) -> bool {
+fn constant_time_eq(proof: &[u8], digest: &[u8; 16]) -> bool {
     let differs = proof
         .iter()
         .zip(digest)
@@ -238,39 +239,39 @@ mod tests {
 
     #[test]
     fn both_sides_agree() {
-        let own = Identity {
+        let own = DistIdentity {
             name: Atom::new("a@localhost"),
             creation: 9,
             cookie: "monster".to_owned(),
             cookies: Vec::new(),
         };
-        let read = Introduction::read(&Introduction::message(&own, None), false).unwrap();
+        let read = NameMessage::decode(&NameMessage::encode(&own, None), false).unwrap();
         assert_eq!(
-            (read.name.clone(), read.challenge, read.problem()),
+            (read.name.clone(), read.challenge, read.incompatibility()),
             (own.name.clone(), None, None)
         );
-        let read = Introduction::read(
-            &Introduction::message(&own, Some((17, read.capabilities))),
+        let read = NameMessage::decode(
+            &NameMessage::encode(&own, Some((17, read.capabilities))),
             true,
         )
         .unwrap();
         assert_eq!((read.name, read.challenge), (own.name, Some(17)));
 
-        let reply = reply("monster", 17, 18);
+        let reply = encode_reply("monster", 17, 18);
         assert_eq!(check_reply("monster", 17, &reply), Some(18));
         assert_eq!(check_reply("other", 17, &reply), None);
         assert!(check_acknowledgement(
             "monster",
             18,
-            &acknowledgement("monster", 18)
+            &encode_acknowledgement("monster", 18)
         ));
         assert!(!check_acknowledgement(
             "monster",
             18,
-            &acknowledgement("other", 18)
+            &encode_acknowledgement("other", 18)
         ));
-        for (status, _) in STATUSES {
-            assert_eq!(Status::read(&status.message()), Some(status));
+        for (status, _) in STATUS_NAMES {
+            assert_eq!(HandshakeStatus::decode(&status.encode()), Some(status));
         }
     }
 
@@ -283,15 +284,15 @@ mod tests {
 
     #[test]
     fn no_bytes_break_it() {
-        let own = Identity {
+        let own = DistIdentity {
             name: Atom::new("a@b"),
             creation: 9,
             cookie: String::new(),
             cookies: Vec::new(),
         };
-        let whole = Introduction::message(&own, Some((1, Capabilities::SPAWN)));
+        let whole = NameMessage::encode(&own, Some((1, CapabilityFlags::SPAWN)));
         for cut in 0..whole.len() {
-            assert_eq!(Introduction::read(&whole[..cut], true), None);
+            assert_eq!(NameMessage::decode(&whole[..cut], true), None);
             assert_eq!(check_reply("", 1, &whole[..cut]), None);
             assert!(!check_acknowledgement("", 1, &whole[..cut]));
         }

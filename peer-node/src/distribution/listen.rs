@@ -10,7 +10,7 @@ use super::connect;
 
 /// The listening options of a node, as set by the flags of `erl`.
 #[derive(Clone, Debug, Default)]
-pub struct Listen {
+pub struct ListenOptions {
     /// True if the node does not listen for connections, as set by `-dist_listen false`.
     pub is_off: bool,
     /// The address to listen on, from `inet_dist_use_interface`.
@@ -21,13 +21,13 @@ pub struct Listen {
     pub(crate) node_port: Option<u16>,
 }
 
-impl Listen {
+impl ListenOptions {
     /// Listens on the first free port. If `host` resolves to a loopback address, the node listens
     /// only on that address by default.
     pub(super) async fn bind(&self, host: &str) -> io::Result<TcpListener> {
         // A failed lookup is not an error, because other machines may be able to resolve the host
         // name.
-        let loopback = connect::address(host)
+        let loopback = connect::resolve_host(host)
             .await
             .ok()
             .filter(IpAddr::is_loopback);

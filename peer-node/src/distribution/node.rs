@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use peer_base::text::secrets;
 use peer_base::util::timeouts::{
-    self, ACCEPT_AGAIN, CALL, Deadline, LAST_WORDS, SHORTEST_TICKTIME,
+    self, ACCEPT_RETRY_DELAY, CALL_TIMEOUT, Deadline, HALT_FLUSH_TIMEOUT, SHORTEST_TICKTIME,
 };
 use peer_base::util::{io_thread, name};
 use rand::RngExt;
@@ -17,20 +17,20 @@ use serde::Serialize;
 use tokio::net::TcpListener;
 use tokio::task::AbortHandle;
 
-use super::built_in::{self, BuiltIn};
+use super::built_in::{self, BuiltInFunctions};
 use super::call::{self, RemoteCall};
-use super::cluster::{Cluster, NodeMonitor};
-use super::control::{Control, Item};
+use super::control::{DistMessage, PidOrName};
 use super::encoded::{atom, tuple};
 use super::epmd::server::{self, Server};
 use super::epmd::{self, Registration};
-use super::functions::{self, Functions, execute_cast};
-use super::handshake::{self, Identity};
-use super::listen::Listen;
-use super::member::Member;
-use super::process::{Process, encode};
-use super::table::Sent;
-use super::user;
+use super::functions::{self, RpcHandler, execute_cast_arguments};
+use super::handshake::{self, DistIdentity};
+use super::listen::ListenOptions;
+use super::local_node::{LocalNode, NodeMonitor};
+use super::node_handle::LocalNodeHandle;
+use super::process::{Process, encode_term};
+use super::process_table::OutgoingSignal;
+use super::user_process;
 use crate::diag::error::{Error, ErrorKind};
 use crate::term::{self, Atom, Pid, Reference};
 
@@ -69,10 +69,10 @@ pub fn node() -> NodeOptions {
         name: None,
         cookie: None,
         cookies: Vec::new(),
-        listen: Listen::default(),
+        listen: ListenOptions::default(),
         epmd_port: None,
         ticktime: timeouts::ticktime(),
-        functions: functions::of_this_process(),
+        functions: functions::rpc_handler(),
     }
 }
 
@@ -97,10 +97,10 @@ pub struct NodeOptions {
     /// Pairs of node name and cookie, for nodes that do not use the default cookie.
     pub(crate) cookies: Vec<(String, String)>,
     #[doc(hidden)]
-    pub listen: Listen,
+    pub listen: ListenOptions,
     epmd_port: Option<u16>,
     ticktime: Duration,
-    functions: Arc<dyn Functions>,
+    functions: Arc<dyn RpcHandler>,
 }
 
 impl NodeOptions {
@@ -150,17 +150,17 @@ impl NodeOptions {
         let stopped = || {
             Err(Error::new(
                 ErrorKind::Io,
-                OPERATION,
+                START_OPERATION,
                 "the I/O thread has stopped",
             ))
         };
-        io_thread::run(self.start_here())
+        io_thread::run(self.start_on_io_thread())
             .await
             .unwrap_or_else(stopped)
     }
 
     /// Starts the node on the I/O thread.
-    async fn start_here(self) -> Result<Node, Error> {
+    async fn start_on_io_thread(self) -> Result<Node, Error> {
         let name = self.name.unwrap_or_else(|| name::random_name(None));
         let full = if name.contains('@') {
             name
@@ -168,10 +168,10 @@ impl NodeOptions {
             format!("{name}@localhost")
         };
         let Some((name, host)) = full.split_once('@') else {
-            return Err(invalid("name", &full, "it has no host"));
+            return Err(invalid_option("name", &full, "it has no host"));
         };
-        if let Some(problem) = name::problem(name).or_else(|| name::problem(host)) {
-            return Err(invalid("name", &full, problem));
+        if let Some(problem) = name::invalid_reason(name).or_else(|| name::invalid_reason(host)) {
+            return Err(invalid_option("name", &full, problem));
         }
         let cookie = self
             .cookie
@@ -183,14 +183,14 @@ impl NodeOptions {
         if !(1..=255).contains(&cookie.len())
             || !cookie.bytes().all(|byte| matches!(byte, b' '..=b'~'))
         {
-            return Err(invalid(
+            return Err(invalid_option(
                 "cookie",
                 "..",
                 "a cookie has 1 to 255 printable ASCII characters",
             ));
         }
         if self.ticktime < SHORTEST_TICKTIME {
-            return Err(invalid(
+            return Err(invalid_option(
                 "ticktime",
                 &format!("{:?}", self.ticktime),
                 "the minimum is 4 s",
@@ -199,9 +199,9 @@ impl NodeOptions {
 
         let server = match self.epmd_port {
             None => Some(
-                server::shared()
+                server::get_or_start_shared()
                     .await
-                    .map_err(|error| failed("cannot start an EPMD", error))?,
+                    .map_err(|error| start_error("cannot start an EPMD", error))?,
             ),
             Some(_) => None,
         };
@@ -209,7 +209,7 @@ impl NodeOptions {
             .epmd_port
             .or(server.as_ref().map(|server| server.port))
             .unwrap_or(epmd::EPMD_PORT);
-        let lookup = epmd::Lookup {
+        let lookup = epmd::PortLookup {
             epmd_port,
             node_port: self.listen.node_port,
         };
@@ -220,33 +220,39 @@ impl NodeOptions {
                 .listen
                 .bind(host)
                 .await
-                .map_err(|error| failed("cannot listen", error))?;
+                .map_err(|error| start_error("cannot listen", error))?;
             let address = listener
                 .local_addr()
-                .map_err(|error| failed("cannot listen", error))?;
-            (Some(listener), register(name, address, lookup).await?)
+                .map_err(|error| start_error("cannot listen", error))?;
+            (
+                Some(listener),
+                register_with_epmd(name, address, lookup).await?,
+            )
         };
 
         let creation = registration
             .as_ref()
-            .map_or_else(handshake::creation, |registration| registration.creation);
-        let own = Identity {
+            .map_or_else(handshake::random_creation, |registration| {
+                registration.creation
+            });
+        let own = DistIdentity {
             name: Atom::new(full.clone()),
             creation,
             cookie,
             cookies: self.cookies,
         };
         let functions = |cluster| {
-            Box::new(BuiltIn {
+            Box::new(BuiltInFunctions {
                 cluster,
-                others: self.functions,
-            }) as Box<dyn Functions>
+                fallback: self.functions,
+            }) as Box<dyn RpcHandler>
         };
-        let cluster = Cluster::new(own, lookup, self.ticktime, functions);
-        built_in::serve(&cluster);
-        user::serve(&cluster);
-        let accepting = listener
-            .map(|listener| io_thread::spawn(accept(listener, cluster.clone())).abort_handle());
+        let cluster = LocalNode::new(own, lookup, self.ticktime, functions);
+        built_in::start_servers(&cluster);
+        user_process::start(&cluster);
+        let accepting = listener.map(|listener| {
+            io_thread::spawn(accept_connections(listener, cluster.clone())).abort_handle()
+        });
         // A message to a registered name needs a sender pid. The Erlang process `sender` exists to
         // provide that pid.
         let sender = Process::new(cluster.clone());
@@ -260,35 +266,35 @@ impl NodeOptions {
     }
 }
 
-const OPERATION: &str = "starting an Erlang node";
+const START_OPERATION: &str = "starting an Erlang node";
 
-fn failed(step: &str, error: io::Error) -> Error {
-    Error::new(ErrorKind::Io, OPERATION, format!("{step}: {error}"))
+fn start_error(step: &str, error: io::Error) -> Error {
+    Error::new(ErrorKind::Io, START_OPERATION, format!("{step}: {error}"))
 }
 
 /// Registers a node with EPMD. A node with a fixed port needs no EPMD, so for such a node a failed
 /// registration returns `None` instead of an error.
-async fn register(
+async fn register_with_epmd(
     name: &str,
     address: SocketAddr,
-    lookup: epmd::Lookup,
+    lookup: epmd::PortLookup,
 ) -> Result<Option<Registration>, Error> {
     let epmd = SocketAddr::from((Ipv4Addr::LOCALHOST, lookup.epmd_port));
     if address.ip().is_loopback() {
-        server::extend(epmd.port(), address.ip())
+        server::also_listen_on(epmd.port(), address.ip())
             .await
-            .map_err(|error| failed("EPMD cannot listen", error))?;
+            .map_err(|error| start_error("EPMD cannot listen", error))?;
     }
     match epmd::register(epmd, name, address.port()).await {
         Ok(Some(registration)) => Ok(Some(registration)),
         _ if lookup.node_port.is_some() => Ok(None),
         Ok(None) => Err(Error::new(
             ErrorKind::NameInUse,
-            OPERATION,
+            START_OPERATION,
             format!("another node has the name `{name}`"),
         )),
         Err(error) => Err(
-            failed(&format!("EPMD at {epmd} did not answer"), error).hint(format!(
+            start_error(&format!("EPMD at {epmd} did not answer"), error).hint(format!(
                 "start EPMD with `epmd -daemon -port {}`",
                 epmd.port()
             )),
@@ -296,21 +302,21 @@ async fn register(
     }
 }
 
-fn invalid(option: &str, value: &str, problem: &str) -> Error {
+fn invalid_option(option: &str, value: &str, problem: &str) -> Error {
     Error::new(
         ErrorKind::BadOption,
-        OPERATION,
+        START_OPERATION,
         format!("invalid option `{option}: {value}`: {problem}"),
     )
 }
 
-async fn accept(listener: TcpListener, cluster: Arc<Cluster>) {
+async fn accept_connections(listener: TcpListener, cluster: Arc<LocalNode>) {
     loop {
         match listener.accept().await {
             Ok((stream, _)) => drop(io_thread::spawn(cluster.clone().accept(stream))),
             // `accept` most likely failed because this process is out of file descriptors, so wait
             // before retrying.
-            Err(_) => Deadline::after(ACCEPT_AGAIN).passed().await,
+            Err(_) => Deadline::after(ACCEPT_RETRY_DELAY).wait().await,
         }
     }
 }
@@ -361,7 +367,7 @@ impl std::fmt::Debug for NodeOptions {
 /// ```
 #[derive(Debug)]
 pub struct Node {
-    cluster: Arc<Cluster>,
+    cluster: Arc<LocalNode>,
     sender: Process,
     accepting: Option<AbortHandle>,
     _registration: Option<Registration>,
@@ -382,13 +388,13 @@ impl Node {
     pub async fn stop(self) {
         // If another node is not reading, the wait times out, and the remaining messages to that
         // node are discarded.
-        let _ = io_thread::within(Deadline::after(LAST_WORDS), self.cluster.is_written()).await;
+        let _ = io_thread::within(Deadline::after(HALT_FLUSH_TIMEOUT), self.cluster.flush()).await;
     }
 
     /// The full name, `name@host`. OTP's `node/0`.
     #[doc(alias = "node")]
     pub fn name(&self) -> &Atom {
-        &self.cluster.own.name
+        &self.cluster.identity.name
     }
 
     /// Returns the cookie. You need it to start an Erlang node without the option
@@ -396,7 +402,7 @@ impl Node {
     /// is passed on a command line.
     #[doc(alias = "get_cookie")]
     pub fn cookie(&self) -> &str {
-        &self.cluster.own.cookie
+        &self.cluster.identity.cookie
     }
 
     /// The port of EPMD, for the environment variable `ERL_EPMD_PORT` of other nodes.
@@ -411,7 +417,7 @@ impl Node {
     /// Fails if EPMD does not answer.
     #[doc(alias = "net_adm")]
     pub async fn names(&self) -> Result<Vec<String>, Error> {
-        self.cluster.names().await
+        self.cluster.epmd_names().await
     }
 
     /// Connects to a node, unless it is already connected. Gives up after 7 s. OTP's
@@ -434,7 +440,7 @@ impl Node {
 
     /// The names of the connected nodes, in alphabetical order. OTP's `nodes(connected)`.
     pub fn nodes(&self) -> Vec<Atom> {
-        self.cluster.nodes()
+        self.cluster.connected_nodes()
     }
 
     /// Whether a node answers. OTP's `net_adm:ping/1`.
@@ -444,7 +450,12 @@ impl Node {
         let request = tuple(&[&atom("is_auth"), &atom(self.name().as_str())]);
         let mut process = self.process();
         process
-            .ask(&node, &Item::Name(Atom::new("net_kernel")), &request, CALL)
+            .ask(
+                &node,
+                &PidOrName::Name(Atom::new("net_kernel")),
+                &request,
+                CALL_TIMEOUT,
+            )
             .await
             .is_ok()
     }
@@ -468,14 +479,14 @@ impl Node {
     /// # Ok(()) }
     /// ```
     pub fn monitor_node(&self, node: &str) -> NodeMonitor {
-        self.cluster.monitor(Some(Atom::new(node.to_owned())))
+        self.cluster.monitor_nodes(Some(Atom::new(node.to_owned())))
     }
 
     /// Reports when any node connects or disconnects, from now on. OTP's
     /// `net_kernel:monitor_nodes/1`.
     #[doc(alias = "net_kernel")]
     pub fn monitor_nodes(&self) -> NodeMonitor {
-        self.cluster.monitor(None)
+        self.cluster.monitor_nodes(None)
     }
 
     /// Calls a function on another node. The arguments are a tuple of serde values, such as
@@ -499,7 +510,7 @@ impl Node {
             cluster,
             node,
             [&module, function],
-            call::arguments([&module, function], arguments),
+            call::encode_arguments([&module, function], arguments),
         )
     }
 
@@ -517,11 +528,14 @@ impl Node {
     ) -> Result<(), Error> {
         let (node, arguments) = (
             Atom::new(node.to_owned()),
-            call::arguments([module, function], arguments)?,
+            call::encode_arguments([module, function], arguments)?,
         );
-        self.cluster.reach(&node).await?;
-        let arguments = (3, execute_cast(&term::module(module), function, &arguments));
-        self.cluster.spawn(
+        self.cluster.prepare_to_send(&node).await?;
+        let arguments = (
+            3,
+            execute_cast_arguments(&term::module(module), function, &arguments),
+        );
+        self.cluster.request_spawn(
             self.sender.pid(),
             &node,
             ["erpc", "execute_cast"],
@@ -539,7 +553,7 @@ impl Node {
     /// Fails if the node is unreachable or has stopped reading, or if the message cannot be encoded
     /// as an Erlang term.
     pub async fn send(&self, to: &Pid, message: &(impl Serialize + ?Sized)) -> Result<(), Error> {
-        self.send_encoded(&to.node, &Item::Pid(to.clone()), encode(message)?)
+        self.send_encoded(&to.node, &PidOrName::Pid(to.clone()), encode_term(message)?)
             .await
     }
 
@@ -559,7 +573,7 @@ impl Node {
             return Err(Error::new(ErrorKind::BadArg, "sending a message", problem));
         }
         let (node, name) = (Atom::new(node.to_owned()), Atom::new(name.to_owned()));
-        self.send_encoded(&node, &Item::Name(name), encode(message)?)
+        self.send_encoded(&node, &PidOrName::Name(name), encode_term(message)?)
             .await
     }
 
@@ -574,13 +588,13 @@ impl Node {
         alias: &Reference,
         message: &(impl Serialize + ?Sized),
     ) -> Result<(), Error> {
-        let payload = encode(message)?;
-        self.cluster.reach(&alias.node).await?;
-        let control = Control::SendToAlias {
+        let payload = encode_term(message)?;
+        self.cluster.prepare_to_send(&alias.node).await?;
+        let control = DistMessage::SendToAlias {
             from: self.sender.pid().clone(),
             alias: alias.clone(),
         };
-        self.cluster.route(vec![Sent {
+        self.cluster.route(vec![OutgoingSignal {
             node: alias.node.clone(),
             control,
             payload,
@@ -591,18 +605,18 @@ impl Node {
     pub(crate) async fn send_encoded(
         &self,
         node: &Atom,
-        to: &Item,
+        to: &PidOrName,
         message: Vec<u8>,
     ) -> Result<(), Error> {
-        self.cluster.reach(node).await?;
+        self.cluster.prepare_to_send(node).await?;
         let control = match to.clone() {
-            Item::Pid(to) => Control::Send { to },
-            Item::Name(name) => Control::SendToName {
+            PidOrName::Pid(to) => DistMessage::Send { to },
+            PidOrName::Name(name) => DistMessage::SendToName {
                 from: self.sender.pid().clone(),
                 name,
             },
         };
-        self.cluster.route(vec![Sent {
+        self.cluster.route(vec![OutgoingSignal {
             node: node.clone(),
             control,
             payload: message,
@@ -611,8 +625,8 @@ impl Node {
     }
 
     #[doc(hidden)]
-    pub fn member(&self) -> Member {
-        Member(Arc::clone(&self.cluster))
+    pub fn member(&self) -> LocalNodeHandle {
+        LocalNodeHandle(Arc::clone(&self.cluster))
     }
 
     /// Creates an Erlang process on this node: a pid with a mailbox. OTP's `spawn/1`.
@@ -643,7 +657,7 @@ mod tests {
             let [own, other] = [stays.epmd_port(), server.port]
                 .map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
             let (name, _) = stays.name().as_str().split_once('@').unwrap();
-            let port = epmd::find(own, name).await.unwrap().unwrap();
+            let port = epmd::find_port(own, name).await.unwrap().unwrap();
             let _registration = epmd::register(other, name, port).await.unwrap().unwrap();
             let again = node()
                 .name(first.name().as_str())
@@ -653,10 +667,13 @@ mod tests {
             again.connect(stays.name().as_str()).await.unwrap();
             assert!(again.ping(stays.name().as_str()).await);
             assert!(matches!(
-                events.next(CALL).await.unwrap(),
+                events.next(CALL_TIMEOUT).await.unwrap(),
                 NodeEvent::Down { .. }
             ));
-            assert!(matches!(events.next(CALL).await.unwrap(), NodeEvent::Up(_)));
+            assert!(matches!(
+                events.next(CALL_TIMEOUT).await.unwrap(),
+                NodeEvent::Up(_)
+            ));
             assert_eq!(stays.nodes(), [first.name().clone()]);
             while !first.nodes().is_empty() {
                 tokio::task::yield_now().await;

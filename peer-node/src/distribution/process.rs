@@ -10,11 +10,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
-use super::cluster::Cluster;
-use super::control::{Control, Item};
+use super::control::{DistMessage, PidOrName};
 use super::encoded::atom;
-use super::gen_server::{self, Caller, Request};
-use super::table::{Event, Sent};
+use super::gen_server::{self, Caller, GenServerRequest};
+use super::local_node::LocalNode;
+use super::process_table::{InboxEvent, OutgoingSignal};
 use crate::diag::error::{Error, ErrorKind};
 use crate::term::{self, Atom, Pid, Reference, Term};
 
@@ -50,11 +50,11 @@ use crate::term::{self, Atom, Pid, Reference, Term};
 /// ```
 #[derive(Debug)]
 pub struct Process {
-    cluster: Arc<Cluster>,
+    cluster: Arc<LocalNode>,
     pid: Pid,
-    events: UnboundedReceiver<Event>,
+    events: UnboundedReceiver<InboxEvent>,
     /// Events that arrived while the caller was waiting for a different kind of event.
-    held: VecDeque<Event>,
+    held: VecDeque<InboxEvent>,
 }
 
 /// A notification that a linked or monitored process has exited.
@@ -101,9 +101,9 @@ pub enum Signal {
 }
 
 impl Process {
-    pub(super) fn new(cluster: Arc<Cluster>) -> Self {
+    pub(super) fn new(cluster: Arc<LocalNode>) -> Self {
         let (inbox, events) = unbounded_channel();
-        let pid = cluster.create(inbox);
+        let pid = cluster.create_process(inbox);
         Self {
             cluster,
             pid,
@@ -127,7 +127,7 @@ impl Process {
     pub fn register(&self, name: &str) -> Result<(), Error> {
         if self
             .cluster
-            .table
+            .processes
             .lock()
             .register(Atom::new(name.to_owned()), &self.pid)
         {
@@ -149,9 +149,9 @@ impl Process {
     /// if messages can have several shapes.
     pub async fn receive<T: DeserializeOwned>(&mut self, timeout: Duration) -> Result<T, Error> {
         let message = self
-            .message(Deadline::of_user(timeout))
+            .message(Deadline::after_unless_debugging(timeout))
             .await
-            .ok_or_else(|| self.silent(timeout, "message"))?;
+            .ok_or_else(|| self.nothing_received_error(timeout, "message"))?;
         self.decode(&message)
     }
 
@@ -166,13 +166,18 @@ impl Process {
         &mut self,
         timeout: Duration,
     ) -> Result<(Caller, T), Error> {
-        let is_call = |event: &Event| match event {
-            Event::Message(message) => matches!(Request::read(message), Request::Call { .. }),
+        let is_call = |event: &InboxEvent| match event {
+            InboxEvent::Message(message) => matches!(
+                GenServerRequest::read(message),
+                GenServerRequest::Call { .. }
+            ),
             _ => false,
         };
-        let Some(Event::Message(message)) = self.next(Deadline::of_user(timeout), is_call).await
+        let Some(InboxEvent::Message(message)) = self
+            .next(Deadline::after_unless_debugging(timeout), is_call)
+            .await
         else {
-            return Err(self.silent(timeout, "call"));
+            return Err(self.nothing_received_error(timeout, "call"));
         };
         self.decode(&message)
             .map(|(_, caller, request): (Atom, _, _)| (caller, request))
@@ -189,8 +194,8 @@ impl Process {
         caller: &Caller,
         answer: &T,
     ) -> Result<(), Error> {
-        let reply = caller.reply(&self.pid, &encode(answer)?);
-        self.cluster.reach(&reply.node).await?;
+        let reply = caller.reply_message(&self.pid, &encode_term(answer)?);
+        self.cluster.prepare_to_send(&reply.node).await?;
         self.cluster.route(vec![reply]);
         Ok(())
     }
@@ -200,7 +205,7 @@ impl Process {
         term::decode(message).map_err(|problem| {
             let shown = Term::decode(message)
                 .map_or_else(|problem| problem.to_string(), |term| format!("`{term}`"));
-            self.error(
+            self.receive_error(
                 ErrorKind::Codec,
                 format!("cannot decode the message {shown} as `{wanted}`: {problem}"),
             )
@@ -213,15 +218,18 @@ impl Process {
     /// Fails if no signal arrives within `timeout`.
     #[doc(alias = "trap_exit")]
     pub async fn signal(&mut self, timeout: Duration) -> Result<Signal, Error> {
-        let is_signal = |event: &Event| matches!(event, Event::Exit { .. } | Event::Down { .. });
-        let event = self.next(Deadline::of_user(timeout), is_signal).await;
+        let is_signal =
+            |event: &InboxEvent| matches!(event, InboxEvent::Exit { .. } | InboxEvent::Down { .. });
+        let event = self
+            .next(Deadline::after_unless_debugging(timeout), is_signal)
+            .await;
         let reason = |reason: Vec<u8>| Term::decode(&reason).unwrap_or(Term::Binary(reason));
         match event {
-            Some(Event::Exit { from, reason: why }) => Ok(Signal::Exit {
+            Some(InboxEvent::Exit { from, reason: why }) => Ok(Signal::Exit {
                 from,
                 reason: reason(why),
             }),
-            Some(Event::Down {
+            Some(InboxEvent::Down {
                 reference,
                 reason: why,
                 ..
@@ -229,23 +237,23 @@ impl Process {
                 reference,
                 reason: reason(why),
             }),
-            _ => Err(self.silent(timeout, "exit")),
+            _ => Err(self.nothing_received_error(timeout, "exit")),
         }
     }
 
-    fn error(&self, kind: ErrorKind, what: impl Into<String>) -> Error {
+    fn receive_error(&self, kind: ErrorKind, what: impl Into<String>) -> Error {
         Error::new(kind, format!("receiving at the process {}", self.pid), what)
     }
 
-    fn silent(&self, timeout: Duration, what: &str) -> Error {
-        if !self.cluster.table.lock().is_alive(&self.pid) {
+    fn nothing_received_error(&self, timeout: Duration, what: &str) -> Error {
+        if !self.cluster.processes.lock().is_alive(&self.pid) {
             let what =
                 "the process has ended: its node has stopped, or another process has killed it";
-            return self.error(ErrorKind::NoProcess(None), what);
+            return self.receive_error(ErrorKind::NoProcess(None), what);
         }
-        self.error(
+        self.receive_error(
             ErrorKind::Timeout,
-            format!("no {what} within {}", timeouts::display(timeout)),
+            format!("no {what} within {}", timeouts::format_duration(timeout)),
         )
     }
 
@@ -256,15 +264,15 @@ impl Process {
     /// # Errors
     /// Fails if the node of `other` is unreachable.
     pub async fn link(&self, other: &Pid) -> Result<(), Error> {
-        self.cluster.reach(&other.node).await?;
-        let sent = self.cluster.table.lock().link(&self.pid, other);
+        self.cluster.prepare_to_send(&other.node).await?;
+        let sent = self.cluster.processes.lock().link(&self.pid, other);
         self.cluster.route(sent);
         Ok(())
     }
 
     /// Removes a link. OTP's `unlink/1`.
     pub fn unlink(&self, other: &Pid) {
-        let sent = self.cluster.table.lock().unlink(&self.pid, other);
+        let sent = self.cluster.processes.lock().unlink(&self.pid, other);
         self.cluster.route(sent);
     }
 
@@ -274,7 +282,7 @@ impl Process {
     /// # Errors
     /// Fails if the node of `other` is unreachable.
     pub async fn monitor(&self, other: &Pid) -> Result<Reference, Error> {
-        self.watch(&other.node, Item::Pid(other.clone())).await
+        self.watch(&other.node, PidOrName::Pid(other.clone())).await
     }
 
     /// Like [`monitor`](Self::monitor), but identifies the process by its registered name on
@@ -285,32 +293,32 @@ impl Process {
     pub async fn monitor_name(&self, node: &str, name: &str) -> Result<Reference, Error> {
         self.watch(
             &Atom::new(node.to_owned()),
-            Item::Name(Atom::new(name.to_owned())),
+            PidOrName::Name(Atom::new(name.to_owned())),
         )
         .await
     }
 
     #[doc(hidden)]
-    pub async fn watch(&self, node: &Atom, item: Item) -> Result<Reference, Error> {
-        self.cluster.reach(node).await?;
+    pub async fn watch(&self, node: &Atom, item: PidOrName) -> Result<Reference, Error> {
+        self.cluster.prepare_to_send(node).await?;
         Ok(self.watch_connected(node, item))
     }
 
     /// Monitors `item` without connecting to `node`. If the node is not connected, a `Down` event
     /// is queued after the messages that have already arrived.
     #[doc(hidden)]
-    pub fn watch_connected(&self, node: &Atom, item: Item) -> Reference {
+    pub fn watch_connected(&self, node: &Atom, item: PidOrName) -> Reference {
         let reference = self
             .cluster
-            .table
+            .processes
             .lock()
-            .watch(&self.pid, node, item.clone());
-        let control = Control::Monitor {
+            .add_monitor(&self.pid, node, item.clone());
+        let control = DistMessage::Monitor {
             from: self.pid.clone(),
             item,
             reference: reference.clone(),
         };
-        self.cluster.route(vec![Sent {
+        self.cluster.route(vec![OutgoingSignal {
             node: node.clone(),
             control,
             payload: Vec::new(),
@@ -320,7 +328,11 @@ impl Process {
 
     /// Removes a monitor. A signal that has already arrived is not discarded. OTP's `demonitor/1`.
     pub fn demonitor(&self, reference: &Reference) {
-        let sent = self.cluster.table.lock().demonitor(&self.pid, reference);
+        let sent = self
+            .cluster
+            .processes
+            .lock()
+            .demonitor(&self.pid, reference);
         self.cluster.route(sent);
     }
 
@@ -331,13 +343,14 @@ impl Process {
     /// Fails if the node of `other` is unreachable, or if the reason cannot be encoded as an Erlang
     /// term.
     pub async fn exit<T: Serialize + ?Sized>(&self, other: &Pid, reason: &T) -> Result<(), Error> {
-        let reason = encode(reason)?;
-        self.cluster.reach(&other.node).await?;
-        let exit = Control::Exit {
+        let reason = encode_term(reason)?;
+        self.cluster.prepare_to_send(&other.node).await?;
+        let exit = DistMessage::Exit {
             from: self.pid.clone(),
             to: other.clone(),
         };
-        self.cluster.route(vec![Sent::new(other, exit, reason)]);
+        self.cluster
+            .route(vec![OutgoingSignal::new(other, exit, reason)]);
         Ok(())
     }
 
@@ -347,7 +360,7 @@ impl Process {
     /// Fails if the reason cannot be encoded as an Erlang term.
     #[doc(alias = "exit")]
     pub fn end<T: Serialize + ?Sized>(self, reason: &T) -> Result<(), Error> {
-        self.cluster.end(&self.pid, &encode(reason)?);
+        self.cluster.end_process(&self.pid, &encode_term(reason)?);
         Ok(())
     }
 
@@ -355,10 +368,10 @@ impl Process {
     #[doc(hidden)]
     pub async fn message(&mut self, deadline: Deadline) -> Option<Vec<u8>> {
         match self
-            .next(deadline, |event| matches!(event, Event::Message(_)))
+            .next(deadline, |event| matches!(event, InboxEvent::Message(_)))
             .await
         {
-            Some(Event::Message(message)) => Some(message),
+            Some(InboxEvent::Message(message)) => Some(message),
             _ => None,
         }
     }
@@ -369,8 +382,8 @@ impl Process {
     pub async fn next(
         &mut self,
         deadline: Deadline,
-        wanted: impl Fn(&Event) -> bool,
-    ) -> Option<Event> {
+        wanted: impl Fn(&InboxEvent) -> bool,
+    ) -> Option<InboxEvent> {
         if let Some(at) = self.held.iter().position(&wanted) {
             return self.held.remove(at);
         }
@@ -379,7 +392,7 @@ impl Process {
             if wanted(&event) {
                 return Some(event);
             }
-            if !matches!(event, Event::Spawned { .. }) {
+            if !matches!(event, InboxEvent::Spawned { .. }) {
                 self.held.push_back(event);
             }
         }
@@ -390,7 +403,7 @@ impl Process {
     pub async fn ask(
         &mut self,
         node: &Atom,
-        server: &Item,
+        server: &PidOrName,
         request: &[u8],
         timeout: Duration,
     ) -> Result<Vec<u8>, Error> {
@@ -399,30 +412,32 @@ impl Process {
         let monitor = self.watch(node, server.clone()).await?;
         let from = self.pid.clone();
         let control = match server.clone() {
-            Item::Pid(to) => Control::Send { to },
-            Item::Name(name) => Control::SendToName {
+            PidOrName::Pid(to) => DistMessage::Send { to },
+            PidOrName::Name(name) => DistMessage::SendToName {
                 from: from.clone(),
                 name,
             },
         };
-        let payload = gen_server::call(&from, &monitor, request);
-        self.cluster.route(vec![Sent {
+        let payload = gen_server::encode_call(&from, &monitor, request);
+        self.cluster.route(vec![OutgoingSignal {
             node: node.clone(),
             control,
             payload,
         }]);
-        let is_answer = |event: &Event| match event {
-            Event::Message(message) => gen_server::answer(&monitor, message).is_some(),
-            Event::Down { reference, .. } => *reference == monitor,
+        let is_answer = |event: &InboxEvent| match event {
+            InboxEvent::Message(message) => gen_server::match_reply(&monitor, message).is_some(),
+            InboxEvent::Down { reference, .. } => *reference == monitor,
             _ => false,
         };
-        let answer = self.next(Deadline::of_user(timeout), is_answer).await;
+        let answer = self
+            .next(Deadline::after_unless_debugging(timeout), is_answer)
+            .await;
         self.demonitor(&monitor);
         match answer {
-            Some(Event::Message(message)) => Ok(gen_server::answer(&monitor, &message)
+            Some(InboxEvent::Message(message)) => Ok(gen_server::match_reply(&monitor, &message)
                 .unwrap_or_default()
                 .to_vec()),
-            Some(Event::Down { reason, .. }) => {
+            Some(InboxEvent::Down { reason, .. }) => {
                 let reason = Term::decode(&reason)
                     .map_or_else(|problem| problem.to_string(), |term| term.to_string());
                 Err(failed(
@@ -432,7 +447,7 @@ impl Process {
             }
             _ => Err(failed(
                 ErrorKind::Timeout,
-                format!("no reply within {}", timeouts::display(timeout)),
+                format!("no reply within {}", timeouts::format_duration(timeout)),
             )),
         }
     }
@@ -440,12 +455,12 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        self.cluster.end(&self.pid, &atom("normal"));
+        self.cluster.end_process(&self.pid, &atom("normal"));
     }
 }
 
 /// Encodes a serde value as an Erlang term.
-pub(super) fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, Error> {
+pub(super) fn encode_term<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, Error> {
     let mut bytes = Vec::new();
     term::append(value, &mut bytes)
         .map_err(|problem| Error::new(ErrorKind::Codec, "encoding a term", problem.to_string()))?;

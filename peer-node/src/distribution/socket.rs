@@ -7,10 +7,10 @@ use tokio::net::TcpStream;
 
 /// The maximum message size, in bytes. It leaves room for a node name of 255 characters, which
 /// needs up to 1020 bytes.
-const LONGEST: usize = 2048;
+const MAX_MESSAGE_BYTES: usize = 2048;
 
 /// Reads exactly `bytes.len()` bytes. Fails if the connection closes first.
-pub(super) async fn fill(stream: &TcpStream, bytes: &mut [u8]) -> io::Result<()> {
+pub(super) async fn read_exact(stream: &TcpStream, bytes: &mut [u8]) -> io::Result<()> {
     let mut filled = 0;
     while filled < bytes.len() {
         stream.readable().await?;
@@ -24,18 +24,18 @@ pub(super) async fn fill(stream: &TcpStream, bytes: &mut [u8]) -> io::Result<()>
     Ok(())
 }
 
-pub(super) async fn read(stream: &TcpStream) -> io::Result<Vec<u8>> {
+pub(super) async fn read_message(stream: &TcpStream) -> io::Result<Vec<u8>> {
     let mut length = [0; 2];
-    fill(stream, &mut length).await?;
+    read_exact(stream, &mut length).await?;
     let length = usize::from(u16::from_be_bytes(length));
-    if length > LONGEST {
+    if length > MAX_MESSAGE_BYTES {
         return Err(io::Error::new(
             io::ErrorKind::InvalidData,
             format!("it sent a message of {length} bytes"),
         ));
     }
     let mut bytes = vec![0; length];
-    fill(stream, &mut bytes).await?;
+    read_exact(stream, &mut bytes).await?;
     Ok(bytes)
 }
 
@@ -44,7 +44,7 @@ pub(super) async fn read_to_end(stream: &TcpStream, longest: usize) -> io::Resul
     let mut bytes = Vec::new();
     let mut byte = [0];
     while bytes.len() < longest {
-        match fill(stream, &mut byte).await {
+        match read_exact(stream, &mut byte).await {
             Ok(()) => bytes.push(byte[0]),
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => break,
             Err(error) => return Err(error),
@@ -65,8 +65,8 @@ pub(super) async fn write_all(stream: &TcpStream, mut bytes: &[u8]) -> io::Resul
     Ok(())
 }
 
-/// Writes a message of at most [`LONGEST`] bytes, preceded by its length.
-pub(super) async fn write(stream: &TcpStream, message: &[u8]) -> io::Result<()> {
+/// Writes a message of at most [`MAX_MESSAGE_BYTES`] bytes, preceded by its length.
+pub(super) async fn write_message(stream: &TcpStream, message: &[u8]) -> io::Result<()> {
     let length =
         u16::try_from(message.len()).map_err(|_| io::Error::other("the name is too long"))?;
     write_all(stream, &[&length.to_be_bytes()[..], message].concat()).await

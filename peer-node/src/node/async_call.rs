@@ -9,10 +9,10 @@ use peer_base::util::mutex::Mutex;
 use tokio::runtime::Handle;
 
 use crate::diag::panic::{self, RemotePanic};
-use crate::node::awaits;
+use crate::node::await_location;
 use crate::protocol::registry::CallResult;
 
-pub(super) type Future = Pin<Box<dyn std::future::Future<Output = CallResult> + Send>>;
+pub(super) type BoxedCallFuture = Pin<Box<dyn std::future::Future<Output = CallResult> + Send>>;
 /// The result of a called function, or its panic.
 pub(super) type ResultOrPanic = Result<CallResult, RemotePanic>;
 
@@ -24,7 +24,7 @@ pub(super) struct AsyncCall {
 
 struct AsyncCallState {
     /// The future of the call, or `None` once it has finished.
-    future: Option<Future>,
+    future: Option<BoxedCallFuture>,
     /// Holds the outcome if the future finished during the extra poll in `place`, which runs on
     /// another thread.
     outcome: Option<ResultOrPanic>,
@@ -33,17 +33,17 @@ struct AsyncCallState {
 }
 
 /// A callback that describes where a test body is currently waiting.
-type FindPlace = Box<dyn Fn() -> Option<String> + Send + Sync>;
+type AwaitLocator = Box<dyn Fn() -> Option<String> + Send + Sync>;
 
 /// Set if this node is a rank, that is, one of several nodes that run the same test body. Holds the
 /// path of the test function, and a callback that finds where the body is waiting.
-pub static RANK: OnceLock<(String, FindPlace)> = OnceLock::new();
+pub static RANK_BODY: OnceLock<(String, AwaitLocator)> = OnceLock::new();
 
 /// All async calls that are in progress.
-static RUNNING: Mutex<Vec<Weak<AsyncCall>>> = Mutex::new(Vec::new());
+static RUNNING_CALLS: Mutex<Vec<Weak<AsyncCall>>> = Mutex::new(Vec::new());
 
 impl AsyncCall {
-    pub(super) fn new(name: String, future: Future) -> Arc<Self> {
+    pub(super) fn new(name: String, future: BoxedCallFuture) -> Arc<Self> {
         let state = AsyncCallState {
             future: Some(future),
             outcome: None,
@@ -53,7 +53,7 @@ impl AsyncCall {
             name,
             state: Mutex::new(state),
         });
-        let mut running = RUNNING.lock();
+        let mut running = RUNNING_CALLS.lock();
         if running.len() == running.capacity() {
             running.retain(|call| call.strong_count() > 0);
         }
@@ -74,15 +74,17 @@ impl AsyncCall {
             Some(waker) => waker.clone_from(cx.waker()),
             none => *none = Some(cx.waker().clone()),
         }
-        poll(&mut state.future, cx)
+        poll_catching_panic(&mut state.future, cx)
     }
 
     /// Describes where the function is waiting. Returns `None` if the function is being polled
     /// right now.
-    fn place(&self) -> Option<String> {
+    fn await_location(&self) -> Option<String> {
         let mut state = self.state.try_lock()?;
         let waker = state.waker.clone()?;
-        let (polled, clones) = awaits::poll_again(&waker, |cx| poll(&mut state.future, cx));
+        let (polled, clones) = await_location::poll_capturing_stacks(&waker, |cx| {
+            poll_catching_panic(&mut state.future, cx)
+        });
         if let Poll::Ready(outcome) = polled {
             // The future was ready, although nothing had woken its task. Store the outcome, and
             // wake the task.
@@ -93,11 +95,14 @@ impl AsyncCall {
         // Release the lock first: resolving function names is slow, and the function may be woken
         // meanwhile.
         drop(state);
-        clones.trace().map(|trace| trace.path())
+        clones.trace().map(|trace| trace.format_with_callers())
     }
 }
 
-fn poll(future: &mut Option<Future>, cx: &mut Context<'_>) -> Poll<ResultOrPanic> {
+fn poll_catching_panic(
+    future: &mut Option<BoxedCallFuture>,
+    cx: &mut Context<'_>,
+) -> Poll<ResultOrPanic> {
     let polled = catch_unwind(AssertUnwindSafe(|| {
         let poll = future
             .as_mut()
@@ -112,21 +117,27 @@ fn poll(future: &mut Option<Future>, cx: &mut Context<'_>) -> Poll<ResultOrPanic
     match polled {
         Ok(poll) => poll.map(Ok),
         Err(payload) => {
-            panic::quietly(|| *future = None);
-            Poll::Ready(Err(panic::caught(payload)))
+            panic::ignore_drop_panic(|| *future = None);
+            Poll::Ready(Err(panic::from_payload(payload)))
         }
     }
 }
 
 /// Returns the name of each waiting async function, and where it waits. `runtime` is the runtime
 /// that runs these functions.
-pub(super) fn places(runtime: &Handle) -> Vec<(String, String)> {
+pub(super) fn await_locations(runtime: &Handle) -> Vec<(String, String)> {
     let _entered = runtime.enter();
-    let running: Vec<_> = RUNNING.lock().iter().filter_map(Weak::upgrade).collect();
+    let running: Vec<_> = RUNNING_CALLS
+        .lock()
+        .iter()
+        .filter_map(Weak::upgrade)
+        .collect();
     let running = running
         .iter()
-        .map(|call| (call.name.as_str(), call.place()));
-    let rank = RANK.get().map(|(name, place)| (name.as_str(), place()));
+        .map(|call| (call.name.as_str(), call.await_location()));
+    let rank = RANK_BODY
+        .get()
+        .map(|(name, place)| (name.as_str(), place()));
     running
         .chain(rank)
         .filter_map(|(name, place)| Some((name.to_owned(), place?)))

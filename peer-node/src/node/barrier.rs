@@ -6,11 +6,13 @@ use std::sync::Arc;
 use peer_base::util::mutex::Mutex;
 
 use super::{extension, runtime};
-use crate::api::barrier::{AnswerFn, Arrival, Barrier, BarrierGate, BarrierOutcome, Who};
+use crate::api::barrier::{
+    Barrier, BarrierArrival, BarrierCallback, BarrierGate, BarrierOutcome, BarrierParticipant,
+};
 use crate::protocol::wire::message::ToOrigin;
 
 /// The pending barrier waits of this process, each with its arrival id.
-static WAITING: Mutex<Vec<(u64, AnswerFn)>> = Mutex::new(Vec::new());
+static PENDING_ARRIVALS: Mutex<Vec<(u64, BarrierCallback)>> = Mutex::new(Vec::new());
 
 /// Waits at the barrier `name` until all participants have arrived. In an origin, this function
 /// waits for all of the origin's nodes. In a node, it waits for the origin, and for the other nodes
@@ -48,24 +50,24 @@ static WAITING: Mutex<Vec<(u64, AnswerFn)>> = Mutex::new(Vec::new());
 /// }
 /// ```
 pub fn barrier(name: &str) -> Barrier {
-    let origin = runtime::get().map(|_| Arc::new(Up) as Arc<dyn BarrierGate>);
+    let origin = runtime::get().map(|_| Arc::new(OriginBarrierGate) as Arc<dyn BarrierGate>);
     Barrier::new(name, extension::get().barrier_gate(name, origin))
 }
 
-struct Up;
+struct OriginBarrierGate;
 
-impl BarrierGate for Up {
-    fn arrive(&self, _: Who, arrival: Arrival) {
-        let Arrival {
+impl BarrierGate for OriginBarrierGate {
+    fn arrive(&self, _: BarrierParticipant, arrival: BarrierArrival) {
+        let BarrierArrival {
             id,
             name,
             members,
             timeout,
-            answer,
+            on_outcome: answer,
         } = arrival;
         let Some(node) = runtime::get() else { return };
         // Register the callback before sending the arrival, because the answer may come at once.
-        WAITING.lock().push((id, answer));
+        PENDING_ARRIVALS.lock().push((id, answer));
         node.send(
             &ToOrigin::Arrive {
                 id,
@@ -77,24 +79,24 @@ impl BarrierGate for Up {
         );
     }
 
-    fn withdraw(&self, _: &Who, id: u64) {
+    fn withdraw(&self, _: &BarrierParticipant, id: u64) {
         if let Some(node) = runtime::get()
-            && take(id).is_some()
+            && take_callback(id).is_some()
         {
             node.send(&ToOrigin::Withdraw { id }, &[]);
         }
     }
 }
 
-fn take(id: u64) -> Option<AnswerFn> {
-    let mut waiting = WAITING.lock();
+fn take_callback(id: u64) -> Option<BarrierCallback> {
+    let mut waiting = PENDING_ARRIVALS.lock();
     let index = waiting.iter().position(|(own, _)| *own == id)?;
     Some(waiting.swap_remove(index).1)
 }
 
-pub(super) fn answered(id: u64, verdict: BarrierOutcome) {
+pub(super) fn deliver_outcome(id: u64, verdict: BarrierOutcome) {
     // `take` returns `None` if this node has already stopped waiting at the barrier.
-    if let Some(answer) = take(id) {
+    if let Some(answer) = take_callback(id) {
         answer(verdict);
     }
 }

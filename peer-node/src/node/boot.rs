@@ -9,45 +9,47 @@ use std::time::{Duration, Instant};
 
 use peer_base::os::{self, processes};
 use peer_base::util::mutex::Mutex;
-use peer_base::util::timeouts::{self, Deadline, HEARTBEATS_MISSED, LOOK_AGAIN, debugged};
+use peer_base::util::timeouts::{
+    self, CONDITION_POLL_INTERVAL, Deadline, MAX_MISSED_HEARTBEATS, debugged_node,
+};
 use peer_base::util::{name, setting};
 
 use super::erlang_origin::ErlangOrigin;
 use super::runtime::NodeRuntime;
 use super::{descriptors, halt, input, tunnel};
-use crate::protocol::link::blocking::{self, Incoming, Outgoing};
-use crate::protocol::wire::frame::Stream;
-use crate::protocol::wire::message::{self, BootSpec, Connect, ToOrigin, ToPeer};
-use crate::protocol::wire::{FRAME_LIMIT, MAGIC, PROTOCOL};
+use crate::protocol::link::blocking::{self, ControlReader, ControlWriter};
+use crate::protocol::wire::frame::FrameStream;
+use crate::protocol::wire::message::{self, BootSpec, ControlTransport, ToOrigin, ToPeer};
+use crate::protocol::wire::{DEFAULT_FRAME_LIMIT, MAGIC, PROTOCOL_VERSION};
 
 /// How long a node tries to connect to the origin's TCP port.
-const CONNECT: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A node that has read its boot specification and set up its file descriptors, but has not yet
 /// sent `Hello` to the origin.
-pub struct Prepared {
+pub struct PreparedNode {
     pub(super) spec: BootSpec,
     pub(super) args: Vec<OsString>,
-    pub(super) incoming: Incoming,
+    pub(super) incoming: ControlReader,
     /// The original standard output, if the control connection uses it for protocol frames.
-    pub(super) frames: Option<OwnedFd>,
-    pub(super) input: input::Feeder,
+    pub(super) frame_output: Option<OwnedFd>,
+    pub(super) input: input::StdinFeeder,
     /// Set if the origin is an Erlang node.
     pub(super) erlang: Option<ErlangOrigin>,
 }
 
 /// Holds the prepared node if this process also runs its own main. The value is stored before main
 /// runs, and `enter` takes it.
-pub(super) static PREPARED: Mutex<Option<Prepared>> = Mutex::new(None);
+pub(super) static PREPARED_NODE: Mutex<Option<PreparedNode>> = Mutex::new(None);
 
 /// Reads the boot specification, and sets up the file descriptors. `args` are the command-line
 /// arguments that follow the argument that marks this process as a node.
 ///
 /// This function runs before main, because main could otherwise print into the control connection.
 /// If the process cannot become a node, this function prints the reason and exits.
-pub(crate) fn prepare(args: Vec<OsString>) -> Prepared {
-    begun();
-    halt::find_keeper();
+pub(crate) fn prepare(args: Vec<OsString>) -> PreparedNode {
+    boot_start_time();
+    halt::detect_keeper();
     match try_prepare(args) {
         Ok(prepared) => {
             wait_for_debugger(prepared.name());
@@ -60,7 +62,7 @@ pub(crate) fn prepare(args: Vec<OsString>) -> Prepared {
 /// Waits for a debugger if this node's name contains the value of `PEER_DEBUG`. Runs before main,
 /// so that the debugger can set breakpoints.
 fn wait_for_debugger(name: &str) {
-    if !debugged().is_some_and(|part| name.contains(part)) {
+    if !debugged_node().is_some_and(|part| name.contains(part)) {
         return;
     }
     let debugger = os::allow_debugger();
@@ -74,7 +76,7 @@ fn wait_for_debugger(name: &str) {
     // (the helper process that supervises this node) ends this process.
     while !processes::is_debugged() {
         // Poll, because no event signals that a debugger has attached.
-        std::thread::park_timeout(LOOK_AGAIN);
+        std::thread::park_timeout(CONDITION_POLL_INTERVAL);
     }
 }
 
@@ -92,20 +94,20 @@ pub(super) fn fail(why: &str) -> ! {
     std::process::exit(1)
 }
 
-fn try_prepare(args: Vec<OsString>) -> io::Result<Prepared> {
-    descriptors::keep_console()?;
-    let mut incoming = Incoming {
-        fd: descriptors::take_input()?,
-        stream: Stream::frames(FRAME_LIMIT),
+fn try_prepare(args: Vec<OsString>) -> io::Result<PreparedNode> {
+    descriptors::save_console()?;
+    let mut incoming = ControlReader {
+        fd: descriptors::dup_stdin()?,
+        stream: FrameStream::frames(DEFAULT_FRAME_LIMIT),
     };
-    let frame = incoming.frame().ok_or_else(|| {
+    let frame = incoming.read_frame().ok_or_else(|| {
         io::Error::other(
             "there is no boot specification on standard input (a node reads its settings \
             from there); start nodes with `peer::start`",
         )
     })?;
     let spec = match message::decode::<ToPeer<'_>>(&frame) {
-        Ok((ToPeer::Boot(spec), _)) if spec.protocol == PROTOCOL => spec,
+        Ok((ToPeer::Boot(spec), _)) if spec.protocol == PROTOCOL_VERSION => spec,
         _ => {
             return Err(io::Error::other(
                 "the boot specification is from another version of `peer`; rebuild the node and \
@@ -113,77 +115,78 @@ fn try_prepare(args: Vec<OsString>) -> io::Result<Prepared> {
             ));
         }
     };
-    debug(&spec, "read the boot specification");
-    let frames = match spec.connect {
-        Connect::StandardIo => Some(descriptors::take_output()?),
+    log_boot_step(&spec, "read the boot specification");
+    let frames = match spec.transport {
+        ControlTransport::StandardIo => Some(descriptors::take_stdout()?),
         _ => None,
     };
-    let input = match spec.terminal {
+    let input = match spec.terminal_pid {
         Some(pid) => {
-            descriptors::share_input(pid)?;
-            input::Feeder::closed()
+            descriptors::share_terminal_stdin(pid)?;
+            input::StdinFeeder::closed()
         }
-        None if spec.input => input::Feeder::open(descriptors::feed_input()?),
+        None if spec.has_input => input::StdinFeeder::open(descriptors::redirect_stdin_to_pipe()?),
         None => {
-            descriptors::empty_input()?;
-            input::Feeder::closed()
+            descriptors::redirect_stdin_to_null()?;
+            input::StdinFeeder::closed()
         }
     };
     incoming.stream.set_limit(spec.frame_limit as usize);
-    Ok(Prepared {
+    Ok(PreparedNode {
         spec,
         args,
         incoming,
-        frames,
+        frame_output: frames,
         input,
         erlang: None,
     })
 }
 
-impl Prepared {
+impl PreparedNode {
     pub fn name(&self) -> &str {
         &self.spec.name
     }
 
     /// Connects to the origin, and sends the `Hello` message. A control connection over standard
     /// I/O is already open.
-    pub(super) fn connect(self) -> io::Result<(NodeRuntime, Incoming)> {
+    pub(super) fn connect(self) -> io::Result<(NodeRuntime, ControlReader)> {
         let Self {
             spec,
             args,
             mut incoming,
-            frames,
+            frame_output: frames,
             input,
             erlang,
         } = self;
         let own_host = if spec.longnames {
-            name::full_host()
+            name::full_host_name()
         } else {
-            name::short_host()
+            name::short_host_name()
         };
         let host = spec.host.clone().unwrap_or_else(|| own_host.clone());
         let hello = ToOrigin::Hello {
-            protocol: PROTOCOL,
+            protocol: PROTOCOL_VERSION,
             token: spec.token,
             build: os::build_id(),
             os_pid: std::process::id(),
             host: &own_host,
-            home: crate::api::mailbox::home(),
+            home: crate::api::mailbox::own_home_id(),
         };
-        let hello = [MAGIC, &*message::small(&hello)].concat();
-        let out = match (&spec.connect, frames) {
-            (Connect::StandardIo, Some(frames)) => frames,
+        let hello = [MAGIC, &*message::to_frame(&hello)].concat();
+        let out = match (&spec.transport, frames) {
+            (ControlTransport::StandardIo, Some(frames)) => frames,
             (
-                Connect::Tcp {
+                ControlTransport::Tcp {
                     addresses,
                     heartbeat,
                 },
                 _,
             ) => {
-                let silence = heartbeat.then(|| timeouts::heartbeat() * HEARTBEATS_MISSED);
+                let silence =
+                    heartbeat.then(|| timeouts::heartbeat_interval() * MAX_MISSED_HEARTBEATS);
                 let (read, write) = blocking::connect(
                     addresses,
-                    Deadline::after(setting::extended(CONNECT)),
+                    Deadline::after(setting::extend_limit(CONNECT_TIMEOUT)),
                     silence,
                 )
                 .map_err(|error| {
@@ -195,15 +198,15 @@ impl Prepared {
                         ),
                     )
                 })?;
-                incoming = Incoming {
-                    fd: descriptors::set_aside(read)?,
-                    stream: Stream::frames(spec.frame_limit as usize),
+                incoming = ControlReader {
+                    fd: descriptors::dup_to_high_fd(read)?,
+                    stream: FrameStream::frames(spec.frame_limit as usize),
                 };
-                debug(&spec, "connected");
-                descriptors::set_aside(write)?
+                log_boot_step(&spec, "connected");
+                descriptors::dup_to_high_fd(write)?
             }
             (
-                Connect::Distribution {
+                ControlTransport::Distribution {
                     origin,
                     cookie,
                     epmd_port,
@@ -214,25 +217,25 @@ impl Prepared {
                 incoming.fd = read;
                 write
             }
-            (Connect::StandardIo, None) => {
+            (ControlTransport::StandardIo, None) => {
                 return Err(io::Error::other("cannot redirect standard output"));
             }
         };
-        let out = Outgoing::new(out, halt::connection_lost);
+        let out = ControlWriter::new(out, halt::connection_lost);
         if let Some(erlang) = &erlang {
-            erlang.join(halt::connection_lost)?;
-            if matches!(spec.connect, Connect::Tcp { .. }) {
-                incoming.stream = erlang.stream();
+            erlang.join_cluster(halt::connection_lost)?;
+            if matches!(spec.transport, ControlTransport::Tcp { .. }) {
+                incoming.stream = erlang.new_frame_stream();
             }
-            erlang.translate(&out);
+            erlang.install_encoder(&out);
         } else {
             // Only a Rust origin gets the `Hello` message. An Erlang origin does not expect it.
-            out.hold(|queue| queue.extend_from_slice(&hello));
+            out.enqueue(|queue| queue.extend_from_slice(&hello));
             out.flush();
         }
-        debug(&spec, "hello said");
+        log_boot_step(&spec, "hello said");
         let name = format!("{}@{host}", spec.name);
-        name::give(&name);
+        name::set_node_name(&name);
         let node = NodeRuntime {
             spec,
             name,
@@ -246,14 +249,14 @@ impl Prepared {
     }
 }
 
-fn begun() -> Instant {
+fn boot_start_time() -> Instant {
     static BEGUN: OnceLock<Instant> = OnceLock::new();
     *BEGUN.get_or_init(Instant::now)
 }
 
-fn debug(spec: &BootSpec, step: &str) {
+fn log_boot_step(spec: &BootSpec, step: &str) {
     if spec.debug {
-        let ms = begun().elapsed().as_secs_f64() * 1e3;
+        let ms = boot_start_time().elapsed().as_secs_f64() * 1e3;
         // Fails if the console is closed.
         let _ = writeln!(io::stderr(), "[peer] boot +{ms:.2}ms in the node: {step}");
     }

@@ -15,26 +15,26 @@ use peer_base::os;
 use rustix::stdio;
 
 /// The first descriptor number after standard input, output and error.
-const FIRST_FREE: i32 = 3;
+const FIRST_NON_STDIO_FD: i32 = 3;
 /// The node moves its own descriptors to this number or higher, if it can. A server may close all
 /// descriptors and then open files, which get the lowest numbers. If the node used low numbers, it
 /// would then write protocol frames into those files.
-const ASIDE: i32 = 200;
+const FIRST_HIGH_FD: i32 = 200;
 
 /// A duplicate of the console descriptor, made before main. It is also used to detect whether the
 /// server has closed the node's descriptors.
 static CONSOLE: OnceLock<OwnedFd> = OnceLock::new();
 
 /// Copies a descriptor to a number that the server is unlikely to use.
-pub(super) fn set_aside(fd: impl AsFd) -> io::Result<OwnedFd> {
+pub(super) fn dup_to_high_fd(fd: impl AsFd) -> io::Result<OwnedFd> {
     let copy = |lowest| rustix::io::fcntl_dupfd_cloexec(&fd, lowest);
-    // Fall back to a low number, because `ulimit -n` may be below `ASIDE`.
-    Ok(copy(ASIDE).or_else(|_| copy(FIRST_FREE))?)
+    // Fall back to a low number, because `ulimit -n` may be below `FIRST_HIGH_FD`.
+    Ok(copy(FIRST_HIGH_FD).or_else(|_| copy(FIRST_NON_STDIO_FD))?)
 }
 
 /// Copies standard error before the server can redirect it.
-pub(super) fn keep_console() -> io::Result<()> {
-    let console = set_aside(stdio::stderr())?;
+pub(super) fn save_console() -> io::Result<()> {
+    let console = dup_to_high_fd(stdio::stderr())?;
     CONSOLE.get_or_init(|| console);
     Ok(())
 }
@@ -50,34 +50,34 @@ pub(super) fn are_closed() -> bool {
 }
 
 /// Copies standard input, which carries the boot specification, to another descriptor.
-pub(super) fn take_input() -> io::Result<OwnedFd> {
-    set_aside(stdio::stdin())
+pub(super) fn dup_stdin() -> io::Result<OwnedFd> {
+    dup_to_high_fd(stdio::stdin())
 }
 
 /// Duplicates standard output for use by protocol frames, and then redirects standard output to the
 /// console.
-pub(super) fn take_output() -> io::Result<OwnedFd> {
-    let frames = set_aside(stdio::stdout())?;
+pub(super) fn take_stdout() -> io::Result<OwnedFd> {
+    let frames = dup_to_high_fd(stdio::stdout())?;
     stdio::dup2_stdout(stdio::stderr())?;
     Ok(frames)
 }
 
 /// Replaces standard input with a pipe, and returns the write end. Once the write end is dropped,
 /// reads return end-of-file.
-pub(super) fn feed_input() -> io::Result<OwnedFd> {
+pub(super) fn redirect_stdin_to_pipe() -> io::Result<OwnedFd> {
     let (read, write) = io::pipe()?;
     stdio::dup2_stdin(&read)?;
-    set_aside(write)
+    dup_to_high_fd(write)
 }
 
 /// Replaces standard input with the standard input of process `pid` if that is a terminal, and with
 /// `/dev/null` otherwise.
-pub(super) fn share_input(pid: u32) -> io::Result<()> {
+pub(super) fn share_terminal_stdin(pid: u32) -> io::Result<()> {
     let input = OpenOptions::new()
         .read(true)
         .write(true)
         .custom_flags(rustix::fs::OFlags::NOCTTY.bits().cast_signed())
-        .open(os::input_of_origin(pid))
+        .open(os::origin_stdin_path(pid))
         .and_then(|file| {
             if file.is_terminal() {
                 Ok(file)
@@ -93,12 +93,12 @@ pub(super) fn share_input(pid: u32) -> io::Result<()> {
 
 /// Copies standard error.
 #[cfg(feature = "erlang")]
-pub(super) fn copy_errors() -> io::Result<OwnedFd> {
-    set_aside(stdio::stderr())
+pub(super) fn dup_stderr() -> io::Result<OwnedFd> {
+    dup_to_high_fd(stdio::stderr())
 }
 
 /// Replaces standard input with `/dev/null`.
-pub(super) fn empty_input() -> io::Result<()> {
+pub(super) fn redirect_stdin_to_null() -> io::Result<()> {
     Ok(stdio::dup2_stdin(File::open("/dev/null")?)?)
 }
 
@@ -106,9 +106,11 @@ pub(super) fn empty_input() -> io::Result<()> {
 /// is a duplicate of the original standard output, or `None` unless `carries_frames` is set. The
 /// second is the read end of the pipe.
 #[cfg(feature = "erlang")]
-pub(super) fn own_console(carries_frames: bool) -> io::Result<(Option<OwnedFd>, OwnedFd)> {
+pub(super) fn redirect_output_to_pipe(
+    carries_frames: bool,
+) -> io::Result<(Option<OwnedFd>, OwnedFd)> {
     let frames = if carries_frames {
-        Some(set_aside(stdio::stdout())?)
+        Some(dup_to_high_fd(stdio::stdout())?)
     } else {
         None
     };

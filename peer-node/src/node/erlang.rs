@@ -9,24 +9,24 @@ use std::io;
 use std::sync::Arc;
 
 use peer_base::os::processes;
-use peer_base::os::{self, Start};
+use peer_base::os::{self, BeforeMain};
 use peer_base::util::io_thread;
 use peer_base::util::setting;
-use peer_base::util::timeouts::{Deadline, LAST_WORDS};
+use peer_base::util::timeouts::{Deadline, HALT_FLUSH_TIMEOUT};
 
-use super::boot::{self, Prepared};
-use super::erlang_origin::settings::Settings;
-use super::erlang_origin::{ErlangOrigin, Joins, console};
+use super::boot::{self, PreparedNode};
+use super::erlang_origin::settings::ErlSettings;
+use super::erlang_origin::{ErlangOrigin, PendingJoin, console};
 use super::runtime::{self, NodeRuntime};
 use super::{descriptors, halt, input, tunnel};
-use crate::api::mailbox::Target;
+use crate::api::mailbox::MessageTarget;
 use crate::diag::panic;
 use crate::distribution;
-use crate::protocol::erlang::packets::Packets;
-use crate::protocol::erlang::wire::Framing;
-use crate::protocol::link::blocking::Incoming;
-use crate::protocol::wire::message::{BootSpec, Connect, ToPeer};
-use crate::protocol::wire::{FRAME_LIMIT, PROTOCOL};
+use crate::protocol::erlang::term_socket::TermSocket;
+use crate::protocol::erlang::wire::OtpFraming;
+use crate::protocol::link::blocking::ControlReader;
+use crate::protocol::wire::message::{BootSpec, ControlTransport, ToPeer};
+use crate::protocol::wire::{DEFAULT_FRAME_LIMIT, PROTOCOL_VERSION};
 use crate::term::{Pid, Term};
 
 mod arguments;
@@ -34,16 +34,16 @@ mod built_in;
 mod call;
 mod exception;
 
-use arguments::CommandLine;
+use arguments::OtpCommandLine;
 pub(super) use call::run;
 pub use exception::raise;
 
 /// The environment variable that declares that an Erlang node started this process. It is needed if
 /// the Erlang node is not an ancestor of this process, for example when the process is started
 /// through `ssh` or `docker`.
-const PARENT: &str = "PEER_OTP";
+const OTP_PARENT_VARIABLE: &str = "PEER_OTP";
 /// The helper program through which an Erlang node starts operating system processes.
-const STARTER: &str = "erl_child_setup";
+const ERL_SPAWN_HELPER: &str = "erl_child_setup";
 
 /// Returns the node that represents this process in its origin's cluster, or `None` if the process
 /// is in no cluster. A process is in a cluster if it is a named peer of an Erlang origin, or if it
@@ -63,14 +63,14 @@ pub fn own_node() -> Option<Arc<distribution::Node>> {
 
 /// Lets the other nodes of any cluster that this process joins call its remote functions.
 pub(crate) fn offer_functions() {
-    distribution::serve(call::Served);
+    distribution::set_rpc_handler(call::ServedFunctions);
 }
 
 /// Relays the console to an Erlang origin, until the process ends.
 pub(super) fn relay_console(node: &'static NodeRuntime) {
     if let Some(erlang) = &node.erlang {
-        erlang.console.relay(&node.out);
-        os::at_exit_with(finish);
+        erlang.console.spawn_relay(&node.out);
+        os::at_exit_with_status(flush_and_dump_at_exit);
     }
 }
 
@@ -80,13 +80,13 @@ pub(super) fn intercept(node: &NodeRuntime, message: &ToPeer<'_>, payload: &[u8]
     match (message, &node.erlang) {
         (
             ToPeer::Message {
-                to: Target::Term(Term::Pid(to)),
+                to: MessageTarget::Term(Term::Pid(to)),
                 ..
             },
             _,
         ) => forward(to, payload),
         (ToPeer::IoReply, Some(erlang)) => {
-            erlang.console.answered(payload);
+            erlang.console.handle_io_reply(payload);
             true
         }
         _ => false,
@@ -104,8 +104,8 @@ fn forward(to: &Pid, message: &[u8]) -> bool {
 
 /// An exit handler. If the process exits before main has called `enter`, this handler copies the
 /// output that the process has printed so far to the original standard error.
-extern "C" fn show_unentered() {
-    if let Some(erlang) = boot::PREPARED
+extern "C" fn show_output_if_not_entered() {
+    if let Some(erlang) = boot::PREPARED_NODE
         .lock()
         .take()
         .and_then(|prepared| prepared.erlang)
@@ -116,37 +116,37 @@ extern "C" fn show_unentered() {
 
 /// An exit handler that prints the remaining output, and writes a crash dump if the process has
 /// panicked.
-extern "C" fn finish(status: c_int, _: *mut c_void) {
-    if status == halt::PANICKED
-        && let Some(file) = std::env::var_os(console::DUMP)
+extern "C" fn flush_and_dump_at_exit(status: c_int, _: *mut c_void) {
+    if status == halt::PANIC_EXIT_STATUS
+        && let Some(file) = std::env::var_os(console::CRASH_DUMP_VARIABLE)
     {
-        let why = panic::last().unwrap_or_default();
+        let why = panic::describe_last().unwrap_or_default();
         // A failed write is ignored, because the console still shows the panic.
         let _ = std::fs::write(file, format!("=erl_crash_dump:0.5\nSlogan: {why}\n"));
     }
     if let Some(node) = runtime::get()
         && let Some(erlang) = &node.erlang
     {
-        erlang.console.print(&node.out);
-        node.out.finish(&[], Deadline::after(LAST_WORDS));
+        erlang.console.queue_output(&node.out);
+        node.out.finish(&[], Deadline::after(HALT_FLUSH_TIMEOUT));
     }
 }
 
 /// Prepares a node if an Erlang node has started this process as its peer. Runs before main.
-pub fn prepare(args: &[OsString], start: &Start) -> Option<Prepared> {
-    let found = CommandLine::find(args)?;
+pub fn prepare(args: &[OsString], start: &BeforeMain) -> Option<PreparedNode> {
+    let found = OtpCommandLine::parse(args)?;
     if !is_child_of_erlang() {
         return None;
     }
-    halt::find_keeper();
-    os::at_exit(show_unentered);
+    halt::detect_keeper();
+    os::at_exit(show_output_if_not_entered);
     // Hide the `erl` flags, so that main sees only the program's own arguments.
-    for at in found.consumed.iter().rev() {
-        start.hide(*at);
+    for at in found.erl_arg_positions.iter().rev() {
+        start.hide_argument(*at);
     }
-    let settings = Settings::read(found.flags.clone())
+    let settings = ErlSettings::read(found.flags.clone())
         .unwrap_or_else(|problem| boot::fail(&problem.to_string()));
-    for values in settings.all("-env") {
+    for values in settings.occurrences("-env") {
         if let [name, value, ..] = values {
             os::set_variable(start, name.as_ref(), value.as_ref());
         }
@@ -159,44 +159,44 @@ pub fn prepare(args: &[OsString], start: &Start) -> Option<Prepared> {
 fn is_child_of_erlang() -> bool {
     let mut parent = Some(std::os::unix::process::parent_id());
     while let Some(pid) = parent.filter(|pid| *pid > 1) {
-        if processes::name(pid) == STARTER {
+        if processes::name(pid) == ERL_SPAWN_HELPER {
             return true;
         }
-        parent = processes::Seen::read(pid).map(|seen| seen.parent);
+        parent = processes::ProcessTableEntry::read(pid).map(|seen| seen.parent);
     }
-    setting::variable(PARENT, setting::switch)
+    setting::parse_variable(OTP_PARENT_VARIABLE, setting::parse_switch)
         .unwrap_or_else(|problem| boot::fail(&problem.to_string()))
         == Some(true)
 }
 
-fn try_prepare(arguments: CommandLine, settings: Settings) -> io::Result<Prepared> {
-    let CommandLine {
+fn try_prepare(arguments: OtpCommandLine, settings: ErlSettings) -> io::Result<PreparedNode> {
+    let OtpCommandLine {
         connect,
         args,
-        control,
+        control_pid: control,
         ..
     } = arguments;
     let full_name = settings
-        .name(control.as_ref().map(|origin| origin.node.as_str()))
+        .node_name(control.as_ref().map(|origin| origin.node.as_str()))
         .map_err(io::Error::other)?;
-    let mut stdin = descriptors::take_input()?;
-    descriptors::empty_input()?;
-    let errors = descriptors::copy_errors()?;
-    let is_standard_io = connect == Connect::StandardIo && control.is_none();
-    let (mut frames, console) = descriptors::own_console(is_standard_io)?;
+    let mut stdin = descriptors::dup_stdin()?;
+    descriptors::redirect_stdin_to_null()?;
+    let errors = descriptors::dup_stderr()?;
+    let is_standard_io = connect == ControlTransport::StandardIo && control.is_none();
+    let (mut frames, console) = descriptors::redirect_output_to_pipe(is_standard_io)?;
     let framing = if is_standard_io {
-        Framing::Characters
+        OtpFraming::Characters
     } else {
-        Framing::Length
+        OtpFraming::LengthPrefixed
     };
-    if settings.has("-init_debug") {
+    if settings.has_flag("-init_debug") {
         // Print the same first line as `erl -init_debug`. The write fails only if the console is
         // closed.
         let _ = io::Write::write_all(&mut io::stdout(), b"{progress,preloaded}\n");
     }
     let control = match control {
         Some(origin) => {
-            let (node, other) = Packets::pair()?;
+            let (node, other) = TermSocket::pair()?;
             stdin = node.try_clone()?;
             frames = Some(node);
             Some((origin, other))
@@ -212,35 +212,35 @@ fn try_prepare(arguments: CommandLine, settings: Settings) -> io::Result<Prepare
         framing,
         console,
         settings,
-        full_name.map(|name| Joins { name, control }),
+        full_name.map(|name| PendingJoin { name, control }),
         errors,
     )?;
-    let incoming = Incoming {
+    let incoming = ControlReader {
         fd: stdin,
-        stream: erlang.stream(),
+        stream: erlang.new_frame_stream(),
     };
     let spec = BootSpec {
-        protocol: PROTOCOL,
+        protocol: PROTOCOL_VERSION,
         longnames: false,
         name,
         host,
         origin: String::new(),
         token: [0; 32],
-        connect,
+        transport: connect,
         build: 0,
-        frame_limit: u32::try_from(FRAME_LIMIT).unwrap_or(u32::MAX),
-        terminal: None,
-        input: false,
-        is_watched: false,
+        frame_limit: u32::try_from(DEFAULT_FRAME_LIMIT).unwrap_or(u32::MAX),
+        terminal_pid: None,
+        has_input: false,
+        announces_crashes: false,
         debug: false,
         directory: None,
     };
-    Ok(Prepared {
+    Ok(PreparedNode {
         spec,
         args,
         incoming,
-        frames,
-        input: input::Feeder::closed(),
+        frame_output: frames,
+        input: input::StdinFeeder::closed(),
         erlang: Some(erlang),
     })
 }

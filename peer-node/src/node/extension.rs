@@ -11,36 +11,36 @@ use std::ffi::OsString;
 use std::io::{self, Write};
 use std::sync::Arc;
 
-pub use peer_base::diag::NOTE;
-use peer_base::diag::trace::Trace;
-use peer_base::diag::{backtrace, place};
-use peer_base::os::Start;
+pub use peer_base::diag::CONSOLE_PREFIX;
+use peer_base::diag::trace::UserTrace;
+use peer_base::diag::{backtrace, user_frames};
+use peer_base::os::BeforeMain;
 
 use crate::api::barrier::BarrierGate;
-use crate::api::mailbox::{DeliveryProblem, Mailboxes, Message};
-use crate::diag::error::{Break, Error, ErrorKind};
+use crate::api::mailbox::{DeliveryProblem, MailboxMessage, Mailboxes};
+use crate::diag::error::{BarrierBreakCause, Error, ErrorKind};
 
 /// A closure that owns a captured stack. Calling the closure looks up the source locations of the
 /// user's frames, which is slow.
-pub type CapturedStack = Box<dyn FnOnce() -> Option<Trace> + Send>;
+pub type CapturedStack = Box<dyn FnOnce() -> Option<UserTrace> + Send>;
 
 /// Holds the extension, if this executable links one.
 #[linkme::distributed_slice]
-pub static PEER_EXTENSIONS: [&'static dyn Extension];
+pub static PEER_EXTENSIONS: [&'static dyn ProcessExtension];
 
 /// The behaviour that differs between a plain server and a process that can also start peers.
-pub trait Extension: Sync {
+pub trait ProcessExtension: Sync {
     /// Runs before `main`, and before the process becomes a node. Returns whether this executable
     /// contains tests.
     ///
     /// If the process was started as a helper of this library, such as the keeper that supervises a
     /// peer, this method never returns.
-    fn before_main(&self, _start: &Start, _args: &[OsString]) -> bool {
+    fn before_main(&self, _start: &BeforeMain, _args: &[OsString]) -> bool {
         false
     }
 
     /// Runs before `main` in a process that does not become a node.
-    fn before_main_of_origin(&self, _start: &Start, _args: &[OsString], _has_tests: bool) {}
+    fn before_main_of_origin(&self, _start: &BeforeMain, _args: &[OsString], _has_tests: bool) {}
 
     /// Runs before a node sends its last message to its origin.
     fn before_halt(&self) {}
@@ -61,7 +61,7 @@ pub trait Extension: Sync {
         let what = "no other participant exists: this process is not a node";
         origin.ok_or_else(|| {
             Error::new(
-                ErrorKind::Barrier(Break::Refused),
+                ErrorKind::Barrier(BarrierBreakCause::Refused),
                 format!("barrier `{name}`"),
                 what,
             )
@@ -70,16 +70,20 @@ pub trait Extension: Sync {
 
     /// Sends `message` to a peer that this process has started. `home` is the id that identifies
     /// the peer in mailbox addresses. Returns `None` if there is no such peer.
-    fn send_to_peer(&self, _home: u128, _message: &Message) -> Option<Result<(), DeliveryProblem>> {
+    fn send_to_peer(
+        &self,
+        _home: u128,
+        _message: &MailboxMessage,
+    ) -> Option<Result<(), DeliveryProblem>> {
         None
     }
 
     /// Reports that a message has not reached an open mailbox.
-    fn undelivered(&self, problem: &DeliveryProblem) {
+    fn report_undelivered(&self, problem: &DeliveryProblem) {
         let lines: String = problem
             .to_string()
             .lines()
-            .map(|line| format!("{NOTE}{line}\n"))
+            .map(|line| format!("{CONSOLE_PREFIX}{line}\n"))
             .collect();
         // Fails only if standard error is closed, and then there is no reader.
         let _ = io::stderr().write_all(lines.as_bytes());
@@ -91,14 +95,14 @@ pub trait Extension: Sync {
     /// of the standard library.
     fn capture_stack(&self) -> CapturedStack {
         let captured = Backtrace::force_capture();
-        Box::new(move || place::trace(&backtrace::parse(&captured.to_string(), "")))
+        Box::new(move || user_frames::extract_trace(&backtrace::parse(&captured.to_string(), "")))
     }
 }
 
 struct PlainServer;
 
-impl Extension for PlainServer {}
+impl ProcessExtension for PlainServer {}
 
-pub fn get() -> &'static dyn Extension {
+pub fn get() -> &'static dyn ProcessExtension {
     PEER_EXTENSIONS.first().copied().unwrap_or(&PlainServer)
 }

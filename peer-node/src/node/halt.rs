@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use peer_base::os;
 use peer_base::util::mutex::{Condvar, Mutex};
-use peer_base::util::timeouts::{Deadline, EXIT_AFTER_SERVER_LINK, LAST_WORDS, LOOK_AGAIN};
+use peer_base::util::timeouts::{
+    CONDITION_POLL_INTERVAL, Deadline, HALT_FLUSH_TIMEOUT, SERVER_EXIT_TIMEOUT,
+};
 use rustix::process::Signal;
 use tokio::sync::Notify;
 
@@ -24,16 +26,16 @@ use crate::protocol::wire::message::{self, ToOrigin};
 const STOP_HOOK_WAIT: Duration = Duration::from_millis(500);
 
 /// The exit status of a node whose control connection closed, as in OTP.
-const CONNECTION_LOST: i32 = 1;
+const CONNECTION_LOST_STATUS: i32 = 1;
 /// The exit status of a node whose stop hook panicked. It is the same as for a program whose main
 /// panicked.
-pub(super) const PANICKED: i32 = 101;
+pub(super) const PANIC_EXIT_STATUS: i32 = 101;
 
-type Hook = Box<dyn FnOnce() + Send>;
+type NodeStopHook = Box<dyn FnOnce() + Send>;
 
 /// The steps of a graceful stop: the stop hooks to run, and what to do after them.
-struct Plan {
-    hooks: Vec<Hook>,
+struct GracefulStopPlan {
+    hooks: Vec<NodeStopHook>,
     after_hooks: AfterHooks,
 }
 
@@ -47,15 +49,15 @@ enum AfterHooks {
     LeaveToMain,
 }
 
-static PLAN: Mutex<Plan> = Mutex::new(Plan {
+static STOP_PLAN: Mutex<GracefulStopPlan> = Mutex::new(GracefulStopPlan {
     hooks: Vec::new(),
     after_hooks: AfterHooks::Halt,
 });
 /// Set when main reports the node as started. Holds the deadline by which main must set up its
 /// shutdown. Also holds a snapshot of the main thread, which is used to tell whether main has
 /// blocked since the report.
-static STARTED: OnceLock<(Deadline, os::MainThread)> = OnceLock::new();
-static PLANNED: Condvar = Condvar::new();
+static MAIN_STARTED: OnceLock<(Deadline, os::MainThreadSnapshot)> = OnceLock::new();
+static STOP_PLAN_CHANGED: Condvar = Condvar::new();
 /// Whether a graceful stop has begun. `STOPPING` wakes the tasks that wait for this flag. A
 /// semaphore that is closed at the stop would need less code. But a failure report would then list
 /// the waiting tasks as a possible cause of a hang, because they would wait for a permit that no
@@ -63,20 +65,23 @@ static PLANNED: Condvar = Condvar::new();
 static IS_STOPPING: AtomicBool = AtomicBool::new(false);
 static STOPPING: Notify = Notify::const_new();
 
-fn plan(change: impl FnOnce(&mut Plan)) {
-    change(&mut PLAN.lock());
-    PLANNED.notify_all();
+fn update_stop_plan(change: impl FnOnce(&mut GracefulStopPlan)) {
+    change(&mut STOP_PLAN.lock());
+    STOP_PLAN_CHANGED.notify_all();
 }
 
 /// Records that main has reported the node as started.
-pub(super) fn main_started() {
+pub(super) fn record_main_started() {
     // Ignore the result: only the first call sets the value.
-    let _ = STARTED.set((Deadline::after(STOP_HOOK_WAIT), os::MainThread::now()));
+    let _ = MAIN_STARTED.set((
+        Deadline::after(STOP_HOOK_WAIT),
+        os::MainThreadSnapshot::now(),
+    ));
 }
 
 /// Records that the program's main runs concurrently with this node.
-pub(super) fn has_main() {
-    PLAN.lock().after_hooks = AfterHooks::Terminate;
+pub(super) fn record_has_main() {
+    STOP_PLAN.lock().after_hooks = AfterHooks::Terminate;
 }
 
 /// Ends this process at once, with the exit status `status`. Earlier output and messages still
@@ -101,12 +106,14 @@ pub fn halt(status: i32) -> ! {
     if let Some(node) = runtime::get() {
         super::extension::get().before_halt();
         if let Some(erlang) = &node.erlang {
-            erlang.print(&node.out);
+            erlang.queue_output(&node.out);
         }
-        node.out
-            .finish(&message::small(&ToOrigin::Bye), Deadline::after(LAST_WORDS));
+        node.out.finish(
+            &message::to_frame(&ToOrigin::Bye),
+            Deadline::after(HALT_FLUSH_TIMEOUT),
+        );
     }
-    end_group();
+    kill_rest_of_process_group();
     #[expect(
         clippy::disallowed_methods,
         reason = "to halt means to end the process"
@@ -116,13 +123,13 @@ pub fn halt(status: i32) -> ! {
 
 /// Whether the kernel kills this process when its parent exits. This is the case if the parent is a
 /// keeper, the helper process that supervises a peer.
-static KEPT: OnceLock<bool> = OnceLock::new();
+static PARENT_IS_KEEPER: OnceLock<bool> = OnceLock::new();
 
-/// Sets `KEPT`. Must run on the main thread, because the kernel stores the parent-death signal per
+/// Sets `PARENT_IS_KEEPER`. Must run on the main thread, because the kernel stores the parent-death signal per
 /// thread.
-pub(super) fn find_keeper() {
+pub(super) fn detect_keeper() {
     // This cannot fail, because the function runs only once, before main.
-    let _ = KEPT.set(os::dies_with_parent());
+    let _ = PARENT_IS_KEEPER.set(os::dies_with_parent());
 }
 
 /// Kills the other processes in this node's process group. The node leaves the group first, so that
@@ -130,8 +137,8 @@ pub(super) fn find_keeper() {
 ///
 /// Does nothing if the parent is the keeper, which ends all descendants itself. The parent is the
 /// keeper unless the node runs on another machine, or under a wrapper command that stays alive.
-fn end_group() {
-    if KEPT.get() == Some(&true) {
+fn kill_rest_of_process_group() {
+    if PARENT_IS_KEEPER.get() == Some(&true) {
         return;
     }
     let own = rustix::process::getpid();
@@ -169,7 +176,7 @@ fn end_group() {
 /// # Ok(()) }
 /// ```
 pub fn on_stop(hook: impl FnOnce() + Send + 'static) {
-    plan(|plan| plan.hooks.push(Box::new(hook)));
+    update_stop_plan(|plan| plan.hooks.push(Box::new(hook)));
 }
 
 /// Returns a future that completes when this node is stopped with `Shutdown::Graceful`, after the
@@ -193,7 +200,7 @@ pub fn on_stop(hook: impl FnOnce() + Send + 'static) {
 /// # }
 /// ```
 pub fn stopping() -> impl Future<Output = ()> + Send + 'static {
-    plan(|plan| plan.after_hooks = AfterHooks::LeaveToMain);
+    update_stop_plan(|plan| plan.after_hooks = AfterHooks::LeaveToMain);
     async {
         // Create the `Notified` future before checking the flag. It receives every `notify_waiters`
         // call after its creation, so it cannot miss a stop that begins between the check and the
@@ -209,16 +216,16 @@ pub fn stopping() -> impl Future<Output = ()> + Send + 'static {
 pub(super) fn shut_down(node: &NodeRuntime, status: i32) {
     wait_for_main();
     let (mut has_hooks, mut status) = (false, status);
-    while let Some(hook) = { PLAN.lock().hooks.pop() } {
+    while let Some(hook) = { STOP_PLAN.lock().hooks.pop() } {
         has_hooks = true;
         // If a stop hook panics, the panic hook has already printed the panic. The remaining stop
         // hooks still run.
         if let Err(payload) = catch_unwind(AssertUnwindSafe(hook)) {
-            status = PANICKED;
-            panic::quietly(|| drop(payload));
+            status = PANIC_EXIT_STATUS;
+            panic::ignore_drop_panic(|| drop(payload));
         }
     }
-    let after_hooks = PLAN.lock().after_hooks;
+    let after_hooks = STOP_PLAN.lock().after_hooks;
     match after_hooks {
         AfterHooks::LeaveToMain => {
             IS_STOPPING.store(true, Ordering::SeqCst);
@@ -236,24 +243,36 @@ pub(super) fn shut_down(node: &NodeRuntime, status: i32) {
 /// If main has only just reported the node as started, gives it time to register a stop hook or a
 /// signal handler.
 fn wait_for_main() {
-    let has_waited = || STARTED.get().filter(|(_, main)| main.has_waited_since());
+    let has_waited = || {
+        MAIN_STARTED
+            .get()
+            .filter(|(_, main)| main.has_waited_since())
+    };
     // The deadline that was set when main reported the node as started. It applies only if main has
     // blocked since then. For a server that has been running for a while, this deadline has already
     // passed.
     let mut deadline = has_waited().map(|(deadline, _)| *deadline);
-    let is_unplanned =
-        |plan: &mut Plan| plan.hooks.is_empty() && plan.after_hooks == AfterHooks::Terminate;
+    let is_unplanned = |plan: &mut GracefulStopPlan| {
+        plan.hooks.is_empty() && plan.after_hooks == AfterHooks::Terminate
+    };
     loop {
         // If there is no deadline yet, set one as soon as main has blocked. Until then, main may
         // not have had a chance to run since it reported the start, because the machine is busy.
         // Check this in each iteration, because main may block for the first time during this loop,
-        // on the `PLAN` lock.
+        // on the `STOP_PLAN` lock.
         deadline = deadline.or_else(|| has_waited().map(|_| Deadline::after(STOP_HOOK_WAIT)));
         // No event reports a new signal handler, so this loop polls. The wait below also gives the
         // code that installed the handler time to finish its setup.
-        let is_handled = os::handles(Signal::TERM);
-        let is_planned = PLANNED.wait_while_for(PLAN.lock(), LOOK_AGAIN, is_unplanned);
-        if is_planned || is_handled || deadline.is_some_and(|deadline| deadline.left().is_zero()) {
+        let is_handled = os::is_handled_or_ignored(Signal::TERM);
+        let is_planned = STOP_PLAN_CHANGED.wait_while_for(
+            STOP_PLAN.lock(),
+            CONDITION_POLL_INTERVAL,
+            is_unplanned,
+        );
+        if is_planned
+            || is_handled
+            || deadline.is_some_and(|deadline| deadline.remaining().is_zero())
+        {
             return;
         }
     }
@@ -266,9 +285,9 @@ pub(crate) fn connection_lost() -> ! {
         // The server has closed the node's descriptors. Wait before exiting, because the server may
         // be about to crash, and the exit status of a crash is more informative. If it does not
         // crash, the origin kills this process and reports why.
-        let deadline = Deadline::after(2 * EXIT_AFTER_SERVER_LINK);
-        while !deadline.left().is_zero() {
-            std::thread::park_timeout(deadline.left());
+        let deadline = Deadline::after(2 * SERVER_EXIT_TIMEOUT);
+        while !deadline.remaining().is_zero() {
+            std::thread::park_timeout(deadline.remaining());
         }
     }
     let own = rustix::process::getpid();
@@ -277,5 +296,5 @@ pub(crate) fn connection_lost() -> ! {
         // is gone.
         let _ = rustix::process::kill_process_group(own, Signal::KILL);
     }
-    os::exit_now(CONNECTION_LOST)
+    os::exit_now(CONNECTION_LOST_STATUS)
 }

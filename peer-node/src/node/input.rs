@@ -10,7 +10,7 @@ use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
 
 /// The writing end of standard input.
-pub(super) struct Feeder(Mutex<InputState>);
+pub(super) struct StdinFeeder(Mutex<InputState>);
 
 enum InputState {
     Closed,
@@ -18,7 +18,7 @@ enum InputState {
     Writing(mpsc::Sender<Vec<u8>>),
 }
 
-impl Feeder {
+impl StdinFeeder {
     /// Creates a closed standard input, from which reads return end-of-file.
     pub(super) fn closed() -> Self {
         Self(Mutex::new(InputState::Closed))
@@ -33,7 +33,7 @@ impl Feeder {
         if matches!(*state, InputState::Open(_))
             && let InputState::Open(write) = std::mem::replace(&mut *state, InputState::Closed)
         {
-            *state = InputState::Writing(writer(write)?);
+            *state = InputState::Writing(spawn_writer(write)?);
         }
         if let InputState::Writing(sender) = &*state {
             // Fails if standard input was closed.
@@ -43,12 +43,12 @@ impl Feeder {
     }
 
     /// Closes standard input. Reads return the remaining input, and then end-of-file.
-    pub(super) fn end(&self) {
+    pub(super) fn close(&self) {
         *self.0.lock() = InputState::Closed;
     }
 }
 
-fn writer(write: OwnedFd) -> io::Result<mpsc::Sender<Vec<u8>>> {
+fn spawn_writer(write: OwnedFd) -> io::Result<mpsc::Sender<Vec<u8>>> {
     let (sender, chunks) = mpsc::channel::<Vec<u8>>();
     let mut pipe = File::from(write);
     let write_all = move || {

@@ -15,62 +15,62 @@ use std::time::Duration;
 use peer_base::os::Wakeups;
 use peer_base::util::mutex::{Condvar, Mutex};
 
-use super::descriptors::set_aside;
-use crate::protocol::link::blocking::Incoming;
+use super::descriptors::dup_to_high_fd;
+use crate::protocol::link::blocking::ControlReader;
 
 /// How long the leader waits for a follower if the node cannot start another thread. A thread that
 /// has just sent a reply needs a moment to become a follower again.
-const THREAD_RETURN: Duration = Duration::from_millis(50);
+const FOLLOWER_RETURN_WAIT: Duration = Duration::from_millis(50);
 
 /// The maximum number of threads that wait for the lead. Additional threads exit.
-const FOLLOWERS: usize = 8;
+const MAX_FOLLOWERS: usize = 8;
 
-pub(super) type Leader<'a> = MutexGuard<'a, Incoming>;
+pub(super) type LeadGuard<'a> = MutexGuard<'a, ControlReader>;
 
 pub(super) struct Lead {
-    incoming: Mutex<Incoming>,
+    incoming: Mutex<ControlReader>,
     wakeups: Wakeups,
-    is_watched: AtomicBool,
+    wakes_on_input: AtomicBool,
     /// Whether a follower is already being woken. This flag lets a burst of calls share one
     /// wake-up.
     is_waking: AtomicBool,
     /// How many threads wait for the lead.
     followers: Mutex<usize>,
-    joined: Condvar,
+    follower_added: Condvar,
 }
 
 impl Lead {
     /// Creates the lead without a leader. The first follower will acquire it.
-    pub(super) fn new(incoming: Incoming) -> io::Result<Self> {
-        let wakeups = Wakeups::new(incoming.fd.as_fd(), |fd| set_aside(fd))?;
+    pub(super) fn new(incoming: ControlReader) -> io::Result<Self> {
+        let wakeups = Wakeups::new(incoming.fd.as_fd(), |fd| dup_to_high_fd(fd))?;
         let (is_watched, is_waking, followers, joined) = Default::default();
         Ok(Self {
             incoming: Mutex::new(incoming),
             wakeups,
-            is_watched,
+            wakes_on_input: is_watched,
             is_waking,
             followers,
-            joined,
+            follower_added: joined,
         })
     }
 
     /// Increments the number of followers. The new follower is either the calling thread, or a
     /// thread that the caller is about to start. That follower must then call [`wait`](Self::wait).
     /// Returns false if there are already enough followers.
-    pub(super) fn join(&self) -> bool {
+    pub(super) fn try_add_follower(&self) -> bool {
         let mut followers = self.followers.lock();
-        if *followers >= FOLLOWERS {
+        if *followers >= MAX_FOLLOWERS {
             return false;
         }
         *followers += 1;
         if *followers == 1 {
-            self.joined.notify_one();
+            self.follower_added.notify_one();
         }
         true
     }
 
-    /// Undoes [`join`](Self::join).
-    pub(super) fn leave(&self) {
+    /// Undoes [`try_add_follower`](Self::join).
+    pub(super) fn remove_follower(&self) {
         *self.followers.lock() -= 1;
     }
 
@@ -81,44 +81,45 @@ impl Lead {
     /// Whether there is a follower. If there is none, waits briefly, because a thread that has just
     /// sent a reply may be about to become a follower.
     pub(super) fn has_follower_soon(&self) -> bool {
-        self.joined
-            .wait_while_for(self.followers.lock(), THREAD_RETURN, |followers| {
-                *followers == 0
-            })
+        self.follower_added.wait_while_for(
+            self.followers.lock(),
+            FOLLOWER_RETURN_WAIT,
+            |followers| *followers == 0,
+        )
     }
 
     /// Waits until the connection needs a leader, and makes this follower the leader.
-    pub(super) fn wait(&self) -> Leader<'_> {
+    pub(super) fn wait(&self) -> LeadGuard<'_> {
         loop {
             self.wakeups.wait();
             self.is_waking.swap(false, Ordering::AcqRel);
-            if let Some(leader) = self.take() {
-                self.leave();
+            if let Some(leader) = self.try_take() {
+                self.remove_follower();
                 return leader;
             }
         }
     }
 
     /// Takes the lead if it is free.
-    pub(super) fn take(&self) -> Option<Leader<'_>> {
+    pub(super) fn try_take(&self) -> Option<LeadGuard<'_>> {
         let leader = self.incoming.try_lock()?;
-        if self.is_watched.swap(false, Ordering::Relaxed) {
+        if self.wakes_on_input.swap(false, Ordering::Relaxed) {
             self.wakeups.ignore_input();
         }
         Some(leader)
     }
 
     /// Releases the lead. A follower acquires it when bytes arrive, or when the connection closes.
-    pub(super) fn release(&self, leader: Leader<'_>) {
+    pub(super) fn release(&self, leader: LeadGuard<'_>) {
         // Unlock before enabling wake-ups. Otherwise a follower could wake, find the lead still
         // taken, and go back to sleep.
         drop(leader);
         self.wakeups.wake_on_input();
-        self.is_watched.store(true, Ordering::Relaxed);
+        self.wakes_on_input.store(true, Ordering::Relaxed);
     }
 
     /// Frees the lead, and wakes a follower.
-    pub(super) fn pass(&self, leader: Leader<'_>) {
+    pub(super) fn pass_to_follower(&self, leader: LeadGuard<'_>) {
         drop(leader);
         if !self.is_waking.swap(true, Ordering::AcqRel) {
             self.wakeups.wake();

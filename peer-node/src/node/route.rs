@@ -10,18 +10,19 @@ use serde::Serialize;
 use super::{extension, runtime};
 use crate::api::codec::Encoding;
 use crate::api::mailbox::{
-    Address, DeliveryProblem, Mailbox, Mailboxes, Message, ROOT, Target, home,
+    Address, DeliveryProblem, Mailbox, MailboxMessage, Mailboxes, MessageTarget, ROOT_TABLE_ID,
+    own_home_id,
 };
 
 /// The mailbox tables of all live scopes in this process.
 static MAILBOXES: Mutex<Vec<Weak<Mailboxes>>> = Mutex::new(Vec::new());
 
-pub fn root() -> &'static Arc<Mailboxes> {
+pub fn root_mailboxes() -> &'static Arc<Mailboxes> {
     static ROOT: OnceLock<Arc<Mailboxes>> = OnceLock::new();
-    ROOT.get_or_init(mailboxes)
+    ROOT.get_or_init(new_mailboxes)
 }
 
-pub fn mailboxes() -> Arc<Mailboxes> {
+pub fn new_mailboxes() -> Arc<Mailboxes> {
     let new = Arc::new(Mailboxes::new(os::build_id()));
     let mut all = MAILBOXES.lock();
     // The scope of a plain test lives until the process exits, so remove the closed tables, too.
@@ -35,17 +36,17 @@ pub fn mailboxes() -> Arc<Mailboxes> {
 }
 
 /// Delivers a message that was sent to the scope that owns `mailboxes`.
-pub fn deliver(mailboxes: &Mailboxes, message: Message) -> Result<(), DeliveryProblem> {
+pub fn deliver(mailboxes: &Mailboxes, message: MailboxMessage) -> Result<(), DeliveryProblem> {
     match &message.to {
-        Target::Name(_) => mailboxes.put(message),
+        MessageTarget::Name(_) => mailboxes.put(message),
         // This runs on the I/O thread, which must not wait.
         _ => send(message, false),
     }
 }
 
 /// Sends a message to an address. This function may block only if `patient` is true.
-fn send(message: Message, patient: bool) -> Result<(), DeliveryProblem> {
-    let Target::Address {
+fn send(message: MailboxMessage, patient: bool) -> Result<(), DeliveryProblem> {
+    let MessageTarget::Address {
         home: its_home,
         table,
         name,
@@ -53,9 +54,9 @@ fn send(message: Message, patient: bool) -> Result<(), DeliveryProblem> {
     else {
         return Err(DeliveryProblem::NoAddress);
     };
-    if *its_home == home() {
-        if *table == ROOT {
-            return root().put(message);
+    if *its_home == own_home_id() {
+        if *table == ROOT_TABLE_ID {
+            return root_mailboxes().put(message);
         }
         let found = MAILBOXES
             .lock()
@@ -72,18 +73,18 @@ fn send(message: Message, patient: bool) -> Result<(), DeliveryProblem> {
         None => {
             let unknown = || DeliveryProblem::UnknownAddress(name.clone());
             runtime::get()
-                .map(|node| node.post(&message, patient))
+                .map(|node| node.send_mailbox_message(&message, patient))
                 .ok_or_else(unknown)
         }
     }
 }
 
 /// Reports a problem with a message to the test.
-pub(super) fn report(sent: Result<(), DeliveryProblem>) {
+pub(super) fn report_if_undelivered(sent: Result<(), DeliveryProblem>) {
     let Err(problem) = sent else { return };
     match runtime::get() {
         Some(node) if problem.is_loss() => node.report_lost(&problem.to_string()),
-        _ => extension::get().undelivered(&problem),
+        _ => extension::get().report_undelivered(&problem),
     }
 }
 
@@ -101,39 +102,41 @@ pub fn mailbox<T>(name: &str) -> Mailbox<T> {
     extension::get()
         .mailboxes()
         .as_ref()
-        .unwrap_or_else(|| root())
+        .unwrap_or_else(|| root_mailboxes())
         .open(name)
 }
 
 /// Sends `message` to the mailbox `name` in the root scope of the node with the id `home`. That
 /// node must run the same build as this process.
 pub fn send_to_root<M: Serialize>(home: u128, name: &str, message: &M) {
-    let to = Target::Address {
+    let to = MessageTarget::Address {
         home,
-        table: ROOT,
+        table: ROOT_TABLE_ID,
         name: name.to_owned(),
     };
     encode_and_send(to, os::build_id(), message);
 }
 
 /// Sends `message` to a mailbox whose process has the build id `build`.
-fn encode_and_send<M: Serialize>(to: Target, build: u128, message: &M) {
-    let is_local = matches!(to, Target::Address { home: its_home, .. } if its_home == home());
+fn encode_and_send<M: Serialize>(to: MessageTarget, build: u128, message: &M) {
+    let is_local =
+        matches!(to, MessageTarget::Address { home: its_home, .. } if its_home == own_home_id());
     let relay = match runtime::get() {
         Some(node) if !is_local && node.erlang.is_none() => node.spec.build,
         _ => build,
     };
-    let encoded = encode(to, Encoding::of_message(build, relay), message);
-    report(encoded.and_then(|message| send(message, true)));
+    let encoded = encode(to, Encoding::for_message(build, relay), message);
+    report_if_undelivered(encoded.and_then(|message| send(message, true)));
 }
 
 pub(super) fn encode<M: Serialize>(
-    to: Target,
+    to: MessageTarget,
     encoding: Encoding,
     message: &M,
-) -> Result<Message, DeliveryProblem> {
+) -> Result<MailboxMessage, DeliveryProblem> {
     let name = to.name().to_owned();
-    Message::new(to, encoding, message).map_err(|problem| DeliveryProblem::Codec { name, problem })
+    MailboxMessage::new(to, encoding, message)
+        .map_err(|problem| DeliveryProblem::Codec { name, problem })
 }
 
 impl<T: Serialize> Address<T> {
@@ -153,9 +156,9 @@ mod tests {
 
     #[test]
     fn the_mailboxes_of_ended_scopes_do_not_pile_up() {
-        let [open, closed] = [mailboxes(), mailboxes()];
+        let [open, closed] = [new_mailboxes(), new_mailboxes()];
         closed.close("the test ended");
-        let _next = mailboxes();
+        let _next = new_mailboxes();
         let is_listed = |table| {
             MAILBOXES
                 .lock()

@@ -7,20 +7,20 @@ use peer_base::os;
 use peer_base::text::truncate;
 
 use super::erlang_origin::ErlangOrigin;
-use super::input::Feeder;
-use crate::api::mailbox::Message;
-use crate::protocol::link::blocking::Outgoing;
+use super::input::StdinFeeder;
+use crate::api::mailbox::MailboxMessage;
+use crate::protocol::link::blocking::ControlWriter;
 use crate::protocol::wire::message::{self, BootSpec, ToOrigin};
 
 /// An upper bound on the size of the header of a reply or a report, in bytes.
-pub(super) const MARGIN: usize = 64;
+pub(super) const MAX_HEADER_BYTES: usize = 64;
 
 pub(super) struct NodeRuntime {
     pub(super) spec: BootSpec,
     pub(super) name: String,
     pub(super) args: Vec<OsString>,
-    pub(super) out: Outgoing,
-    pub(super) input: Feeder,
+    pub(super) out: ControlWriter,
+    pub(super) input: StdinFeeder,
     pub(super) started: OnceLock<()>,
     /// Set if the origin is an Erlang node.
     pub(super) erlang: Option<ErlangOrigin>,
@@ -35,25 +35,25 @@ pub(super) fn get() -> Option<&'static NodeRuntime> {
 }
 
 /// Makes this process a node. If it is one already, returns that node.
-pub(super) fn enter(node: NodeRuntime) -> &'static NodeRuntime {
+pub(super) fn install(node: NodeRuntime) -> &'static NodeRuntime {
     NODE.get_or_init(|| node)
 }
 
 impl NodeRuntime {
-    pub(super) fn started(&self) {
+    pub(super) fn report_started(&self) {
         if self.started.set(()).is_ok() {
             self.send(&ToOrigin::Started { node: &self.name }, &[]);
         }
     }
 
-    pub(super) fn limit(&self) -> usize {
+    pub(super) fn frame_limit(&self) -> usize {
         self.spec.frame_limit as usize
     }
 
     /// Sends a user's message to the origin. If `patient` is set, this method applies backpressure:
     /// it blocks while the node sends faster than the origin reads.
-    pub(super) fn post(&self, message: &Message, patient: bool) {
-        let Message {
+    pub(super) fn send_mailbox_message(&self, message: &MailboxMessage, patient: bool) {
+        let MailboxMessage {
             to,
             type_name,
             encoding,
@@ -66,7 +66,7 @@ impl NodeRuntime {
         };
         let mut fits = Ok(());
         self.out
-            .hold(|queue| fits = message::append(queue, self.limit(), &head, payload));
+            .enqueue(|queue| fits = message::append(queue, self.frame_limit(), &head, payload));
         if patient {
             self.out.flush();
         } else {
@@ -77,7 +77,7 @@ impl NodeRuntime {
                 "dropped a message of {length} bytes for mailbox `{}`: the limit is {}; raise the \
                  option `frame_limit`",
                 to.name(),
-                self.limit()
+                self.frame_limit()
             ));
         }
     }
@@ -85,15 +85,15 @@ impl NodeRuntime {
     /// Reports an error that no caller receives. Erlang and older releases can only show it on the
     /// console.
     pub(super) fn report_lost(&self, text: &str) {
-        let text = truncate::start(text, self.limit().saturating_sub(MARGIN));
-        if os::reads_values(self.spec.build) {
+        let text = truncate::prefix(text, self.frame_limit().saturating_sub(MAX_HEADER_BYTES));
+        if os::knows_value_encoding(self.spec.build) {
             self.send(&ToOrigin::Lost { text }, &[]);
         } else {
-            self.note(text);
+            self.print_note(text);
         }
     }
 
-    pub(super) fn note(&self, text: &str) {
+    pub(super) fn print_note(&self, text: &str) {
         if let Some(erlang) = &self.erlang {
             erlang.note(&self.out, text);
             self.out.flush_if_idle();
@@ -111,9 +111,9 @@ impl NodeRuntime {
 
     /// Queues a message that is known to be far below the frame limit.
     pub(super) fn queue(&self, message: &ToOrigin<'_>, payload: &[u8]) {
-        self.out.hold(|queue| {
+        self.out.enqueue(|queue| {
             // A message beyond the limit is dropped.
-            let _ = message::append(queue, self.limit(), message, payload);
+            let _ = message::append(queue, self.frame_limit(), message, payload);
         });
     }
 }

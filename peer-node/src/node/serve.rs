@@ -14,34 +14,34 @@ use peer_base::os;
 use peer_base::util::buffers;
 use peer_base::util::threads;
 
-use super::boot::{self, Prepared};
+use super::boot::{self, PreparedNode};
 use super::lead::Lead;
 use super::runtime::{self, NodeRuntime};
 use super::{barrier, call, descriptors, erlang, halt, route};
 use crate::api::codec::Encoding;
-use crate::api::mailbox::Message;
+use crate::api::mailbox::MailboxMessage;
 use crate::diag::panic::{self, PanicOutput};
-use crate::protocol::link::blocking::Incoming;
-use crate::protocol::wire::frame::Item;
-use crate::protocol::wire::message::{self, Connect, ToOrigin, ToPeer};
+use crate::protocol::link::blocking::ControlReader;
+use crate::protocol::wire::frame::StreamItem;
+use crate::protocol::wire::message::{self, ControlTransport, ToOrigin, ToPeer};
 
 /// Runs a node that does not run its own main. Starts the node's threads, reports the node as
 /// started, and never returns.
-pub(crate) fn serve_here(prepared: Prepared) -> ! {
+pub(crate) fn serve_here(prepared: PreparedNode) -> ! {
     os::ignore_sigpipe();
     os::report_stack_overflow();
     if let Ok(name) = std::ffi::CString::new(prepared.name()) {
         // Set the process name, because `ps` would otherwise show "exe".
         os::set_process_name(&name);
     }
-    serve_beside(prepared).started();
+    serve_in_background(prepared).report_started();
     loop {
         thread::park();
     }
 }
 
 /// Starts serving the control connection on new threads, and returns to the caller.
-pub(super) fn serve_beside(prepared: Prepared) -> &'static NodeRuntime {
+pub(super) fn serve_in_background(prepared: PreparedNode) -> &'static NodeRuntime {
     if descriptors::are_closed() {
         halt::connection_lost();
     }
@@ -50,8 +50,8 @@ pub(super) fn serve_beside(prepared: Prepared) -> &'static NodeRuntime {
     let (node, incoming) = prepared
         .connect()
         .unwrap_or_else(|error| boot::fail(&error.to_string()));
-    let node = runtime::enter(node);
-    if node.spec.is_watched
+    let node = runtime::install(node);
+    if node.spec.announces_crashes
         && let Some(console) = descriptors::console()
     {
         // The crash handlers must be installed after the standard library's handlers. If this node
@@ -67,7 +67,7 @@ pub(super) fn serve_beside(prepared: Prepared) -> &'static NodeRuntime {
     let lead = Box::leak(Box::new(lead));
     // Start two threads now, one to read and one to run calls. The node then works even if it
     // cannot start more threads later.
-    if let Err(error) = follower(node, lead).and_then(|()| follower(node, lead)) {
+    if let Err(error) = spawn_follower(node, lead).and_then(|()| spawn_follower(node, lead)) {
         boot::fail(&format!(
             "cannot start a thread for calls: {error}; see `ulimit -u`"
         ));
@@ -76,20 +76,20 @@ pub(super) fn serve_beside(prepared: Prepared) -> &'static NodeRuntime {
 }
 
 /// Starts a thread that takes the lead when it is free.
-fn follower(node: &'static NodeRuntime, lead: &'static Lead) -> std::io::Result<()> {
+fn spawn_follower(node: &'static NodeRuntime, lead: &'static Lead) -> std::io::Result<()> {
     // Count the follower before starting its thread. Otherwise another thread could see no
     // follower, and start a second one.
-    if !lead.join() {
+    if !lead.try_add_follower() {
         return Ok(());
     }
     let run = move || {
-        os::watch_this_thread();
+        os::install_signal_stack();
         serve(node, lead);
-        while lead.join() {
+        while lead.try_add_follower() {
             serve(node, lead);
         }
     };
-    threads::spawn_for_calls("peer-call", run).inspect_err(|_| lead.leave())
+    threads::spawn_for_calls("peer-call", run).inspect_err(|_| lead.remove_follower())
 }
 
 /// Waits for the lead. Then reads messages and runs calls, until another thread has taken the lead.
@@ -97,8 +97,8 @@ fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
     // If the origin sends heartbeats, some thread must always be reading. Only a reading thread
     // notices when the heartbeats stop.
     let must_read = matches!(
-        node.spec.connect,
-        Connect::Tcp {
+        node.spec.transport,
+        ControlTransport::Tcp {
             heartbeat: true,
             ..
         }
@@ -117,13 +117,13 @@ fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
             ToPeer::Apply { seq, function } => (Some(seq), Encoding::Value, function),
             ToPeer::Cast { function } => (None, function.encoding(), function),
             other => {
-                handle(node, other, payload);
+                handle_message(node, other, payload);
                 buffers::recycle(frame);
                 continue;
             }
         };
         if !lead.has_follower()
-            && let Err(error) = follower(node, lead)
+            && let Err(error) = spawn_follower(node, lead)
             && !lead.has_follower_soon()
         {
             // There is no follower, so refuse the call and keep reading. If this thread ran the
@@ -139,7 +139,7 @@ fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
         // or queued output. That work must not wait until the called function returns. Otherwise
         // only release the lead, so that a follower wakes when more input arrives.
         if must_read || !incoming.stream.is_empty() || !node.out.is_empty() {
-            lead.pass(incoming);
+            lead.pass_to_follower(incoming);
         } else {
             lead.release(incoming);
         }
@@ -149,7 +149,7 @@ fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
         buffers::recycle(frame);
         // Try to take the lead back. If that succeeds, the queued reply needs no flush here,
         // because `next_frame` flushes it before it waits for input.
-        match lead.take() {
+        match lead.try_take() {
             Some(leader) => incoming = leader,
             None => return node.out.flush(),
         }
@@ -157,12 +157,12 @@ fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
 }
 
 /// Reads the next frame. The frame is copied, so that the next leader can reuse the read buffer.
-fn next_frame(node: &'static NodeRuntime, incoming: &mut Incoming) -> Vec<u8> {
+fn next_frame(node: &'static NodeRuntime, incoming: &mut ControlReader) -> Vec<u8> {
     loop {
         match incoming.stream.next() {
-            Ok(Some(Item::Frame(frame))) => return buffers::copy(frame),
+            Ok(Some(StreamItem::Frame(frame))) => return buffers::copy(frame),
             Ok(None) => {}
-            Ok(Some(Item::Console(_))) | Err(_) => protocol_broken(node),
+            Ok(Some(StreamItem::Console(_))) | Err(_) => protocol_broken(node),
         }
         node.out.flush_before_read();
         if incoming.fill() == 0 {
@@ -172,7 +172,7 @@ fn next_frame(node: &'static NodeRuntime, incoming: &mut Incoming) -> Vec<u8> {
 }
 
 /// Handles a message that is not a call, on the leader's thread.
-fn handle(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8]) {
+fn handle_message(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8]) {
     match message {
         _ if erlang::intercept(node, &message, payload) => {}
         ToPeer::Message {
@@ -180,18 +180,18 @@ fn handle(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8]) {
             type_name,
             encoding,
         } => {
-            let message = Message {
+            let message = MailboxMessage {
                 to,
                 type_name: type_name.to_owned(),
                 encoding,
                 payload: payload.to_vec(),
             };
-            route::report(route::deliver(route::root(), message));
+            route::report_if_undelivered(route::deliver(route::root_mailboxes(), message));
         }
         // Ignore the halt request if the node has crashed and is waiting for the origin to
         // acknowledge the crash. The crash ends the node as soon as this thread reads the
         // acknowledgement.
-        ToPeer::Halt if os::has_unseen_crash() => {}
+        ToPeer::Halt if os::awaits_inspection_or_disarm() => {}
         ToPeer::Halt => halt::halt(0),
         ToPeer::Shutdown => {
             // Run the stop hooks on another thread. A hook may be slow, or may wait for a message
@@ -203,26 +203,28 @@ fn handle(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8]) {
         }
         ToPeer::Input => {
             if let Err(error) = node.input.feed(payload) {
-                node.note(&format!(
+                node.print_note(&format!(
                     "the node closed its standard input because it cannot start the thread that \
                      feeds that input: {error}; see `ulimit -u`"
                 ));
             }
         }
-        ToPeer::EndOfInput => node.input.end(),
-        ToPeer::Barrier { id, verdict } => barrier::answered(id, verdict),
+        ToPeer::EndOfInput => node.input.close(),
+        ToPeer::Barrier { id, verdict } => barrier::deliver_outcome(id, verdict),
         ToPeer::Backtrace { seq, panic } => {
-            call::send_result(node, seq, move || panic::backtrace(panic).into())
+            call::answer_query(node, seq, move || panic::backtrace(panic).into())
         }
-        ToPeer::Places { seq } => call::send_result(node, seq, call::places),
+        ToPeer::AwaitLocations { seq } => {
+            call::answer_query(node, seq, call::encode_await_locations)
+        }
         ToPeer::IsCaught { seq, location } => {
             let location = location.to_owned();
-            call::send_result(node, seq, move || {
+            call::answer_query(node, seq, move || {
                 vec![0; usize::from(panic::is_caught(&location))]
             });
         }
-        ToPeer::Stacks { seq } => call::send_result(node, seq, call::stacks),
-        ToPeer::Seen => os::crash_is_seen(),
+        ToPeer::Stacks { seq } => call::answer_query(node, seq, call::encode_stacks),
+        ToPeer::CrashSeen => os::mark_crash_inspected(),
         ToPeer::Ping => node.send(&ToOrigin::Pong, &[]),
         // Ignore a second boot specification, and an I/O reply that was not requested. Calls and
         // casts never get here, because `serve` handles them.
@@ -237,6 +239,8 @@ fn handle(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8]) {
 /// Ends the node: the origin sent bytes that are not a message, so nothing after them can be
 /// trusted.
 fn protocol_broken(node: &NodeRuntime) -> ! {
-    node.note("the process that started this node sent an invalid message, so the node exits");
+    node.print_note(
+        "the process that started this node sent an invalid message, so the node exits",
+    );
     halt::connection_lost()
 }

@@ -9,15 +9,15 @@ use peer_base::os;
 use peer_base::util::io_thread;
 use peer_base::util::mutex::{Condvar, Mutex};
 use peer_base::util::threads;
-use peer_base::util::timeouts::{Deadline, LAST_WORDS};
+use peer_base::util::timeouts::{Deadline, HALT_FLUSH_TIMEOUT};
 
 use super::runtime;
 use crate::distribution::{self, encoded};
-use crate::protocol::erlang::packets::Packets;
+use crate::protocol::erlang::term_socket::TermSocket;
 use crate::protocol::erlang::tunnel;
 use crate::term::Term;
 
-struct Joined {
+struct OpenTunnel {
     node: Arc<distribution::Node>,
     /// The sending end of the control connection.
     output: OwnedFd,
@@ -26,13 +26,13 @@ struct Joined {
     os_pid: u32,
 }
 
-static JOINED: OnceLock<Joined> = OnceLock::new();
+static TUNNEL: OnceLock<OpenTunnel> = OnceLock::new();
 /// Whether this process is exiting, and still waits for the origin to confirm the last frame.
 static IS_CLOSING: Mutex<bool> = Mutex::new(false);
 static CLOSED: Condvar = Condvar::new();
 
 pub(super) fn node() -> Option<Arc<distribution::Node>> {
-    JOINED.get().map(|joined| Arc::clone(&joined.node))
+    TUNNEL.get().map(|joined| Arc::clone(&joined.node))
 }
 
 /// Joins the cluster of the Erlang process whose encoded pid is `origin`. Returns the read end and
@@ -53,7 +53,7 @@ pub(super) fn connect(
     let node = Arc::new(threads::block_on(options.start()).map_err(io::Error::other)?);
     let (member, mut process) = (node.member(), node.process());
     threads::block_on(process.monitor(&origin)).map_err(io::Error::other)?;
-    let ((input, received), (output, sent)) = (Packets::pair()?, Packets::pair()?);
+    let ((input, received), (output, sent)) = (TermSocket::pair()?, TermSocket::pair()?);
     let own = encoded::term(&Term::Pid(process.pid().clone()));
     // The two tasks below ignore errors. A task that fails closes its socket, and the node then
     // exits because it has lost its control connection.
@@ -70,25 +70,25 @@ pub(super) fn connect(
         member.send_and_flush(&origin, own).await;
         let _ = tunnel::send(sent, &member, &origin).await;
     });
-    let _ = JOINED.set(Joined {
+    let _ = TUNNEL.set(OpenTunnel {
         node,
         output: output.try_clone()?,
         os_pid: std::process::id(),
     }); // A node connects once.
-    os::at_exit(finish);
+    os::at_exit(close_at_exit);
     Ok((input, output))
 }
 
 /// An exit handler that waits until the origin has received all frames from this node. The origin
 /// confirms receipt by ending the Erlang process at its end of the tunnel.
-extern "C" fn finish() {
-    let Some(joined) = JOINED
+extern "C" fn close_at_exit() {
+    let Some(joined) = TUNNEL
         .get()
         .filter(|joined| joined.os_pid == std::process::id())
     else {
         return;
     };
-    let deadline = Deadline::after(LAST_WORDS);
+    let deadline = Deadline::after(HALT_FLUSH_TIMEOUT);
     if let Some(node) = runtime::get() {
         // Flush the output now, and drop all later messages. A write after the socket shutdown
         // below would fail, and the process would then exit with the wrong status.
@@ -96,6 +96,8 @@ extern "C" fn finish() {
     }
     *IS_CLOSING.lock() = true;
     if rustix::net::shutdown(&joined.output, rustix::net::Shutdown::Write).is_ok() {
-        CLOSED.wait_while_for(IS_CLOSING.lock(), deadline.left(), |is_closing| *is_closing);
+        CLOSED.wait_while_for(IS_CLOSING.lock(), deadline.remaining(), |is_closing| {
+            *is_closing
+        });
     }
 }

@@ -4,7 +4,7 @@ use std::sync::OnceLock;
 
 use peer_base::util::sort;
 
-use crate::protocol::wire::message::{Function, Refusal};
+use crate::protocol::wire::message::{CallRefusal, FunctionRef};
 
 mod remote;
 
@@ -17,12 +17,12 @@ pub static REMOTE_FUNCTIONS: [RemoteFunction];
 
 /// The remote functions that this library itself defines, in `peer-runtime`. They are kept here
 /// because the link-time table holds only entries that macros generate.
-static OWN: OnceLock<&'static [RemoteFunction]> = OnceLock::new();
+static LIBRARY_FUNCTIONS: OnceLock<&'static [RemoteFunction]> = OnceLock::new();
 
 /// Registers the remote functions that this library itself defines. Call it before `main`.
-pub fn add(own: &'static [RemoteFunction]) {
+pub fn register_library_functions(own: &'static [RemoteFunction]) {
     // Ignore a second call, which would register the same functions.
-    let _ = OWN.set(own);
+    let _ = LIBRARY_FUNCTIONS.set(own);
 }
 
 /// A location in a source file.
@@ -87,12 +87,12 @@ pub enum Handler {
 
 /// Returns the remote functions of this executable, sorted by type name. Typed calls look functions
 /// up by that name.
-fn functions() -> &'static [(&'static RemoteFunction, &'static str)] {
+fn sorted_functions() -> &'static [(&'static RemoteFunction, &'static str)] {
     static SORTED: OnceLock<Vec<(&'static RemoteFunction, &'static str)>> = OnceLock::new();
     SORTED.get_or_init(|| {
         let all = REMOTE_FUNCTIONS
             .iter()
-            .chain(OWN.get().copied().unwrap_or_default());
+            .chain(LIBRARY_FUNCTIONS.get().copied().unwrap_or_default());
         let mut all: Vec<_> = all
             .map(|function| (function, (function.type_name)()))
             .collect();
@@ -103,11 +103,11 @@ fn functions() -> &'static [(&'static RemoteFunction, &'static str)] {
     })
 }
 
-pub fn find(wanted: &Function<'_>) -> Result<&'static RemoteFunction, (Refusal, String)> {
-    let all = functions();
+pub fn find(wanted: &FunctionRef<'_>) -> Result<&'static RemoteFunction, (CallRefusal, String)> {
+    let all = sorted_functions();
     // This lookup runs for every call, so it avoids allocating a `Vec`.
     let found = match wanted {
-        Function::Typed(key) => {
+        FunctionRef::Typed(key) => {
             let start = all.partition_point(|(_, type_name)| type_name < key);
             first_two(
                 all[start..]
@@ -115,7 +115,7 @@ pub fn find(wanted: &Function<'_>) -> Result<&'static RemoteFunction, (Refusal, 
                     .take_while(|(_, type_name)| type_name == key),
             )
         }
-        Function::Named { module, name, .. } => {
+        FunctionRef::Named { module, name, .. } => {
             let is_in = |function: &RemoteFunction| {
                 function.module == *module
                     || (!function.erlang.is_empty()
@@ -131,14 +131,14 @@ pub fn find(wanted: &Function<'_>) -> Result<&'static RemoteFunction, (Refusal, 
     match found {
         (Some((one, _)), None) => Ok(one),
         (None, _) => Err((
-            Refusal::Undef,
+            CallRefusal::Undef,
             format!(
                 "there is no `#[remote]` function named `{wanted}`{}",
-                similar(wanted)
+                similar_functions_hint(wanted)
             ),
         )),
         (Some((one, _)), Some((other, _))) => Err((
-            Refusal::Undef,
+            CallRefusal::Undef,
             format!(
                 "two functions are named `{wanted}`, at {} and at {}: rename one of them",
                 one.place, other.place
@@ -148,7 +148,7 @@ pub fn find(wanted: &Function<'_>) -> Result<&'static RemoteFunction, (Refusal, 
 }
 
 /// The paths of the user's functions in this executable.
-pub fn paths() -> Vec<String> {
+pub fn user_function_paths() -> Vec<String> {
     REMOTE_FUNCTIONS
         .iter()
         .map(|function| (function.type_name)().to_owned())
@@ -161,11 +161,11 @@ fn first_two<T>(mut items: impl Iterator<Item = T>) -> (Option<T>, Option<T>) {
 
 /// Formats the end of the error message for an unknown function: a list of the functions that have
 /// the same name in other modules.
-fn similar(wanted: &Function<'_>) -> String {
-    let Function::Named { name, .. } = wanted else {
+fn similar_functions_hint(wanted: &FunctionRef<'_>) -> String {
+    let FunctionRef::Named { name, .. } = wanted else {
         return String::new();
     };
-    let others: Vec<_> = functions()
+    let others: Vec<_> = sorted_functions()
         .iter()
         .filter(|(f, _)| f.name == *name)
         .map(|(f, _)| format!("`{}::{}`", f.module, f.name))

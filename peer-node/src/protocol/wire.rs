@@ -21,16 +21,16 @@ pub(super) mod item;
 pub mod message;
 
 /// The argument that makes a process run as a node instead of running its `main`.
-pub const SELF: &str = "--peer-node=1:self";
+pub const NODE_ONLY_ARG: &str = "--peer-node=1:self";
 /// The argument that makes a process run as a node in addition to running its `main`.
-pub const MAIN: &str = "--peer-node=1:main";
+pub const NODE_WITH_MAIN_ARG: &str = "--peer-node=1:main";
 
 /// The bytes that a peer sends before its first frame.
 pub const MAGIC: &[u8; 12] = b"\0\xffpeer-1\xfe\r\n\0";
 /// The version of the protocol. Increase it when the other side would misunderstand a change.
-pub const PROTOCOL: u32 = 1;
+pub const PROTOCOL_VERSION: u32 = 1;
 /// The default maximum frame size, in bytes. The `frame_limit` option overrides it.
-pub const FRAME_LIMIT: usize = 64 << 20;
+pub const DEFAULT_FRAME_LIMIT: usize = 64 << 20;
 
 #[cfg(test)]
 mod tests;

@@ -5,7 +5,10 @@ use std::time::{Duration, Instant};
 
 use peer_base::diag::reason::Reason;
 use peer_base::text::truncate;
-use peer_node::api::barrier::{self, AnswerFn, Arrival, BarrierOutcome, Broken, Members, Who};
+use peer_node::api::barrier::{
+    self, BarrierArrival, BarrierCallback, BarrierMembers, BarrierOutcome, BarrierParticipant,
+    BrokenBarrier,
+};
 use peer_node::protocol::wire::message::{self, ToPeer};
 use peer_report::facts::timeline::ActivityKind;
 
@@ -14,54 +17,58 @@ use crate::state::incarnation::Incarnation;
 /// The bytes of a frame that are reserved for a barrier message apart from its error text and
 /// console output. The frame limit is always at least 4,096 bytes, so there is room left for the
 /// text.
-const REST: usize = 2_048;
+const RESERVED_FRAME_BYTES: usize = 2_048;
 
 pub(super) fn arrive(
     peer: &Arc<Incarnation>,
     id: u64,
     name: &str,
-    members: Members,
+    members: BarrierMembers,
     timeout: Duration,
 ) -> Result<(), Reason> {
     // A node that runs this library checks the name before sending it, so an invalid name is a
     // protocol error.
-    barrier::check(name).map_err(|error| Reason::Protocol(error.to_string()))?;
+    barrier::check_name(name).map_err(|error| Reason::Protocol(error.to_string()))?;
     let (arrived, barrier, since) = (Arc::clone(peer), Arc::from(name), Instant::now());
-    let answer: AnswerFn = Box::new(move |verdict| {
-        arrived.history.add(ActivityKind::Barrier, barrier, since);
-        let verdict = fitting(verdict, arrived.link.frame_limit);
+    let answer: BarrierCallback = Box::new(move |verdict| {
+        arrived
+            .activities
+            .add(ActivityKind::Barrier, barrier, since);
+        let verdict = truncate_to_frame(verdict, arrived.link.frame_limit);
         // The send fails if the connection is closed. In that case the node has exited and no
         // longer waits for the answer.
         arrived
             .link
             .outbox
-            .send(&message::small(&ToPeer::Barrier { id, verdict }));
+            .send(&message::to_frame(&ToPeer::Barrier { id, verdict }));
     });
-    let who = Who::Node(Arc::clone(&peer.identity.name));
+    let who = BarrierParticipant::Node(Arc::clone(&peer.identity.name));
     peer.owner.arrive(
         who,
-        Arrival {
+        BarrierArrival {
             id,
             name: name.to_owned(),
             members,
             timeout,
-            answer,
+            on_outcome: answer,
         },
     );
     Ok(())
 }
 
 pub(super) fn withdraw(peer: &Incarnation, id: u64) {
-    peer.owner
-        .withdraw(&Who::Node(Arc::clone(&peer.identity.name)), id);
+    peer.owner.withdraw(
+        &BarrierParticipant::Node(Arc::clone(&peer.identity.name)),
+        id,
+    );
 }
 
 /// Truncates the text of the verdict so that the message fits into the frame limit of the
 /// connection.
-fn fitting(mut verdict: BarrierOutcome, limit: usize) -> BarrierOutcome {
-    let room = limit.saturating_sub(REST);
-    if let BarrierOutcome::Broken(Broken { text, output, .. }) = &mut verdict {
-        text.truncate(truncate::start(text, room).len());
+fn truncate_to_frame(mut verdict: BarrierOutcome, limit: usize) -> BarrierOutcome {
+    let room = limit.saturating_sub(RESERVED_FRAME_BYTES);
+    if let BarrierOutcome::Broken(BrokenBarrier { text, output, .. }) = &mut verdict {
+        text.truncate(truncate::prefix(text, room).len());
         if text.len() + output.len() > room {
             output.clear();
         }
@@ -71,7 +78,7 @@ fn fitting(mut verdict: BarrierOutcome, limit: usize) -> BarrierOutcome {
 
 #[cfg(test)]
 mod tests {
-    use peer_node::diag::error::Break;
+    use peer_node::diag::error::BarrierBreakCause;
 
     use super::*;
 
@@ -80,16 +87,19 @@ mod tests {
     fn a_long_explanation_is_truncated_to_the_frame_limit() {
         let reason = Reason::Protocol("no magic".repeat(100));
         let story = |text: usize, output: usize| {
-            BarrierOutcome::Broken(Broken {
+            BarrierOutcome::Broken(BrokenBarrier {
                 node: Some("n".repeat(128)),
                 output: "\u{20ac}".repeat(output),
-                ..Broken::new(Break::Down(reason.clone()), "\u{20ac}".repeat(text))
-                    .hint("h".repeat(100))
+                ..BrokenBarrier::new(
+                    BarrierBreakCause::Down(reason.clone()),
+                    "\u{20ac}".repeat(text),
+                )
+                .with_hint("h".repeat(100))
             })
         };
         for (text, output) in [(10, 10), (10, 2_000), (1_100, 200), (2_000, 2_000)] {
             let whole = story(text, output);
-            let verdict = fitting(whole.clone(), 4_096);
+            let verdict = truncate_to_frame(whole.clone(), 4_096);
             assert_eq!(verdict == whole, text + output < 100, "{text} {output}");
             let mut frame = Vec::new();
             let answer = ToPeer::Barrier {

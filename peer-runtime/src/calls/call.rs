@@ -16,30 +16,30 @@ use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use peer_base::util::buffers;
-use peer_base::util::timeouts::{CALL, Deadline};
+use peer_base::util::timeouts::{CALL_TIMEOUT, Deadline};
 use peer_node::api::{codec, value};
 use peer_node::diag::error::{Error, ErrorKind};
-use peer_node::protocol::wire::message::Refusal;
+use peer_node::protocol::wire::message::CallRefusal;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 
-use super::spawned::{self, TaskId};
-use super::{backtraces, lost};
-use crate::link::pending_calls::{Arrival, CallAnswer, CallName, Caller};
-use crate::options::answer;
+use super::spawned_tasks::{self, TokioTaskId};
+use super::{lost_errors, node_queries};
+use crate::link::pending_calls::{CallAnswer, CallName, CallerKind, ReceivedAnswer};
+use crate::options::poll_result;
 use crate::state::address;
 use crate::state::incarnation::Incarnation;
 use crate::util::cargo;
-use crate::verdicts::lost_error::{LostError, LostKind};
+use crate::verdicts::lost_error::{LostError, LostErrorKind};
 use crate::verdicts::observation::Observation;
 
-const STILL_RUNNING: &str =
+const STILL_RUNNING_HINT: &str =
     "the function is still running in the node; set a longer limit with `.timeout(..)`";
-const UNDEF: &str = "check the names of the module and the function; the function needs \
+const UNDEF_HINT: &str = "check the names of the module and the function; the function needs \
                      `#[remote]`, and the node's executable must link its crate, for example with \
                      `use mydb as _;`";
-const PAUSED: &str = "the node is paused; call `resume()`";
-const STALLED: &str =
+const PAUSED_HINT: &str = "the node is paused; call `resume()`";
+const STALLED_SYNC_HINT: &str =
     "a fault of the node's disk is holding or delaying a sync; `disk().heal()` completes it";
 
 /// A `'static` future for a remote call. The call is sent when the future is first polled.
@@ -84,13 +84,13 @@ struct UntypedCall {
     name: CallName,
     timeout: Duration,
     state: CallState,
-    created_in: Option<TaskId>,
+    created_in: Option<TokioTaskId>,
     /// Known from the first poll on.
-    caller: Caller,
+    caller: CallerKind,
 }
 
 /// How a call has ended.
-pub(super) struct Outcome<R> {
+pub(super) struct CallCompletion<R> {
     pub(super) result: Result<R, Error>,
     /// When the answer arrived, or when the node began to go down.
     pub(super) at: Instant,
@@ -108,7 +108,7 @@ enum CallState {
     },
     Sent {
         seq: u64,
-        answer: oneshot::Receiver<Arrival>,
+        answer: oneshot::Receiver<ReceivedAnswer>,
     },
     Done,
 }
@@ -124,15 +124,15 @@ impl<R> Call<R> {
             Ok((seq, frame)) => CallState::Unsent { seq, frame },
             Err(error) => CallState::Failed(Some(error)),
         };
-        let created_in = TaskId::current();
+        let created_in = TokioTaskId::current();
         Self {
             call: UntypedCall {
                 peer,
                 name,
-                timeout: CALL,
+                timeout: CALL_TIMEOUT,
                 state,
                 created_in,
-                caller: Caller::Test,
+                caller: CallerKind::Test,
             },
             decode,
         }
@@ -149,15 +149,15 @@ impl<R> Call<R> {
         &self.call.peer
     }
 
-    pub(super) fn poll_outcome(&mut self, cx: &mut Context<'_>) -> Poll<Outcome<R>> {
-        let Outcome {
+    pub(super) fn poll_outcome(&mut self, cx: &mut Context<'_>) -> Poll<CallCompletion<R>> {
+        let CallCompletion {
             result,
             at,
             returned_err,
             is_negative,
         } = ready!(self.call.poll(cx));
-        let result = result.and_then(|payload| self.decoded(payload));
-        Poll::Ready(Outcome {
+        let result = result.and_then(|payload| self.decode_reply(payload));
+        Poll::Ready(CallCompletion {
             result,
             at,
             returned_err,
@@ -165,9 +165,9 @@ impl<R> Call<R> {
         })
     }
 
-    fn decoded(&self, payload: Vec<u8>) -> Result<R, Error> {
+    fn decode_reply(&self, payload: Vec<u8>) -> Result<R, Error> {
         let undecoded = |problem: codec::CodecError| {
-            self.call.undecoded(
+            self.call.decode_error(
                 payload.len(),
                 std::any::type_name::<R>(),
                 &problem.to_string(),
@@ -179,22 +179,26 @@ impl<R> Call<R> {
                 .peer
                 .link
                 .calls
-                .returned_err(self.call.name.shown());
+                .record_returned_err(self.call.name.display_name());
         }
         buffers::recycle(payload);
         Ok(result)
     }
 
     /// Returns the failure that the test misses if it never gets this outcome.
-    pub(super) fn failure(&self, outcome: &Outcome<R>) -> Option<LostError> {
+    pub(super) fn error_if_lost(&self, outcome: &CallCompletion<R>) -> Option<LostError> {
         let failure = match &outcome.result {
-            Ok(_) => lost::of_failure(&self.call.name, outcome.returned_err.as_ref()?, outcome.at),
-            Err(error) => lost::of_error(error, outcome.at)?,
+            Ok(_) => lost_errors::from_call_failure(
+                &self.call.name,
+                outcome.returned_err.as_ref()?,
+                outcome.at,
+            ),
+            Err(error) => lost_errors::from_call_error(error, outcome.at)?,
         };
         match self.call.caller {
-            Caller::Test => Some(failure),
-            Caller::Attempt if failure.kind == LostKind::Panic => Some(failure),
-            Caller::Attempt | Caller::Library => None,
+            CallerKind::Test => Some(failure),
+            CallerKind::Attempt if failure.kind == LostErrorKind::Panic => Some(failure),
+            CallerKind::Attempt | CallerKind::Library => None,
         }
     }
 
@@ -205,13 +209,13 @@ impl<R> Call<R> {
 
     /// Returns the result for the code that awaits a future which the task `created_in` has
     /// created.
-    pub(super) fn hand_out(
+    pub(super) fn deliver_result(
         &self,
-        mut outcome: Outcome<R>,
-        created_in: Option<TaskId>,
+        mut outcome: CallCompletion<R>,
+        created_in: Option<TokioTaskId>,
     ) -> Result<R, Error> {
-        if let Some(failure) = self.failure(&outcome) {
-            spawned::watch(
+        if let Some(failure) = self.error_if_lost(&outcome) {
+            spawned_tasks::track_failure(
                 self.peer(),
                 failure,
                 outcome.result.as_mut().err(),
@@ -241,15 +245,15 @@ impl UntypedCall {
             .check_running(|| self.operation())
             .inspect_err(|_| self.peer.observe(Observation::Error))?;
         if !self.peer.owner.errors_reach_test() {
-            self.caller = Caller::Library;
-        } else if answer::is_in_attempt() {
-            self.caller = Caller::Attempt;
+            self.caller = CallerKind::Library;
+        } else if poll_result::is_in_attempt() {
+            self.caller = CallerKind::Attempt;
         }
         let answer = self.peer.link.calls.add(
             seq,
             self.name.clone(),
             self.caller,
-            Deadline::of_user(self.timeout),
+            Deadline::after_unless_debugging(self.timeout),
         );
         // If the connection is closed, the send fails, and the call is answered with the reason why
         // the peer went down.
@@ -260,12 +264,16 @@ impl UntypedCall {
     }
 
     /// Returns the encoded result.
-    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Outcome<Vec<u8>>> {
-        let Arrival { answer, mut at } = match ready!(self.poll_arrival(cx)) {
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<CallCompletion<Vec<u8>>> {
+        let ReceivedAnswer { answer, mut at } = match ready!(self.poll_arrival(cx)) {
             Ok(arrival) => arrival,
             Err(error) => {
-                let at = self.peer.life.end_began_at().unwrap_or_else(Instant::now);
-                return Poll::Ready(Outcome {
+                let at = self
+                    .peer
+                    .lifecycle
+                    .end_began_at()
+                    .unwrap_or_else(Instant::now);
+                return Poll::Ready(CallCompletion {
                     result: Err(error),
                     at,
                     returned_err: None,
@@ -278,23 +286,23 @@ impl UntypedCall {
         let mut is_negative = false;
         match &answer {
             CallAnswer::Reply(payload) => {
-                returned_err = answer.failure();
+                returned_err = answer.describe_failure();
                 is_negative = value::is_negative(payload);
             }
             // A crash is reported late, and the errors that it causes in other nodes may overtake
             // it.
-            CallAnswer::Down(_) => at = self.peer.life.end_began_at().unwrap_or(at),
+            CallAnswer::Down(_) => at = self.peer.lifecycle.end_began_at().unwrap_or(at),
             _ => {}
         }
-        Poll::Ready(Outcome {
-            result: self.result(answer),
+        Poll::Ready(CallCompletion {
+            result: self.answer_to_result(answer),
             at,
             returned_err,
             is_negative,
         })
     }
 
-    fn poll_arrival(&mut self, cx: &mut Context<'_>) -> Poll<Result<Arrival, Error>> {
+    fn poll_arrival(&mut self, cx: &mut Context<'_>) -> Poll<Result<ReceivedAnswer, Error>> {
         self.send()?;
         let arrival = match &mut self.state {
             CallState::Failed(error) => {
@@ -310,7 +318,7 @@ impl UntypedCall {
             // The fallback should never be needed, because every pending call is answered before
             // its sender is dropped.
             CallState::Sent { answer, .. } => ready!(Pin::new(answer).poll(cx))
-                .unwrap_or_else(|_| Arrival::now(CallAnswer::TimedOut)),
+                .unwrap_or_else(|_| ReceivedAnswer::now(CallAnswer::TimedOut)),
             CallState::Unsent { .. } | CallState::Done => {
                 let what = "the future was polled after completion";
                 return Poll::Ready(Err(Error::new(ErrorKind::Io, self.operation(), what)));
@@ -320,32 +328,35 @@ impl UntypedCall {
         Poll::Ready(Ok(arrival))
     }
 
-    fn result(&self, answer: CallAnswer) -> Result<Vec<u8>, Error> {
+    fn answer_to_result(&self, answer: CallAnswer) -> Result<Vec<u8>, Error> {
         Err(match answer {
             CallAnswer::Reply(payload) => return Ok(payload),
             CallAnswer::Panic(mut panic) => {
-                self.peer.panic_received(panic.location());
-                backtraces::attach(&self.peer, &mut panic);
+                self.peer.record_panic_received(panic.location());
+                node_queries::attach_lazy_backtrace(&self.peer, &mut panic);
                 self.error(ErrorKind::Panic(panic), "")
             }
             CallAnswer::Raised(exception) => self.error(ErrorKind::Raised(exception), ""),
             CallAnswer::Refused(refusal, text) => {
                 let kind = match refusal {
-                    Refusal::Undef => ErrorKind::Undef,
-                    Refusal::BadArg => ErrorKind::BadArg,
-                    Refusal::TooLarge => ErrorKind::TooLarge,
-                    Refusal::Codec => ErrorKind::Codec,
-                    Refusal::NotRun => ErrorKind::Io,
-                    Refusal::Returned => ErrorKind::Returned,
+                    CallRefusal::Undef => ErrorKind::Undef,
+                    CallRefusal::BadArg => ErrorKind::BadArg,
+                    CallRefusal::TooLarge => ErrorKind::TooLarge,
+                    CallRefusal::Codec => ErrorKind::Codec,
+                    CallRefusal::NotRun => ErrorKind::Io,
+                    CallRefusal::Returned => ErrorKind::Returned,
                 };
-                if refusal == Refusal::Returned {
-                    self.peer.link.calls.returned_err(self.name.shown());
+                if refusal == CallRefusal::Returned {
+                    self.peer
+                        .link
+                        .calls
+                        .record_returned_err(self.name.display_name());
                 }
-                if refusal == Refusal::Undef {
-                    let outdated = cargo::outdated(&self.peer.identity.command_line)
+                if refusal == CallRefusal::Undef {
+                    let outdated = cargo::outdated_warning(&self.peer.identity.command_line)
                         .map(|outdated| format!("\n{outdated}"));
                     self.error(kind, text + &outdated.unwrap_or_default())
-                        .hint(UNDEF)
+                        .hint(UNDEF_HINT)
                 } else {
                     self.error(kind, text)
                 }
@@ -362,12 +373,12 @@ impl UntypedCall {
                     .peer
                     .pause
                     .is_paused()
-                    .then_some(PAUSED)
-                    .or(is_stalled.then_some(STALLED));
+                    .then_some(PAUSED_HINT)
+                    .or(is_stalled.then_some(STALLED_SYNC_HINT));
                 let error = if fault.is_some() {
                     error
                 } else {
-                    error.timeout_hint(STILL_RUNNING)
+                    error.timeout_hint(STILL_RUNNING_HINT)
                 };
                 let network = address::loopback_hint(&self.peer)
                     .map(|it| format!("if it waits for another node: {it}"));
@@ -391,7 +402,7 @@ impl UntypedCall {
         })
     }
 
-    fn undecoded(&self, length: usize, wanted: &str, problem: &str) -> Error {
+    fn decode_error(&self, length: usize, wanted: &str, problem: &str) -> Error {
         let bytes = if length == 1 {
             "1 byte".to_owned()
         } else {
@@ -409,7 +420,7 @@ impl<R: DeserializeOwned> Future for Call<R> {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let outcome = ready!(self.poll_outcome(cx));
-        Poll::Ready(self.hand_out(outcome, self.call.created_in))
+        Poll::Ready(self.deliver_result(outcome, self.call.created_in))
     }
 }
 
@@ -421,10 +432,10 @@ impl Drop for UntypedCall {
         // From now on, an answer stays with the I/O thread.
         answer.close();
         match answer.try_recv() {
-            Ok(arrival) if self.caller == Caller::Test => {
-                lost::answer(&self.peer, &self.name, &arrival)
+            Ok(arrival) if self.caller == CallerKind::Test => {
+                lost_errors::record_abandoned_answer(&self.peer, &self.name, &arrival)
             }
-            _ => self.peer.link.calls.give_up(*seq),
+            _ => self.peer.link.calls.stop_waiting(*seq),
         }
     }
 }

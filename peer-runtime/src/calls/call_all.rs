@@ -8,29 +8,29 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use peer_base::util::buffers;
-use peer_base::util::timeouts::CALL;
+use peer_base::util::timeouts::CALL_TIMEOUT;
 use peer_node::api::codec::CodecError;
 use peer_node::api::value::{self, ValueError};
 use peer_node::diag::error::Error;
 use peer_node::protocol::registry::RemoteFn;
 
-use super::call::{Call, Outcome};
+use super::call::{Call, CallCompletion};
 use super::first_failure::{EndedCall, first_failure};
-use super::spawned::TaskId;
-use super::{lost, send};
+use super::spawned_tasks::TokioTaskId;
+use super::{lost_errors, send};
 use crate::link::pending_calls::CallName;
-use crate::options::answer;
-use crate::state::handle::Handle;
+use crate::options::poll_result;
+use crate::state::handle::PeerHandle;
 
 /// The future of [`Nodes::call_all`](crate::Nodes::call_all). It sends the calls when it is first
 /// polled.
 #[must_use = "the calls are not sent until they are awaited"]
-pub struct CallAll<R>(Calls<R>);
+pub struct CallAll<R>(CallBatch<R>);
 
 /// The future of [`Nodes::try_call_all`](crate::Nodes::try_call_all). It sends the calls when it is
 /// first polled.
 #[must_use = "the calls are not sent until they are awaited"]
-pub struct TryCallAll<R>(Calls<R>);
+pub struct TryCallAll<R>(CallBatch<R>);
 
 impl<R> CallAll<R> {
     /// Sets the time limit, as [`Call::timeout`] does for one call.
@@ -56,7 +56,7 @@ impl<R> Future for CallAll<R> {
         if all.iter().any(|call| call.outcome.result.is_err()) {
             all = vec![first_failure(all)];
         }
-        Poll::Ready(self.0.hand_out(all))
+        Poll::Ready(self.0.deliver_results(all))
     }
 }
 
@@ -65,34 +65,34 @@ impl<R> Future for TryCallAll<R> {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let all = ready!(self.0.poll(cx));
-        Poll::Ready(self.0.hand_out(all))
+        Poll::Ready(self.0.deliver_results(all))
     }
 }
 
 /// What both futures share.
-pub(crate) struct Calls<R> {
+pub(crate) struct CallBatch<R> {
     /// The peers that have not been called yet. A restart before the first poll replaces their
     /// processes.
-    peers: Vec<Arc<Handle>>,
+    peers: Vec<Arc<PeerHandle>>,
     function: &'static str,
     arguments: Result<Vec<u8>, ValueError>,
     decode: fn(&[u8]) -> Result<R, CodecError>,
     timeout: Duration,
-    created_in: Option<TaskId>,
+    created_in: Option<TokioTaskId>,
     sent: Vec<SentCall<R>>,
 }
 
 // The results are never pinned.
-impl<R> Unpin for Calls<R> {}
+impl<R> Unpin for CallBatch<R> {}
 
 struct SentCall<R> {
     call: Call<R>,
-    outcome: Option<Outcome<R>>,
+    outcome: Option<CallCompletion<R>>,
 }
 
-impl<R: serde::Serialize + serde::de::DeserializeOwned> Calls<R> {
+impl<R: serde::Serialize + serde::de::DeserializeOwned> CallBatch<R> {
     pub(crate) fn new<F: RemoteFn<A, M, Output = R>, A, M>(
-        peers: Vec<Arc<Handle>>,
+        peers: Vec<Arc<PeerHandle>>,
         args: &A,
     ) -> Self {
         let mut arguments = Vec::new();
@@ -102,19 +102,19 @@ impl<R: serde::Serialize + serde::de::DeserializeOwned> Calls<R> {
             function: type_name::<F>(),
             arguments: encoded.map(|()| arguments),
             decode: |bytes| Ok(value::decode(bytes)?),
-            timeout: CALL,
-            created_in: TaskId::current(),
+            timeout: CALL_TIMEOUT,
+            created_in: TokioTaskId::current(),
             sent: Vec::new(),
         }
     }
 }
 
-impl<R> Calls<R> {
-    pub(crate) fn with_one_result(self) -> CallAll<R> {
+impl<R> CallBatch<R> {
+    pub(crate) fn into_call_all(self) -> CallAll<R> {
         CallAll(self)
     }
 
-    pub(crate) fn with_each_result(self) -> TryCallAll<R> {
+    pub(crate) fn into_try_call_all(self) -> TryCallAll<R> {
         TryCallAll(self)
     }
 
@@ -138,17 +138,17 @@ impl<R> Calls<R> {
 
         let all = self.take_ended();
         let negative = all.iter().filter(|ended| ended.outcome.is_negative).count();
-        answer::record_list::<R>(negative, all.len());
+        poll_result::record_negative_answers::<R>(negative, all.len());
         Poll::Ready(all)
     }
 
-    fn call_to(&self, handle: &Handle) -> Call<R> {
+    fn call_to(&self, handle: &PeerHandle) -> Call<R> {
         let peer = handle.current();
-        let frame = send::typed_call(&peer, self.function, &|out| {
+        let frame = send::encode_typed_call(&peer, self.function, &|out| {
             buffers::extend(out, self.arguments.as_ref().map_err(ValueError::clone)?);
             Ok(())
         });
-        Call::new(peer, CallName::of(self.function), frame, self.decode).timeout(self.timeout)
+        Call::new(peer, CallName::new(self.function), frame, self.decode).timeout(self.timeout)
     }
 
     fn take_ended(&mut self) -> Vec<EndedCall<R>> {
@@ -163,13 +163,13 @@ impl<R> Calls<R> {
             .collect()
     }
 
-    fn hand_out<C: FromIterator<Result<R, Error>>>(&self, all: Vec<EndedCall<R>>) -> C {
+    fn deliver_results<C: FromIterator<Result<R, Error>>>(&self, all: Vec<EndedCall<R>>) -> C {
         all.into_iter()
-            .map(|ended| ended.call.hand_out(ended.outcome, self.created_in))
+            .map(|ended| ended.call.deliver_result(ended.outcome, self.created_in))
             .collect()
     }
 
-    fn debug(&self, name: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn fmt_debug(&self, name: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct(name)
             .field("function", &self.function)
             .field("timeout", &self.timeout)
@@ -178,11 +178,11 @@ impl<R> Calls<R> {
 }
 
 /// The failures so far are lost if the caller does not wait for the other nodes.
-impl<R> Drop for Calls<R> {
+impl<R> Drop for CallBatch<R> {
     fn drop(&mut self) {
         for EndedCall { call, outcome } in self.take_ended() {
-            if let Some(failure) = call.failure(&outcome) {
-                lost::record(call.peer(), failure);
+            if let Some(failure) = call.error_if_lost(&outcome) {
+                lost_errors::record(call.peer(), failure);
             }
         }
     }
@@ -190,12 +190,12 @@ impl<R> Drop for Calls<R> {
 
 impl<R> fmt::Debug for CallAll<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.debug("CallAll", f)
+        self.0.fmt_debug("CallAll", f)
     }
 }
 
 impl<R> fmt::Debug for TryCallAll<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.debug("TryCallAll", f)
+        self.0.fmt_debug("TryCallAll", f)
     }
 }

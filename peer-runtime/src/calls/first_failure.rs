@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use peer_node::diag::error::{Error, ErrorKind, ErrorWatcher};
 
-use super::call::{Call, Outcome};
-use super::lost;
-use crate::verdicts::lost_error::{LostError, LostKind, Receipt, one_line};
+use super::call::{Call, CallCompletion};
+use super::lost_errors;
+use crate::verdicts::lost_error::{ErrorReceipt, LostError, LostErrorKind, one_line};
 
 pub(super) struct EndedCall<R> {
     pub(super) call: Call<R>,
-    pub(super) outcome: Outcome<R>,
+    pub(super) outcome: CallCompletion<R>,
 }
 
 impl<R> EndedCall<R> {
@@ -95,13 +95,13 @@ fn record_panics<R>(all: &[EndedCall<R>], first: &EndedCall<R>) -> LeadingPanics
     }
 
     for ended in all.iter().filter(|ended| ended.panic_location().is_some()) {
-        let Some(failure) = ended.call.failure(&ended.outcome) else {
+        let Some(failure) = ended.call.error_if_lost(&ended.outcome) else {
             continue;
         };
-        let incident = lost::record(
+        let incident = lost_errors::record(
             ended.call.peer(),
             LostError {
-                kind: LostKind::ListedPanic,
+                kind: LostErrorKind::ListedPanic,
                 ..failure
             },
         );
@@ -116,9 +116,9 @@ fn record_panics<R>(all: &[EndedCall<R>], first: &EndedCall<R>) -> LeadingPanics
 struct LeadingPanics(Vec<Arc<LostError>>);
 
 impl ErrorWatcher for LeadingPanics {
-    fn panic_read(&self) {
+    fn on_panic_read(&self) {
         for panic in &self.0 {
-            *panic.receipt.lock() = Receipt::Received;
+            *panic.receipt.lock() = ErrorReceipt::Received;
         }
     }
 }

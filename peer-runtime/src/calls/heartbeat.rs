@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use peer_base::util::timeouts::{HEARTBEATS_MISSED, heartbeat};
+use peer_base::util::timeouts::{MAX_MISSED_HEARTBEATS, heartbeat_interval};
 use peer_node::protocol::wire::message::{self, ToPeer};
 use tokio::sync::mpsc;
 use tokio::time::MissedTickBehavior;
@@ -10,7 +10,7 @@ use tokio::time::MissedTickBehavior;
 use super::connection::ConnectionEvent;
 use crate::state::incarnation::Incarnation;
 
-pub(crate) async fn beat(
+pub(crate) async fn send_heartbeats(
     peer: &Incarnation,
     needed: bool,
     heard: &AtomicBool,
@@ -19,7 +19,7 @@ pub(crate) async fn beat(
     if !needed {
         return;
     }
-    let mut beat = tokio::time::interval(heartbeat());
+    let mut beat = tokio::time::interval(heartbeat_interval());
     // If the origin itself was suspended, `Delay` leaves time to read pending data before the next
     // heartbeat.
     beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -35,12 +35,12 @@ pub(crate) async fn beat(
         } else {
             missed + 1
         };
-        if missed >= HEARTBEATS_MISSED {
+        if missed >= MAX_MISSED_HEARTBEATS {
             // The send fails if the control process has already finished.
-            let _ = events.send(ConnectionEvent::Silent);
+            let _ = events.send(ConnectionEvent::HeartbeatsMissed);
             return;
         }
-        peer.link.probe.lock().pinged();
-        peer.link.outbox.send(&message::small(&ToPeer::Ping));
+        peer.link.probe.lock().on_ping_sent();
+        peer.link.outbox.send(&message::to_frame(&ToPeer::Ping));
     }
 }

@@ -4,34 +4,34 @@
 use std::time::Instant;
 
 use peer_node::api::codec::{self, CodecError, Encoding};
-use peer_node::api::mailbox::{Destination, Message, Recipient};
+use peer_node::api::mailbox::{Destination, MailboxMessage, Recipient};
 use peer_node::api::value;
 use peer_node::diag::error::{Error, ErrorKind};
 use peer_node::protocol::registry;
 use peer_node::protocol::wire::frame;
-use peer_node::protocol::wire::message::{self, Function, ToPeer};
+use peer_node::protocol::wire::message::{self, FunctionRef, ToPeer};
 use peer_report::facts::timeline::ActivityKind;
 use serde::Serialize;
 
 use crate::options::Input;
-use crate::options::kind::{Dialect, PeerKind};
+use crate::options::peer_kind::{Dialect, PeerKind};
 use crate::os;
 use crate::state::erlang_peer::ErlangPeer;
 use crate::state::incarnation::Incarnation;
 
 /// A function that appends the encoded arguments of a call to a buffer.
-type Encode<'a> = dyn Fn(&mut Vec<u8>) -> Result<(), CodecError> + 'a;
+type EncodeArguments<'a> = dyn Fn(&mut Vec<u8>) -> Result<(), CodecError> + 'a;
 
 /// Encodes a call for a node that runs the same build as the origin. `name` is the function's type
 /// name. Returns the sequence number and the frame of the call.
-pub(crate) fn typed_call(
+pub(crate) fn encode_typed_call(
     peer: &Incarnation,
     name: &str,
-    encode: &Encode<'_>,
+    encode: &EncodeArguments<'_>,
 ) -> Result<(u64, Vec<u8>), Error> {
-    let function = check_typed(peer, name, "call")?;
-    let seq = peer.link.calls.number();
-    let frame = frame(peer, &ToPeer::Call { seq, function }, encode, &|| {
+    let function = resolve_typed_function(peer, name, "call")?;
+    let seq = peer.link.calls.allocate_seq();
+    let frame = encode_frame(peer, &ToPeer::Call { seq, function }, encode, &|| {
         format!("call to `{name}`")
     })?;
     Ok((seq, frame))
@@ -39,17 +39,17 @@ pub(crate) fn typed_call(
 
 /// Encodes a call to a function that the node looks up by module and name. Returns the sequence
 /// number and the frame of the call.
-pub(crate) fn named_call<A: Serialize>(
+pub(crate) fn encode_named_call<A: Serialize>(
     peer: &Incarnation,
-    function: Function<'_>,
+    function: FunctionRef<'_>,
     encoding: Encoding,
     args: &A,
 ) -> Result<(u64, Vec<u8>), Error> {
     let text = function.to_string();
     let operation = || format!("call to `{text}`");
-    check_node(peer, operation)?;
-    check_names(peer, &function, &operation)?;
-    let seq = peer.link.calls.number();
+    check_is_node(peer, operation)?;
+    check_erlang_names(peer, &function, &operation)?;
+    let seq = peer.link.calls.allocate_seq();
     let encode = |out: &mut Vec<u8>| match encoding {
         Encoding::Term => peer.erlang.append_arguments(args, out),
         Encoding::Value => Ok(value::append(args, out)?),
@@ -59,33 +59,33 @@ pub(crate) fn named_call<A: Serialize>(
         Encoding::Value => ToPeer::Apply { seq, function },
         _ => ToPeer::Call { seq, function },
     };
-    let frame = frame(peer, &head, &encode, &operation)?;
+    let frame = encode_frame(peer, &head, &encode, &operation)?;
     Ok((seq, frame))
 }
 
 #[cfg(feature = "erlang")]
 pub(crate) fn cast_named<A: Serialize>(
     peer: &Incarnation,
-    function: Function<'_>,
+    function: FunctionRef<'_>,
     args: &A,
 ) -> Result<(), Error> {
     let text = function.to_string();
     let operation = || format!("cast to `{text}`");
-    check_node(peer, operation)?;
-    check_names(peer, &function, &operation)?;
+    check_is_node(peer, operation)?;
+    check_erlang_names(peer, &function, &operation)?;
     let encode = |out: &mut Vec<u8>| peer.erlang.append_arguments(args, out);
-    let frame = frame(peer, &ToPeer::Cast { function }, &encode, &operation)?;
+    let frame = encode_frame(peer, &ToPeer::Cast { function }, &encode, &operation)?;
     send_frame(peer, &frame, operation)
 }
 
 /// Rejects module and function names that are too long for Erlang, because they would make the
 /// Erlang node exit.
-fn check_names(
+fn check_erlang_names(
     peer: &Incarnation,
-    function: &Function<'_>,
+    function: &FunctionRef<'_>,
     operation: &dyn Fn() -> String,
 ) -> Result<(), Error> {
-    if let Function::Named { module, name, .. } = function
+    if let FunctionRef::Named { module, name, .. } = function
         && peer.identity.kind == PeerKind::Erlang
         && let Some(problem) = [module, name]
             .into_iter()
@@ -98,7 +98,7 @@ fn check_names(
 
 /// Returns the encoding of arguments and results for calls by module and function name, as in
 /// `Peer::apply`.
-pub(crate) fn names_encoding(peer: &Incarnation) -> Encoding {
+pub(crate) fn named_call_encoding(peer: &Incarnation) -> Encoding {
     match peer.identity.kind {
         PeerKind::Erlang => Encoding::Term,
         PeerKind::Node => Encoding::Value,
@@ -106,7 +106,7 @@ pub(crate) fn names_encoding(peer: &Incarnation) -> Encoding {
             .link
             .hello
             .get()
-            .is_some_and(|hello| os::reads_values(hello.build)) =>
+            .is_some_and(|hello| os::knows_value_encoding(hello.build)) =>
         {
             Encoding::Value
         }
@@ -114,12 +114,16 @@ pub(crate) fn names_encoding(peer: &Incarnation) -> Encoding {
     }
 }
 
-pub(crate) fn cast(peer: &Incarnation, name: &str, encode: &Encode<'_>) -> Result<(), Error> {
-    let function = check_typed(peer, name, "cast")?;
+pub(crate) fn cast(
+    peer: &Incarnation,
+    name: &str,
+    encode: &EncodeArguments<'_>,
+) -> Result<(), Error> {
+    let function = resolve_typed_function(peer, name, "cast")?;
     let operation = || format!("cast to `{name}`");
-    let frame = frame(peer, &ToPeer::Cast { function }, encode, &operation)?;
+    let frame = encode_frame(peer, &ToPeer::Cast { function }, encode, &operation)?;
     send_frame(peer, &frame, operation)?;
-    peer.history
+    peer.activities
         .add(ActivityKind::Cast, name.into(), Instant::now());
     Ok(())
 }
@@ -133,10 +137,10 @@ pub(crate) fn message<M: Serialize>(
     let operation = format!("message to mailbox `{}`", to.name());
     let peer_build = peer.link.hello.get().map_or(0, |hello| hello.build);
     let message = match peer.identity.kind {
-        PeerKind::Erlang => peer.erlang.message(to, message),
-        _ => Message::new(
+        PeerKind::Erlang => peer.erlang.encode_message(to, message),
+        _ => MailboxMessage::new(
             to,
-            Encoding::of_message(build.unwrap_or(peer_build), peer_build),
+            Encoding::for_message(build.unwrap_or(peer_build), peer_build),
             message,
         ),
     };
@@ -147,13 +151,13 @@ pub(crate) fn message<M: Serialize>(
             format!("cannot encode the message: {problem}"),
         )
     })?;
-    post(peer, &message)
+    encoded_message(peer, &message)
 }
 
-pub(crate) fn post(peer: &Incarnation, message: &Message) -> Result<(), Error> {
+pub(crate) fn encoded_message(peer: &Incarnation, message: &MailboxMessage) -> Result<(), Error> {
     let operation = || format!("message to mailbox `{}`", message.to.name());
-    check_node(peer, operation)?;
-    let Message {
+    check_is_node(peer, operation)?;
+    let MailboxMessage {
         to,
         type_name,
         encoding,
@@ -164,33 +168,33 @@ pub(crate) fn post(peer: &Incarnation, message: &Message) -> Result<(), Error> {
         type_name,
         encoding: *encoding,
     };
-    let frame = raw_frame(peer, &head, payload, operation)?;
+    let frame = frame_with_payload(peer, &head, payload, operation)?;
     send_frame(peer, &frame, operation)
 }
 
 /// Writes to the peer's standard input. A Rust node receives the bytes in a protocol frame. A peer
 /// that is not a node receives the raw bytes.
-pub(crate) fn feed(peer: &Incarnation, bytes: &[u8]) -> Result<(), Error> {
+pub(crate) fn write_input(peer: &Incarnation, bytes: &[u8]) -> Result<(), Error> {
     let operation = || "input".to_owned();
-    check_fed(peer)?;
+    check_accepts_input(peer)?;
     match peer.identity.kind.dialect() {
         Some(Dialect::Rust) => send_frame(
             peer,
-            &raw_frame(peer, &ToPeer::Input, bytes, operation)?,
+            &frame_with_payload(peer, &ToPeer::Input, bytes, operation)?,
             operation,
         ),
         Some(Dialect::Erlang) => peer
             .check_running(operation)
-            .map(|()| peer.erlang.feed(bytes)),
+            .map(|()| peer.erlang.write_input(bytes)),
         None => send_frame(peer, bytes, operation),
     }
 }
 
-pub(crate) fn feed_end(peer: &Incarnation) -> Result<(), Error> {
-    check_fed(peer)?;
+pub(crate) fn close_input(peer: &Incarnation) -> Result<(), Error> {
+    check_accepts_input(peer)?;
     let operation = || "end of input".to_owned();
     match peer.identity.kind.dialect() {
-        Some(Dialect::Rust) => send_frame(peer, &message::small(&ToPeer::EndOfInput), operation),
+        Some(Dialect::Rust) => send_frame(peer, &message::to_frame(&ToPeer::EndOfInput), operation),
         Some(Dialect::Erlang) => peer
             .check_running(operation)
             .map(|()| peer.erlang.end_input()),
@@ -200,7 +204,7 @@ pub(crate) fn feed_end(peer: &Incarnation) -> Result<(), Error> {
     }
 }
 
-fn check_node(peer: &Incarnation, operation: impl FnOnce() -> String) -> Result<(), Error> {
+fn check_is_node(peer: &Incarnation, operation: impl FnOnce() -> String) -> Result<(), Error> {
     if peer.identity.kind.dialect().is_some() {
         return Ok(());
     }
@@ -211,7 +215,7 @@ fn check_node(peer: &Incarnation, operation: impl FnOnce() -> String) -> Result<
     ))
 }
 
-fn check_fed(peer: &Incarnation) -> Result<(), Error> {
+fn check_accepts_input(peer: &Incarnation) -> Result<(), Error> {
     if peer.identity.options.given.input == Input::Fed {
         return Ok(());
     }
@@ -225,15 +229,19 @@ fn check_fed(peer: &Incarnation) -> Result<(), Error> {
 
 /// Checks that the function can be called by its type name, and returns the key that identifies it
 /// in the node.
-fn check_typed<'a>(peer: &Incarnation, name: &'a str, what: &str) -> Result<Function<'a>, Error> {
+fn resolve_typed_function<'a>(
+    peer: &Incarnation,
+    name: &'a str,
+    what: &str,
+) -> Result<FunctionRef<'a>, Error> {
     let operation = || format!("{what} to `{name}`");
-    check_node(peer, operation)?;
-    let function = Function::Typed(name);
+    check_is_node(peer, operation)?;
+    let function = FunctionRef::Typed(name);
     registry::find(&function).map_err(|(_, problem)| {
         peer.error(ErrorKind::Undef, operation(), problem)
             .hint("put `#[remote]` on the function")
     })?;
-    if peer.link.hello.get().is_some() && !peer.link.same_build() {
+    if peer.link.hello.get().is_some() && !peer.link.is_same_build() {
         let problem =
             "the node and its origin run different executables, so `call` cannot check the types";
         let error = peer.error(ErrorKind::Undef, operation(), problem);
@@ -243,16 +251,16 @@ fn check_typed<'a>(peer: &Incarnation, name: &'a str, what: &str) -> Result<Func
     Ok(function)
 }
 
-fn frame(
+fn encode_frame(
     peer: &Incarnation,
     head: &ToPeer<'_>,
-    encode: &Encode<'_>,
+    encode: &EncodeArguments<'_>,
     operation: &dyn Fn() -> String,
 ) -> Result<Vec<u8>, Error> {
     let mut frame = Vec::with_capacity(128);
     let mut encoded = Ok(());
     let fits = frame::append(&mut frame, peer.link.frame_limit, |out| {
-        message::header(head, out);
+        message::append_header(head, out);
         encoded = encode(out);
     });
     encoded.map_err(|problem| {
@@ -262,11 +270,11 @@ fn frame(
             format!("cannot encode the arguments: {problem}"),
         )
     })?;
-    fits.map_err(|length| too_large(peer, length, operation()))?;
+    fits.map_err(|length| too_large_error(peer, length, operation()))?;
     Ok(frame)
 }
 
-fn raw_frame(
+fn frame_with_payload(
     peer: &Incarnation,
     head: &ToPeer<'_>,
     payload: &[u8],
@@ -274,11 +282,11 @@ fn raw_frame(
 ) -> Result<Vec<u8>, Error> {
     let mut frame = Vec::new();
     message::append(&mut frame, peer.link.frame_limit, head, payload)
-        .map_err(|length| too_large(peer, length, operation()))?;
+        .map_err(|length| too_large_error(peer, length, operation()))?;
     Ok(frame)
 }
 
-fn too_large(peer: &Incarnation, length: usize, operation: String) -> Error {
+fn too_large_error(peer: &Incarnation, length: usize, operation: String) -> Error {
     let what = format!(
         "the message has {length} bytes, and the limit is {}: raise the option `frame_limit`",
         peer.link.frame_limit

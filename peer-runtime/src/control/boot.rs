@@ -11,47 +11,47 @@ use std::{fmt, io};
 
 use peer_base::diag::reason::Reason;
 use peer_base::util::mutex::Mutex;
-use peer_base::util::name::{self, Reservation};
-use peer_base::util::timeouts::{Deadline, KILLED, debugged};
+use peer_base::util::name::{self, NameReservation};
+use peer_base::util::timeouts::{Deadline, SIGKILL_TIMEOUT, debugged_node};
 use peer_base::util::{io_thread, variables};
-use peer_node::diag::error::{Error, ErrorKind, Operation};
-use peer_node::protocol::wire::message::{self, BootSpec, Connect, ToPeer};
-use peer_node::protocol::wire::{FRAME_LIMIT, PROTOCOL};
+use peer_node::diag::error::{Error, ErrorKind, FailedOperation};
+use peer_node::protocol::wire::message::{self, BootSpec, ControlTransport, ToPeer};
+use peer_node::protocol::wire::{DEFAULT_FRAME_LIMIT, PROTOCOL_VERSION};
 use rand::Rng;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
 use tokio::sync::oneshot;
 
 use super::peer::Peer;
-use super::resolve::{self, name_in_use};
-use super::surroundings;
+use super::peer_dirs;
+use super::resolve::{self, name_in_use_error};
 use super::task::boot_result::BootWaiter;
-use super::task::{self, Control, Wiring};
-use crate::faults::table;
+use super::task::{self, ConnectionSetup, ControlTask};
+use crate::faults::provider;
 use crate::hosts::failure::HostFailure;
 use crate::hosts::location::HostLocation;
 use crate::hosts::{self, HostConnection, HostLease};
-use crate::link::first_edition;
-use crate::link::state::Link;
-use crate::link::tcp::Listener;
-use crate::options::kind::PeerKind;
-use crate::options::resolved::Resolved;
+use crate::link::legacy_protocol;
+use crate::link::state::ControlLink;
+use crate::link::tcp::ControlListener;
+use crate::options::peer_kind::PeerKind;
+use crate::options::resolved::ResolvedOptions;
 use crate::options::{Connection, Exec, StartOptions, WaitBoot};
 use crate::process::client::{self, SpawnRequest};
 use crate::process::launch;
 use crate::process::spawn_problem::SpawnProblem;
-use crate::readiness::{Readiness, port_holders};
+use crate::readiness::{ReadinessMonitor, port_holders};
 use crate::state::boot_failure::BootFailure;
-use crate::state::console::Console;
-use crate::state::handle::{Adopter, Handle, LaunchSpec, Membership};
-use crate::state::identity::Identity;
+use crate::state::console::ProcessConsole;
+use crate::state::handle::{LaunchSpec, OwningScope, PeerHandle, ScopeMembership};
+use crate::state::identity::PeerIdentity;
 use crate::state::incarnation::Incarnation;
-use crate::state::life::Life;
-use crate::state::machine::Request;
+use crate::state::lifecycle_state::LifecycleState;
+use crate::state::machine::LifecycleRequest;
 use crate::state::own_files;
 use crate::util::cargo;
-use crate::verdicts::announcements::Announcements;
-use crate::verdicts::caveat::Doubt;
+use crate::verdicts::announcements::CrashAnnouncements;
+use crate::verdicts::pending_warning::WarningMessage;
 use crate::{erlang, os};
 
 /// A `'static` future that starts a peer when it is first polled. If the future is dropped before
@@ -93,54 +93,60 @@ impl fmt::Debug for Start {
 }
 
 /// A guard that kills the peer if the future that holds it is dropped before it completes.
-pub(crate) struct Unfinished(pub(crate) Option<Peer>);
+pub(crate) struct AbandonOnDrop(pub(crate) Option<Peer>);
 
-impl Drop for Unfinished {
+impl Drop for AbandonOnDrop {
     fn drop(&mut self) {
         if let Some(peer) = &self.0 {
             let current = peer.current();
             // The request fails if the peer has already exited.
-            let _ = current.life.request_stop(Request::Abandon(Reason::Stopped));
+            let _ = current
+                .lifecycle
+                .request_stop(LifecycleRequest::Abandon(Reason::Stopped));
             if let Some(lease) = current.identity.host_lease() {
                 io_thread::spawn(async move {
-                    current.life.wait_gone().await;
-                    lease.leave().await;
+                    current.lifecycle.wait_gone().await;
+                    lease.release().await;
                 });
             }
         }
     }
 }
 
-pub(crate) fn start(given: StartOptions, owner: Arc<dyn Adopter>, membership: Membership) -> Start {
+pub(crate) fn start(
+    given: StartOptions,
+    owner: Arc<dyn OwningScope>,
+    membership: ScopeMembership,
+) -> Start {
     let mut options = given.clone();
     // Assign the endpoint before the future is polled, so that peers get their endpoints in the
     // order of the `start` calls.
-    if let Err(error) = owner.place(&mut options, membership.label.as_ref()) {
+    if let Err(error) = owner.assign_endpoint(&mut options, membership.label.as_ref()) {
         return Start::failed(error);
     }
     Start(Box::pin(async move {
         // This must not run on the I/O thread, because `post_process_args` is user code.
-        let launch_spec = resolve::first(given, options, owner, membership).await?;
+        let launch_spec = resolve::for_first_start(given, options, owner, membership).await?;
         let (early, spawned) = oneshot::channel();
-        let starting = launch_spec.owner.starting();
+        let starting = launch_spec.owner.track_start();
         io_thread::spawn(async move {
-            let begun = match begin(&launch_spec, false).await {
+            let begun = match spawn_incarnation(&launch_spec, false).await {
                 Ok((current, booted)) => {
-                    let handle = Handle::new(launch_spec, current);
-                    let unfinished = Unfinished(Some(Peer::from_handle(Arc::clone(&handle))));
-                    match handle.adopt() {
+                    let handle = PeerHandle::new(launch_spec, current);
+                    let unfinished = AbandonOnDrop(Some(Peer::from_handle(Arc::clone(&handle))));
+                    match handle.register_with_owner() {
                         Ok(()) => Ok((unfinished, booted)),
                         Err(error) => {
                             drop(unfinished);
-                            handle.current().life.wait_gone().await;
-                            leave_host(handle.launch_spec()).await;
+                            handle.current().lifecycle.wait_gone().await;
+                            release_host(handle.launch_spec()).await;
                             Err(error)
                         }
                     }
                 }
                 Err(error) => {
-                    launch_spec.owner.incidents().start_failed(&error);
-                    leave_host(&launch_spec).await;
+                    launch_spec.owner.incidents().record_failed_start(&error);
+                    release_host(&launch_spec).await;
                     Err(error)
                 }
             };
@@ -152,7 +158,7 @@ pub(crate) fn start(given: StartOptions, owner: Arc<dyn Adopter>, membership: Me
         let ended = || {
             Error::new(
                 ErrorKind::Io,
-                Operation::Start,
+                FailedOperation::Start,
                 "the I/O thread has finished",
             )
         };
@@ -165,21 +171,21 @@ pub(crate) fn start(given: StartOptions, owner: Arc<dyn Adopter>, membership: Me
 }
 
 /// Releases the host that was created for a peer that failed to start.
-async fn leave_host(launch_spec: &LaunchSpec) {
-    if let Some(lease) = HostLease::of(&launch_spec.options) {
-        lease.leave().await;
+async fn release_host(launch_spec: &LaunchSpec) {
+    if let Some(lease) = HostLease::from_options(&launch_spec.options) {
+        lease.release().await;
     }
 }
 
-pub(crate) type BootResult = oneshot::Receiver<Result<(), Error>>;
+pub(crate) type BootResultReceiver = oneshot::Receiver<Result<(), Error>>;
 
 /// Spawns the process and starts its control process. Runs on the I/O thread.
-pub(crate) async fn begin(
+pub(crate) async fn spawn_incarnation(
     launch_spec: &LaunchSpec,
     is_restart: bool,
-) -> Result<(Arc<Incarnation>, Option<BootResult>), Error> {
+) -> Result<(Arc<Incarnation>, Option<BootResultReceiver>), Error> {
     let mut request = if is_restart {
-        launch_spec.request_again()
+        launch_spec.restart_request()
     } else {
         SpawnRequest::clone(&launch_spec.request)
     };
@@ -192,22 +198,22 @@ pub(crate) async fn begin(
         ..
     } = launch_spec;
     if matches!(kind, PeerKind::Node | PeerKind::Server)
-        && debugged().is_some_and(|part| name.contains(part))
+        && debugged_node().is_some_and(|part| name.contains(part))
     {
         variables::mark_used("PEER_DEBUG");
     }
-    let node = first_name(options, name);
+    let node = provisional_node_name(options, name);
     let reservation =
-        Reservation::take(&launch_spec.reserved_name()).map_err(|_| name_in_use(name))?;
+        NameReservation::take(&launch_spec.reserved_name()).map_err(|_| name_in_use_error(name))?;
     let connected = tokio::select! {
         biased;
         connected = hosts::connect(name, options) => connected,
         // Connecting to a host can take a long time, so give up when the scope ends.
         () = launch_spec.owner.until_ended() => {
-            return Err(Error::new(ErrorKind::NoScope, Operation::Start, "its test or group ended").on(node));
+            return Err(Error::new(ErrorKind::NoScope, FailedOperation::Start, "its test or group ended").on(node));
         }
     };
-    let host = connected.map_err(|failure| host_failed(failure).on(&*node))?;
+    let host = connected.map_err(|failure| host_error(failure).on(&*node))?;
     let node = match host
         .as_ref()
         .filter(|_| options.given.host.is_none())
@@ -229,20 +235,20 @@ pub(crate) async fn begin(
     // this directory.
     let kept = own_files::copy(
         options,
-        &launch_spec.copied,
+        &launch_spec.copied_files,
         host.as_ref(),
         request.current_dir.as_deref(),
     )
     .await;
     let kept = kept.map_err(|error| error.on(&*node))?;
-    surroundings::hand_over(launch_spec)
+    peer_dirs::chown_to_peer_user(launch_spec)
         .await
         .map_err(|error| error.on(&*node))?;
     let erlang = erlang::prepare(launch_spec, listener.as_ref(), &mut request)
         .await
         .map_err(|error| error.on(&*node))?;
-    let spec = specification(launch_spec, listener.as_ref(), directory);
-    let spec = erlang.complete(spec);
+    let spec = build_boot_spec(launch_spec, listener.as_ref(), directory);
+    let spec = erlang.complete_boot_spec(spec);
     // `erlang::prepare` has added flags to the request of an Erlang node, so rebuild the command
     // line.
     let command_line = if *kind == PeerKind::Erlang {
@@ -250,14 +256,14 @@ pub(crate) async fn begin(
     } else {
         Arc::clone(&launch_spec.command_line)
     };
-    table::enter(options, &mut request)
+    provider::enter_network(options, &mut request)
         .await
         .map_err(|error| error.on(&*node))?;
-    let readiness = Readiness::before(launch_spec, host.as_ref(), &request).await?;
+    let readiness = ReadinessMonitor::before_spawn(launch_spec, host.as_ref(), &request).await?;
     let disk = launch_spec.disk.as_deref();
-    let attached = table::intercept(disk, launch_spec.clock.as_deref(), &mut request).await?;
-    let closed = surroundings::closed_above_program(&request);
-    let spawned = spawn(
+    let attached = provider::intercept(disk, launch_spec.clock.as_deref(), &mut request).await?;
+    let closed = peer_dirs::describe_inaccessible_ancestor(&request);
+    let spawned = spawn_process(
         request,
         launch_spec,
         &node,
@@ -267,21 +273,21 @@ pub(crate) async fn begin(
     .await?;
     spawned
         .process
-        .leave_segments_to(&launch_spec.owner.owned().segments);
+        .transfer_segments_to(&launch_spec.owner.owned_resources().segments);
     if let Some(attached) = attached
         && let Err(error) = attached.await
     {
         spawned.process.kill();
-        io_thread::within(Deadline::after(KILLED), spawned.process.gone()).await;
+        io_thread::within(Deadline::after(SIGKILL_TIMEOUT), spawned.process.gone()).await;
         return Err(error.on(node));
     }
     let spec = BootSpec {
-        is_watched: spec.is_watched && !spawned.process.is_traced(),
+        announces_crashes: spec.announces_crashes && !spawned.process.is_traced(),
         ..spec
     };
-    let (since, (life, orders)) = (Instant::now(), Life::new());
+    let (since, (life, orders)) = (Instant::now(), LifecycleState::new());
     let peer = Arc::new(Incarnation {
-        identity: Identity {
+        identity: PeerIdentity {
             name: Arc::clone(&id.name),
             label: id.label.clone(),
             kind: *kind,
@@ -289,26 +295,26 @@ pub(crate) async fn begin(
             loan: launch_spec.loan.clone(),
             command_line,
             directory: spec.directory.clone(),
-            since,
+            spawned_at: since,
             node: Mutex::new(node),
             os_pid: spawned.process.pid.into(),
         },
-        life,
-        link: Link {
+        lifecycle: life,
+        link: ControlLink {
             frame_limit: spec.frame_limit as usize,
-            is_first_edition: options
+            is_legacy_protocol: options
                 .exec
                 .as_ref()
-                .is_some_and(first_edition::is_spoken_by),
-            ..Link::default()
+                .is_some_and(legacy_protocol::is_spoken_by),
+            ..ControlLink::default()
         },
         process: Arc::clone(&spawned.process),
-        console: Console::new(
+        console: ProcessConsole::new(
             Arc::clone(&id.name),
             launch_spec.owner.clone(),
             since,
             Arc::clone(&launch_spec.journal),
-            Announcements::new(
+            CrashAnnouncements::new(
                 Arc::clone(&id.name),
                 spawned.process.pid,
                 options.given.crashes,
@@ -316,42 +322,46 @@ pub(crate) async fn begin(
         ),
         pause: Default::default(),
         is_sync_stalled: disk.as_ref().map(|disk| disk.stall_flag()),
-        history: Default::default(),
+        activities: Default::default(),
         crash_site: Default::default(),
         erlang,
         owner: launch_spec.owner.clone(),
     });
-    port_holders::add(launch_spec, &peer);
+    port_holders::register(launch_spec, &peer);
     if let Some(closed) = closed.filter(|_| !is_restart) {
         peer.console.note(&format!(
             "{closed}, so the program cannot open the libraries or files beside it\n"
         ));
     }
-    if let Some(own_files::KeptFiles {
+    if let Some(own_files::SkippedFiles {
         note,
-        left_out,
+        skipped_links: left_out,
         outdated,
     }) = kept
     {
         note.inspect(|note| peer.console.note(note));
         for path in left_out {
-            let doubt = Doubt::LinkNotCopied {
+            let doubt = WarningMessage::LinkNotCopied {
                 node: id.name.to_string(),
                 path,
             };
             // The report of a failed test may leave out warnings, but shows the console.
             peer.console.note(&doubt.to_string());
-            peer.incidents().raise(doubt);
+            peer.incidents().raise_warning(doubt);
         }
         if let Some(path) = outdated.filter(|_| is_restart) {
-            peer.incidents().raise(Doubt::FileNotCopied {
-                node: id.name.to_string(),
-                path,
-            });
+            peer.incidents()
+                .raise_warning(WarningMessage::FileNotCopied {
+                    node: id.name.to_string(),
+                    path,
+                });
         }
     }
-    if let Some(outdated) = cargo::outdated(&peer.identity.command_line).filter(|_| !is_restart) {
-        peer.incidents().raise(Doubt::Outdated(outdated));
+    if let Some(outdated) =
+        cargo::outdated_warning(&peer.identity.command_line).filter(|_| !is_restart)
+    {
+        peer.incidents()
+            .raise_warning(WarningMessage::Outdated(outdated));
     }
     let (waiter, result) = match &options.given.wait_boot {
         WaitBoot::For(timeout) => {
@@ -367,39 +377,39 @@ pub(crate) async fn begin(
         WaitBoot::Notify(notify) => (Some(BootWaiter::Notify(notify.clone())), None),
         WaitBoot::No => (None, None),
     };
-    let boot = if peer.link.is_first_edition {
-        first_edition::boot_frame(&spec)
+    let boot = if peer.link.is_legacy_protocol {
+        legacy_protocol::boot_frame(&spec)
     } else {
-        message::small(&ToPeer::Boot(spec.clone()))
+        message::to_frame(&ToPeer::Boot(spec.clone()))
     };
     let launch_spec = launch_spec.clone();
-    let control = Control {
+    let control = ControlTask {
         peer: Arc::clone(&peer),
         launch_spec,
-        orders,
-        waiter,
+        requests: orders,
+        boot_waiter: waiter,
         readiness,
         reservation,
-        begun,
+        boot_began_at: begun,
         is_restart,
     };
-    io_thread::spawn(control.run(Wiring {
+    io_thread::spawn(control.run(ConnectionSetup {
         spawned,
         listener,
         spec,
-        boot,
+        boot_frame: boot,
     }));
     Ok((peer, result))
 }
 
-fn host_failed(failure: HostFailure) -> Error {
+fn host_error(failure: HostFailure) -> Error {
     BootFailure::Host(failure).into_error()
 }
 
-fn listen(connection: Connection, node: &str) -> Result<Option<Listener>, Error> {
-    crate::os::open_files::make_room();
-    Listener::bind(connection).map_err(|error| {
-        if name::is_short(&error) {
+fn listen(connection: Connection, node: &str) -> Result<Option<ControlListener>, Error> {
+    crate::os::open_files::raise_if_needed();
+    ControlListener::bind(connection).map_err(|error| {
+        if name::is_out_of_descriptors(&error) {
             let problem = SpawnProblem::Listen(error.to_string());
             return BootFailure::Spawn(problem).into_error().on(node);
         }
@@ -408,13 +418,13 @@ fn listen(connection: Connection, node: &str) -> Result<Option<Listener>, Error>
     })
 }
 
-async fn spawn(
+async fn spawn_process(
     request: SpawnRequest,
     launch_spec: &LaunchSpec,
     node: &str,
     host: Option<&Arc<HostConnection>>,
     closed: Option<&str>,
-) -> Result<client::Spawned, Error> {
+) -> Result<client::SpawnedProcess, Error> {
     let (
         LaunchSpec {
             name,
@@ -448,10 +458,10 @@ async fn spawn(
         None => client::spawn(request, Some(&reserved)).await,
     };
     spawned.map_err(|error| match (error.kind(), host) {
-        (io::ErrorKind::AddrInUse, _) => name_in_use(name),
-        (_, Some(host)) => host_failed(host.failure(program, &error)).on(node),
+        (io::ErrorKind::AddrInUse, _) => name_in_use_error(name),
+        (_, Some(host)) => host_error(host.spawn_failure(program, &error)).on(node),
         (kind, None) => {
-            let failed = BootFailure::Spawn(SpawnProblem::execute(option, program, &error))
+            let failed = BootFailure::Spawn(SpawnProblem::from_exec_error(option, program, &error))
                 .into_error()
                 .on(node);
             match closed.filter(|_| kind == io::ErrorKind::PermissionDenied) {
@@ -466,11 +476,11 @@ async fn spawn(
 
 /// Returns the provisional full name of a peer, which is used until the peer reports its actual
 /// name.
-fn first_name(options: &Resolved, name: &str) -> String {
+fn provisional_node_name(options: &ResolvedOptions, name: &str) -> String {
     let own = if options.given.longnames == Some(true) {
-        name::full_host()
+        name::full_host_name()
     } else {
-        name::short_host()
+        name::short_host_name()
     };
     let own = options
         .endpoint()
@@ -485,18 +495,18 @@ fn first_name(options: &Resolved, name: &str) -> String {
     format!("{name}@{host}")
 }
 
-fn specification(
+fn build_boot_spec(
     launch_spec: &LaunchSpec,
-    listener: Option<&Listener>,
+    listener: Option<&ControlListener>,
     directory: Option<PathBuf>,
 ) -> BootSpec {
     let LaunchSpec { name, options, .. } = launch_spec;
     let connect = match listener {
-        Some(listener) => Connect::Tcp {
+        Some(listener) => ControlTransport::Tcp {
             addresses: listener.addresses.clone(),
-            heartbeat: listener.heartbeat,
+            heartbeat: listener.needs_heartbeat,
         },
-        None => Connect::StandardIo,
+        None => ControlTransport::StandardIo,
     };
     let keeps_terminal =
         !options.given.relays_console() && options.connection != Connection::StandardIo;
@@ -504,24 +514,24 @@ fn specification(
     // `fill_bytes` needs one system call, whereas `random` would make one for each byte.
     UnwrapErr(SysRng).fill_bytes(&mut token);
     BootSpec {
-        protocol: PROTOCOL,
+        protocol: PROTOCOL_VERSION,
         name: String::from(&**name),
         host: options.given.host.clone(),
         longnames: options.given.longnames == Some(true),
-        origin: name::own(),
+        origin: name::own_full_name(),
         token,
-        connect,
+        transport: connect,
         build: os::build_id(),
         // `verify` has already checked that the limit fits into a `u32`.
-        frame_limit: u32::try_from(options.given.frame_limit.unwrap_or(FRAME_LIMIT))
+        frame_limit: u32::try_from(options.given.frame_limit.unwrap_or(DEFAULT_FRAME_LIMIT))
             .unwrap_or(u32::MAX),
-        terminal: keeps_terminal.then(std::process::id),
-        input: options.given.input == crate::options::Input::Fed,
-        is_watched: peer_inspect::CAN_INSPECT
+        terminal_pid: keeps_terminal.then(std::process::id),
+        has_input: options.given.input == crate::options::Input::Fed,
+        announces_crashes: peer_inspect::CAN_INSPECT
             && !keeps_terminal
             && options.on.is_none()
             && options.exec.as_ref().and_then(Exec::launcher).is_none(),
-        debug: task::debugging(),
+        debug: task::is_boot_debug_enabled(),
         directory: directory.map(PathBuf::into_os_string),
     }
 }

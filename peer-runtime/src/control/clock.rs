@@ -8,7 +8,7 @@ use peer_node::diag::error::{Error, ErrorKind};
 use peer_report::facts::clock_fault::ClockFault;
 
 use super::peer::Peer;
-use crate::faults::clock::{ClockDevice, Passage};
+use crate::faults::clock::{ClockDevice, ClockSkip};
 
 /// The clock of a peer that has the option [`clock`](crate::StartOptions::clock), and of all its
 /// descendants. Needs the feature `faults`. OTP has no such type.
@@ -210,8 +210,8 @@ impl Clocks {
 
     /// Like [`Clock::skip`], for all these peers.
     pub async fn skip(&self, by: Duration) -> Result<(), Error> {
-        self.pass(Passage {
-            time: by,
+        self.pass_time(ClockSkip {
+            duration: by,
             is_stepped: false,
         })
         .await
@@ -219,19 +219,19 @@ impl Clocks {
 
     /// Like [`Clock::run_for`]. Each step leads to the next timer of any of these peers.
     pub async fn run_for(&self, time: Duration) -> Result<(), Error> {
-        self.pass(Passage {
-            time,
+        self.pass_time(ClockSkip {
+            duration: time,
             is_stepped: true,
         })
         .await
     }
 
-    async fn pass(&self, passage: Passage) -> Result<(), Error> {
+    async fn pass_time(&self, passage: ClockSkip) -> Result<(), Error> {
         let all = self.devices(passage)?;
         let empty = || {
             Error::new(
                 ErrorKind::BadOption,
-                passage.operation(),
+                passage.operation_name(),
                 "the list of peers is empty",
             )
         };
@@ -243,9 +243,9 @@ impl Clocks {
 
     /// Fails unless this time can pass on each clock.
     #[doc(hidden)]
-    pub fn devices(&self, passage: Passage) -> Result<Vec<Arc<dyn ClockDevice>>, Error> {
+    pub fn devices(&self, passage: ClockSkip) -> Result<Vec<Arc<dyn ClockDevice>>, Error> {
         let checked = |clock: &Clock| {
-            let device = clock.device(passage.operation())?;
+            let device = clock.device(passage.operation_name())?;
             device
                 .check_skip(passage)
                 .map(|()| Arc::clone(device))

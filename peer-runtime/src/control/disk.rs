@@ -6,21 +6,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use peer_base::util::io_thread;
-use peer_base::util::name::Reservation;
+use peer_base::util::name::NameReservation;
 use peer_base::util::timeouts::{self, Deadline};
 use peer_node::diag::error::{Error, ErrorKind};
 use peer_report::facts::disk::loss::PowerLoss;
 use peer_report::facts::disk::sync_fault::SyncFault;
 
 use super::peer::Peer;
-use crate::faults::device::{Change, Device};
-use crate::state::handle::{Handle, Restarting};
+use crate::faults::disk::{DiskCommand, DiskDevice};
+use crate::state::handle::{PeerHandle, RestartGuard};
 
 const POWER_OFF: &str = "power_off";
 /// How long [`Disk::held`] waits for a sync.
-const HELD: Duration = Duration::from_secs(30);
+const HELD_SYNC_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a torn power loss of the nemesis waits for a sync to begin.
-const NEXT_SYNC: Duration = Duration::from_millis(250);
+const NEXT_SYNC_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The disk of a peer that has the option [`disk`](crate::StartOptions::disk). A test can make the
 /// disk hold, delay or fail syncs, tear writes, or appear full. Needs the feature `faults`. OTP has
@@ -148,7 +148,7 @@ impl Disk {
     /// Blocks every sync until [`heal`](Self::heal) or [`stop`](Peer::stop) is called. The fault
     /// also ends when the process exits. In that case the blocked syncs have no effect.
     pub async fn hold_syncs(&self) -> Result<(), Error> {
-        self.change("hold_syncs", Change::Inject(SyncFault::Hold))
+        self.apply_change("hold_syncs", DiskCommand::Inject(SyncFault::Hold))
             .await
     }
 
@@ -159,7 +159,7 @@ impl Disk {
     /// `is_timeout` after 30 s. Fails immediately if `hold_syncs` is not in effect, or if that
     /// fault ends during the wait.
     pub async fn held(&self) -> Result<PathBuf, Error> {
-        self.wait_for_held("held", self.device("held")?.held(false))
+        self.wait_for_held("held", self.device("held")?.wait_for_held_sync(false))
             .await
     }
 
@@ -178,7 +178,7 @@ impl Disk {
     /// # Ok(()) }
     /// ```
     pub async fn step(&self) -> Result<PathBuf, Error> {
-        self.wait_for_held("step", self.device("step")?.held(true))
+        self.wait_for_held("step", self.device("step")?.wait_for_held_sync(true))
             .await
     }
 
@@ -187,12 +187,16 @@ impl Disk {
         operation: &str,
         held: impl Future<Output = Option<PathBuf>>,
     ) -> Result<PathBuf, Error> {
-        let held = io_thread::within(Deadline::of_user(HELD), held).await;
+        let held =
+            io_thread::within(Deadline::after_unless_debugging(HELD_SYNC_TIMEOUT), held).await;
         let error = |kind, what| self.0.current().error(kind, operation, what);
         held.ok_or_else(|| {
             error(
                 ErrorKind::Timeout,
-                format!("no sync began within {}", timeouts::display(HELD)),
+                format!(
+                    "no sync began within {}",
+                    timeouts::format_duration(HELD_SYNC_TIMEOUT)
+                ),
             )
         })?
         .ok_or_else(|| {
@@ -206,14 +210,14 @@ impl Disk {
     /// Makes every sync wait for `delay` before it takes effect. The fault lasts until
     /// [`heal`](Self::heal), even across a restart.
     pub async fn delay_syncs(&self, delay: Duration) -> Result<(), Error> {
-        self.change("delay_syncs", Change::Inject(SyncFault::Delay(delay)))
+        self.apply_change("delay_syncs", DiskCommand::Inject(SyncFault::Delay(delay)))
             .await
     }
 
     /// Makes every sync fail with `EIO` without saving anything. A later successful sync saves the
     /// whole file. The fault lasts until [`heal`](Self::heal), even across a restart.
     pub async fn fail_syncs(&self) -> Result<(), Error> {
-        self.change("fail_syncs", Change::Inject(SyncFault::Fail))
+        self.apply_change("fail_syncs", DiskCommand::Inject(SyncFault::Fail))
             .await
     }
 
@@ -235,9 +239,9 @@ impl Disk {
     /// dropped before it. In both cases, a test that passes prints a warning. The disk does not see
     /// the result of the call, so this also holds if the file system refuses it.
     pub async fn fail_syncs_and_drop_pages(&self) -> Result<(), Error> {
-        self.change(
+        self.apply_change(
             "fail_syncs_and_drop_pages",
-            Change::Inject(SyncFault::DropPages),
+            DiskCommand::Inject(SyncFault::DropPages),
         )
         .await
     }
@@ -280,7 +284,7 @@ impl Disk {
     /// refuses the call, a tear keeps or loses all unsynced changes of that file together. That
     /// lasts until its next successful sync.
     pub async fn tear(&self, seed: u64) -> Result<(), Error> {
-        self.change("tear", Change::Tear(seed)).await
+        self.apply_change("tear", DiskCommand::Tear(seed)).await
     }
 
     /// Simulates a full disk: every write that extends a file or fills a hole fails with `ENOSPC`.
@@ -300,25 +304,25 @@ impl Disk {
             .on(self.0.node())
             .hint("add `fillable` to `#[peer_test]`, or `fillable: true` to `ct_peer!`"));
         }
-        self.change("fill", Change::Fill).await
+        self.apply_change("fill", DiskCommand::Fill).await
     }
 
     /// Ends all faults of the disk. Held and delayed syncs complete.
     pub async fn heal(&self) -> Result<(), Error> {
-        self.change("heal", Change::Heal).await
+        self.apply_change("heal", DiskCommand::Heal).await
     }
 
     /// Like [`heal`](Self::heal), but later power losses stay torn.
     #[doc(hidden)]
     pub async fn heal_io(&self) -> Result<(), Error> {
-        self.change("heal", Change::HealIo).await
+        self.apply_change("heal", DiskCommand::HealIo).await
     }
 
     /// Makes the current contents of the peer's whole directory durable, regardless of any disk
     /// faults. Call this after the test or another peer has written to the directory while this
     /// peer is running.
     pub async fn sync(&self) -> Result<(), Error> {
-        self.change("sync", Change::Sync).await
+        self.apply_change("sync", DiskCommand::Sync).await
     }
 
     /// With a seed in `tear`, this one power loss is torn. It then waits briefly for the next sync,
@@ -333,7 +337,7 @@ impl Disk {
     async fn kill_and_restore(&self, tear: Option<u64>) -> Result<PowerLoss, Error> {
         let (device, handle) = (self.device(POWER_OFF)?, &self.0.handle);
         let refusal = |kind, what| Error::new(kind, POWER_OFF, what).on(self.0.node());
-        let _exclusive = Restarting::new(handle).ok_or_else(|| {
+        let _exclusive = RestartGuard::try_acquire(handle).ok_or_else(|| {
             refusal(
                 ErrorKind::NoProcess(None),
                 "a restart or power loss of the node is in progress",
@@ -341,14 +345,18 @@ impl Disk {
         })?;
         // An ending scope waits for this guard to be dropped before it removes the peer's
         // directory.
-        let _starting = handle.launch_spec().owner.starting();
+        let _starting = handle.launch_spec().owner.track_start();
         handle
-            .adopt()
+            .register_with_owner()
             .map_err(|_| refusal(ErrorKind::NoScope, "its test or group has ended"))?;
         let current = self.0.current();
         device.cut_power();
         if tear.is_some() {
-            io_thread::within(Deadline::after(NEXT_SYNC), device.held(false)).await;
+            io_thread::within(
+                Deadline::after(NEXT_SYNC_TIMEOUT),
+                device.wait_for_held_sync(false),
+            )
+            .await;
         }
         current.kill(POWER_OFF).await;
         let leaked =
@@ -359,7 +367,7 @@ impl Disk {
                 "one of its processes has survived SIGKILL",
             ));
         }
-        let _name = Reservation::take(&handle.launch_spec().reserved_name()).map_err(|_| {
+        let _name = NameReservation::take(&handle.launch_spec().reserved_name()).map_err(|_| {
             refusal(
                 ErrorKind::NameInUse,
                 "another peer has taken this node's name and directory",
@@ -368,20 +376,20 @@ impl Disk {
         let loss = device
             .lose_power(tear)
             .await
-            .map_err(self.failed(POWER_OFF))?;
+            .map_err(self.io_error_mapper(POWER_OFF))?;
         current.console.note(&loss.to_string());
         Ok(loss)
     }
 
-    async fn change(&self, operation: &str, change: Change) -> Result<(), Error> {
+    async fn apply_change(&self, operation: &str, change: DiskCommand) -> Result<(), Error> {
         self.device(operation)?
-            .change(change)
+            .apply_command(change)
             .await
-            .map_err(self.failed(operation))
+            .map_err(self.io_error_mapper(operation))
     }
 
     #[doc(hidden)]
-    pub fn device(&self, operation: &str) -> Result<&dyn Device, Error> {
+    pub fn device(&self, operation: &str) -> Result<&dyn DiskDevice, Error> {
         self.0.handle.launch_spec().disk.as_deref().ok_or_else(|| {
             Error::new(
                 ErrorKind::BadOption,
@@ -395,12 +403,12 @@ impl Disk {
         })
     }
 
-    fn failed(&self, operation: &str) -> impl FnOnce(io::Error) -> Error {
+    fn io_error_mapper(&self, operation: &str) -> impl FnOnce(io::Error) -> Error {
         move |error| Error::new(ErrorKind::Io, operation, error.to_string()).on(self.0.node())
     }
 }
 
-impl Handle {
+impl PeerHandle {
     /// Returns the working directory that the options give the peer on this machine.
     pub fn working_dir(&self) -> Option<&Path> {
         let options = &self.launch_spec().options;
@@ -424,13 +432,16 @@ impl Handle {
         edit: impl FnOnce(&Path) -> T + Send + 'static,
     ) -> Option<T> {
         // An ending scope waits for the second guard to be dropped before it removes the directory.
-        let guards = (Restarting::new(self)?, self.launch_spec().owner.starting());
-        self.adopt().ok()?;
+        let guards = (
+            RestartGuard::try_acquire(self)?,
+            self.launch_spec().owner.track_start(),
+        );
+        self.register_with_owner().ok()?;
         let (directory, current) = (self.own_dir()?.to_owned(), self.current());
         current
-            .life
+            .lifecycle
             .is_down()
-            .then(|| current.life.wait_gone())?
+            .then(|| current.lifecycle.wait_gone())?
             .await;
         io_thread::handle()
             .spawn_blocking(move || (edit(&directory), drop(guards)).0)

@@ -9,19 +9,19 @@ use std::{fmt, io};
 
 use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread;
-use peer_base::util::timeouts::{self, PAUSED};
+use peer_base::util::timeouts::{self, PAUSE_TIMEOUT};
 use peer_node::diag::error::{Error, ErrorKind};
 use rustix::io::Errno;
 
 use super::peer::Peer;
 use crate::options::Signal;
 use crate::state::address;
-use crate::state::handle::Handle;
+use crate::state::handle::PeerHandle;
 use crate::state::incarnation::Incarnation;
-use crate::state::life::Status;
-use crate::state::machine::Request;
+use crate::state::lifecycle_state::LifecycleStatus;
+use crate::state::machine::LifecycleRequest;
 use crate::state::peer_state::PeerState;
-use crate::verdicts::ending::{Cause, Ending};
+use crate::verdicts::ending::{ExitCause, ProcessEnding};
 use crate::verdicts::observation::Observation;
 
 impl Peer {
@@ -36,18 +36,20 @@ impl Peer {
     /// `is_noproc` if the peer has been stopped, is being stopped, or went down by itself. A crash
     /// still fails the test, even if the test ignores this error.
     pub fn stop(&self) -> Stop {
-        let current = self.to_be_ended();
+        let current = self.prepare_to_end();
         Stop(Box::pin(async move {
-            current.observe(Observation::Attempt);
-            let done = current.life.request_stop(Request::Stop(Reason::Stopped));
-            let done = done.map_err(|status| no_process(&current, "stop", status))?;
+            current.observe(Observation::EndAttempt);
+            let done = current
+                .lifecycle
+                .request_stop(LifecycleRequest::Stop(Reason::Stopped));
+            let done = done.map_err(|status| no_process_error(&current, "stop", status))?;
             if done.await.is_ok() {
                 return Ok(());
             }
             // The process exited for another reason first. Wait on the I/O thread, because the
             // caller may be a thread-local destructor, in which waiting with tokio panics.
-            let error = io_thread::run(async move { went_down(&current, "stop").await });
-            Err(error.await.unwrap_or_else(|| io_thread_ended("stop")))
+            let error = io_thread::run(async move { wait_for_down_error(&current, "stop").await });
+            Err(error.await.unwrap_or_else(|| io_thread_ended_error("stop")))
         }))
     }
 
@@ -63,7 +65,7 @@ impl Peer {
     pub fn gone(&self) -> impl Future<Output = Reason> + Send + 'static {
         let current = self.current();
         async move {
-            let reason = current.life.wait_gone().await;
+            let reason = current.lifecycle.wait_gone().await;
             current.observe(Observation::Reason);
             reason
         }
@@ -110,9 +112,9 @@ impl Peer {
     /// # Ok(()) }
     /// ```
     pub fn kill(&self) -> impl Future<Output = Result<(), Error>> + Send + 'static {
-        let current = self.to_be_ended();
+        let current = self.prepare_to_end();
         async move {
-            current.observe(Observation::Attempt);
+            current.observe(Observation::EndAttempt);
             check_alive(&current, "kill", true)?;
             // Run on the I/O thread, because the caller may be a thread-local destructor, in which
             // waiting with tokio panics.
@@ -120,10 +122,10 @@ impl Peer {
                 if current.kill("kill").await {
                     Ok(())
                 } else {
-                    Err(went_down(&current, "kill").await)
+                    Err(wait_for_down_error(&current, "kill").await)
                 }
             });
-            killed.await.ok_or_else(|| io_thread_ended("kill"))?
+            killed.await.ok_or_else(|| io_thread_ended_error("kill"))?
         }
     }
 
@@ -208,15 +210,17 @@ impl Peer {
             Signal::Int | Signal::Quit | Signal::Term | Signal::Kill
         );
         let current = if ends {
-            self.to_be_ended()
+            self.prepare_to_end()
         } else {
             self.current()
         };
-        current.observe(Observation::Attempt);
+        current.observe(Observation::EndAttempt);
         check_alive(&current, "signal", true)?;
-        address::check_here(&current, "signal")?;
-        current.console.fault(&format!("`signal` sent {signal}"));
-        current.life.request(Request::Signal(signal));
+        address::check_process_accessible(&current, "signal")?;
+        current
+            .console
+            .note_fault(&format!("`signal` sent {signal}"));
+        current.lifecycle.request(LifecycleRequest::Signal(signal));
         Ok(())
     }
 
@@ -258,7 +262,7 @@ impl Peer {
     /// # peer.stop().await?; Ok(()) }
     /// ```
     pub fn pause(&self) -> impl Future<Output = Result<(), Error>> + Send + 'static {
-        change(self.current(), true)
+        set_paused(self.current(), true)
     }
 
     /// Resumes a paused peer (SIGCONT). Has no effect on a peer that is not paused. OTP has no such
@@ -269,19 +273,19 @@ impl Peer {
     /// # Errors
     /// `is_noproc` if the peer is down, is being stopped, or goes down.
     pub fn resume(&self) -> impl Future<Output = Result<(), Error>> + Send + 'static {
-        change(self.current(), false)
+        set_paused(self.current(), false)
     }
 
     /// Returns the current process, after its scope has learned that the caller will end it.
-    fn to_be_ended(&self) -> Arc<Incarnation> {
+    fn prepare_to_end(&self) -> Arc<Incarnation> {
         let current = self.current();
-        self.handle.launch_spec().owner.before_end(&current);
+        self.handle.launch_spec().owner.before_end_request(&current);
         current
     }
 }
 
 /// Builds the error that `operation` returns when the peer is down or stopping.
-fn no_process(peer: &Incarnation, operation: &str, status: Status) -> Error {
+fn no_process_error(peer: &Incarnation, operation: &str, status: LifecycleStatus) -> Error {
     let (reason, what) = match status.state {
         PeerState::Down(reason) => (
             Some(reason.clone()),
@@ -298,31 +302,34 @@ fn no_process(peer: &Incarnation, operation: &str, status: Status) -> Error {
 /// Fails with an error for `operation` if the peer is down. Unless `may_end` is true, also fails if
 /// the peer is being stopped.
 fn check_alive(peer: &Incarnation, operation: &str, may_end: bool) -> Result<(), Error> {
-    let status = peer.life.status();
+    let status = peer.lifecycle.status();
     if matches!(status.state, PeerState::Down(_)) || status.is_stopping && !may_end {
-        return Err(no_process(peer, operation, status));
+        return Err(no_process_error(peer, operation, status));
     }
     Ok(())
 }
 
 /// Waits until the peer is gone, and returns the error for an `operation` that failed because the
 /// peer went down.
-async fn went_down(peer: &Incarnation, operation: &str) -> Error {
-    let (reason, ending) = (peer.life.wait_gone().await, peer.life.ending.get());
-    let by = match ending.map(Ending::cause) {
-        _ if ending.is_some_and(Ending::is_by_kill) => "was killed",
-        Some(Cause::Requested | Cause::FailedStop | Cause::UnusualStop) => "was ended",
+async fn wait_for_down_error(peer: &Incarnation, operation: &str) -> Error {
+    let (reason, ending) = (
+        peer.lifecycle.wait_gone().await,
+        peer.lifecycle.ending.get(),
+    );
+    let by = match ending.map(ProcessEnding::cause) {
+        _ if ending.is_some_and(ProcessEnding::is_by_kill) => "was killed",
+        Some(ExitCause::Requested | ExitCause::FailedStop | ExitCause::UnusualStop) => "was ended",
         _ => "went down by itself",
     };
     let what = format!("the node {by} first: {}", peer.explain(&reason));
     peer.error(ErrorKind::NoProcess(Some(reason)), operation, what)
 }
 
-pub(super) fn io_thread_ended(operation: &str) -> Error {
+pub(super) fn io_thread_ended_error(operation: &str) -> Error {
     Error::new(ErrorKind::Io, operation, "the I/O thread has finished")
 }
 
-async fn change(current: Arc<Incarnation>, pauses: bool) -> Result<(), Error> {
+async fn set_paused(current: Arc<Incarnation>, pauses: bool) -> Result<(), Error> {
     let operation = if pauses { "pause" } else { "resume" };
     // Run on the I/O thread. That thread provides the timers, and continues the operation even if
     // this future is dropped.
@@ -331,15 +338,15 @@ async fn change(current: Arc<Incarnation>, pauses: bool) -> Result<(), Error> {
         // First wait until earlier requests are delivered, and check that the process is not
         // crashing. A pause must not overtake an earlier signal, or suspend a process that has
         // begun to crash.
-        if !current.life.confirm().await {
-            return Err(went_down(&current, operation).await);
+        if !current.lifecycle.confirm_running().await {
+            return Err(wait_for_down_error(&current, operation).await);
         }
         let changed = {
-            let _turn = current.pause.turn.lock().await;
+            let _turn = current.pause.transition.lock().await;
             // Check again under the lock, because a stop may have begun in the meantime. A stop
             // that begins after this check undoes the pause itself.
             check_alive(&current, operation, false)?;
-            address::check_here(&current, operation)?;
+            address::check_process_accessible(&current, operation)?;
             // Only SIGKILL ends a paused process. Any other end shows that it has resumed.
             let resumes = !pauses && current.pause.is_paused();
             let has_run = |reason| {
@@ -348,21 +355,21 @@ async fn change(current: Arc<Incarnation>, pauses: bool) -> Result<(), Error> {
             };
             let signal = async {
                 if pauses {
-                    current.pause.begin(&current.process).await
+                    current.pause.suspend(&current.process).await
                 } else {
-                    current.pause.end(&current.process).await
+                    current.pause.resume(&current.process).await
                 }
             };
             tokio::select! {
                 biased;
                 reason = current.process.ended() => (resumes && has_run(reason)).then_some(Ok(())),
-                _ = current.life.wait_gone() => None,
+                _ = current.lifecycle.wait_gone() => None,
                 changed = signal => Some(changed),
             }
         };
         match changed {
             Some(Ok(())) => {
-                current.console.fault(if pauses {
+                current.console.note_fault(if pauses {
                     "paused by `pause`"
                 } else {
                     "resumed by `resume`"
@@ -370,52 +377,56 @@ async fn change(current: Arc<Incarnation>, pauses: bool) -> Result<(), Error> {
                 Ok(())
             }
             Some(Err(error)) => {
-                let (kind, what) = describe(&error);
+                let (kind, what) = describe_pause_error(&error);
                 Err(current.error(kind, operation, what))
             }
-            None => Err(went_down(&current, operation).await),
+            None => Err(wait_for_down_error(&current, operation).await),
         }
     });
-    changed.await.ok_or_else(|| io_thread_ended(operation))?
+    changed
+        .await
+        .ok_or_else(|| io_thread_ended_error(operation))?
 }
 
-impl Handle {
+impl PeerHandle {
     /// Pauses the process for `time`, without a note in its output. Does nothing if it is paused
     /// already or is going down. A `pause` or a stop waits until that time is over.
-    pub async fn withhold_processor(&self, time: Duration) -> Result<(), Error> {
+    pub async fn pause_silently_for(&self, time: Duration) -> Result<(), Error> {
         const OPERATION: &str = "slow";
         let current = self.current();
         let withheld = io_thread::run(async move {
-            let _turn = current.pause.turn.lock().await;
+            let _turn = current.pause.transition.lock().await;
             if current.pause.is_paused() || check_alive(&current, OPERATION, false).is_err() {
                 return Ok(());
             }
-            address::check_here(&current, OPERATION)?;
+            address::check_process_accessible(&current, OPERATION)?;
             let cycle = async {
-                current.pause.begin(&current.process).await?;
+                current.pause.suspend(&current.process).await?;
                 io_thread::sleep(time).await;
-                current.pause.end(&current.process).await
+                current.pause.resume(&current.process).await
             };
             tokio::select! {
                 biased;
                 _ = current.process.ended() => Ok(()),
                 result = cycle => result.map_err(|error| {
-                    let (kind, what) = describe(&error);
+                    let (kind, what) = describe_pause_error(&error);
                     current.error(kind, OPERATION, what)
                 }),
             }
         });
-        withheld.await.ok_or_else(|| io_thread_ended(OPERATION))?
+        withheld
+            .await
+            .ok_or_else(|| io_thread_ended_error(OPERATION))?
     }
 }
 
-fn describe(error: &io::Error) -> (ErrorKind, String) {
+fn describe_pause_error(error: &io::Error) -> (ErrorKind, String) {
     match error.raw_os_error().map(Errno::from_raw_os_error) {
         Some(Errno::TIMEDOUT) => (
             ErrorKind::Timeout,
             format!(
                 "one of the peer's processes did not pause within {}",
-                timeouts::display(PAUSED)
+                timeouts::format_duration(PAUSE_TIMEOUT)
             ),
         ),
         Some(Errno::PERM) => (

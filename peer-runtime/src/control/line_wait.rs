@@ -11,13 +11,13 @@ use std::time::{Duration, Instant};
 use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
-use peer_base::util::timeouts::{CALL, Deadline, display};
+use peer_base::util::timeouts::{CALL_TIMEOUT, Deadline, format_duration};
 use peer_node::diag::error::{Error, ErrorKind};
 
-use crate::output::journal::Loss;
+use crate::output::journal::OutputLoss;
 use crate::output::line::Line;
-use crate::output::line_reader::{LineReader, Next};
-use crate::state::handle::Handle;
+use crate::output::line_reader::{LineReader, LineReaderStep};
+use crate::state::handle::PeerHandle;
 use crate::state::incarnation::Incarnation;
 use crate::state::peer_state::PeerState;
 use crate::verdicts::observation::Observation;
@@ -41,15 +41,15 @@ use crate::verdicts::observation::Observation;
 pub struct LinePattern {
     matches: Box<dyn FnMut(&str) -> bool + Send>,
     /// How error messages describe the expected line.
-    name: String,
+    description: String,
     /// Whether `matches` may be called twice for the same line. False for a closure with state,
     /// which might be counting lines.
     is_stateless: bool,
     /// The length of the search string, or 0 if the pattern is a closure.
-    length: usize,
+    text_length: usize,
     /// For each stream, the tail of the previous piece of a very long line. A match may begin in
     /// that tail.
-    begun: [Vec<u8>; 2],
+    previous_tails: [Vec<u8>; 2],
 }
 
 impl LinePattern {
@@ -60,15 +60,18 @@ impl LinePattern {
     /// Whether a match begins in the previous piece of a very long line and ends in the piece
     /// `line`.
     fn spans_pieces(&mut self, line: &Line) -> bool {
-        let (bytes, begun) = (line.bytes(), &mut self.begun[usize::from(line.is_stderr())]);
+        let (bytes, begun) = (
+            line.bytes(),
+            &mut self.previous_tails[usize::from(line.is_stderr())],
+        );
         let mut seam = std::mem::take(begun);
         if bytes.last() != Some(&b'\n') {
-            begun.extend_from_slice(&bytes[bytes.len().saturating_sub(self.length)..]);
+            begun.extend_from_slice(&bytes[bytes.len().saturating_sub(self.text_length)..]);
         }
         if seam.is_empty() {
             return false;
         }
-        seam.extend(bytes.iter().take(self.length));
+        seam.extend(bytes.iter().take(self.text_length));
         self.accepts_alone(&Line::new(seam, line.time(), line.is_stderr()))
     }
 
@@ -86,10 +89,10 @@ impl From<String> for LinePattern {
         let matches = Box::new(move |line: &str| line.contains(&text));
         Self {
             matches,
-            name,
+            description: name,
             is_stateless: true,
-            length,
-            begun: Default::default(),
+            text_length: length,
+            previous_tails: Default::default(),
         }
     }
 }
@@ -110,17 +113,19 @@ impl<F: FnMut(&str) -> bool + Send + 'static> From<F> for LinePattern {
     fn from(matches: F) -> Self {
         Self {
             matches: Box::new(matches),
-            name: "a line that the closure accepts".to_owned(),
+            description: "a line that the closure accepts".to_owned(),
             is_stateless: size_of::<F>() == 0,
-            length: 0,
-            begun: Default::default(),
+            text_length: 0,
+            previous_tails: Default::default(),
         }
     }
 }
 
 impl fmt::Debug for LinePattern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("LinePattern").field(&self.name).finish()
+        f.debug_tuple("LinePattern")
+            .field(&self.description)
+            .finish()
     }
 }
 
@@ -151,10 +156,10 @@ pub struct LineWait {
     pattern: Option<LinePattern>,
     timeout: Duration,
     /// The wait in progress, created by the first poll.
-    running: Option<RunningWait>,
+    running: Option<LineWaitFuture>,
 }
 
-type RunningWait = Pin<Box<dyn Future<Output = Result<Line, Error>> + Send>>;
+type LineWaitFuture = Pin<Box<dyn Future<Output = Result<Line, Error>> + Send>>;
 
 impl LineWait {
     pub(crate) fn new(
@@ -167,7 +172,7 @@ impl LineWait {
             peer,
             reader,
             pattern,
-            timeout: CALL,
+            timeout: CALL_TIMEOUT,
             running: None,
         }
     }
@@ -200,40 +205,40 @@ impl LineWait {
 }
 
 /// Why a wait ended without finding a matching line.
-enum NoLine {
-    Lost(Loss),
+enum LineWaitFailure {
+    Lost(OutputLoss),
     Down(Reason),
     TimedOut,
 }
 
 /// Searches the output that has arrived so far. The reader keeps its position if the future is
 /// dropped.
-async fn search(
+async fn search_available_output(
     peer: &Incarnation,
     reader: &Mutex<LineReader>,
     pattern: &mut Option<LinePattern>,
-) -> Option<Result<Line, NoLine>> {
+) -> Option<Result<Line, LineWaitFailure>> {
     // Read the state first and the end position second. If the state is `Down`, the end position is
     // then final, and no output is missed.
-    let (state, end) = (peer.life.state(), peer.console.end());
+    let (state, end) = (peer.lifecycle.state(), peer.console.end_position());
     let is_complete = matches!(state, PeerState::Down(_));
     loop {
         let next = reader.lock().next(peer.console.journal(), end, is_complete);
         match next {
-            Next::Line(line)
+            LineReaderStep::Line(line)
                 if pattern
                     .as_mut()
                     .is_none_or(|pattern| pattern.accepts(&line)) =>
             {
                 return Some(Ok(line));
             }
-            Next::Line(_) => {}
+            LineReaderStep::Line(_) => {}
             // Yield, so that a long search does not block the test's other tasks.
-            Next::More => yield_now().await,
-            Next::Lost(loss) => return Some(Err(NoLine::Lost(loss))),
-            Next::End => {
+            LineReaderStep::More => yield_now().await,
+            LineReaderStep::Lost(loss) => return Some(Err(LineWaitFailure::Lost(loss))),
+            LineReaderStep::End => {
                 return if let PeerState::Down(reason) = state {
-                    Some(Err(NoLine::Down(reason)))
+                    Some(Err(LineWaitFailure::Down(reason)))
                 } else {
                     None
                 };
@@ -256,7 +261,7 @@ pub(crate) async fn yield_now() {
     once.await;
 }
 
-async fn wait(
+async fn wait_for_match(
     peer: Arc<Incarnation>,
     reader: Arc<Mutex<LineReader>>,
     mut pattern: Option<LinePattern>,
@@ -266,48 +271,48 @@ async fn wait(
         loop {
             // Register for the notification before reading the output, so that no new output is
             // missed.
-            let printed = peer.console.printed.notified();
-            match search(&peer, &reader, &mut pattern).await {
+            let printed = peer.console.output_arrived.notified();
+            match search_available_output(&peer, &reader, &mut pattern).await {
                 Some(found) => return found,
                 None => printed.await,
             }
         }
     };
-    let found = match io_thread::within(Deadline::of_user(timeout), look).await {
+    let found = match io_thread::within(Deadline::after_unless_debugging(timeout), look).await {
         Some(found) => found,
         // The time limit is for the peer to print the line, not for the search to find it. So
         // finish searching the output that has arrived, however long that takes.
-        None => search(&peer, &reader, &mut pattern)
+        None => search_available_output(&peer, &reader, &mut pattern)
             .await
-            .unwrap_or(Err(NoLine::TimedOut)),
+            .unwrap_or(Err(LineWaitFailure::TimedOut)),
     };
     let operation = |pattern: &Option<LinePattern>| {
         format!(
             "waiting for {}",
             pattern
                 .as_ref()
-                .map_or("the next line", |pattern| &pattern.name)
+                .map_or("the next line", |pattern| &pattern.description)
         )
     };
     let (kind, what) = match found {
         Ok(line) => return Ok(line),
-        Err(NoLine::Lost(loss)) => {
+        Err(LineWaitFailure::Lost(loss)) => {
             return Err(peer.error(ErrorKind::Io, operation(&pattern), loss.to_string()));
         }
-        Err(NoLine::Down(reason)) => {
+        Err(LineWaitFailure::Down(reason)) => {
             peer.observe(Observation::Error);
             let what = format!("the node went down first: {}", peer.explain(&reason));
             (ErrorKind::NoProcess(Some(reason)), what)
         }
-        Err(NoLine::TimedOut) => (
+        Err(LineWaitFailure::TimedOut) => (
             ErrorKind::Timeout,
             format!(
                 "the node did not print such a line within {}",
-                display(timeout)
+                format_duration(timeout)
             ),
         ),
     };
-    let unfinished = reader.lock().unfinished();
+    let unfinished = reader.lock().partial_lines();
     let is_unfinished = unfinished
         .iter()
         .any(|line| pattern.as_mut().is_none_or(|pattern| pattern.accepts(line)));
@@ -334,7 +339,7 @@ impl Future for LineWait {
             running,
         } = &mut *self;
         let start = || {
-            Box::pin(wait(
+            Box::pin(wait_for_match(
                 Arc::clone(peer),
                 Arc::clone(reader),
                 pattern.take(),
@@ -353,7 +358,7 @@ impl fmt::Debug for LineWait {
     }
 }
 
-impl Handle {
+impl PeerHandle {
     /// Calls `found` with each complete line that the peer prints after the first poll, and with
     /// the time of its arrival. This is no observation by the test, so it excuses no crash.
     pub async fn follow_lines(&self, mut found: impl FnMut(Line, Instant)) -> Infallible {
@@ -362,16 +367,16 @@ impl Handle {
         loop {
             let read = Arc::clone(&process);
             // Register for the notifications before reading, so that none is missed.
-            let (replaced, printed) = (self.next_process(), read.console.printed.notified());
-            let (current, end) = (self.current(), read.console.end());
+            let (replaced, printed) = (self.next_process(), read.console.output_arrived.notified());
+            let (current, end) = (self.current(), read.console.end_position());
             loop {
                 match reader.next(read.console.journal(), end, false) {
-                    Next::Line(line) => {
-                        let at = read.identity.since + line.time();
+                    LineReaderStep::Line(line) => {
+                        let at = read.identity.spawned_at + line.time();
                         found(line, at);
                     }
-                    Next::More | Next::Lost(_) => yield_now().await,
-                    Next::End => break,
+                    LineReaderStep::More | LineReaderStep::Lost(_) => yield_now().await,
+                    LineReaderStep::End => break,
                 }
             }
             if Arc::ptr_eq(&current, &read) {

@@ -14,19 +14,19 @@ use peer_node::api::mailbox::Recipient;
 use peer_node::api::value;
 use peer_node::diag::error::Error;
 use peer_node::protocol::registry::RemoteFn;
-use peer_node::protocol::wire::message::Function;
+use peer_node::protocol::wire::message::FunctionRef;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::line_wait::{LinePattern, LineWait};
 use crate::calls::call::Call;
-use crate::calls::{lost, send};
+use crate::calls::{lost_errors, send};
 use crate::link::pending_calls::CallName;
 use crate::options::StartOptions;
-use crate::output::journal::Loss;
+use crate::output::journal::OutputLoss;
 use crate::output::line::Line;
 use crate::state::address;
-use crate::state::handle::Handle;
+use crate::state::handle::PeerHandle;
 use crate::state::incarnation::Incarnation;
 use crate::state::peer_state::PeerState;
 use crate::verdicts::observation::Observation;
@@ -50,10 +50,10 @@ use crate::verdicts::observation::Observation;
 /// ```
 #[derive(Clone)]
 pub struct Peer {
-    // The other crates reach the methods of `Handle` through this field. As methods of `Peer`, they
+    // The other crates reach the methods of `PeerHandle` through this field. As methods of `Peer`, they
     // would hide those of users' extension traits.
     #[doc(hidden)]
-    pub handle: Arc<Handle>,
+    pub handle: Arc<PeerHandle>,
 }
 
 impl Peer {
@@ -100,7 +100,7 @@ impl Peer {
     where
         F: RemoteFn<A, M>,
     {
-        self.call_as(CallName::of(std::any::type_name::<F>()), function, args)
+        self.call_as(CallName::new(std::any::type_name::<F>()), function, args)
     }
 
     /// Like [`call`](Self::call), but `shown` replaces the function's name in reports.
@@ -112,7 +112,7 @@ impl Peer {
         // Only the type name of `function` is needed, not its value.
         let _ = function;
         let current = self.current();
-        let frame = send::typed_call(&current, std::any::type_name::<F>(), &|out| {
+        let frame = send::encode_typed_call(&current, std::any::type_name::<F>(), &|out| {
             Ok(F::encode(&args, out)?)
         });
         Call::new(current, shown, frame, |bytes| Ok(value::decode(bytes)?))
@@ -164,14 +164,14 @@ impl Peer {
             std::any::type_name::<A>(),
             std::any::type_name::<R>()
         );
-        let function = Function::Named {
+        let function = FunctionRef::Named {
             module,
             name,
             signature: &signature,
         };
         let current = self.current();
-        let encoding = send::names_encoding(&current);
-        let frame = send::named_call(&current, function, encoding, &args);
+        let encoding = send::named_call_encoding(&current);
+        let frame = send::encode_named_call(&current, function, encoding, &args);
         let decode = match encoding {
             Encoding::Value => |bytes: &[u8]| Ok(value::decode_by_name(bytes)?),
             Encoding::Term => codec::from_term,
@@ -179,7 +179,7 @@ impl Peer {
         };
         Call::new(
             current,
-            CallName::of(format!("{module}::{name}")),
+            CallName::new(format!("{module}::{name}")),
             frame,
             decode,
         )
@@ -205,14 +205,14 @@ impl Peer {
         let current = self.current();
         if let Err(error) = send::cast_named(
             &current,
-            Function::Named {
+            FunctionRef::Named {
                 module,
                 name,
                 signature: "",
             },
             &args,
         ) {
-            lost::unsent(&current, &error);
+            lost_errors::record_unsent(&current, &error);
         }
     }
 
@@ -253,7 +253,7 @@ impl Peer {
         if let Err(error) = send::cast(&current, std::any::type_name::<F>(), &|out| {
             Ok(F::encode(&args, out)?)
         }) {
-            lost::unsent(&current, &error);
+            lost_errors::record_unsent(&current, &error);
         }
     }
 
@@ -276,7 +276,7 @@ impl Peer {
     pub fn send<M: Serialize>(&self, to: impl Into<Recipient>, message: M) {
         let current = self.current();
         if let Err(error) = send::message(&current, to.into(), &message) {
-            lost::unsent(&current, &error);
+            lost_errors::record_unsent(&current, &error);
         }
     }
 
@@ -299,7 +299,7 @@ impl Peer {
     #[doc(alias = "get_state")]
     pub fn state(&self) -> PeerState {
         let current = self.current();
-        let state = current.life.state();
+        let state = current.lifecycle.state();
         if matches!(state, PeerState::Down(_)) {
             current.observe(Observation::State);
         }
@@ -359,7 +359,7 @@ impl Peer {
     /// # peer.stop().await?; Ok(()) }
     /// ```
     pub fn priv_dir(&self) -> Result<std::path::PathBuf, Error> {
-        if let Some(host) = address::other_host(&self.current()) {
+        if let Some(host) = address::remote_host_name(&self.current()) {
             let what = format!(
                 "the node's directory is on {host}; call `peer::priv_dir()` in the node itself"
             );
@@ -423,7 +423,7 @@ impl Peer {
     /// Fails if the peer was not started with [`Input::Fed`](crate::Input::Fed), or is not running.
     #[doc(alias("stdin", "write_all"))]
     pub fn input(&self, bytes: impl AsRef<[u8]>) -> Result<(), Error> {
-        send::feed(&self.current(), bytes.as_ref())
+        send::write_input(&self.current(), bytes.as_ref())
     }
 
     /// Closes the standard input of the peer. The peer reads end-of-file after the bytes that were
@@ -434,7 +434,7 @@ impl Peer {
     pub fn end_input(&self) -> Result<(), Error> {
         let current = self.current();
         current.observe(Observation::Output);
-        send::feed_end(&current)
+        send::close_input(&current)
     }
 
     /// Returns what the peer and its children have printed so far, on standard output and standard
@@ -483,7 +483,7 @@ impl Peer {
     pub fn output(&self) -> Vec<Line> {
         let current = self.current();
         current.observe(Observation::Output);
-        self.whole(current.console.lines())
+        self.expect_complete_output(current.console.lines())
     }
 
     /// Returns everything that the peer has printed so far: the [`output`](Self::output) from
@@ -508,7 +508,7 @@ impl Peer {
     pub fn all_output(&self) -> Vec<Line> {
         let current = self.current();
         current.observe(Observation::Output);
-        self.whole(current.console.lines_of_all_processes())
+        self.expect_complete_output(current.console.lines_of_all_processes())
     }
 
     /// Waits for the next line that the peer prints, and consumes it. Each line is returned only
@@ -532,7 +532,7 @@ impl Peer {
     #[doc(alias("read_line", "lines"))]
     pub fn next_line(&self) -> LineWait {
         let current = self.current();
-        let reader = Arc::clone(&current.console.taken);
+        let reader = Arc::clone(&current.console.next_line_reader);
         LineWait::new(current, reader, None)
     }
 
@@ -589,7 +589,7 @@ impl Peer {
     #[doc(alias("status", "try_wait"))]
     pub fn exit_status(&self) -> Option<ExitStatus> {
         let current = self.current();
-        current.life.is_down().then(|| {
+        current.lifecycle.is_down().then(|| {
             current.observe(Observation::ExitStatus);
             current.process.exit_status()
         })?
@@ -600,7 +600,7 @@ impl Peer {
     /// Returns the lines, or panics if any output was lost. With incomplete output, an assertion
     /// that a line is absent could pass by mistake.
     #[track_caller]
-    fn whole(&self, lines: Result<Vec<Line>, Loss>) -> Vec<Line> {
+    fn expect_complete_output(&self, lines: Result<Vec<Line>, OutputLoss>) -> Vec<Line> {
         let problem = match lines {
             Ok(lines) => return lines,
             Err(loss) => format!("cannot return the output of node `{}`: {loss}", self.node()),
@@ -627,11 +627,11 @@ impl Peer {
     }
 
     #[doc(hidden)]
-    pub fn from_handle(handle: Arc<Handle>) -> Self {
+    pub fn from_handle(handle: Arc<PeerHandle>) -> Self {
         Self { handle }
     }
 
-    pub(crate) fn weak(&self) -> Weak<Handle> {
+    pub(crate) fn downgrade(&self) -> Weak<PeerHandle> {
         Arc::downgrade(&self.handle)
     }
 }
@@ -640,7 +640,7 @@ impl fmt::Debug for Peer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Peer")
             .field("node", &self.node())
-            .field("state", &self.current().life.state())
+            .field("state", &self.current().lifecycle.state())
             .finish_non_exhaustive()
     }
 }

@@ -5,99 +5,103 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use peer_base::text::secrets;
-use peer_base::util::name::{self, Reservation};
-use peer_node::diag::error::{Error, ErrorKind, Operation};
+use peer_base::util::name::{self, NameReservation};
+use peer_node::diag::error::{Error, ErrorKind, FailedOperation};
 
-use super::surroundings;
+use super::peer_dirs;
 use crate::erlang;
-use crate::faults::table;
+use crate::faults::provider;
 use crate::hosts::location::HostLocation;
 use crate::hosts::placement;
-use crate::options::kind::PeerKind;
-use crate::options::resolved::Resolved;
+use crate::options::peer_kind::PeerKind;
+use crate::options::resolved::ResolvedOptions;
 use crate::options::{EnvValue, Exec, StartOptions, restart};
 use crate::process::client::SpawnRequest;
 use crate::process::{launch, release};
-use crate::state::handle::{Adopter, LaunchSpec, Membership};
+use crate::state::handle::{LaunchSpec, OwningScope, ScopeMembership};
 use crate::state::{nickname, own_files};
 use crate::verdicts::owner::PeerEvent;
 
 /// Builds the launch specification for the first start of a peer. `given` holds the options as the
 /// user wrote them. `options` holds the same options plus the peer's endpoint in the test network.
-pub(crate) async fn first(
+pub(crate) async fn for_first_start(
     given: StartOptions,
     mut options: StartOptions,
-    owner: Arc<dyn Adopter>,
-    Membership {
+    owner: Arc<dyn OwningScope>,
+    ScopeMembership {
         linked,
         label,
         loan,
-    }: Membership,
+    }: ScopeMembership,
 ) -> Result<LaunchSpec, Error> {
     static SERIAL: AtomicU64 = AtomicU64::new(1);
-    options.imply();
-    placement::place(&mut options)?;
+    options.enable_implied_options();
+    placement::assign_host(&mut options)?;
     let (has_disk, has_clock) = (options.disk, options.clock);
-    let (name, mut options) = checked(given, options, linked).await?;
+    let (name, mut options) = validate_options(given, options, linked).await?;
     options.serial = SERIAL.fetch_add(1, Ordering::Relaxed);
-    let location = HostLocation::of(&options);
-    let id = owner.names().of(&name, location.as_ref(), label);
+    let location = HostLocation::from_options(&options);
+    let id = owner.names().get_or_assign(&name, location.as_ref(), label);
     let program = || {
-        nickname::program(&options.given)
+        nickname::program_name(&options.given)
             .filter(|_| name::chosen_part(&name).is_none())
             .map(Arc::from)
     };
     if let Some(label) = id.label.clone().or_else(program) {
-        owner.event(&id.name, PeerEvent::Labelled(&label));
+        owner.on_event(&id.name, PeerEvent::Labelled(&label));
     }
     if options.account.is_some() {
         // The directory must not move while another peer runs in it.
         let reserved = location
             .as_ref()
             .map_or_else(|| name.clone(), |location| location.qualify(&name));
-        let _reservation = Reservation::take(&reserved).map_err(|_| name_in_use(&name))?;
-        surroundings::move_to_annex(&id.name, owner.owned()).await?;
+        let _reservation =
+            NameReservation::take(&reserved).map_err(|_| name_in_use_error(&name))?;
+        peer_dirs::move_to_scope_temp_dir(&id.name, owner.owned_resources()).await?;
     }
     options.tmp_dir = if options.given.own_tmp {
-        Some(surroundings::make_tmp(owner.owned()).await?)
+        Some(peer_dirs::create_own_tmp(owner.owned_resources()).await?)
     } else {
         None
     };
     if options.own_dir && options.on.is_none() {
         options.current_dir = Some(owner.make_dir(&id.name)?);
     }
-    let request = request(&options)?;
+    let request = build_spawn_request(&options)?;
     Ok(LaunchSpec {
         disk: has_disk
-            .then(|| table::create_disk(&id, &options, owner.clone()))
+            .then(|| provider::create_disk(&id, &options, owner.clone()))
             .transpose()?,
         clock: has_clock
-            .then(|| table::create_clock(&id, &options, owner.clone()))
+            .then(|| provider::create_clock(&id, &options, owner.clone()))
             .transpose()?,
         name: name.into(),
         id,
         location,
-        kind: PeerKind::of(&options.given),
+        kind: PeerKind::from_options(&options.given),
         options: Arc::new(options),
         command_line: launch::command_line(&request).into(),
         request: Arc::new(request),
         // Remember the origin's working directory for restarts. If it cannot be read, a restart
         // uses whichever directory is current then.
-        directory: std::env::current_dir().ok().map(Into::into),
+        origin_dir: std::env::current_dir().ok().map(Into::into),
         owner,
         linked,
         loan,
-        copied: Arc::default(),
+        copied_files: Arc::default(),
         journal: Arc::default(),
-        leniency: Default::default(),
+        allowances: Default::default(),
     })
 }
 
 /// Builds the launch specification for a restart with changed options. `old` is the peer's previous
 /// specification.
-pub(crate) async fn changed(given: StartOptions, old: &LaunchSpec) -> Result<LaunchSpec, Error> {
-    let given = restart::inherit(given, &old.options)?;
-    same_prefix(&given, &old.options.given)?;
+pub(crate) async fn for_restart(
+    given: StartOptions,
+    old: &LaunchSpec,
+) -> Result<LaunchSpec, Error> {
+    let given = restart::inherit_options(given, &old.options)?;
+    check_same_prefix_host(&given, &old.options.given)?;
     let (name, on, network) = (
         Some(old.name.to_string()),
         old.options.on.clone(),
@@ -109,17 +113,17 @@ pub(crate) async fn changed(given: StartOptions, old: &LaunchSpec) -> Result<Lau
         network,
         ..given.clone()
     };
-    options.imply();
+    options.enable_implied_options();
     if options.endpoint().is_some() {
-        old.owner.place(&mut options, None)?;
+        old.owner.assign_endpoint(&mut options, None)?;
     }
-    let (_, mut options) = checked(given, options, old.linked).await?;
+    let (_, mut options) = validate_options(given, options, old.linked).await?;
     options.serial = old.options.serial;
     options.current_dir.clone_from(&old.options.current_dir);
     options.tmp_dir.clone_from(&old.options.tmp_dir);
-    let request = request(&options)?;
+    let request = build_spawn_request(&options)?;
     Ok(LaunchSpec {
-        kind: PeerKind::of(&options.given),
+        kind: PeerKind::from_options(&options.given),
         options: Arc::new(options),
         command_line: launch::command_line(&request).into(),
         request: Arc::new(request),
@@ -128,11 +132,11 @@ pub(crate) async fn changed(given: StartOptions, old: &LaunchSpec) -> Result<Lau
 }
 
 /// Rejects invalid options. Returns the peer's name and its resolved options.
-async fn checked(
+async fn validate_options(
     given: StartOptions,
     options: StartOptions,
     linked: bool,
-) -> Result<(String, Resolved), Error> {
+) -> Result<(String, ResolvedOptions), Error> {
     add_secrets(&options);
     options.verify()?;
     if let Some(crashes) = options.crashes.filter(|_| !linked) {
@@ -145,10 +149,10 @@ async fn checked(
     }
     let name = match (&options.name, &options.host) {
         (Some(name), _) => name.clone(),
-        (None, Some(_)) => name::own_name(),
+        (None, Some(_)) => name::own_short_name(),
         (None, None) => name::random_name(None),
     };
-    let mut options = Resolved::new(given, options.name(&name))?;
+    let mut options = ResolvedOptions::new(given, options.name(&name))?;
     release::build(&mut options).await?;
     erlang::verify(&name, &options)?;
     own_files::list(&options)?;
@@ -168,16 +172,16 @@ fn add_secrets(options: &StartOptions) {
     }
 }
 
-pub(super) fn name_in_use(name: &str) -> Error {
+pub(super) fn name_in_use_error(name: &str) -> Error {
     let what = format!("invalid option `name: \"{name}\"`: another node has this name already");
-    Error::new(ErrorKind::NameInUse, Operation::Start, what)
+    Error::new(ErrorKind::NameInUse, FailedOperation::Start, what)
         .hint("stop it first, or use `random_name` or `ct_peer_name!`")
 }
 
-fn request(options: &Resolved) -> Result<SpawnRequest, Error> {
+fn build_spawn_request(options: &ResolvedOptions) -> Result<SpawnRequest, Error> {
     let request = options.erlang.as_ref().map_or_else(
-        || launch::request(options),
-        |erlang| erlang::request(erlang, options),
+        || launch::peer_request(options),
+        |erlang| erlang::base_spawn_request(erlang, options),
     )?;
     // `post_process_args` may have added a password.
     secrets::add_from_arguments(&request.args);
@@ -186,12 +190,12 @@ fn request(options: &Resolved) -> Result<SpawnRequest, Error> {
 
 /// Checks that the `exec` prefix still leads to the same host, as far as its arguments show. Other
 /// parts of the prefix, such as the container image, may change.
-fn same_prefix(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
+fn check_same_prefix_host(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
     let host = |options: &StartOptions| {
         options
             .exec
             .as_ref()
-            .and_then(HostLocation::of_prefix)
+            .and_then(HostLocation::from_exec_prefix)
             .map(|host| host.to_string())
     };
     let (new_host, old_host) = (host(new), host(now));
@@ -206,7 +210,7 @@ fn same_prefix(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
         || "without such a prefix".to_owned(),
         |host| format!("behind `{host}`"),
     );
-    Err(restart::cannot_change(
+    Err(restart::cannot_change_error(
         "exec",
         &value,
         &format!("a restart cannot change the host, and the peer runs {old_host}"),

@@ -7,12 +7,12 @@ use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread;
 use peer_node::diag::error::{Error, ErrorKind};
 
-use super::lifecycle::io_thread_ended;
+use super::lifecycle::io_thread_ended_error;
 use super::peer::Peer;
 use super::{boot, resolve};
 use crate::options::StartOptions;
-use crate::state::handle::{LaunchSpec, Restarting};
-use crate::state::machine::Request;
+use crate::state::handle::{LaunchSpec, RestartGuard};
+use crate::state::machine::LifecycleRequest;
 use crate::verdicts::observation::Observation;
 
 const RESTART: &str = "restart";
@@ -108,12 +108,12 @@ impl Peer {
 
 async fn restart(peer: Peer, options: Option<Box<StartOptions>>) -> Result<(), Error> {
     restart_process(peer.clone(), options).await?;
-    run_each(&peer).await
+    run_after_restart(&peer).await
 }
 
 /// The first half of a restart, which ends when the new process has booted.
 pub async fn restart_process(peer: Peer, options: Option<Box<StartOptions>>) -> Result<(), Error> {
-    let Some(restarting) = Restarting::new(&peer.handle) else {
+    let Some(restarting) = RestartGuard::try_acquire(&peer.handle) else {
         let what = "another restart of the node is in progress";
         return Err(peer
             .current()
@@ -124,7 +124,7 @@ pub async fn restart_process(peer: Peer, options: Option<Box<StartOptions>>) -> 
     let changed = match options {
         // This must not run on the I/O thread, because `post_process_args` is user code.
         Some(options) => {
-            let changed = Box::pin(resolve::changed(*options, handle.launch_spec())).await;
+            let changed = Box::pin(resolve::for_restart(*options, handle.launch_spec())).await;
             Some(changed.map_err(|error| error.on(peer.node()))?)
         }
         None => None,
@@ -137,7 +137,7 @@ pub async fn restart_process(peer: Peer, options: Option<Box<StartOptions>>) -> 
     });
     restarted
         .await
-        .ok_or_else(|| io_thread_ended(RESTART))?
+        .ok_or_else(|| io_thread_ended_error(RESTART))?
         .inspect_err(|_| {
             // Mark the failure as seen by the test, but only if a new process exists. The error
             // says nothing about the old process, so a crash of the old process must still be
@@ -150,7 +150,7 @@ pub async fn restart_process(peer: Peer, options: Option<Box<StartOptions>>) -> 
 }
 
 /// The second half of a restart, which runs the test's `each` function.
-pub async fn run_each(Peer { handle }: &Peer) -> Result<(), Error> {
+pub async fn run_after_restart(Peer { handle }: &Peer) -> Result<(), Error> {
     let Some(prepare) = handle.after_restart.get() else {
         return Ok(());
     };
@@ -165,44 +165,51 @@ async fn replace_process(peer: &Peer, changed: Option<LaunchSpec>) -> Result<(),
     let handle = &peer.handle;
     // Register this restart with the scope. If the scope ends meanwhile, it waits for the restart
     // and then stops the new process.
-    let starting = handle.launch_spec().owner.starting();
+    let starting = handle.launch_spec().owner.track_start();
     // Check that the scope is still alive before stopping anything. The check is repeated after
     // each wait, because the scope may end at any time.
-    handle.adopt()?;
+    handle.register_with_owner()?;
     let old = peer.current();
-    old.observe(Observation::Attempt);
+    old.observe(Observation::EndAttempt);
     // The request fails if the peer is already stopping or down.
-    let _ = old.life.request_stop(Request::Stop(Reason::Stopped));
-    old.life.wait_gone().await;
+    let _ = old
+        .lifecycle
+        .request_stop(LifecycleRequest::Stop(Reason::Stopped));
+    old.lifecycle.wait_gone().await;
     drop(old);
-    handle.adopt()?;
+    handle.register_with_owner()?;
     let operation = if changed.is_some() {
         "restart_with"
     } else {
         RESTART
     };
     if let Some(changed) = changed {
-        handle.revise(changed);
+        handle.set_launch_spec(changed);
     }
-    let begun = boot::begin(handle.launch_spec(), true).await;
-    let (current, booted) =
-        begun.inspect_err(|error| handle.launch_spec().owner.incidents().start_failed(error))?;
+    let begun = boot::spawn_incarnation(handle.launch_spec(), true).await;
+    let (current, booted) = begun.inspect_err(|error| {
+        handle
+            .launch_spec()
+            .owner
+            .incidents()
+            .record_failed_start(error)
+    })?;
     current
         .console
-        .fault(&format!("restarted by `{operation}`"));
-    handle.replace(current);
-    if let Err(error) = handle.adopt() {
+        .note_fault(&format!("restarted by `{operation}`"));
+    handle.replace_incarnation(current);
+    if let Err(error) = handle.register_with_owner() {
         let current = peer.current();
         // The request fails if the ending scope has already stopped the new process.
         let _ = current
-            .life
-            .request_stop(Request::Abandon(Reason::ScopeEnded));
-        current.life.wait_gone().await;
+            .lifecycle
+            .request_stop(LifecycleRequest::Abandon(Reason::ScopeEnded));
+        current.lifecycle.wait_gone().await;
         return Err(error);
     }
     drop(starting);
     match booted {
-        Some(booted) => booted.await.map_err(|_| io_thread_ended(RESTART))?,
+        Some(booted) => booted.await.map_err(|_| io_thread_ended_error(RESTART))?,
         None => Ok(()),
     }
 }

@@ -4,15 +4,15 @@ use peer_base::diag::reason::Reason;
 use peer_base::util::name;
 use peer_node::diag::error::{Error, ErrorKind};
 
-use super::boot::{Start, Unfinished};
+use super::boot::{AbandonOnDrop, Start};
 use crate::options::{Input, StartOptions};
 use crate::verdicts::observation::Observation;
 
 /// How many bytes of the program's name become part of the peer's name.
-const NAME: usize = 40;
+const MAX_NAME_PREFIX_BYTES: usize = 40;
 
 /// Completes the options of a tool, or refuses those that cannot apply to it.
-pub(crate) fn options(mut options: StartOptions) -> Result<StartOptions, Error> {
+pub(crate) fn prepare_options(mut options: StartOptions) -> Result<StartOptions, Error> {
     if options.program.is_none() {
         return Err(
             Error::bad_option("`peer::run` needs the option `program`".to_owned())
@@ -34,17 +34,17 @@ pub(crate) fn options(mut options: StartOptions) -> Result<StartOptions, Error> 
         );
     }
     if options.name.is_none() {
-        let prefix = name::for_file(&program_name(&options), NAME);
+        let prefix = name::for_file(&program_name(&options), MAX_NAME_PREFIX_BYTES);
         options.name = Some(name::random_name((!prefix.is_empty()).then_some(&*prefix)));
     }
     Ok(options.separate_stderr(true))
 }
 
 /// Waits for the end of the tool, and returns its standard output.
-pub(crate) async fn output(start: Start) -> Result<String, Error> {
+pub(crate) async fn wait_for_output(start: Start) -> Result<String, Error> {
     let peer = start.await?;
-    let (tool, mut unfinished) = (peer.current(), Unfinished(Some(peer)));
-    let reason = tool.life.wait_gone().await;
+    let (tool, mut unfinished) = (peer.current(), AbandonOnDrop(Some(peer)));
+    let reason = tool.lifecycle.wait_gone().await;
     unfinished.0 = None;
     tool.observe(Observation::Output);
     // A test may expect the error, but hardly a crash behind it.

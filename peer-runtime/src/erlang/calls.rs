@@ -8,22 +8,22 @@ use peer_base::util::io_thread;
 use peer_base::util::timeouts::Deadline;
 use peer_node::diag::error::{Class, Exception};
 use peer_node::distribution::encoded;
-use peer_node::protocol::wire::message::{self, Function, Refusal, ToPeer};
+use peer_node::protocol::wire::message::{self, CallRefusal, FunctionRef, ToPeer};
 use peer_node::term::{self, Atom, Term};
 
 use crate::calls::connection;
-use crate::link::pending_calls::{CallAnswer, CallName, Caller, QUESTION};
+use crate::link::pending_calls::{CallAnswer, CallName, CallerKind, INTERNAL_QUERY};
 use crate::state::incarnation::Incarnation;
 
 /// Time limit for the Erlang node to format an exception as text.
-const EXCEPTION_TEXT: Duration = Duration::from_secs(2);
+const FORMAT_EXCEPTION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Starts the applications of a node that has booted. The node counts as started only after this
 /// step. Returns `false` if an application fails to start.
 pub(super) async fn start_applications(peer: &Incarnation, node: String) -> bool {
     // This cannot fail, because a node starts only once.
     let _ = peer.erlang.node.set(node);
-    match applications(peer).await {
+    match ensure_applications_run(peer).await {
         Some(Ok(())) => {}
         Some(Err(problem)) => {
             peer.console.note(&problem);
@@ -34,7 +34,7 @@ pub(super) async fn start_applications(peer: &Incarnation, node: String) -> bool
         None => {
             // The node is exiting. Wait for the exit, because the exit status and the crash dump
             // give the reason.
-            peer.life.wait_gone().await;
+            peer.lifecycle.wait_gone().await;
             return false;
         }
     }
@@ -62,7 +62,7 @@ pub(super) async fn start_applications(peer: &Incarnation, node: String) -> bool
 
 /// Checks that the release's applications are running, then starts the applications listed in the
 /// options. Returns `None` if the node is exiting.
-async fn applications(peer: &Incarnation) -> Option<Result<(), String>> {
+async fn ensure_applications_run(peer: &Incarnation) -> Option<Result<(), String>> {
     #[derive(serde::Deserialize)]
     struct Applications {
         running: Vec<(Atom, Term)>,
@@ -83,7 +83,7 @@ async fn applications(peer: &Incarnation) -> Option<Result<(), String>> {
     if let Some(Applications { running }) = info
         && let Some(app) = peer
             .erlang
-            .booted
+            .boot_applications
             .iter()
             .find(|app| !running.iter().any(|(name, _)| name == *app))
     {
@@ -128,9 +128,10 @@ pub(super) async fn call<A: serde::Serialize>(
     let mut payload = Vec::new();
     term::append_arguments(args, &mut payload).ok()?;
     match call_encoded(peer, module, name, &payload, deadline).await {
-        CallAnswer::Reply(result) => {
-            Some(Term::decode(&result).map_err(|problem| Box::new(invalid(&problem.to_string()))))
-        }
+        CallAnswer::Reply(result) => Some(
+            Term::decode(&result)
+                .map_err(|problem| Box::new(undecodable_term_exception(&problem.to_string()))),
+        ),
         CallAnswer::Raised(exception) => Some(Err(exception)),
         _ => None,
     }
@@ -143,10 +144,10 @@ pub(super) async fn call_encoded(
     arguments: &[u8],
     deadline: Deadline,
 ) -> CallAnswer {
-    let seq = peer.link.calls.number();
+    let seq = peer.link.calls.allocate_seq();
     let head = ToPeer::Call {
         seq,
-        function: Function::Named {
+        function: FunctionRef::Named {
             module,
             name,
             signature: "",
@@ -154,12 +155,14 @@ pub(super) async fn call_encoded(
     };
     let mut frame = Vec::new();
     if let Err(error) = message::append(&mut frame, peer.link.frame_limit, &head, arguments) {
-        return CallAnswer::Refused(Refusal::TooLarge, error.to_string());
+        return CallAnswer::Refused(CallRefusal::TooLarge, error.to_string());
     }
-    let answer = peer
-        .link
-        .calls
-        .add(seq, CallName::of(QUESTION), Caller::Library, deadline);
+    let answer = peer.link.calls.add(
+        seq,
+        CallName::new(INTERNAL_QUERY),
+        CallerKind::Library,
+        deadline,
+    );
     peer.link.outbox.send(&frame);
     // The fallback should never be needed, because every pending call is answered before its sender
     // is dropped.
@@ -169,7 +172,7 @@ pub(super) async fn call_encoded(
 }
 
 /// Builds the exception that stands in for a term that cannot be decoded.
-fn invalid(problem: &str) -> Exception {
+fn undecodable_term_exception(problem: &str) -> Exception {
     Exception {
         class: Class::Error,
         reason: Term::Binary(problem.into()),
@@ -180,7 +183,12 @@ fn invalid(problem: &str) -> Exception {
 
 /// Completes a call whose function raised an exception. The node itself is asked to format the
 /// exception as text.
-pub(super) fn raised(peer: &Arc<Incarnation>, seq: u64, class: &str, payload: &[u8]) {
+pub(super) fn complete_with_exception(
+    peer: &Arc<Incarnation>,
+    seq: u64,
+    class: &str,
+    payload: &[u8],
+) {
     // The class `crash` means that the Erlang process running the call was killed. Such a reason
     // has no stack trace.
     let was_killed = class == "crash";
@@ -191,7 +199,7 @@ pub(super) fn raised(peer: &Arc<Incarnation>, seq: u64, class: &str, payload: &[
             if let Term::List(frames) = &mut stack {
                 // Drop the last frame, which belongs to the process that OTP spawns for each call.
                 frames.pop_if(
-                    |frame| matches!(frame, Term::Tuple(parts) if parts.first() == Some(&PEER)),
+                    |frame| matches!(frame, Term::Tuple(parts) if parts.first() == Some(&PEER_MODULE)),
                 );
             }
             (items.pop().unwrap_or_else(|| Term::List(Vec::new())), stack)
@@ -208,22 +216,22 @@ pub(super) fn raised(peer: &Arc<Incarnation>, seq: u64, class: &str, payload: &[
         stack,
         text: None,
     });
-    if peer.link.calls.is_question(seq) {
+    if peer.link.calls.is_internal_query(seq) {
         // Do not format exceptions of internal calls. Otherwise a failed formatting call would
         // trigger another formatting call, without end.
-        return connection::answered(peer, seq, CallAnswer::Raised(exception));
+        return connection::complete_call(peer, seq, CallAnswer::Raised(exception));
     }
     let peer = Arc::clone(peer);
     io_thread::spawn(async move {
-        exception.text = text(&peer, &exception).await;
-        connection::answered(&peer, seq, CallAnswer::Raised(exception));
+        exception.text = format_exception(&peer, &exception).await;
+        connection::complete_call(&peer, seq, CallAnswer::Raised(exception));
     });
 }
 
 /// The OTP module that runs the calls in the node.
-const PEER: Term = Term::Atom(Atom::constant("peer"));
+const PEER_MODULE: Term = Term::Atom(Atom::constant("peer"));
 
-async fn text(peer: &Incarnation, exception: &Exception) -> Option<String> {
+async fn format_exception(peer: &Incarnation, exception: &Exception) -> Option<String> {
     let args = (
         Atom::new(exception.class.to_string()),
         &exception.reason,
@@ -240,8 +248,14 @@ async fn text(peer: &Incarnation, exception: &Exception) -> Option<String> {
     } else {
         ("erl_error", "format_exception")
     };
-    let text = call(peer, module, name, &args, Deadline::after(EXCEPTION_TEXT))
-        .await?
-        .ok()?;
+    let text = call(
+        peer,
+        module,
+        name,
+        &args,
+        Deadline::after(FORMAT_EXCEPTION_TIMEOUT),
+    )
+    .await?
+    .ok()?;
     Some(text.characters()?.trim().to_owned())
 }

@@ -1,32 +1,34 @@
-//! Builds the command line of an Erlang node. [`request`] runs once and builds the part that
+//! Builds the command line of an Erlang node. [`base_spawn_request`] runs once and builds the part that
 //! depends only on the options. [`StartFlags`] adds the values that differ for each start.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use peer_node::diag::error::Error;
-use peer_node::distribution::flags::{self, Flag};
+use peer_node::distribution::flags::{self, ErlFlag};
 
-use super::error::SetupError;
-use crate::options::resolved::Resolved;
+use super::error::ErlangSetupError;
+use crate::options::resolved::ResolvedOptions;
 use crate::options::{Connection, EnvValue, Erlang, Exec};
-use crate::process::client::{Output, SpawnRequest, Stdin};
-use crate::process::launch::program_of;
+use crate::process::client::{OutputPipes, SpawnRequest, StdinMode};
+use crate::process::launch::program_path;
 use crate::process::proxy_shell;
 
 pub(crate) mod release;
-mod start;
+mod start_flags;
 mod variables;
 
-pub(crate) use release::{REPLACED_KEYS, Release};
-use start::quoted;
-pub(crate) use start::{Cluster, Name, Origin, StartFlags, interface_config};
-pub(crate) use variables::variable;
+pub(crate) use release::{OtpRelease, REPLACED_KEYS};
+use start_flags::shell_quote;
+pub(crate) use start_flags::{
+    ClusterSettings, ErlangNodeName, OriginFlag, StartFlags, interface_config,
+};
+pub(crate) use variables::node_env_var;
 
 /// The default flags of `erl`. They start few schedulers, because many nodes share the test
 /// machine. They turn off busy waiting in dirty schedulers, because busy waiting doubles the boot
 /// time on a loaded machine. The last flag stops the node from loading `~/.erlang`.
-const DEFAULTS: [[&str; 2]; 7] = [
+const DEFAULT_FLAGS: [[&str; 2]; 7] = [
     ["+S", "1:1"],
     ["+SDcpu", "1:1"],
     ["+SDio", "1"],
@@ -37,10 +39,13 @@ const DEFAULTS: [[&str; 2]; 7] = [
 ];
 
 /// Builds the base spawn request, without the per-start values that a [`StartFlags`] adds.
-pub(crate) fn request(erlang: &Erlang, options: &Resolved) -> Result<SpawnRequest, Error> {
-    let command = verify(erlang, options).and_then(|()| command(erlang, options));
+pub(crate) fn base_spawn_request(
+    erlang: &Erlang,
+    options: &ResolvedOptions,
+) -> Result<SpawnRequest, Error> {
+    let command = check_conflicts(erlang, options).and_then(|()| erl_command(erlang, options));
     let command = command.map_err(|problem| Error::option("erlang", erlang, problem))?;
-    let program = program_of(&command, options);
+    let program = program_path(&command, options);
     let mut args = command.args;
     if !options.given.args.is_empty() {
         // The node can read the arguments after `-extra` with `init:get_plain_arguments()`.
@@ -60,22 +65,22 @@ pub(crate) fn request(erlang: &Erlang, options: &Resolved) -> Result<SpawnReques
             // Quote the arguments, because `ssh` joins them into one command for the remote shell.
             args[ssh.args.len()..]
                 .iter_mut()
-                .for_each(|arg| *arg = quoted(arg));
+                .for_each(|arg| *arg = shell_quote(arg));
         }
         // Do not let other `ssh` sessions share this connection, because it closes when this peer
         // exits.
         args.insert(0, "-oControlMaster=no".into());
-        env.extend(proxy_shell::variables());
+        env.extend(proxy_shell::ssh_environment());
     }
     let output = if options.connection == Connection::StandardIo {
-        Output::Separate
+        OutputPipes::Separate
     } else {
-        Output::Console
+        OutputPipes::Console
     };
     Ok(SpawnRequest {
         env,
         current_dir,
-        stdin: Stdin::Pipe,
+        stdin: StdinMode::Pipe,
         output,
         ..SpawnRequest::new(program, args)
     })
@@ -83,11 +88,11 @@ pub(crate) fn request(erlang: &Erlang, options: &Resolved) -> Result<SpawnReques
 
 /// Returns the program, such as `ssh`, that starts the node on another machine, or `None` for a
 /// local node.
-pub(crate) fn launcher(options: &Resolved) -> Option<&'static str> {
+pub(crate) fn launcher(options: &ResolvedOptions) -> Option<&'static str> {
     options.exec.as_ref()?.launcher()
 }
 
-fn verify(erlang: &Erlang, options: &Resolved) -> Result<(), SetupError> {
+fn check_conflicts(erlang: &Erlang, options: &ResolvedOptions) -> Result<(), ErlangSetupError> {
     let has = |name: &str| erlang.flags.iter().any(|flag| flag == name);
     let is_here = launcher(options).is_none();
     let faults = [
@@ -129,16 +134,18 @@ fn verify(erlang: &Erlang, options: &Resolved) -> Result<(), SetupError> {
     faults
         .into_iter()
         .find(|(is_so, _)| *is_so)
-        .map_or(Ok(()), |(_, problem)| Err(SetupError::Conflict(problem)))
+        .map_or(Ok(()), |(_, problem)| {
+            Err(ErlangSetupError::Conflict(problem))
+        })
 }
 
 /// Builds the `erl` command with all its flags, but without the arguments from the option `args`.
 /// If an emulator flag appears twice, the later value wins.
-fn command(erlang: &Erlang, options: &Resolved) -> Result<Exec, SetupError> {
-    let release = release(erlang, options)?;
+fn erl_command(erlang: &Erlang, options: &ResolvedOptions) -> Result<Exec, ErlangSetupError> {
+    let release = read_release(erlang, options)?;
     let mut args: Vec<OsString> = ["-noshell"]
         .into_iter()
-        .chain(start::ANCHOR)
+        .chain(start_flags::ANCHOR_ARGS)
         .map(Into::into)
         .collect();
     if options.connection != Connection::StandardIo {
@@ -146,7 +153,7 @@ fn command(erlang: &Erlang, options: &Resolved) -> Result<Exec, SetupError> {
         // I/O through the control connection.
         args.push("-peer_detached".into());
     }
-    args.extend(release.iter().flat_map(Release::boot_flags));
+    args.extend(release.iter().flat_map(OtpRelease::boot_flags));
     for directory in &erlang.code_paths {
         let is_own = launcher(options).is_some()
             || options
@@ -179,7 +186,7 @@ fn command(erlang: &Erlang, options: &Resolved) -> Result<Exec, SetupError> {
             .iter()
             .any(|flag| flag.name.replace('P', "").split(char::is_numeric).next() == Some(name))
     };
-    let defaults = DEFAULTS
+    let defaults = DEFAULT_FLAGS
         .into_iter()
         .filter(|[name, _]| !is_given(name))
         .flatten()
@@ -195,36 +202,41 @@ fn command(erlang: &Erlang, options: &Resolved) -> Result<Exec, SetupError> {
     })
 }
 
-fn absolute(path: &Path) -> Result<PathBuf, SetupError> {
-    std::path::absolute(path).map_err(|error| SetupError::Path(path.to_owned(), error))
+fn absolute(path: &Path) -> Result<PathBuf, ErlangSetupError> {
+    std::path::absolute(path).map_err(|error| ErlangSetupError::Path(path.to_owned(), error))
 }
 
 /// Reads the release of the node, if it has one.
-pub(crate) fn release(erlang: &Erlang, options: &Resolved) -> Result<Option<Release>, SetupError> {
+pub(crate) fn read_release(
+    erlang: &Erlang,
+    options: &ResolvedOptions,
+) -> Result<Option<OtpRelease>, ErlangSetupError> {
     let Some(directory) = &erlang.release else {
         return Ok(None);
     };
-    let release = Release::read(absolute(directory)?)?;
-    if options.connection != Connection::StandardIo && release.reboots() {
+    let release = OtpRelease::read(absolute(directory)?)?;
+    if options.connection != Connection::StandardIo && release.reboots_after_config() {
         let problem = "the release has `reboot_system_after_config` set, and `peer` can control \
                        the node across that reboot only over standard I/O: remove `connection`";
-        return Err(SetupError::Conflict(problem));
+        return Err(ErlangSetupError::Conflict(problem));
     }
     Ok(Some(release))
 }
 
 /// Returns the flags that `erl` will read from its arguments and environment variables. Invalid
 /// flags are left for `erl` to report.
-pub(crate) fn given_flags(args: &[OsString], env: &[(OsString, EnvValue)]) -> Vec<Flag> {
-    let mut given = flags::group(args.iter().map(|arg| arg.to_string_lossy().into_owned()));
-    for name in flags::VARIABLES {
+pub(crate) fn given_flags(args: &[OsString], env: &[(OsString, EnvValue)]) -> Vec<ErlFlag> {
+    let mut given = flags::from_words(args.iter().map(|arg| arg.to_string_lossy().into_owned()));
+    for name in flags::FLAG_VARIABLES {
         given.extend(
             flags::parse(
-                &variable(env, name).unwrap_or_default().to_string_lossy(),
+                &node_env_var(env, name)
+                    .unwrap_or_default()
+                    .to_string_lossy(),
                 name,
             )
             .unwrap_or_default(),
         );
     }
-    flags::expand(given.clone()).unwrap_or(given)
+    flags::expand_args_files(given.clone()).unwrap_or(given)
 }

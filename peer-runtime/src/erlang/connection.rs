@@ -5,19 +5,19 @@ use std::os::fd::OwnedFd;
 
 use peer_base::diag::reason::Reason;
 use peer_base::util::{io_thread, name};
-use peer_node::protocol::erlang::packets::Packets;
+use peer_node::protocol::erlang::term_socket::TermSocket;
 use peer_node::protocol::erlang::wire::{
-    Decoder, Encoder, Framing, read_to_origin, too_large, write_to_peer,
+    OtpDecoder, OtpEncoder, OtpFraming, read_to_origin, substitute_oversized, write_to_peer,
 };
-use peer_node::protocol::link::reader::Reader;
-use peer_node::protocol::wire::frame::Stream;
+use peer_node::protocol::link::reader::AsyncFdReader;
+use peer_node::protocol::wire::frame::FrameStream;
 use peer_node::protocol::wire::message::ToOrigin;
 use tokio::task::JoinHandle;
 
 use super::{calls, distribution, io_server};
 use crate::calls::connection::{self, ConnectionContext, ConnectionEvent, FrameReader};
-use crate::link::handshake::Hello;
-use crate::link::tcp::Listener;
+use crate::link::handshake::NodeHello;
+use crate::link::tcp::ControlListener;
 use crate::options::Connection;
 
 /// Attaches the origin's ends of the node's pipes.
@@ -26,59 +26,59 @@ pub(crate) fn attach(
     stdin: OwnedFd,
     frames: Option<OwnedFd>,
     console: Option<OwnedFd>,
-    listener: Option<Listener>,
+    listener: Option<ControlListener>,
     tasks: &mut Vec<JoinHandle<()>>,
 ) -> io::Result<()> {
     let context = ConnectionContext {
         intercept: Some(intercept),
         ..context
     };
-    context.relay(console, tasks)?;
+    context.spawn_console_reader(console, tasks)?;
     let peer = &context.peer;
     let is_standard_io = peer.identity.options.connection == Connection::StandardIo;
     let framing = if is_standard_io {
-        Framing::Characters
+        OtpFraming::Characters
     } else {
-        Framing::Length
+        OtpFraming::LengthPrefixed
     };
-    peer.link.outbox.translate(Encoder {
+    peer.link.outbox.set_encoder(OtpEncoder {
         framing,
         translate: write_to_peer,
     });
     // An Erlang node sends no hello message, so create one on its behalf.
-    connection::greet(
+    connection::record_hello(
         peer,
-        Hello {
+        NodeHello {
             build: 0,
             os_pid: peer.identity.os_pid(),
-            host: name::short_host(),
+            host: name::short_host_name(),
             home: 0,
         },
     );
-    let stream = Stream::translated(
-        Decoder::new(framing, read_to_origin).substituting(too_large),
+    let stream = FrameStream::translated(
+        OtpDecoder::new(framing, read_to_origin).with_substitute(substitute_oversized),
         peer.link.frame_limit,
     );
     if let Some((member, process)) = peer.erlang.take_control() {
-        let (ours, carried) = Packets::pair()?;
-        distribution::carry(member, process, carried, context.clone())?;
+        let (ours, carried) = TermSocket::pair()?;
+        distribution::spawn_bridge(member, process, carried, context.clone())?;
         rustix::io::ioctl_fionbio(&ours, true)?;
         peer.link.outbox.open(ours.try_clone()?)?;
         tasks.push(io_thread::spawn(
             FrameReader {
-                reader: Reader::new(ours)?,
+                reader: AsyncFdReader::new(ours)?,
                 stream,
                 context,
             }
             .run(),
         ));
     } else if let Some(listener) = listener {
-        tasks.push(io_thread::spawn(connect(context, listener, stream)));
+        tasks.push(io_thread::spawn(accept_and_read(context, listener, stream)));
     } else if let Some(frames) = frames {
         peer.link.outbox.open(stdin)?;
         tasks.push(io_thread::spawn(
             FrameReader {
-                reader: Reader::new(frames)?,
+                reader: AsyncFdReader::new(frames)?,
                 stream,
                 context,
             }
@@ -88,11 +88,15 @@ pub(crate) fn attach(
     Ok(())
 }
 
-async fn connect(context: ConnectionContext, listener: Listener, stream: Stream) {
-    let mut ending = context.ending.clone();
+async fn accept_and_read(
+    context: ConnectionContext,
+    listener: ControlListener,
+    stream: FrameStream,
+) {
+    let mut ending = context.process_exited.clone();
     let caller = tokio::select! {
         caller = listener.accept_process(context.peer.identity.os_pid()) => caller,
-        () = io_thread::is_set(&mut ending) => return,
+        () = io_thread::wait_until_set(&mut ending) => return,
     };
     let opened =
         caller.and_then(|(reader, write)| context.peer.link.outbox.open(write).map(|()| reader));
@@ -106,7 +110,7 @@ async fn connect(context: ConnectionContext, listener: Listener, stream: Stream)
             .run()
             .await
         }
-        Err(error) => context.unreadable(&error),
+        Err(error) => context.report_read_error(&error),
     }
 }
 
@@ -118,8 +122,10 @@ fn intercept(context: &ConnectionContext, message: &ToOrigin<'_>, payload: &[u8]
             context.clone(),
             node.to_owned(),
         ))),
-        ToOrigin::Raised { seq, class } => calls::raised(&context.peer, seq, class, payload),
-        ToOrigin::IoRequest => io_server::request(&context.peer, payload),
+        ToOrigin::Raised { seq, class } => {
+            calls::complete_with_exception(&context.peer, seq, class, payload)
+        }
+        ToOrigin::IoRequest => io_server::handle_request(&context.peer, payload),
         _ => return false,
     }
     true

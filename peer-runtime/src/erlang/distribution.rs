@@ -6,13 +6,13 @@ use std::io;
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 
-use peer_base::util::io_thread::{self, Pending};
+use peer_base::util::io_thread::{self, PendingFutures};
 use peer_base::util::name;
 use peer_base::util::timeouts::{Deadline, UNLIMITED};
 use peer_node::diag::error::Error;
-use peer_node::distribution::gen_server::{self, Request};
-use peer_node::distribution::{self, Event, NodeChange, NodeEvent, Outcome, Process};
-use peer_node::protocol::erlang::packets::Packets;
+use peer_node::distribution::gen_server::{self, GenServerRequest};
+use peer_node::distribution::{self, InboxEvent, NodeChange, NodeEvent, Process, RpcOutcome};
+use peer_node::protocol::erlang::term_socket::TermSocket;
 use peer_node::term::reader::Reader;
 use peer_node::term::{Atom, Pid, Term, writer};
 use tokio::sync::Mutex;
@@ -22,10 +22,10 @@ use crate::calls::connection::{ConnectionContext, ConnectionEvent};
 /// Returns the Erlang node that the origin itself runs for peers whose options name no cluster.
 /// There is one such node for each combination of cookie and name type (short or long). The default
 /// cookie is random.
-pub(super) async fn own_node(
+pub(super) async fn origin_node(
     cookie: Option<&str>,
     is_long: bool,
-) -> Result<distribution::Member, Error> {
+) -> Result<distribution::LocalNodeHandle, Error> {
     static NODES: Mutex<Vec<(Option<String>, bool, distribution::Node)>> =
         Mutex::const_new(Vec::new());
     let mut nodes = NODES.lock().await;
@@ -54,37 +54,37 @@ pub(super) async fn own_node(
 
 /// Forwards control messages between `socket` and an Erlang node, until the socket is closed. The
 /// node sends its messages to `process`, whose pid it was given at startup.
-pub(super) fn carry(
-    member: distribution::Member,
+pub(super) fn spawn_bridge(
+    member: distribution::LocalNodeHandle,
     mut process: Process,
     socket: UnixStream,
     context: ConnectionContext,
 ) -> io::Result<()> {
-    let mut socket = Packets::new(socket)?;
+    let mut socket = TermSocket::new(socket)?;
     let mut nodes = member.monitor_nodes();
     io_thread::spawn(async move {
-        let mut control = Carrier {
+        let mut control = DistributionBridge {
             member: Arc::new(member),
             node: None,
-            calls: Pending::new(),
+            calls: PendingFutures::new(),
         };
         loop {
             let answer = tokio::select! {
                 sent = socket.next() => match sent {
                     Some(term) => {
-                        control.send(&process, &term).await;
+                        control.handle_control_message(&process, &term).await;
                         None
                     }
                     // Returning drops `process`, which makes the Erlang node exit.
                     None => return,
                 },
-                Some(reply) = io_thread::next(&mut control.calls), if !control.calls.is_empty() => Some(reply),
+                Some(reply) = io_thread::next_completed(&mut control.calls), if !control.calls.is_empty() => Some(reply),
                 Ok(change) = nodes.next_change(UNLIMITED) => {
                     control.report_silence(change, &context);
                     None
                 }
                 event = process.next(Deadline::at(None), |_| true) => match event {
-                    Some(Event::Message(message)) => control.receive(&process, message).await,
+                    Some(InboxEvent::Message(message)) => control.handle_node_message(&process, message).await,
                     Some(_) => None,
                     None => return,
                 },
@@ -99,15 +99,15 @@ pub(super) fn carry(
     Ok(())
 }
 
-struct Carrier {
-    member: Arc<distribution::Member>,
+struct DistributionBridge {
+    member: Arc<distribution::LocalNodeHandle>,
     /// The name of the Erlang node, known once the node has started.
     node: Option<Atom>,
     /// The calls in flight. Each future resolves to the encoded reply.
-    calls: Pending<Vec<u8>>,
+    calls: PendingFutures<Vec<u8>>,
 }
 
-impl Carrier {
+impl DistributionBridge {
     /// Reports to the control process that the node has missed its ticks (Erlang's heartbeats). The
     /// origin then kills the node. Without this report, the node would exit with status 0, as if it
     /// had finished normally.
@@ -122,14 +122,18 @@ impl Carrier {
                 .peer
                 .console
                 .note(&format!("lost the control connection: {reason}"));
-            context.report(ConnectionEvent::Silent);
+            context.report(ConnectionEvent::HeartbeatsMissed);
         }
     }
 
     /// Handles a message from the Erlang node. Returns the message to forward to the control
     /// process, if any.
-    async fn receive(&mut self, process: &Process, message: Vec<u8>) -> Option<Vec<u8>> {
-        if let Request::Call { from, tag, request } = Request::read(&message) {
+    async fn handle_node_message(
+        &mut self,
+        process: &Process,
+        message: Vec<u8>,
+    ) -> Option<Vec<u8>> {
+        if let GenServerRequest::Call { from, tag, request } = GenServerRequest::read(&message) {
             let mut answer = Vec::new();
             match Reader::new(request).atom() {
                 // The node asks for its group leader, the process that prints its output.
@@ -138,7 +142,7 @@ impl Carrier {
                 _ => writer::atom(&mut answer, "ok"),
             }
             self.member
-                .send(&from, gen_server::reply(tag, &answer))
+                .send(&from, gen_server::encode_reply(tag, &answer))
                 .await;
             return None;
         }
@@ -155,7 +159,7 @@ impl Carrier {
     }
 
     /// Handles a message from the control process.
-    async fn send(&mut self, process: &Process, term: &[u8]) -> Option<()> {
+    async fn handle_control_message(&mut self, process: &Process, term: &[u8]) -> Option<()> {
         let mut parts = Reader::new(term);
         parts.tuple().ok()?;
         match &*parts.atom().ok()? {
@@ -180,7 +184,7 @@ impl Carrier {
                         // with the reason.
                         return std::future::pending().await;
                     }
-                    reply(&seq, outcome)
+                    encode_reply(&seq, outcome)
                 }));
             }
             "cast" => {
@@ -241,17 +245,17 @@ impl Carrier {
 }
 
 /// Encodes the reply to a call in the format of OTP's `peer` module.
-fn reply(seq: &[u8], outcome: Result<Outcome, Error>) -> Vec<u8> {
+fn encode_reply(seq: &[u8], outcome: Result<RpcOutcome, Error>) -> Vec<u8> {
     let mut reply = Vec::new();
     writer::tuple(&mut reply, 4);
     writer::atom(&mut reply, "reply");
     reply.extend_from_slice(seq);
     match outcome {
-        Ok(Outcome::Returned(value)) => {
+        Ok(RpcOutcome::Returned(value)) => {
             writer::atom(&mut reply, "ok");
             reply.extend(value);
         }
-        Ok(Outcome::Raised {
+        Ok(RpcOutcome::Raised {
             class,
             reason,
             stack,
@@ -272,7 +276,7 @@ fn reply(seq: &[u8], outcome: Result<Outcome, Error>) -> Vec<u8> {
 }
 
 /// Returns the value of the `-origin` flag that identifies the process `pid`.
-pub(super) fn origin(pid: &Pid) -> String {
+pub(super) fn origin_flag_value(pid: &Pid) -> String {
     use base64::prelude::{BASE64_STANDARD, Engine as _};
     BASE64_STANDARD.encode(Term::Pid(pid.clone()).to_binary())
 }

@@ -9,7 +9,7 @@ use peer_node::term::InvalidTerm;
 
 /// The start reports it as a problem of the option `erlang`.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum SetupError {
+pub(crate) enum ErlangSetupError {
     /// Options that exclude each other, and what to change.
     #[error("{0}")]
     Conflict(&'static str),
@@ -36,12 +36,12 @@ pub(crate) enum SetupError {
     MixedNames { member: String },
     #[error(
         "`-setcookie` would replace the cookie of the cluster: remove it from {} or `exec`",
-        flags::VARIABLES.join(", ")
+        flags::FLAG_VARIABLES.join(", ")
     )]
     OtherCookie,
     #[error(
         "`host: {host:?}` is not an address of this machine (`{}`): {error}",
-        name::full_host()
+        name::full_host_name()
     )]
     ForeignHost { host: String, error: io::Error },
     #[error("`host: {host:?}` has no IPv4 address")]

@@ -7,10 +7,10 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use peer_base::util::timeouts::CALL;
+use peer_base::util::timeouts::CALL_TIMEOUT;
 use peer_node::api::codec::{CodecError, Encoding};
 use peer_node::diag::error::{Error, ErrorKind};
-use peer_node::protocol::wire::message::Function;
+use peer_node::protocol::wire::message::FunctionRef;
 use peer_node::term::{Atom, Charlist, Term};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -56,7 +56,7 @@ impl<R> Eval<R> {
         Self {
             peer,
             code,
-            timeout: CALL,
+            timeout: CALL_TIMEOUT,
             result: PhantomData,
         }
     }
@@ -73,9 +73,9 @@ impl<R> Eval<R> {
         name: &str,
         args: impl Serialize,
     ) -> Result<Vec<Term>, Error> {
-        let frame = send::named_call(
+        let frame = send::encode_named_call(
             &self.peer,
-            Function::Named {
+            FunctionRef::Named {
                 module,
                 name,
                 signature: "",
@@ -85,14 +85,14 @@ impl<R> Eval<R> {
         );
         let decode =
             |bytes: &[u8]| Term::decode(bytes).map_err(|problem| CodecError::Term(problem.into()));
-        let call = Call::new(Arc::clone(&self.peer), CallName::of(EVAL), frame, decode);
+        let call = Call::new(Arc::clone(&self.peer), CallName::new(EVAL), frame, decode);
         match call.timeout(self.timeout).await? {
             Term::Tuple(items) => Ok(items),
-            other => Err(self.invalid(&other)),
+            other => Err(self.invalid_source_error(&other)),
         }
     }
 
-    fn invalid(&self, what: &Term) -> Error {
+    fn invalid_source_error(&self, what: &Term) -> Error {
         self.peer.error(
             ErrorKind::BadArg,
             EVAL,
@@ -119,7 +119,7 @@ impl<R> Eval<R> {
             );
             return Ok(self.call("Code", "eval_string", args).await?.swap_remove(0));
         }
-        let mut tokens = self.valid(
+        let mut tokens = self.ok_value(
             self.call("erl_scan", "string", (Charlist::new(&self.code),))
                 .await?,
         )?;
@@ -130,7 +130,7 @@ impl<R> Eval<R> {
             let line = Term::Integer(self.code.lines().count().try_into().unwrap_or_default());
             tokens.push(Term::Tuple(vec![dot, line]));
         }
-        let body = self.valid(self.call("erl_parse", "parse_exprs", (tokens,)).await?)?;
+        let body = self.ok_value(self.call("erl_parse", "parse_exprs", (tokens,)).await?)?;
         // `exprs` returns `{value, Value, Variables}`. Wrap the code in `(fun() -> Body end)()`, so
         // that its variables are not sent back.
         let none = &Term::List(Vec::new());
@@ -154,10 +154,10 @@ impl<R> Eval<R> {
 
     /// Returns the second element of a tuple that begins with `ok`, and an error for any other
     /// tuple.
-    fn valid(&self, mut items: Vec<Term>) -> Result<Term, Error> {
+    fn ok_value(&self, mut items: Vec<Term>) -> Result<Term, Error> {
         match &items[..] {
             [Term::Atom(ok), _, ..] if ok == "ok" => Ok(items.swap_remove(1)),
-            _ => Err(self.invalid(&Term::Tuple(items))),
+            _ => Err(self.invalid_source_error(&Term::Tuple(items))),
         }
     }
 }

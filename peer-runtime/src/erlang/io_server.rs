@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use peer_base::util::io_thread;
-use peer_base::util::timeouts::{CALL, Deadline};
+use peer_base::util::timeouts::{CALL_TIMEOUT, Deadline};
 use peer_node::protocol::wire::message::{self, ToPeer};
 use peer_node::term::printed::Printed;
 use peer_node::term::reader::Reader;
@@ -15,20 +15,20 @@ use peer_node::term::{self, Atom, Term};
 use super::calls::{call, call_encoded};
 use crate::link::pending_calls::CallAnswer;
 use crate::options::Input;
-use crate::output::journal::Source;
+use crate::output::journal::OutputSource;
 use crate::state::incarnation::Incarnation;
 
 fn atom(name: &'static str) -> Term {
     Term::Atom(Atom::new(name))
 }
 
-fn error(reason: &'static str) -> Term {
+fn error_term(reason: &'static str) -> Term {
     Term::Tuple(vec![atom("error"), atom(reason)])
 }
 
 /// Serves an I/O request. `payload` contains two terms that identify the request, followed by the
 /// request itself.
-pub(super) fn request(peer: &Arc<Incarnation>, payload: &[u8]) {
+pub(super) fn handle_request(peer: &Arc<Incarnation>, payload: &[u8]) {
     let mut reader = Reader::new(payload);
     let (Ok(from), Ok(reference)) = (reader.skip(), reader.skip()) else {
         return peer
@@ -37,21 +37,21 @@ pub(super) fn request(peer: &Arc<Incarnation>, payload: &[u8]) {
     };
     let id = [from, reference].concat();
     // Fast path: most requests only print text, which does not need a separate task.
-    if let Ok(_printing) = peer.erlang.io.printing.try_lock()
+    if let Ok(_printing) = peer.erlang.io.print_lock.try_lock()
         && let Some(Printed::Text(chars)) = Printed::of(reader.rest())
         && let Some(text) = term::characters(chars)
     {
-        peer.console.print(Source::Console, text.as_bytes());
-        return reply(peer, id, &atom("ok"));
+        peer.console.print(OutputSource::Console, text.as_bytes());
+        return send_reply(peer, id, &atom("ok"));
     }
     let (peer, request) = (Arc::clone(peer), reader.rest().to_vec());
     io_thread::spawn(async move {
         let answer = serve(&peer, &request).await;
-        reply(&peer, id, &answer);
+        send_reply(&peer, id, &answer);
     });
 }
 
-fn reply(peer: &Incarnation, mut payload: Vec<u8>, answer: &Term) {
+fn send_reply(peer: &Incarnation, mut payload: Vec<u8>, answer: &Term) {
     answer.append(&mut payload);
     let mut frame = Vec::new();
     if message::append(
@@ -67,7 +67,7 @@ fn reply(peer: &Incarnation, mut payload: Vec<u8>, answer: &Term) {
 }
 
 /// Splits a request into its name and its parameters.
-fn parts(request: &Term) -> Option<(&str, &[Term])> {
+fn split_request(request: &Term) -> Option<(&str, &[Term])> {
     match request {
         Term::Atom(name) => Some((name.as_str(), &[])),
         Term::Tuple(items) => match items.split_first()? {
@@ -79,7 +79,7 @@ fn parts(request: &Term) -> Option<(&str, &[Term])> {
 }
 
 async fn print(peer: &Incarnation, printed: Printed<'_>) -> Term {
-    let _printing = peer.erlang.io.printing.lock().await;
+    let _printing = peer.erlang.io.print_lock.lock().await;
     let text = match printed {
         Printed::Text(chars) => term::characters(chars),
         Printed::Result {
@@ -87,7 +87,15 @@ async fn print(peer: &Incarnation, printed: Printed<'_>) -> Term {
             function,
             arguments,
         } => {
-            match call_encoded(peer, &module, &function, arguments, Deadline::after(CALL)).await {
+            match call_encoded(
+                peer,
+                &module,
+                &function,
+                arguments,
+                Deadline::after(CALL_TIMEOUT),
+            )
+            .await
+            {
                 CallAnswer::Reply(chars) => term::characters(&chars),
                 CallAnswer::Raised(_) => None,
                 // The node has exited and cannot format the text, so print the function name and
@@ -99,9 +107,9 @@ async fn print(peer: &Incarnation, printed: Printed<'_>) -> Term {
         }
     };
     let Some(text) = text else {
-        return error("badarg");
+        return error_term("badarg");
     };
-    peer.console.print(Source::Console, text.as_bytes());
+    peer.console.print(OutputSource::Console, text.as_bytes());
     atom("ok")
 }
 
@@ -110,7 +118,7 @@ async fn serve(peer: &Arc<Incarnation>, request: &[u8]) -> Term {
         return print(peer, printed).await;
     }
     let Ok(request) = Term::decode(request) else {
-        return error("request");
+        return error_term("request");
     };
     let io = &peer.erlang.io;
     if let Term::Tuple(items) = &request
@@ -122,13 +130,13 @@ async fn serve(peer: &Arc<Incarnation>, request: &[u8]) -> Term {
             let mut encoded = Vec::new();
             request.append(&mut encoded);
             answer = Box::pin(serve(peer, &encoded)).await;
-            if matches!(parts(&answer), Some(("error", _))) {
+            if matches!(split_request(&answer), Some(("error", _))) {
                 break;
             }
         }
         return answer;
     }
-    match parts(&request) {
+    match split_request(&request) {
         Some(("setopts", [Term::List(options)])) => {
             let is_binary = |option: &Term| match option {
                 Term::Atom(name) if name == "binary" || name == "list" => Some(name == "binary"),
@@ -157,14 +165,14 @@ async fn serve(peer: &Arc<Incarnation>, request: &[u8]) -> Term {
             ])
         }
         Some(("get_line" | "get_password", parameters)) => {
-            input(peer, parameters.get(1), line).await
+            read_input(peer, parameters.get(1), take_line).await
         }
         Some(("get_chars", [_, prompt, Term::Integer(count)])) => {
             let count = usize::try_from(*count).unwrap_or_default();
             let take = move |text: &mut VecDeque<char>| {
                 (text.len() >= count).then(|| text.drain(..count).collect())
             };
-            input(peer, Some(prompt), take).await
+            read_input(peer, Some(prompt), take).await
         }
         Some((
             "get_until",
@@ -176,49 +184,49 @@ async fn serve(peer: &Arc<Incarnation>, request: &[u8]) -> Term {
                 Term::List(args),
             ],
         )) => {
-            prompted(peer, Some(prompt));
+            print_prompt(peer, Some(prompt));
             get_until(peer, module.as_str(), name.as_str(), args).await
         }
-        Some(("get_geometry", _)) => error("enotsup"),
-        _ => error("request"),
+        Some(("get_geometry", _)) => error_term("enotsup"),
+        _ => error_term("request"),
     }
 }
 
 /// Removes the first complete line from `text` and returns it, including its line break.
-fn line(text: &mut VecDeque<char>) -> Option<String> {
+fn take_line(text: &mut VecDeque<char>) -> Option<String> {
     let end = text.iter().position(|char| *char == '\n')?;
     Some(text.drain(..=end).collect())
 }
 
 /// Prints the prompt of an input request. Returns `false` if the test does not feed input to the
 /// node.
-fn prompted(peer: &Incarnation, prompt: Option<&Term>) -> bool {
+fn print_prompt(peer: &Incarnation, prompt: Option<&Term>) -> bool {
     if let Some(prompt) = prompt
         .and_then(Term::characters)
         .filter(|prompt| !prompt.is_empty())
     {
-        peer.console.print(Source::Console, prompt.as_bytes());
+        peer.console.print(OutputSource::Console, prompt.as_bytes());
     }
     peer.identity.options.given.input == Input::Fed
 }
 
-async fn input(
+async fn read_input(
     peer: &Incarnation,
     prompt: Option<&Term>,
     take: impl FnMut(&mut VecDeque<char>) -> Option<String>,
 ) -> Term {
     let io = &peer.erlang.io;
-    if !prompted(peer, prompt) {
+    if !print_prompt(peer, prompt) {
         return atom("eof");
     }
     match io.read(take).await {
         Some(text) if io.binary.load(Ordering::Relaxed) => Term::Binary(text.into_bytes()),
-        Some(text) => characters(&text),
+        Some(text) => to_charlist(&text),
         None => atom("eof"),
     }
 }
 
-fn characters(text: &str) -> Term {
+fn to_charlist(text: &str) -> Term {
     Term::List(
         text.chars()
             .map(|char| Term::Integer(u32::from(char).into()))
@@ -232,16 +240,16 @@ async fn get_until(peer: &Incarnation, module: &str, name: &str, extra: &[Term])
     let mut state = Term::List(Vec::new());
     loop {
         let read = if peer.identity.options.given.input == Input::Fed {
-            io.read(line).await
+            io.read(take_line).await
         } else {
             None
         };
-        let chars = read.as_deref().map_or_else(|| atom("eof"), characters);
+        let chars = read.as_deref().map_or_else(|| atom("eof"), to_charlist);
         let args = [&[state, chars], extra].concat();
         let Some(Ok(Term::Tuple(mut answer))) =
-            call(peer, module, name, &args, Deadline::after(CALL)).await
+            call(peer, module, name, &args, Deadline::after(CALL_TIMEOUT)).await
         else {
-            return error("badarg");
+            return error_term("badarg");
         };
         match (&answer[..], answer.len()) {
             ([Term::Atom(done), _, rest], _) if done == "done" => {
@@ -254,7 +262,7 @@ async fn get_until(peer: &Incarnation, module: &str, name: &str, extra: &[Term])
                 return answer.swap_remove(1);
             }
             ([Term::Atom(more), _], _) if more == "more" => state = answer.swap_remove(1),
-            _ => return error("badarg"),
+            _ => return error_term("badarg"),
         }
     }
 }

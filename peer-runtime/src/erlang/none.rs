@@ -8,21 +8,21 @@ use peer_node::diag::error::Error;
 use tokio::task::JoinHandle;
 
 use crate::calls::connection::ConnectionContext;
-use crate::link::tcp::Listener;
+use crate::link::tcp::ControlListener;
 use crate::options::Erlang;
-use crate::options::resolved::Resolved;
+use crate::options::resolved::ResolvedOptions;
 use crate::process::client::SpawnRequest;
 use crate::state::erlang_peer::ErlangPeer;
 use crate::state::handle::LaunchSpec;
 use crate::state::incarnation::Incarnation;
 
-pub(crate) fn verify(_: &str, _: &Resolved) -> Result<(), Error> {
+pub(crate) fn verify(_: &str, _: &ResolvedOptions) -> Result<(), Error> {
     Ok(())
 }
 
 pub(crate) async fn prepare(
     _: &LaunchSpec,
-    _: Option<&Listener>,
+    _: Option<&ControlListener>,
     _: &mut SpawnRequest,
 ) -> Result<ErlangPeer, Error> {
     Ok(ErlangPeer)
@@ -33,7 +33,7 @@ pub(crate) fn attach(
     _: OwnedFd,
     _: Option<OwnedFd>,
     _: Option<OwnedFd>,
-    _: Option<Listener>,
+    _: Option<ControlListener>,
     _: &mut Vec<JoinHandle<()>>,
 ) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
@@ -43,10 +43,13 @@ pub(crate) fn attach_tunnel(_: ConnectionContext, _: &mut Vec<JoinHandle<()>>) -
     Err(io::ErrorKind::Unsupported.into())
 }
 
-pub(crate) fn places(_: &Incarnation, _: Deadline) -> Vec<(String, String)> {
+pub(crate) fn blocked_call_stacks(_: &Incarnation, _: Deadline) -> Vec<(String, String)> {
     Vec::new()
 }
 
-pub(crate) fn request(erlang: &Erlang, _: &Resolved) -> Result<SpawnRequest, Error> {
+pub(crate) fn base_spawn_request(
+    erlang: &Erlang,
+    _: &ResolvedOptions,
+) -> Result<SpawnRequest, Error> {
     match *erlang {}
 }

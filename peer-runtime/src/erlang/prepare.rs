@@ -3,16 +3,16 @@
 use peer_base::util::mutex::Mutex;
 use peer_node::diag::error::Error;
 
-use super::command::{self, Origin, StartFlags};
+use super::command::{self, OriginFlag, StartFlags};
 use super::{distribution, setup};
-use crate::link::tcp::Listener;
+use crate::link::tcp::ControlListener;
 use crate::options::Connection;
-use crate::options::resolved::Resolved;
+use crate::options::resolved::ResolvedOptions;
 use crate::process::client::SpawnRequest;
 use crate::state::erlang_peer::ErlangPeer;
 use crate::state::handle::LaunchSpec;
 
-fn is_distributed(options: &Resolved) -> bool {
+fn is_distributed(options: &ResolvedOptions) -> bool {
     options.connection == Connection::Distribution
         || options
             .erlang
@@ -21,7 +21,7 @@ fn is_distributed(options: &Resolved) -> bool {
 }
 
 /// Refuses a node that cannot join the cluster that its options ask for.
-pub(crate) fn verify(name: &str, options: &Resolved) -> Result<(), Error> {
+pub(crate) fn verify(name: &str, options: &ResolvedOptions) -> Result<(), Error> {
     if !is_distributed(options)
         && options
             .erlang
@@ -54,7 +54,7 @@ pub(crate) fn verify(name: &str, options: &Resolved) -> Result<(), Error> {
 /// `request`.
 pub(crate) async fn prepare(
     launch_spec: &LaunchSpec,
-    listener: Option<&Listener>,
+    listener: Option<&ControlListener>,
     request: &mut SpawnRequest,
 ) -> Result<ErlangPeer, Error> {
     let LaunchSpec {
@@ -67,13 +67,15 @@ pub(crate) async fn prepare(
     let is_distributed = is_distributed(options);
     let is_long = erlang.is_some() && setup::has_long_name(options) == Some(true);
     let member = match erlang.and_then(|erlang| erlang.cluster.clone()) {
-        None if is_distributed && is_here => Some(distribution::own_node(cookie, is_long).await?),
+        None if is_distributed && is_here => {
+            Some(distribution::origin_node(cookie, is_long).await?)
+        }
         member => member,
     };
     let control = member
         .as_ref()
         .filter(|_| is_control)
-        .map(|member| (member.clone(), member.process()));
+        .map(|member| (member.clone(), member.create_process()));
     let Some(erlang) = erlang else {
         return Ok(ErlangPeer {
             control: Mutex::new(control),
@@ -82,12 +84,12 @@ pub(crate) async fn prepare(
     };
     let is_none_nil = erlang.is_none_nil;
     if !is_here {
-        let name = is_distributed.then(|| setup::name_elsewhere(name, options));
+        let name = is_distributed.then(|| setup::remote_node_name(name, options));
         *request = StartFlags {
             name,
             ..StartFlags::default()
         }
-        .request(request);
+        .spawn_request(request);
         return Ok(ErlangPeer {
             is_none_nil,
             ..ErlangPeer::default()
@@ -101,30 +103,32 @@ pub(crate) async fn prepare(
         .find(|dump| !dump.exists())
         .unwrap_or_default();
     let origin = match &control {
-        Some((_, process)) => Some(Origin::Process(distribution::origin(process.pid()))),
-        None => listener.map(|listener| Origin::Tcp(listener.addresses.clone())),
+        Some((_, process)) => Some(OriginFlag::Process(distribution::origin_flag_value(
+            process.pid(),
+        ))),
+        None => listener.map(|listener| OriginFlag::Tcp(listener.addresses.clone())),
     };
     let start = StartFlags {
-        dump: Some(dump.clone()),
+        crash_dump: Some(dump.clone()),
         origin,
         ..StartFlags::default()
     };
     let invalid = |problem| Error::option("erlang", erlang, problem);
-    let mut setup = setup::Setup {
+    let mut setup = setup::ErlangNodeSetup {
         name,
         options,
         directory: &directory,
         base: request,
-        start,
+        start_flags: start,
     };
     let booted = setup.add_code(erlang).await.map_err(invalid)?;
     if let Some(member) = member {
-        setup.join(&member).await.map_err(invalid)?;
+        setup.join_cluster(&member).await.map_err(invalid)?;
     }
-    *request = setup.start.request(request);
+    *request = setup.start_flags.spawn_request(request);
     Ok(ErlangPeer {
-        dump: Some(dump),
-        booted,
+        crash_dump_path: Some(dump),
+        boot_applications: booted,
         is_none_nil,
         control: Mutex::new(control),
         ..ErlangPeer::default()

@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 
 use peer_base::util::threads;
-use peer_base::util::timeouts::{ANSWER, Deadline};
+use peer_base::util::timeouts::{Deadline, PORT_CONNECT_TIMEOUT};
 use peer_node::term::{Atom, Charlist, Pid, Term};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -17,7 +17,7 @@ use crate::state::incarnation::Incarnation;
 /// same initial call, and the same process monitors them. If the control connection is Erlang
 /// distribution, the code compares the group leader and the node of the monitoring process instead
 /// of that process's pid.
-const CALLS: &str = "
+const LIST_CALL_PROCESSES_CODE: &str = "
     Kind = fun(P) ->
         case process_info(P, [initial_call, group_leader, monitored_by]) of
             [{_, {erpc, _, _} = Call}, {_, Leader}, {_, By}] -> [{Call, Leader, node(B)} || B <- By, is_pid(B)];
@@ -29,12 +29,12 @@ const CALLS: &str = "
     lists:sort([P || P <- processes(), P =/= self(), lists:member(Own, Kind(P))]).";
 
 /// Maximum number of calls to describe, and of processes to describe for each call.
-const SHOWN: usize = 8;
+const MAX_DESCRIBED: usize = 8;
 /// Maximum number of monitors to inspect for one process.
-const INSPECTED: usize = 200;
+const MAX_INSPECTED_MONITORS: usize = 200;
 
 /// Modules that only forward a call or wait for its answer, as opposed to user code.
-const PLUMBING: [&str; 15] = [
+const FORWARDING_MODULES: [&str; 15] = [
     "gen",
     "gen_server",
     "gen_statem",
@@ -54,26 +54,26 @@ const PLUMBING: [&str; 15] = [
 
 /// The result of `process_info/2`.
 #[derive(Deserialize)]
-struct Info {
+struct ErlangProcessInfo {
     /// Empty if the process has no registered name.
     registered_name: String,
-    current_stacktrace: Vec<Frame>,
+    current_stacktrace: Vec<ErlangStackFrame>,
     monitors: Vec<(Atom, Term)>,
 }
 
 /// Module, function, arity and source location.
 #[derive(Deserialize)]
-struct Frame(Atom, Atom, Term, FrameInfo);
+struct ErlangStackFrame(Atom, Atom, Term, ErlangFrameLocation);
 
 #[derive(Deserialize)]
-struct FrameInfo {
+struct ErlangFrameLocation {
     file: Option<String>,
     line: Option<u32>,
 }
 
-impl Frame {
+impl ErlangStackFrame {
     fn text(&self) -> String {
-        let Self(module, function, arity, FrameInfo { file, line }) = self;
+        let Self(module, function, arity, ErlangFrameLocation { file, line }) = self;
         let function = match module.as_str().strip_prefix("Elixir.") {
             Some(module) => format!("in {module}.{}/{arity}", function.as_str()),
             None => format!("in {module}:{function}/{arity}"),
@@ -85,48 +85,53 @@ impl Frame {
     }
 }
 
-impl Info {
+impl ErlangProcessInfo {
     /// Whether the process is waiting for a reply from another process, which it monitors during
     /// the wait.
     fn is_calling(&self) -> bool {
         self.current_stacktrace
             .first()
-            .is_some_and(|Frame(module, function, ..)| match module.as_str() {
-                "gen" => function == "do_call",
-                "erpc" => function == "call",
-                "Elixir.Task" => function.as_str().starts_with("await"),
-                _ => false,
-            })
+            .is_some_and(
+                |ErlangStackFrame(module, function, ..)| match module.as_str() {
+                    "gen" => function == "do_call",
+                    "erpc" => function == "call",
+                    "Elixir.Task" => function.as_str().starts_with("await"),
+                    _ => false,
+                },
+            )
     }
 
     /// Formats the innermost frame of user code, followed by all frames of the stack.
-    fn stack(&self) -> String {
+    fn format_stack(&self) -> String {
         let frames = &self.current_stacktrace;
         let own = frames
             .iter()
-            .find(|frame| !PLUMBING.contains(&frame.0.as_str()))
+            .find(|frame| !FORWARDING_MODULES.contains(&frame.0.as_str()))
             .or(frames.first());
         let all = frames.iter().map(|frame| format!("\n    {}", frame.text()));
-        own.map(Frame::text).into_iter().chain(all).collect()
+        own.map(ErlangStackFrame::text)
+            .into_iter()
+            .chain(all)
+            .collect()
     }
 }
 
 /// Returns the name of each call in flight, and where the call is waiting. The result is empty if
 /// the node does not answer.
-pub(crate) fn places(peer: &Incarnation, deadline: Deadline) -> Vec<(String, String)> {
+pub(crate) fn blocked_call_stacks(peer: &Incarnation, deadline: Deadline) -> Vec<(String, String)> {
     if peer.pause.is_paused() || peer.process.is_stopped() {
         return Vec::new();
     }
-    threads::block_on(Inspector { peer, deadline }.places()).unwrap_or_default()
+    threads::block_on(ErlangInspector { peer, deadline }.blocked_call_stacks()).unwrap_or_default()
 }
 
-struct Inspector<'a> {
+struct ErlangInspector<'a> {
     peer: &'a Incarnation,
     deadline: Deadline,
 }
 
-impl Inspector<'_> {
-    async fn ask<T: DeserializeOwned>(
+impl ErlangInspector<'_> {
+    async fn call<T: DeserializeOwned>(
         &self,
         module: &str,
         function: &str,
@@ -140,13 +145,13 @@ impl Inspector<'_> {
     }
 
     /// Calls a function of the module `erlang` on any node of the peer's cluster.
-    async fn ask_on<T: DeserializeOwned>(
+    async fn call_on_node<T: DeserializeOwned>(
         &self,
         node: &Atom,
         function: &'static str,
         args: Vec<Term>,
     ) -> Option<T> {
-        self.ask(
+        self.call(
             "erpc",
             "call",
             (
@@ -154,30 +159,34 @@ impl Inspector<'_> {
                 Atom::new("erlang"),
                 Atom::new(function),
                 args,
-                ANSWER.as_millis(),
+                PORT_CONNECT_TIMEOUT.as_millis(),
             ),
         )
         .await
     }
 
-    async fn places(&self) -> Option<Vec<(String, String)>> {
+    async fn blocked_call_stacks(&self) -> Option<Vec<(String, String)>> {
         let (_, tokens, _): (Atom, Term, Term) = self
-            .ask("erl_scan", "string", (Charlist::new(CALLS),))
+            .call(
+                "erl_scan",
+                "string",
+                (Charlist::new(LIST_CALL_PROCESSES_CODE),),
+            )
             .await?;
-        let (_, code): (Atom, Term) = self.ask("erl_parse", "parse_exprs", (tokens,)).await?;
+        let (_, code): (Atom, Term) = self.call("erl_parse", "parse_exprs", (tokens,)).await?;
         let (_, pids, _): (Atom, Vec<Pid>, Term) = self
-            .ask("erl_eval", "exprs", (code, Term::List(Vec::new())))
+            .call("erl_eval", "exprs", (code, Term::List(Vec::new())))
             .await?;
         let mut calls = self.peer.link.calls.in_flight();
         // Processes can be matched to calls only by their order, so the two counts must be equal.
         if calls.len() != pids.len() {
             return None;
         }
-        calls.sort_by_key(|call| std::cmp::Reverse(call.time));
+        calls.sort_by_key(|call| std::cmp::Reverse(call.elapsed));
         let mut places = Vec::new();
-        for (call, pid) in calls.iter().zip(pids).take(SHOWN) {
+        for (call, pid) in calls.iter().zip(pids).take(MAX_DESCRIBED) {
             places.extend(
-                self.chain(pid)
+                self.describe_wait_chain(pid)
                     .await
                     .map(|chain| (call.name.function.to_string(), chain)),
             );
@@ -185,10 +194,10 @@ impl Inspector<'_> {
         Some(places)
     }
 
-    async fn info(&self, pid: &Pid) -> Option<Info> {
+    async fn process_info(&self, pid: &Pid) -> Option<ErlangProcessInfo> {
         let items = ["registered_name", "current_stacktrace", "monitors"]
             .map(|item| Term::Atom(Atom::new(item)));
-        self.ask_on(
+        self.call_on_node(
             &pid.node,
             "process_info",
             vec![Term::Pid(pid.clone()), Term::List(items.into())],
@@ -197,33 +206,37 @@ impl Inspector<'_> {
     }
 
     /// Resolves the target of a monitor, which is a pid or `{Name, Node}`, to a pid.
-    async fn monitored(&self, item: &Term) -> Option<Pid> {
+    async fn resolve_monitor_target(&self, item: &Term) -> Option<Pid> {
         match item.get::<(Term, Atom)>() {
-            Ok((name, node)) => self.ask_on(&node, "whereis", vec![name]).await,
+            Ok((name, node)) => self.call_on_node(&node, "whereis", vec![name]).await,
             Err(_) => item.get().ok(),
         }
     }
 
     /// Returns at most `count` of the processes that `waiter` monitors. Processes that are
     /// themselves waiting for a reply come first.
-    async fn most_suspect(&self, waiter: &Info, count: usize) -> Vec<(Pid, Option<Info>)> {
+    async fn likely_blockers(
+        &self,
+        waiter: &ErlangProcessInfo,
+        count: usize,
+    ) -> Vec<(Pid, Option<ErlangProcessInfo>)> {
         let mut others = Vec::new();
-        for (_, item) in waiter.monitors.iter().take(INSPECTED) {
-            if let Some(pid) = self.monitored(item).await {
-                let info = self.info(&pid).await;
+        for (_, item) in waiter.monitors.iter().take(MAX_INSPECTED_MONITORS) {
+            if let Some(pid) = self.resolve_monitor_target(item).await {
+                let info = self.process_info(&pid).await;
                 others.push((pid, info));
             }
         }
-        others.sort_by_key(|(_, info)| !info.as_ref().is_some_and(Info::is_calling));
+        others.sort_by_key(|(_, info)| !info.as_ref().is_some_and(ErlangProcessInfo::is_calling));
         others.truncate(count);
         others
     }
 
     /// Describes the process that runs a call, and then the processes that it monitors,
     /// transitively.
-    async fn chain(&self, first: Pid) -> Option<String> {
-        let info = self.info(&first).await?;
-        let mut text = info.stack();
+    async fn describe_wait_chain(&self, first: Pid) -> Option<String> {
+        let info = self.process_info(&first).await?;
+        let mut text = info.format_stack();
         let mut seen = vec![(first, "the call".to_owned())];
         let mut left = VecDeque::from([("the call".to_owned(), info)]);
         // Whether each process so far waits for exactly one other.
@@ -233,7 +246,7 @@ impl Inspector<'_> {
             is_chain &= is_certain;
             let verb = if is_certain { "waits for" } else { "monitors" };
             let others = self
-                .most_suspect(&info, SHOWN.saturating_sub(seen.len()))
+                .likely_blockers(&info, MAX_DESCRIBED.saturating_sub(seen.len()))
                 .await;
             let omitted = info.monitors.len() - others.len();
             for (pid, info) in others {
@@ -253,7 +266,7 @@ impl Inspector<'_> {
                     name if pid.node == seen[0].0.node => format!("`{name}`"),
                     name => format!("`{name}` on {}", pid.node.as_str()),
                 };
-                text += &format!("\n  {waiter} {verb} {name}, {}", info.stack());
+                text += &format!("\n  {waiter} {verb} {name}, {}", info.format_stack());
                 seen.push((pid, name.clone()));
                 if info.is_calling() {
                     left.push_back((name, info));

@@ -5,12 +5,12 @@ use std::io;
 use std::sync::Arc;
 
 use peer_base::util::io_thread;
-use peer_base::util::timeouts::{Deadline, LAST_WORDS};
-use peer_node::distribution::Item;
-use peer_node::protocol::erlang::packets::Packets;
+use peer_base::util::timeouts::{Deadline, HALT_FLUSH_TIMEOUT};
+use peer_node::distribution::PidOrName;
+use peer_node::protocol::erlang::term_socket::TermSocket;
 use peer_node::protocol::erlang::tunnel;
-use peer_node::protocol::link::reader::Reader;
-use peer_node::protocol::wire::frame::Stream;
+use peer_node::protocol::link::reader::AsyncFdReader;
+use peer_node::protocol::wire::frame::FrameStream;
 use peer_node::term::Term;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -28,7 +28,7 @@ pub(crate) fn attach(
         .erlang
         .take_control()
         .ok_or(io::ErrorKind::NotConnected)?;
-    let ((input, received), (output, sent)) = (Packets::pair()?, Packets::pair()?);
+    let ((input, received), (output, sent)) = (TermSocket::pair()?, TermSocket::pair()?);
     for fd in [&input, &output] {
         rustix::io::ioctl_fionbio(fd, true)?;
     }
@@ -36,8 +36,8 @@ pub(crate) fn attach(
     // The last frames may still be in transit when the node exits, so the reader stops only when
     // the tunnel closes.
     let (open, closed) = watch::channel(false);
-    let mut ending = std::mem::replace(&mut context.ending, closed);
-    let stream = Stream::text(context.peer.link.frame_limit);
+    let mut ending = std::mem::replace(&mut context.process_exited, closed);
+    let stream = FrameStream::text_then_frames(context.peer.link.frame_limit);
     let peer = Arc::clone(&context.peer);
     let broke = move |error: io::Error| {
         peer.console.note(&format!(
@@ -45,7 +45,7 @@ pub(crate) fn attach(
         ))
     };
     let frames = FrameReader {
-        reader: Reader::new(input)?,
+        reader: AsyncFdReader::new(input)?,
         stream,
         context,
     };
@@ -54,12 +54,12 @@ pub(crate) fn attach(
         let first = tokio::select! {
             biased;
             first = process.message(Deadline::at(None)) => first,
-            () = io_thread::is_set(&mut ending) => None,
+            () = io_thread::wait_until_set(&mut ending) => None,
         };
         let Some(Ok(Term::Pid(node))) = first.as_deref().map(Term::decode) else {
             return;
         };
-        process.watch_connected(&node.node, Item::Pid(node.clone()));
+        process.watch_connected(&node.node, PidOrName::Pid(node.clone()));
         let mut exited = ending.clone();
         // Any error closes the connection, which the control process then reports.
         let receive = async {
@@ -70,7 +70,7 @@ pub(crate) fn attach(
                 Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => return,
                 Err(error) => return broke(error),
             }
-            io_thread::is_set(&mut exited).await;
+            io_thread::wait_until_set(&mut exited).await;
         };
         let send = async {
             tunnel::send(sent, &member, &node)
@@ -79,8 +79,8 @@ pub(crate) fn attach(
             pending().await
         };
         let give_up = async {
-            io_thread::is_set(&mut ending).await;
-            Deadline::after(LAST_WORDS).passed().await;
+            io_thread::wait_until_set(&mut ending).await;
+            Deadline::after(HALT_FLUSH_TIMEOUT).wait().await;
         };
         tokio::select! {
             () = receive => {}

@@ -7,17 +7,17 @@ use std::time::{Duration, SystemTime};
 use peer_node::diag::error::Error;
 use peer_report::facts::clock_fault::ClockFault;
 
-use super::device::Answer;
+use super::disk::FaultFuture;
 
 /// How time passes.
 #[derive(Clone, Copy, Debug)]
-pub struct Passage {
-    pub time: Duration,
+pub struct ClockSkip {
+    pub duration: Duration,
     pub is_stepped: bool,
 }
 
-impl Passage {
-    pub fn operation(self) -> &'static str {
+impl ClockSkip {
+    pub fn operation_name(self) -> &'static str {
         if self.is_stepped { "run_for" } else { "skip" }
     }
 }
@@ -26,14 +26,14 @@ pub trait ClockDevice: Any + Send + Sync {
     /// Adds a fault. Errors name the `operation`.
     fn inject(&self, operation: &str, fault: ClockFault) -> Result<(), Error>;
 
-    fn check_skip(&self, passage: Passage) -> Result<(), Error>;
+    fn check_skip(&self, passage: ClockSkip) -> Result<(), Error>;
 
     /// Lets time pass on `all` clocks at once. This clock is one of them.
     fn skip(
         &self,
         all: Vec<Arc<dyn ClockDevice>>,
-        passage: Passage,
-    ) -> Answer<'static, Result<(), Error>>;
+        passage: ClockSkip,
+    ) -> FaultFuture<'static, Result<(), Error>>;
 
     fn heal(&self) -> Result<(), Error>;
 

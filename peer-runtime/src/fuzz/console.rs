@@ -3,28 +3,28 @@
 
 use std::sync::Arc;
 
-use peer_base::diag::backtrace::users_location;
-use peer_node::diag::panic::Listed;
+use peer_base::diag::backtrace::user_location;
+use peer_node::diag::panic::PanicListEntry;
 
-use super::stream::{Cuts, checked};
-use crate::output::crashes::{Found, Reader};
-use crate::output::excerpt::Excerpt;
-use crate::output::journal::Source;
-use crate::output::tail::Tail;
+use super::stream::{ReadSizes, read_and_check};
+use crate::output::crashes::{CrashScanEvent, CrashScanner};
+use crate::output::excerpt::JournalExcerpt;
+use crate::output::journal::OutputSource;
+use crate::output::tail::OutputTail;
 use crate::output::transcript::Transcript;
 
 /// The maximum frame length, chosen to fit the frames that a test would send.
-const LIMIT: usize = 100_000;
+const MAX_FRAME_BYTES: usize = 100_000;
 
 /// Fuzzes the console. The first four input bytes are parameters: the seed for read sizes, the
-/// maximum line length, the size of the `Tail` buffer that keeps the last output, and the number of
+/// maximum line length, the size of the `OutputTail` buffer that keeps the last output, and the number of
 /// lines to show from that buffer. The rest is the node's standard output.
 pub fn console(input: &[u8]) -> bool {
     let Some((&[cuts, longest, keeps, last], bytes)) = input.split_first_chunk() else {
         return false;
     };
-    let (cuts, longest) = (Cuts::new(cuts), 4 + usize::from(longest));
-    let found = checked(false, LIMIT, bytes, cuts.clone());
+    let (cuts, longest) = (ReadSizes::new(cuts), 4 + usize::from(longest));
+    let found = read_and_check(false, MAX_FRAME_BYTES, bytes, cuts.clone());
     let text = found.text();
     check_lines(&text, longest, cuts.clone());
     check_panics(&String::from_utf8_lossy(&text));
@@ -35,22 +35,28 @@ pub fn console(input: &[u8]) -> bool {
 
 /// Makes two nodes print the same text concurrently. The console splits long lines into pieces, so
 /// this checks that the pieces add up to the original line.
-fn check_lines(text: &[u8], longest: usize, mut cuts: Cuts) {
-    let console = Transcript::limited(Some(Arc::new(|_, _| {})), longest, usize::MAX);
-    let print = |node, bytes| console.printed(node, bytes, Excerpt::apart(Source::Console, bytes));
+fn check_lines(text: &[u8], longest: usize, mut cuts: ReadSizes) {
+    let console = Transcript::with_limits(Some(Arc::new(|_, _| {})), longest, usize::MAX);
+    let print = |node, bytes| {
+        console.add_output(
+            node,
+            bytes,
+            JournalExcerpt::without_journal(OutputSource::Console, bytes),
+        )
+    };
     let (mut one, mut other) = (text, text);
     while !one.is_empty() || !other.is_empty() {
-        print("one", cuts.piece(&mut one));
-        print("other", cuts.piece(&mut other));
-        let unfinished = console.unfinished();
+        print("one", cuts.take_piece(&mut one));
+        print("other", cuts.take_piece(&mut other));
+        let unfinished = console.partial_line_bytes();
         assert!(
             unfinished <= 2 * 2 * longest,
             "room for {unfinished} bytes of unfinished lines"
         );
     }
     console.flush();
-    assert_eq!(console.unfinished(), 0, "a line was not shown");
-    let kept = console.kept();
+    assert_eq!(console.partial_line_bytes(), 0, "a line was not shown");
+    let kept = console.logged_lines();
     assert!(kept.is_sorted_by_key(|line| line.at), "{kept:?}");
     for node in ["one", "other"] {
         let mut shown = kept
@@ -77,19 +83,19 @@ fn check_lines(text: &[u8], longest: usize, mut cuts: Cuts) {
     }
 }
 
-/// Checks that a `Tail` buffer keeps the end of the text, and shows no more than the requested
+/// Checks that a `OutputTail` buffer keeps the end of the text, and shows no more than the requested
 /// number of lines.
-fn check_tail(text: &[u8], keeps: usize, mut cuts: Cuts, count: usize) {
-    let (mut tail, mut rest) = (Tail::of(keeps), text);
+fn check_tail(text: &[u8], keeps: usize, mut cuts: ReadSizes, count: usize) {
+    let (mut tail, mut rest) = (OutputTail::with_limit(keeps), text);
     while !rest.is_empty() {
-        tail.push(cuts.piece(&mut rest));
+        tail.push(cuts.take_piece(&mut rest));
     }
     let end = String::from_utf8_lossy(&text[text.len().saturating_sub(keeps)..]).into_owned();
     assert_eq!(
-        tail.lines(usize::MAX),
+        tail.last_lines(usize::MAX),
         end.lines().collect::<Vec<_>>().join("\n")
     );
-    let some = tail.lines(count);
+    let some = tail.last_lines(count);
     assert!(
         some.split('\n').count() <= count + 1,
         "{count} lines were asked for: {some}"
@@ -99,14 +105,14 @@ fn check_tail(text: &[u8], keeps: usize, mut cuts: Cuts, count: usize) {
 /// Checks that the panic parsers return only substrings of their input.
 fn check_panics(text: &str) {
     assert!(
-        Listed::parse(text, std::time::UNIX_EPOCH)
+        PanicListEntry::parse(text, std::time::UNIX_EPOCH)
             .is_none_or(|panic| text.contains(panic.location))
     );
-    assert!(users_location(text, "").is_none_or(|location| text.contains(&location.file)));
+    assert!(user_location(text, "").is_none_or(|location| text.contains(&location.file)));
 }
 
 /// Checks that the reports of crashes do not depend on how the output is cut into pieces.
-fn check_reports(text: &[u8], mut cuts: Cuts) {
+fn check_reports(text: &[u8], mut cuts: ReadSizes) {
     let starts = [
         "",
         "panicked at ",
@@ -116,14 +122,14 @@ fn check_reports(text: &[u8], mut cuts: Cuts) {
     ];
     for text in starts.map(|start| [start.as_bytes(), text].concat()) {
         let [whole, in_pieces] = [true, false].map(|is_whole| {
-            let (mut reader, mut all, mut rest) = (Reader::default(), Vec::new(), &text[..]);
+            let (mut reader, mut all, mut rest) = (CrashScanner::default(), Vec::new(), &text[..]);
             while !rest.is_empty() {
                 let piece = if is_whole {
                     std::mem::take(&mut rest)
                 } else {
-                    cuts.piece(&mut rest)
+                    cuts.take_piece(&mut rest)
                 };
-                reader.read(piece, &mut |found| all.push(found));
+                reader.scan(piece, &mut |found| all.push(found));
             }
             reader.finish(&mut |found| all.push(found));
             all
@@ -132,8 +138,8 @@ fn check_reports(text: &[u8], mut cuts: Cuts) {
         assert!(
             whole
                 .iter()
-                .find(|found| !matches!(found, Found::Sign(_)))
-                .is_none_or(|first| matches!(first, Found::New(_))),
+                .find(|found| !matches!(found, CrashScanEvent::Indicator(_)))
+                .is_none_or(|first| matches!(first, CrashScanEvent::New(_))),
             "{whole:?}"
         );
     }

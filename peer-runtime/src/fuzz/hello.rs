@@ -2,10 +2,10 @@
 //! correct token.
 
 use peer_node::protocol::wire::MAGIC;
-use peer_node::protocol::wire::frame::ROOM;
+use peer_node::protocol::wire::frame::INITIAL_BUFFER_BYTES;
 
-use super::stream::Cuts;
-use crate::link::handshake::{Handshake, HandshakeStep, read_hello};
+use super::stream::ReadSizes;
+use crate::link::handshake::{HandshakeStep, TcpHandshake, read_hello};
 
 /// The expected token. It is invalid UTF-8, so that no name in a message can contain it.
 pub(super) const TOKEN: [u8; 32] = *b"\xfftoken of the fuzzed hello 0123\xfe";
@@ -16,9 +16,9 @@ pub fn hello(input: &[u8]) -> bool {
     let Some((&[cuts, bit], bytes)) = input.split_first_chunk() else {
         return false;
     };
-    let checked = offered(bytes, &TOKEN, Cuts::new(cuts));
-    for cuts in [Cuts::WHOLE, Cuts::SINGLE] {
-        assert_eq!(checked, offered(bytes, &TOKEN, cuts));
+    let checked = run_handshake(bytes, &TOKEN, ReadSizes::new(cuts));
+    for cuts in [ReadSizes::WHOLE, ReadSizes::BYTE_BY_BYTE] {
+        assert_eq!(checked, run_handshake(bytes, &TOKEN, cuts));
     }
     // Strip `MAGIC` and the length prefix. `read_hello` does not get them either when the `Hello`
     // message arrives over standard output.
@@ -40,13 +40,16 @@ pub fn hello(input: &[u8]) -> bool {
         "a hello of {length:?} bytes: {checked:?}"
     );
 
-    let HandshakeStep::Proved(hello) = checked else {
+    let HandshakeStep::Authenticated(hello) = checked else {
         return false;
     };
     assert!(bytes.starts_with(MAGIC), "accepted without the magic");
     assert_eq!(read, Ok(hello));
     let accepts = |bytes: &[u8], token| {
-        matches!(offered(bytes, token, Cuts::WHOLE), HandshakeStep::Proved(_))
+        matches!(
+            run_handshake(bytes, token, ReadSizes::WHOLE),
+            HandshakeStep::Authenticated(_)
+        )
     };
     let (at, bit) = (usize::from(bit) / 8, 1 << (bit % 8));
     let mut other = TOKEN;
@@ -69,27 +72,27 @@ pub fn hello(input: &[u8]) -> bool {
 }
 
 /// Returns the result of a handshake in which the connecting side sends `bytes`.
-fn offered(mut bytes: &[u8], token: &[u8; 32], mut cuts: Cuts) -> HandshakeStep {
-    let mut handshake = Handshake::new();
+fn run_handshake(mut bytes: &[u8], token: &[u8; 32], mut cuts: ReadSizes) -> HandshakeStep {
+    let mut handshake = TcpHandshake::new();
     loop {
         match handshake.check(token) {
             HandshakeStep::Unfinished if !bytes.is_empty() => {}
             checked => return checked,
         }
-        let spare = handshake.spare();
+        let spare = handshake.unfilled_mut();
         assert!(
             !spare.is_empty(),
             "nowhere to put {} more bytes",
             bytes.len()
         );
-        let piece = cuts.next().min(spare.len()).min(bytes.len());
+        let piece = cuts.next_size().min(spare.len()).min(bytes.len());
         spare[..piece].copy_from_slice(&bytes[..piece]);
         bytes = &bytes[piece..];
-        handshake.filled(piece);
+        handshake.mark_filled(piece);
         assert!(
-            handshake.room() <= ROOM,
+            handshake.buffer_size() <= INITIAL_BUFFER_BYTES,
             "a stranger was given room for {} bytes",
-            handshake.room()
+            handshake.buffer_size()
         );
     }
 }

@@ -1,22 +1,22 @@
 //! Fuzzes the response parser and the URL parser of `Ready::Http`.
 
-use crate::options::Url;
-use crate::readiness::response::{LIMIT, NoStatus, status};
+use crate::options::ReadyUrl;
+use crate::readiness::http_response::{HttpStatusError, MAX_HEAD_BYTES, parse_status};
 
 /// Checks two properties. Once a response has yielded a status or an error, further bytes never
 /// change that result. A URL is either rejected or yields one well-formed request.
 pub fn http(input: &[u8]) -> bool {
-    if let Ok(request) = Url::new(&String::from_utf8_lossy(input)).request {
+    if let Ok(request) = ReadyUrl::new(&String::from_utf8_lossy(input)).request {
         let mut headers = [httparse::EMPTY_HEADER; 5];
         let parsed = httparse::Request::new(&mut headers).parse(request.text.as_bytes());
         assert_eq!(parsed, Ok(httparse::Status::Complete(request.text.len())));
     }
-    let whole = status(input);
-    match status(&input[..input.len() / 2]) {
-        Ok(None) => assert!(input.len() / 2 < LIMIT),
+    let whole = parse_status(input);
+    match parse_status(&input[..input.len() / 2]) {
+        Ok(None) => assert!(input.len() / 2 < MAX_HEAD_BYTES),
         Ok(found) => assert_eq!(whole, Ok(found)),
         // The quoted start of the reply may grow.
-        Err(NoStatus::Other(_)) => assert!(matches!(whole, Err(NoStatus::Other(_)))),
+        Err(HttpStatusError::Other(_)) => assert!(matches!(whole, Err(HttpStatusError::Other(_)))),
         Err(known) => assert_eq!(whole, Err(known)),
     }
     matches!(whole, Ok(Some(_)))

@@ -6,7 +6,7 @@ use peer_report::foreign::log_lines::{
 };
 use peer_report::foreign::{backtraces, log_groups, timestamps, titles};
 
-use crate::output::last_words::LastWords;
+use crate::output::exit_explanation::ExitMessage;
 
 /// Checks that the message of an error or a warning is never empty, and that appending a number
 /// does not change its pattern. Also checks that grouping loses no line, and that cutting a
@@ -16,7 +16,7 @@ pub fn logs(input: &[u8]) -> bool {
     let lines: Vec<&str> = text.lines().collect();
     for reason in [Reason::Exited(1), Reason::Exited(101), Reason::Killed(6)] {
         assert!(
-            LastWords::find(&text, &reason).is_none_or(|words| !words.to_string().contains('\n'))
+            ExitMessage::find(&text, &reason).is_none_or(|words| !words.to_string().contains('\n'))
         );
     }
     assert_eq!(log_groups::sort(lines.iter().copied()).len(), lines.len());

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use peer_node::api::codec::Encoding;
 use peer_node::protocol::wire::message::{self, ToOrigin, ToPeer};
 
-use crate::link::first_edition;
+use crate::link::legacy_protocol;
 
 /// Checks the decoder of one message type. This is a macro because messages borrow from buffers
 /// with different lifetimes.
@@ -45,7 +45,7 @@ macro_rules! check {
 
 /// Checks the decoders of messages. The input is the content of a frame.
 pub fn messages(input: &[u8]) -> bool {
-    drop(first_edition::panic(input));
+    drop(legacy_protocol::decode_panic(input));
     let to_peer = check!(ToPeer<'_>, input);
     let to_origin = check!(ToOrigin<'_>, input);
     if let Some((ToPeer::Boot(spec), _)) = &to_peer {
@@ -62,7 +62,7 @@ pub fn messages(input: &[u8]) -> bool {
 }
 
 /// A payload type that resembles users' types and contains many kinds of values.
-pub(super) type Payload = (
+pub(super) type SamplePayload = (
     String,
     Vec<u64>,
     i16,
@@ -74,14 +74,14 @@ pub(super) type Payload = (
 /// does not equal itself.
 fn check_payload(bytes: &[u8]) {
     for encoding in [Encoding::Postcard, Encoding::MessagePack] {
-        let Ok(value) = encoding.decode::<Payload>(bytes) else {
+        let Ok(value) = encoding.decode::<SamplePayload>(bytes) else {
             continue;
         };
         let (mut once, mut twice) = (Vec::new(), Vec::new());
         encoding
             .append(&value, &mut once)
             .expect("what was decoded can be encoded");
-        let again: Payload = encoding
+        let again: SamplePayload = encoding
             .decode(&once)
             .expect("what was encoded can be decoded");
         encoding.append(&again, &mut twice).expect("and again");

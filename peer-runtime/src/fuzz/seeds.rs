@@ -4,20 +4,20 @@
 use std::net::SocketAddr;
 
 use peer_base::diag::reason::Reason;
-use peer_base::util::timeouts::{BARRIER, UNLIMITED};
-use peer_node::api::barrier::{BarrierOutcome, Broken, Members};
+use peer_base::util::timeouts::{BARRIER_TIMEOUT, UNLIMITED};
+use peer_node::api::barrier::{BarrierMembers, BarrierOutcome, BrokenBarrier};
 use peer_node::api::codec::Encoding;
-use peer_node::api::mailbox::Target;
-use peer_node::diag::error::Break;
-use peer_node::diag::panic::caught;
+use peer_node::api::mailbox::MessageTarget;
+use peer_node::diag::error::BarrierBreakCause;
+use peer_node::diag::panic::from_payload;
 use peer_node::protocol::wire::message::{
-    self, BootSpec, Connect, Function, Refusal, ToOrigin, ToPeer,
+    self, BootSpec, CallRefusal, ControlTransport, FunctionRef, ToOrigin, ToPeer,
 };
-use peer_node::protocol::wire::{FRAME_LIMIT, MAGIC, PROTOCOL};
+use peer_node::protocol::wire::{DEFAULT_FRAME_LIMIT, MAGIC, PROTOCOL_VERSION};
 use serde::Serialize;
 
 use super::hello::TOKEN;
-use super::messages::Payload;
+use super::messages::SamplePayload;
 
 /// Returns the seed inputs for the named fuzz target.
 pub(super) fn of(target: &str) -> Vec<Vec<u8>> {
@@ -32,26 +32,30 @@ pub(super) fn of(target: &str) -> Vec<Vec<u8>> {
         "payloads" => super::payloads::seeds(),
         #[cfg(feature = "erlang")]
         "terms" => terms(),
-        "messages" => both().iter().map(|frame| frame[4..].to_vec()).collect(),
+        "messages" => all_frames()
+            .iter()
+            .map(|frame| frame[4..].to_vec())
+            .collect(),
         _ => panic!("no seeds for `{target}`: write some"),
     }
 }
 
-fn both() -> Vec<Vec<u8>> {
-    let mut all = to_peer();
-    all.extend(to_origin());
+fn all_frames() -> Vec<Vec<u8>> {
+    let mut all = frames_to_peer();
+    all.extend(frames_to_origin());
     all
 }
 
 fn frame<M: Serialize>(message: &M, payload: &[u8]) -> Vec<u8> {
     let mut frame = Vec::new();
-    message::append(&mut frame, FRAME_LIMIT, message, payload).expect("shorter than the limit");
+    message::append(&mut frame, DEFAULT_FRAME_LIMIT, message, payload)
+        .expect("shorter than the limit");
     frame
 }
 
-fn first_words() -> ToOrigin<'static> {
+fn hello_message() -> ToOrigin<'static> {
     ToOrigin::Hello {
-        protocol: PROTOCOL,
+        protocol: PROTOCOL_VERSION,
         token: TOKEN,
         build: 1 << 99,
         os_pid: 4711,
@@ -63,7 +67,7 @@ fn first_words() -> ToOrigin<'static> {
 /// A payload in both encodings.
 fn payloads() -> [Vec<u8>; 2] {
     let table = [("key".to_owned(), vec![None, Some(0.5), Some(f64::NAN)])].into();
-    let payload: Payload = (
+    let payload: SamplePayload = (
         "some text".to_owned(),
         vec![0, 300, u64::MAX],
         -2,
@@ -79,22 +83,22 @@ fn payloads() -> [Vec<u8>; 2] {
     })
 }
 
-fn to_peer() -> Vec<Vec<u8>> {
+fn frames_to_peer() -> Vec<Vec<u8>> {
     let [postcard, message_pack] = payloads();
     let boot = |connect| {
         ToPeer::Boot(BootSpec {
-            protocol: PROTOCOL,
+            protocol: PROTOCOL_VERSION,
             name: "suite-case-1-4711".to_owned(),
             host: Some("localhost".to_owned()),
             longnames: true,
             origin: "suite-4710@host".to_owned(),
             token: TOKEN,
-            connect,
+            transport: connect,
             build: 1 << 99,
             frame_limit: u32::MAX,
-            terminal: Some(1),
-            input: true,
-            is_watched: true,
+            terminal_pid: Some(1),
+            has_input: true,
+            announces_crashes: true,
             debug: false,
             directory: Some("/tmp/suite-case-4710-1/suite-case-1-4711".into()),
         })
@@ -103,25 +107,25 @@ fn to_peer() -> Vec<Vec<u8>> {
         .iter()
         .map(|text| text.parse().expect("an address"))
         .collect();
-    let named = Function::Named {
+    let named = FunctionRef::Named {
         module: "mydb::admin",
         name: "rows",
         signature: "rows(String) -> u64",
     };
-    let to = Target::Name("inbox".to_owned());
-    let broken = Broken {
+    let to = MessageTarget::Name("inbox".to_owned());
+    let broken = BrokenBarrier {
         node: Some("suite-case-2-4711@host".to_owned()),
         output: "no quorum".to_owned(),
-        ..Broken::new(
-            Break::Down(Reason::Protocol("no magic".to_owned())),
+        ..BrokenBarrier::new(
+            BarrierBreakCause::Down(Reason::Protocol("no magic".to_owned())),
             "the node went down",
         )
-        .hint("look")
+        .with_hint("look")
     };
     vec![
-        frame(&boot(Connect::StandardIo), &[]),
+        frame(&boot(ControlTransport::StandardIo), &[]),
         frame(
-            &boot(Connect::Tcp {
+            &boot(ControlTransport::Tcp {
                 addresses,
                 heartbeat: true,
             }),
@@ -130,7 +134,7 @@ fn to_peer() -> Vec<Vec<u8>> {
         frame(
             &ToPeer::Call {
                 seq: 1,
-                function: Function::Typed("suite::sum"),
+                function: FunctionRef::Typed("suite::sum"),
             },
             &postcard,
         ),
@@ -166,7 +170,7 @@ fn to_peer() -> Vec<Vec<u8>> {
         frame(
             &ToPeer::Apply {
                 seq: 2,
-                function: Function::Named {
+                function: FunctionRef::Named {
                     module: "kv",
                     name: "len",
                     signature: "",
@@ -177,9 +181,9 @@ fn to_peer() -> Vec<Vec<u8>> {
     ]
 }
 
-fn to_origin() -> Vec<Vec<u8>> {
+fn frames_to_origin() -> Vec<Vec<u8>> {
     let [postcard, message_pack] = payloads();
-    let to = Target::Address {
+    let to = MessageTarget::Address {
         home: 7,
         table: 1,
         name: "replies".to_owned(),
@@ -190,16 +194,16 @@ fn to_origin() -> Vec<Vec<u8>> {
         members,
         timeout,
     };
-    let panic = caught(Box::new("attempt to divide by zero"));
+    let panic = from_payload(Box::new("attempt to divide by zero"));
     vec![
-        frame(&first_words(), &[]),
+        frame(&hello_message(), &[]),
         frame(&ToOrigin::Started { node: "node@host" }, &[]),
         frame(&ToOrigin::Reply { seq: u64::MAX }, &postcard),
         frame(&ToOrigin::Panic { seq: 2, panic }, &[]),
         frame(
             &ToOrigin::Refused {
                 seq: 300,
-                refusal: Refusal::BadArg,
+                refusal: CallRefusal::BadArg,
                 text: "rows(u8)",
             },
             &[],
@@ -220,8 +224,8 @@ fn to_origin() -> Vec<Vec<u8>> {
         ),
         frame(&ToOrigin::Pong, &[]),
         frame(&ToOrigin::Bye, &[]),
-        frame(&arrive(300, Members::All, UNLIMITED), &[]),
-        frame(&arrive(1, Members::Count(4), BARRIER), &[]),
+        frame(&arrive(300, BarrierMembers::All, UNLIMITED), &[]),
+        frame(&arrive(1, BarrierMembers::Count(4), BARRIER_TIMEOUT), &[]),
         frame(&ToOrigin::Withdraw { id: 300 }, &[]),
         frame(
             &ToOrigin::Lost {
@@ -233,7 +237,7 @@ fn to_origin() -> Vec<Vec<u8>> {
 }
 
 fn frames() -> Vec<Vec<u8>> {
-    let all = both().concat();
+    let all = all_frames().concat();
     vec![
         [&[6, 3], &all[..]].concat(),
         // Edge cases: text instead of a frame, a length prefix without its data, an empty frame,
@@ -243,7 +247,7 @@ fn frames() -> Vec<Vec<u8>> {
         b"\x07\x02\0\0\0\0\0\0\0\x01x\0\0\0\x09half".to_vec(),
         [
             b"\x06\x02",
-            &message::small(&ToOrigin::Bye)[..],
+            &message::to_frame(&ToOrigin::Bye)[..],
             b"text",
             MAGIC,
             b"\0\0\0\x01x",
@@ -253,7 +257,7 @@ fn frames() -> Vec<Vec<u8>> {
 }
 
 fn hello() -> Vec<Vec<u8>> {
-    let said = message::small(&first_words());
+    let said = message::to_frame(&hello_message());
     let first = [&MAGIC[..], &said].concat();
     let mut wrong = first.clone();
     *wrong
@@ -262,14 +266,14 @@ fn hello() -> Vec<Vec<u8>> {
         .expect("the last byte of the token") = 0;
     vec![
         [&[0, 0], &first[..]].concat(),
-        [&[5, 77], &first[..], &both().concat()[..200]].concat(),
+        [&[5, 77], &first[..], &all_frames().concat()[..200]].concat(),
         [&[5, 255], &said[..]].concat(),
         [&[2, 1], &wrong[..]].concat(),
-        [&[0, 0], &MAGIC[..], &message::small(&ToOrigin::Bye)].concat(),
+        [&[0, 0], &MAGIC[..], &message::to_frame(&ToOrigin::Bye)].concat(),
         [
             &[3, 3],
             &MAGIC[..],
-            &message::small(&ToOrigin::Note {
+            &message::to_frame(&ToOrigin::Note {
                 text: &"long ".repeat(300),
             }),
         ]
@@ -279,7 +283,7 @@ fn hello() -> Vec<Vec<u8>> {
 }
 
 fn console() -> Vec<Vec<u8>> {
-    let session = to_origin().concat();
+    let session = frames_to_origin().concat();
     let cause =
         "thread 'main' panicked at src/lib.rs:1:2:\nwhy\nstack backtrace:\n  0: f\n  1: g\n";
     let mut all = vec![
@@ -311,7 +315,7 @@ fn console() -> Vec<Vec<u8>> {
 /// option encode them.
 #[cfg(feature = "erlang")]
 fn terms() -> Vec<Vec<u8>> {
-    use super::terms::{Any, Kind, Value};
+    use super::terms::{SampleEnum, SampleRecord, UntaggedSample};
     use peer_node::term::{Atom, Charlist, Term};
 
     let names = (
@@ -320,25 +324,25 @@ fn terms() -> Vec<Vec<u8>> {
         Charlist::new("é日"),
     );
     let more = [
-        ("list".to_owned(), Any::List(vec![0.5])),
-        ("text".to_owned(), Any::Text("abc".to_owned())),
+        ("list".to_owned(), UntaggedSample::List(vec![0.5])),
+        ("text".to_owned(), UntaggedSample::Text("abc".to_owned())),
     ]
     .into();
     let result = Some(Err(Term::Integer(5)));
-    let value = Value {
+    let value = SampleRecord {
         names,
         bytes: vec![1, 2],
-        kind: Some(Kind::One(Some(None))),
+        kind: Some(SampleEnum::One(Some(None))),
         result,
         more,
     };
-    let other = Value {
-        kind: Some(Kind::Two(0.5, 'a')),
+    let other = SampleRecord {
+        kind: Some(SampleEnum::Two(0.5, 'a')),
         result: Some(Ok(())),
-        ..Value::default()
+        ..SampleRecord::default()
     };
     let table = [("key".to_owned(), vec![None, Some(0.5)])].into();
-    let payload: Payload = (
+    let payload: SamplePayload = (
         "some text".to_owned(),
         vec![0, 300, u64::MAX],
         -2,

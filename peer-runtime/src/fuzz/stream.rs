@@ -1,18 +1,18 @@
 //! Fuzzes streams of frames and text. The receiver must get exactly the data that was sent, no
 //! matter how it is split into reads.
 
-use peer_node::protocol::wire::frame::{Item, ROOM, Stream};
+use peer_node::protocol::wire::frame::{FrameStream, INITIAL_BUFFER_BYTES, StreamItem};
 use peer_node::protocol::wire::message::{self, ToOrigin};
-use peer_node::protocol::wire::{FRAME_LIMIT, MAGIC};
+use peer_node::protocol::wire::{DEFAULT_FRAME_LIMIT, MAGIC};
 
-const LIMITS: [usize; 8] = [
+const FRAME_LIMITS: [usize; 8] = [
     0,
     1,
     100,
     1024,
     16 << 10,
     100_000,
-    FRAME_LIMIT,
+    DEFAULT_FRAME_LIMIT,
     u32::MAX as usize,
 ];
 
@@ -22,44 +22,49 @@ pub fn frames(input: &[u8]) -> bool {
     let Some((&[limit, cuts], bytes)) = input.split_first_chunk() else {
         return false;
     };
-    let limit = LIMITS[usize::from(limit) % LIMITS.len()];
-    let found = checked(true, limit, bytes, Cuts::new(cuts));
+    let limit = FRAME_LIMITS[usize::from(limit) % FRAME_LIMITS.len()];
+    let found = read_and_check(true, limit, bytes, ReadSizes::new(cuts));
     found.frames().next().is_some_and(|frame| !frame.is_empty())
 }
 
 /// Reads `bytes` three ways: in pieces sized by `cuts`, all at once, and byte by byte. All results
 /// must agree.
-pub(super) fn checked(framed: bool, limit: usize, bytes: &[u8], cuts: Cuts) -> Read {
+pub(super) fn read_and_check(
+    framed: bool,
+    limit: usize,
+    bytes: &[u8],
+    cuts: ReadSizes,
+) -> StreamContent {
     let stream = || {
         if framed {
-            Stream::frames(limit)
+            FrameStream::frames(limit)
         } else {
-            Stream::text(limit)
+            FrameStream::text_then_frames(limit)
         }
     };
     let found = read(stream(), limit, bytes, cuts);
-    assert_eq!(found, expected(framed, limit, bytes));
-    assert_eq!(found, read(stream(), limit, bytes, Cuts::WHOLE));
+    assert_eq!(found, expected_content(framed, limit, bytes));
+    assert_eq!(found, read(stream(), limit, bytes, ReadSizes::WHOLE));
     if bytes.len() < 4096 {
-        assert_eq!(found, read(stream(), limit, bytes, Cuts::SINGLE));
+        assert_eq!(found, read(stream(), limit, bytes, ReadSizes::BYTE_BY_BYTE));
     }
     found
 }
 
 /// A generator of read sizes, seeded with one byte of the fuzz input.
 #[derive(Clone, Debug)]
-pub(super) struct Cuts {
+pub(super) struct ReadSizes {
     state: u32,
     longest: usize,
 }
 
-impl Cuts {
+impl ReadSizes {
     pub(super) const WHOLE: Self = Self {
         state: 0,
         longest: usize::MAX,
     };
     /// Makes every read one byte long.
-    pub(super) const SINGLE: Self = Self {
+    pub(super) const BYTE_BY_BYTE: Self = Self {
         state: 0,
         longest: 1,
     };
@@ -72,7 +77,7 @@ impl Cuts {
     }
 
     /// The size of the next read, at least 1.
-    pub(super) fn next(&mut self) -> usize {
+    pub(super) fn next_size(&mut self) -> usize {
         if self.longest == usize::MAX {
             return self.longest;
         }
@@ -86,8 +91,8 @@ impl Cuts {
     }
 
     /// Removes the next piece from the front of `bytes`, and returns it.
-    pub(super) fn piece<'a>(&mut self, bytes: &mut &'a [u8]) -> &'a [u8] {
-        let (piece, rest) = bytes.split_at(self.next().min(bytes.len()));
+    pub(super) fn take_piece<'a>(&mut self, bytes: &mut &'a [u8]) -> &'a [u8] {
+        let (piece, rest) = bytes.split_at(self.next_size().min(bytes.len()));
         *bytes = rest;
         piece
     }
@@ -95,14 +100,14 @@ impl Cuts {
 
 /// The content of a stream.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Read {
+pub(super) struct StreamContent {
     /// The frames and the text between them, in order. The flag is true for a frame.
     parts: Vec<(bool, Vec<u8>)>,
     /// The length of the frame that exceeded the limit, if any.
     too_long: Option<usize>,
 }
 
-impl Read {
+impl StreamContent {
     fn add_text(&mut self, text: &[u8]) {
         match self.parts.last_mut() {
             Some((false, before)) => before.extend_from_slice(text),
@@ -130,48 +135,53 @@ impl Read {
 
 /// Feeds `bytes` through `stream` in the same way as the origin reads a connection. `limit` is the
 /// stream's frame limit.
-fn read(mut stream: Stream, limit: usize, mut bytes: &[u8], mut cuts: Cuts) -> Read {
-    let (mut found, mut arrived) = (Read::default(), 0);
+fn read(
+    mut stream: FrameStream,
+    limit: usize,
+    mut bytes: &[u8],
+    mut cuts: ReadSizes,
+) -> StreamContent {
+    let (mut found, mut arrived) = (StreamContent::default(), 0);
     while !bytes.is_empty() {
-        let spare = stream.spare();
+        let spare = stream.unfilled_mut();
         assert!(
             !spare.is_empty(),
             "nowhere to put {} more bytes",
             bytes.len()
         );
-        let piece = cuts.next().min(spare.len()).min(bytes.len());
+        let piece = cuts.next_size().min(spare.len()).min(bytes.len());
         spare[..piece].copy_from_slice(&bytes[..piece]);
         bytes = &bytes[piece..];
-        stream.filled(piece);
+        stream.mark_filled(piece);
         arrived += piece;
         // The buffer must grow with the bytes that have arrived, not with the announced length of a
         // frame, and must respect the limit.
         let most = arrived
             .saturating_mul(8)
             .min(limit.saturating_add(4).saturating_mul(2))
-            .max(ROOM);
+            .max(INITIAL_BUFFER_BYTES);
         assert!(
-            stream.room() <= most,
+            stream.buffer_size() <= most,
             "room for {} bytes after {arrived}, limit {limit}",
-            stream.room()
+            stream.buffer_size()
         );
         loop {
             let is_empty = stream.is_empty();
             match stream.next() {
                 Ok(None) => break,
                 _ if is_empty => panic!("an empty stream has an item"),
-                Ok(Some(Item::Console(text))) => {
+                Ok(Some(StreamItem::Console(text))) => {
                     assert!(!text.is_empty(), "a text without bytes");
                     found.add_text(text);
                 }
-                Ok(Some(Item::Frame(frame))) => {
+                Ok(Some(StreamItem::Frame(frame))) => {
                     assert!(
                         frame.len() <= limit,
                         "a frame of {} bytes, limit {limit}",
                         frame.len()
                     );
                     found.parts.push((true, frame.to_vec()));
-                    if is_last(frame) {
+                    if is_bye(frame) {
                         stream.end_frames();
                     }
                 }
@@ -186,14 +196,14 @@ fn read(mut stream: Stream, limit: usize, mut bytes: &[u8], mut cuts: Cuts) -> R
             }
         }
     }
-    found.add_text(stream.rest());
-    assert!(stream.rest().is_empty(), "the rest, twice");
+    found.add_text(stream.take_remaining_text());
+    assert!(stream.take_remaining_text().is_empty(), "the rest, twice");
     found
 }
 
 /// Computes the expected result of [`read`] from all bytes at once.
-fn expected(framed: bool, limit: usize, bytes: &[u8]) -> Read {
-    let (mut found, mut rest) = (Read::default(), bytes);
+fn expected_content(framed: bool, limit: usize, bytes: &[u8]) -> StreamContent {
+    let (mut found, mut rest) = (StreamContent::default(), bytes);
     if !framed {
         let magic = bytes
             .windows(MAGIC.len())
@@ -211,7 +221,7 @@ fn expected(framed: bool, limit: usize, bytes: &[u8]) -> Read {
             break;
         };
         found.parts.push((true, frame.to_vec()));
-        if is_last(frame) {
+        if is_bye(frame) {
             found.add_text(behind);
             break;
         }
@@ -220,7 +230,7 @@ fn expected(framed: bool, limit: usize, bytes: &[u8]) -> Read {
     found
 }
 
-fn is_last(frame: &[u8]) -> bool {
+fn is_bye(frame: &[u8]) -> bool {
     matches!(
         message::decode::<ToOrigin<'_>>(frame),
         Ok((ToOrigin::Bye, _))

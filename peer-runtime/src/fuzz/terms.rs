@@ -4,28 +4,30 @@
 use std::collections::BTreeMap;
 
 use peer_node::distribution::flags;
-use peer_node::protocol::erlang::wire::{Decoder, Framing, read_to_origin, too_large};
-use peer_node::protocol::wire::dialect::Decode;
+use peer_node::protocol::erlang::wire::{
+    OtpDecoder, OtpFraming, read_to_origin, substitute_oversized,
+};
+use peer_node::protocol::wire::dialect::DialectDecoder;
 use peer_node::term::{self, Atom, Charlist, Term};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::messages::Payload;
+use super::messages::SamplePayload;
 
-/// A type that resembles users' types, and covers the kinds of values that `Payload` lacks.
+/// A type that resembles users' types, and covers the kinds of values that `SamplePayload` lacks.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Value {
+pub(super) struct SampleRecord {
     pub(super) names: (String, Option<Atom>, Charlist),
     pub(super) bytes: Vec<u8>,
-    pub(super) kind: Option<Kind>,
+    pub(super) kind: Option<SampleEnum>,
     pub(super) result: Option<Result<(), Term>>,
     #[serde(flatten)]
-    pub(super) more: BTreeMap<String, Any>,
+    pub(super) more: BTreeMap<String, UntaggedSample>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Kind {
+pub(super) enum SampleEnum {
     NoData,
     One(Option<Option<i128>>),
     Two(f32, char),
@@ -34,7 +36,7 @@ pub(super) enum Kind {
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(untagged)]
-pub(super) enum Any {
+pub(super) enum UntaggedSample {
     Integer(u64),
     Text(String),
     List(Vec<f64>),
@@ -62,17 +64,18 @@ pub fn terms(input: &[u8]) -> bool {
     if let Err(problem) = term::append(&term, &mut Vec::new()) {
         assert!(problem.to_string().ends_with("twice"), "{problem}");
     }
-    check::<Payload>(&term);
-    check::<Value>(&term);
-    check::<Vec<Value>>(&term);
+    check_round_trip::<SamplePayload>(&term);
+    check_round_trip::<SampleRecord>(&term);
+    check_round_trip::<Vec<SampleRecord>>(&term);
     true
 }
 
 /// Decodes the input as the control connection of an Erlang node, and checks that decoding
 /// terminates.
 fn check_stream(input: &[u8]) {
-    for framing in [Framing::Length, Framing::Characters] {
-        let mut decoder = Decoder::new(framing, read_to_origin).substituting(too_large);
+    for framing in [OtpFraming::LengthPrefixed, OtpFraming::Characters] {
+        let mut decoder =
+            OtpDecoder::new(framing, read_to_origin).with_substitute(substitute_oversized);
         let (mut rest, mut items) = (input, 0);
         while let Ok((used, Some(_))) = decoder.next(rest, 4096) {
             (rest, items) = (&rest[used..], items + 1);
@@ -87,14 +90,15 @@ fn check_flags(input: &[u8]) {
         return;
     };
     assert_eq!(
-        flags::parse(&flags::write(&read), "its copy").expect("what was written can be read"),
+        flags::parse(&flags::format_args_file(&read), "its copy")
+            .expect("what was written can be read"),
         read
     );
 }
 
 /// Checks that a `T` decoded from the term survives a round trip. Compares the encoded bytes, since
 /// NaN does not equal itself.
-fn check<T: Serialize + DeserializeOwned + std::fmt::Debug>(term: &Term) {
+fn check_round_trip<T: Serialize + DeserializeOwned + std::fmt::Debug>(term: &Term) {
     let Ok(value) = term.get::<T>() else { return };
     let once = Term::new(&value).expect("what was read can be written");
     let again: T = once

@@ -13,10 +13,10 @@ use rand::RngExt;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
 
-use super::wire::{PROBE, RELAY};
+use super::wire::{PROBE_FLAG, RELAY_FLAG};
 use crate::options::{EnvValue, Host, Launcher};
-use crate::os::loader::{EXECUTABLE, PORTABLE};
-use crate::process::client::{SpawnRequest, Stdin};
+use crate::os::loader::{EXECUTABLE, PORTABLE_SUFFIX};
+use crate::process::client::{SpawnRequest, StdinMode};
 use crate::process::proxy_shell;
 
 mod container;
@@ -24,28 +24,28 @@ mod flags;
 mod slurm;
 
 /// The `ConnectTimeout` of `ssh`, unless the user has set a time-out.
-const SSH_CONNECT: Duration = Duration::from_secs(5);
+const SSH_CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The start of the line that a host prints to request a file. The host then reads the file from
 /// standard input.
-pub(crate) const NEEDS: &str = "peer needs a file for ";
+pub(crate) const FILE_REQUEST_PREFIX: &str = "peer needs a file for ";
 /// The start of the line that a guard prints when it fails to remove its host.
-pub(crate) const NOT_REMOVED: &str = "peer: cannot remove ";
+pub(crate) const REMOVAL_FAILURE_PREFIX: &str = "peer: cannot remove ";
 
 /// Identifies the current executable, which runs on the host as the relay.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Executable<'a> {
+pub(crate) struct RelayExecutable<'a> {
     /// The folder with the executable's portable copy, for containers. Empty for other hosts.
-    pub(crate) folder: &'a Path,
-    pub(crate) build: u128,
+    pub(crate) portable_folder: &'a Path,
+    pub(crate) build_id: u128,
 }
 
 /// Fails if the user's arguments for the launcher, such as `docker` or `srun`, contain a flag that
 /// this library cannot support.
-pub(super) fn check(host: &Host) -> Result<(), Error> {
+pub(super) fn check_launcher_args(host: &Host) -> Result<(), Error> {
     match host.launcher {
-        Launcher::Container(..) => container::check(host),
-        Launcher::Srun => slurm::check(host),
+        Launcher::Container(..) => container::check_args(host),
+        Launcher::Srun => slurm::check_args(host),
         _ => Ok(()),
     }
 }
@@ -54,7 +54,7 @@ pub(super) fn check(host: &Host) -> Result<(), Error> {
 /// for it.
 pub(crate) fn sets_directory(host: &Host) -> bool {
     match host.launcher {
-        Launcher::Container(..) => flags::has(host, &["--workdir", "-w"]),
+        Launcher::Container(..) => flags::has_any(host, &["--workdir", "-w"]),
         // Even without `--chdir`, Slurm changes to the origin's working directory by itself.
         Launcher::Srun => true,
         _ => false,
@@ -79,7 +79,11 @@ pub(crate) fn sets_variable(host: &Host, name: &str) -> bool {
 /// Builds the spawn request for the local launcher process that starts the relay on `host`. If the
 /// launcher creates a host, such as a container, that host belongs to a single peer. The parameter
 /// `peer` is that peer's name.
-pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> SpawnRequest {
+pub(crate) fn launcher_request(
+    host: &Host,
+    executable: RelayExecutable<'_>,
+    peer: &str,
+) -> SpawnRequest {
     // A unique name for a newly created host. It also serves as the host name on the network.
     let name = format!("peer-{:08x}", UnwrapErr(SysRng).random::<u32>());
     let words = |words: &[&str]| words.iter().map(OsString::from).collect::<Vec<_>>();
@@ -94,7 +98,7 @@ pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> 
             &name,
         ])
     };
-    let (script, given) = (script(executable), host.args.clone());
+    let (script, given) = (relay_start_script(executable), host.args.clone());
     // Remove the variable with this machine's IP address, because a launcher may pass its
     // environment on to the host.
     let mut env = vec![(ip::VARIABLE.into(), EnvValue::Remove)];
@@ -103,11 +107,11 @@ pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> 
             unreachable!("`place` has removed this host from the options")
         }
         Launcher::Ssh(destination) => {
-            env.extend(proxy_shell::variables());
-            let timeout = if host.chosen_timeout().is_some() {
+            env.extend(proxy_shell::ssh_environment());
+            let timeout = if host.configured_timeout().is_some() {
                 0
             } else {
-                SSH_CONNECT.as_secs()
+                SSH_CONNECT_TIMEOUT.as_secs()
             };
             let shell = words(&["sh", "-c", include_str!("command/ssh.sh"), "sh"]);
             // The remote login shell parses the command, so the script is quoted and passed to
@@ -120,7 +124,7 @@ pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> 
             ]
         }
         Launcher::Container(engine, image) => {
-            let args = container::args(host, image, executable.folder, &name, peer);
+            let args = container::run_args(host, image, executable.portable_folder, &name, peer);
             vec![
                 guard(include_str!("command/container.sh")),
                 vec![image.clone(), engine.into()],
@@ -128,11 +132,11 @@ pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> 
             ]
         }
         Launcher::Srun => {
-            env.extend(slurm::UNSET.map(|name| (name.into(), EnvValue::Remove)));
+            env.extend(slurm::VARIABLES_TO_UNSET.map(|name| (name.into(), EnvValue::Remove)));
             vec![
                 guard(include_str!("command/job.sh")),
                 words(&["srun"]),
-                slurm::args(host, &name, &script),
+                slurm::srun_args(host, &name, &script),
             ]
         }
         Launcher::Kubectl(pod) => {
@@ -152,7 +156,7 @@ pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> 
         }
         Launcher::Command(command) => {
             vec![
-                vec![host.program().into()],
+                vec![host.launcher_program().into()],
                 command.args.clone(),
                 given,
                 words(&["sh", "-c", &script]),
@@ -163,24 +167,24 @@ pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> 
     let program = args.remove(0);
     SpawnRequest {
         env,
-        stdin: Stdin::Pipe,
+        stdin: StdinMode::Pipe,
         ..SpawnRequest::new(program, args)
     }
 }
 
 /// The script that starts the relay on a host, as one line.
-fn script(executable: Executable<'_>) -> String {
+fn relay_start_script(executable: RelayExecutable<'_>) -> String {
     let lines = include_str!("command/start.sh")
         .lines()
         .map(str::trim)
         .filter(|line| !line.starts_with('#'));
     let values = [
-        ("@BUILD@", &*format!("{:032x}", executable.build)),
+        ("@BUILD@", &*format!("{:032x}", executable.build_id)),
         ("@EXECUTABLE@", EXECUTABLE),
-        ("@NEEDS@", NEEDS),
-        ("@PORTABLE@", PORTABLE),
-        ("@PROBE@", PROBE),
-        ("@RELAY@", RELAY),
+        ("@NEEDS@", FILE_REQUEST_PREFIX),
+        ("@PORTABLE@", PORTABLE_SUFFIX),
+        ("@PROBE@", PROBE_FLAG),
+        ("@RELAY@", RELAY_FLAG),
     ];
     values.iter().fold(
         lines.collect::<Vec<_>>().join(" "),
@@ -194,9 +198,9 @@ mod tests {
 
     #[test]
     fn each_launcher_has_its_command_line() {
-        let executable = Executable {
-            folder: Path::new("/t/suite"),
-            build: 7,
+        let executable = RelayExecutable {
+            portable_folder: Path::new("/t/suite"),
+            build_id: 7,
         };
         let expected = [
             (
@@ -225,7 +229,7 @@ mod tests {
             ),
         ];
         for (host, part) in expected {
-            let request = connector(&host, executable, "db-1");
+            let request = launcher_request(&host, executable, "db-1");
             let args: Vec<_> = request
                 .args
                 .iter()
@@ -237,7 +241,7 @@ mod tests {
                 .unwrap_or(&"NAME");
             let line = format!("{}|{}", request.program.display(), args.join("|"));
             let line = line
-                .replace(&script(executable), "SCRIPT")
+                .replace(&relay_start_script(executable), "SCRIPT")
                 .replace(name, "NAME");
             assert!(line.contains(part), "{line}");
         }
@@ -245,10 +249,10 @@ mod tests {
 
     #[test]
     fn a_login_shell_can_pass_the_script_on() {
-        let executable = Executable {
-            folder: Path::new(""),
-            build: 7,
+        let executable = RelayExecutable {
+            portable_folder: Path::new(""),
+            build_id: 7,
         };
-        assert!(!script(executable).contains(['\'', '\n']));
+        assert!(!relay_start_script(executable).contains(['\'', '\n']));
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use peer_base::diag::reason::Reason;
-use peer_base::util::timeouts::display;
+use peer_base::util::timeouts::format_duration;
 
 use crate::util::cargo;
 
@@ -18,21 +18,21 @@ pub(crate) struct HostFailure {
     pub(crate) launcher: String,
     pub(crate) problem: HostProblem,
     /// The last output of the launcher.
-    pub(crate) said: String,
+    pub(crate) launcher_output: String,
 }
 
 #[derive(Clone, Debug, PartialEq)]
 #[cfg_attr(not(hosts), allow(dead_code, reason = "no launcher runs"))]
 pub(crate) enum HostProblem {
     /// The launcher could not be executed.
-    NotExecuted(io::ErrorKind, String),
+    LauncherNotExecuted(io::ErrorKind, String),
     /// The host was reached, and the program could not be started there.
     Spawn {
         program: String,
         kind: io::ErrorKind,
         error: String,
     },
-    Ended(Reason),
+    LauncherEnded(Reason),
     TimedOut(Duration),
     /// Local files could not be copied to the host.
     Copy {
@@ -45,20 +45,20 @@ pub(crate) enum HostProblem {
 
 /// A known launcher error: the messages that identify it, a hint for the user, and whether a retry
 /// may succeed.
-type Known = (&'static [&'static str], &'static str, bool);
+type KnownLauncherError = (&'static [&'static str], &'static str, bool);
 
 /// The messages that `ssh` prints if a server drops a new connection, as it does when `MaxStartups`
 /// is exceeded.
-const DROPPED: &[&str] = &[
+const DROPPED_CONNECTION_MESSAGES: &[&str] = &[
     "Connection reset",
     "Connection closed",
     "Exceeded MaxStartups",
 ];
-const REFUSED: &[&str] = &["Connection refused"];
+const REFUSED_CONNECTION_MESSAGES: &[&str] = &["Connection refused"];
 
 /// `ssh` reports a dropped connection also if a shell cannot find its proxy command. It calls every
 /// proxy "UNKNOWN".
-const NO_PROXY: Known = (
+const MISSING_PROXY_ERROR: KnownLauncherError = (
     &["UNKNOWN port 65535"],
     "install the program that `ProxyCommand` names",
     false,
@@ -66,7 +66,7 @@ const NO_PROXY: Known = (
 
 /// The known launcher errors. The first entry whose message appears in the launcher's output is
 /// used.
-const SAID: &[Known] = &[
+const KNOWN_LAUNCHER_ERRORS: &[KnownLauncherError] = &[
     // Errors from the host's loader and shell.
     (
         &["No space left on device"],
@@ -122,7 +122,7 @@ const SAID: &[Known] = &[
         false,
     ),
     (
-        REFUSED,
+        REFUSED_CONNECTION_MESSAGES,
         "nothing listens there: check that the host's server is running, and that the port is \
          right",
         true,
@@ -134,7 +134,7 @@ const SAID: &[Known] = &[
         true,
     ),
     (
-        DROPPED,
+        DROPPED_CONNECTION_MESSAGES,
         "the host may limit new connections (`MaxStartups`), or block this machine",
         true,
     ),
@@ -227,7 +227,7 @@ const SAID: &[Known] = &[
 ];
 
 /// Whether `ssh` says that it has written to a dropped connection. It prints this and no message of
-/// [`DROPPED`] if the other side closes the connection before `ssh` writes.
+/// [`DROPPED_CONNECTION_MESSAGES`] if the other side closes the connection before `ssh` writes.
 fn is_failed_write_of_ssh(line: &str) -> bool {
     line.contains("Connection to ") && line.trim_end().ends_with(": Broken pipe")
 }
@@ -243,11 +243,11 @@ fn is_missing_program(line: &str) -> bool {
 }
 
 impl HostFailure {
-    fn known(&self) -> Option<&'static Known> {
+    fn known_error(&self) -> Option<&'static KnownLauncherError> {
         // Ignore everything that Docker printed before a successful pull, because it does not
         // explain the failure.
         let said = self
-            .said
+            .launcher_output
             .rsplit("Status: Downloaded newer image")
             .next()
             .unwrap_or_default();
@@ -255,14 +255,18 @@ impl HostFailure {
         // that case, match only the known errors that are transient.
         let fits =
             |is_passing: bool| is_passing || !matches!(self.problem, HostProblem::TimedOut(_));
-        let matches = |(texts, _, is_passing): &Known| {
+        let matches = |(texts, _, is_passing): &KnownLauncherError| {
             let is_said = texts.iter().any(|text| said.contains(text));
             fits(*is_passing)
-                && (is_said || *texts == DROPPED && said.lines().any(is_failed_write_of_ssh))
+                && (is_said
+                    || *texts == DROPPED_CONNECTION_MESSAGES
+                        && said.lines().any(is_failed_write_of_ssh))
         };
-        match SAID.iter().find(|known| matches(known)) {
-            Some((DROPPED, ..)) if matches(&NO_PROXY) && said.lines().any(is_missing_program) => {
-                Some(&NO_PROXY)
+        match KNOWN_LAUNCHER_ERRORS.iter().find(|known| matches(known)) {
+            Some((DROPPED_CONNECTION_MESSAGES, ..))
+                if matches(&MISSING_PROXY_ERROR) && said.lines().any(is_missing_program) =>
+            {
+                Some(&MISSING_PROXY_ERROR)
             }
             known => known,
         }
@@ -270,20 +274,20 @@ impl HostFailure {
 
     /// How many times to retry the connection before this failure is reported.
     #[cfg(hosts)]
-    pub(crate) fn retries(&self) -> u32 {
+    pub(crate) fn max_retries(&self) -> u32 {
         if self.launcher != "ssh" {
             return 0;
         }
-        match self.known() {
-            Some((DROPPED, ..)) => 12,
-            Some((REFUSED, ..)) => 3,
+        match self.known_error() {
+            Some((DROPPED_CONNECTION_MESSAGES, ..)) => 12,
+            Some((REFUSED_CONNECTION_MESSAGES, ..)) => 3,
             _ => 0,
         }
     }
 
     /// Whether the failure may be transient, so that retrying the start could succeed.
     pub(crate) fn is_infrastructure(&self) -> bool {
-        match (&self.problem, self.known()) {
+        match (&self.problem, self.known_error()) {
             (HostProblem::Spawn { kind, .. } | HostProblem::Copy { kind, .. }, _) => {
                 matches!(kind, io::ErrorKind::NotConnected | io::ErrorKind::TimedOut)
             }
@@ -293,17 +297,20 @@ impl HostFailure {
     }
 
     pub(crate) fn hint(&self) -> Option<String> {
-        let shell_says = |text| self.said.contains(&format!(" {}: {text}", self.launcher));
+        let shell_says = |text| {
+            self.launcher_output
+                .contains(&format!(" {}: {text}", self.launcher))
+        };
         if matches!(
             self.problem,
-            HostProblem::NotExecuted(io::ErrorKind::NotFound, _)
+            HostProblem::LauncherNotExecuted(io::ErrorKind::NotFound, _)
         ) || ["not found", "command not found"]
             .into_iter()
             .any(shell_says)
         {
             return Some(format!("install `{}` on this machine", self.launcher));
         }
-        match (&self.problem, self.known()) {
+        match (&self.problem, self.known_error()) {
             (
                 HostProblem::Spawn {
                     kind: io::ErrorKind::NotFound,
@@ -313,7 +320,7 @@ impl HostFailure {
                 _,
             ) => {
                 if !Path::new(program).is_file()
-                    && let Some(name) = cargo::workspace_binary(program)
+                    && let Some(name) = cargo::workspace_binary_name(program)
                 {
                     return Some(format!(
                         "`{name}` is a binary of this workspace: pass \
@@ -351,7 +358,7 @@ impl fmt::Display for HostFailure {
             host,
             launcher,
             problem,
-            said,
+            launcher_output: said,
         } = self;
         match problem {
             HostProblem::Spawn { program, error, .. } => {
@@ -360,17 +367,17 @@ impl fmt::Display for HostFailure {
             HostProblem::Copy { error, .. } => {
                 write!(f, "cannot copy files to host {host}: {error}")?
             }
-            HostProblem::NotExecuted(_, error) => {
+            HostProblem::LauncherNotExecuted(_, error) => {
                 write!(
                     f,
                     "cannot reach host {host}: cannot execute `{launcher}`: {error}"
                 )?;
             }
-            HostProblem::Ended(reason) => {
+            HostProblem::LauncherEnded(reason) => {
                 write!(f, "cannot reach host {host}: `{launcher}` ended: {reason}")?
             }
             HostProblem::TimedOut(limit) => {
-                let limit = display(*limit);
+                let limit = format_duration(*limit);
                 write!(
                     f,
                     "cannot reach host {host}: `{launcher}` has not started a node there within \
@@ -397,7 +404,7 @@ mod tests {
     fn the_last_error_decides() {
         let pulling = "Unable to find image 'db:1' locally\n";
         let pulled = format!("{pulling}Status: Downloaded newer image for db:1\n");
-        let ended = || HostProblem::Ended(Reason::Exited(1));
+        let ended = || HostProblem::LauncherEnded(Reason::Exited(1));
         let cases = [
             (
                 ended(),
@@ -447,7 +454,7 @@ mod tests {
                 host: String::new(),
                 launcher: "docker".to_owned(),
                 problem,
-                said,
+                launcher_output: said,
             };
             assert!(
                 failure
@@ -466,12 +473,12 @@ mod tests {
     }
 
     fn of_ssh(said: String) -> HostFailure {
-        let problem = HostProblem::Ended(Reason::Exited(255));
+        let problem = HostProblem::LauncherEnded(Reason::Exited(255));
         HostFailure {
             host: String::new(),
             launcher: "ssh".to_owned(),
             problem,
-            said,
+            launcher_output: said,
         }
     }
 
@@ -495,7 +502,7 @@ mod tests {
                     "{missing}"
                 );
                 #[cfg(hosts)]
-                assert_eq!(failure.retries(), 0, "{missing}");
+                assert_eq!(failure.max_retries(), 0, "{missing}");
             }
         }
         for dropped in [
@@ -522,7 +529,7 @@ mod tests {
                 "{dropped}"
             );
             #[cfg(hosts)]
-            assert_eq!(by_server.retries(), 12, "{dropped}");
+            assert_eq!(by_server.max_retries(), 12, "{dropped}");
         }
         for other in [
             "cat: write error: Broken pipe",

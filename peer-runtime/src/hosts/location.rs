@@ -8,11 +8,11 @@ use std::fmt;
 use peer_base::util::name;
 
 use super::placement;
-use crate::options::resolved::Resolved;
+use crate::options::resolved::ResolvedOptions;
 use crate::options::{Exec, Host, Launcher};
 
 /// The flags of `ssh` that take a value.
-const SSH_VALUES: &str = "BbcDEeFIiJLlmOoPpQRSWw";
+const SSH_FLAGS_WITH_VALUE: &str = "BbcDEeFIiJLlmOoPpQRSWw";
 
 /// A host other than this machine. Peers at different locations may have the same name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub(crate) enum HostLocation {
     Named(String),
     /// The host that a launcher, such as `ssh`, connects to. The host's name is unknown until the
     /// node reports it.
-    Behind {
+    BehindLauncher {
         /// The name to display: the destination for `ssh`, and otherwise the name of the launcher.
         shown: String,
         /// The launcher with its arguments.
@@ -34,50 +34,52 @@ impl HostLocation {
     ///
     /// A host chosen by `PEER_PLACEMENT` also gives `None`. Otherwise that variable would change
     /// which peer names a test can use.
-    pub(crate) fn of(options: &Resolved) -> Option<Self> {
+    pub(crate) fn from_options(options: &ResolvedOptions) -> Option<Self> {
         options
             .given
             .host
             .as_deref()
-            .and_then(Self::named)
+            .and_then(Self::from_host_name)
             .or_else(|| match &options.on {
                 Some(host) if placement::may_be_placed(host) => None,
-                Some(host) => Some(Self::of_host(host)),
-                None => Self::of_prefix(options.exec.as_ref()?),
+                Some(host) => Some(Self::from_host(host)),
+                None => Self::from_exec_prefix(options.exec.as_ref()?),
             })
     }
 
-    fn named(host: &str) -> Option<Self> {
-        let is_here =
-            host == "localhost" || host == name::short_host() || host == name::full_host();
+    fn from_host_name(host: &str) -> Option<Self> {
+        let is_here = host == "localhost"
+            || host == name::short_host_name()
+            || host == name::full_host_name();
         (!is_here).then(|| Self::Named(host.to_owned()))
     }
 
-    fn of_host(host: &Host) -> Self {
+    fn from_host(host: &Host) -> Self {
         let shown = match &host.launcher {
             Launcher::Ssh(destination) => without_user(&destination.to_string_lossy()),
-            _ => name::of_program(host.program().as_ref()),
+            _ => name::from_program_path(host.launcher_program().as_ref()),
         };
         let named = host
             .is_container()
-            .then(|| host_name(&words(&host.args)))
+            .then(|| location_from_hostname_flag(&to_lossy_strings(&host.args)))
             .flatten();
-        named.unwrap_or_else(|| Self::Behind {
+        named.unwrap_or_else(|| Self::BehindLauncher {
             shown,
             command: format!("{:?} {:?}", host.launcher, host.args),
         })
     }
 
     /// Returns the location that the option `exec` leads to, if its command begins with a launcher.
-    pub(crate) fn of_prefix(exec: &Exec) -> Option<Self> {
-        let (launcher, words) = (exec.launcher()?, words(&exec.args));
-        let behind = |shown, words: &[Cow<'_, str>]| Self::Behind {
+    pub(crate) fn from_exec_prefix(exec: &Exec) -> Option<Self> {
+        let (launcher, words) = (exec.launcher()?, to_lossy_strings(&exec.args));
+        let behind = |shown, words: &[Cow<'_, str>]| Self::BehindLauncher {
             shown,
             command: format!("{launcher} {words:?}"),
         };
         let known = match launcher {
-            "docker" | "podman" => host_name(&words),
-            "ssh" => destination(&words).map(|at| behind(without_user(&words[at]), &words[..=at])),
+            "docker" | "podman" => location_from_hostname_flag(&words),
+            "ssh" => ssh_destination_index(&words)
+                .map(|at| behind(without_user(&words[at]), &words[..=at])),
             _ => None,
         };
         Some(known.unwrap_or_else(|| behind(launcher.to_owned(), &words)))
@@ -89,19 +91,19 @@ impl HostLocation {
 
     /// Combines `name` with this location into a name that is unique across locations.
     pub(crate) fn qualify(&self, name: &str) -> String {
-        let (Self::Named(host) | Self::Behind { command: host, .. }) = self;
+        let (Self::Named(host) | Self::BehindLauncher { command: host, .. }) = self;
         format!("{name}@{host}")
     }
 }
 
 impl fmt::Display for HostLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Self::Named(shown) | Self::Behind { shown, .. }) = self;
+        let (Self::Named(shown) | Self::BehindLauncher { shown, .. }) = self;
         f.write_str(shown)
     }
 }
 
-fn words(args: &[OsString]) -> Vec<Cow<'_, str>> {
+fn to_lossy_strings(args: &[OsString]) -> Vec<Cow<'_, str>> {
     args.iter().map(|arg| arg.to_string_lossy()).collect()
 }
 
@@ -115,7 +117,7 @@ fn without_user(destination: &str) -> String {
 
 /// Returns the host name that the arguments of `docker run` set. Only the first such flag counts,
 /// because a later `-h` may be an argument of the program in the container.
-fn host_name(words: &[Cow<'_, str>]) -> Option<HostLocation> {
+fn location_from_hostname_flag(words: &[Cow<'_, str>]) -> Option<HostLocation> {
     let value = |at: usize| match &*words[at] {
         "-h" | "--hostname" => words.get(at + 1).map(|value| &**value),
         word => word
@@ -124,18 +126,18 @@ fn host_name(words: &[Cow<'_, str>]) -> Option<HostLocation> {
     };
     (0..words.len())
         .find_map(value)
-        .and_then(HostLocation::named)
+        .and_then(HostLocation::from_host_name)
 }
 
 /// The index of the destination in the arguments of `ssh`.
-fn destination(words: &[Cow<'_, str>]) -> Option<usize> {
+fn ssh_destination_index(words: &[Cow<'_, str>]) -> Option<usize> {
     let mut at = 0;
     while let Some(flags) = words.get(at)?.strip_prefix('-') {
         // Skip the flag and its value. The value is either in the same argument as the flag, or in
         // the next argument.
         at += 1 + usize::from(
             flags
-                .find(|flag| SSH_VALUES.contains(flag))
+                .find(|flag| SSH_FLAGS_WITH_VALUE.contains(flag))
                 .is_some_and(|flag| flag + 1 == flags.len()),
         );
     }
@@ -148,7 +150,7 @@ mod tests {
 
     fn behind(line: &str) -> Option<HostLocation> {
         let mut words = line.split(' ');
-        HostLocation::of_prefix(&(words.next().unwrap(), words).into())
+        HostLocation::from_exec_prefix(&(words.next().unwrap(), words).into())
     }
 
     #[test]

@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use super::failure::{HostFailure, HostProblem};
 use crate::options::peer_ip::HostAddress;
-use crate::options::resolved::Resolved;
-use crate::process::client::{self, SpawnRequest, Spawned};
-use crate::util::files::{CopiedFile, FetchedFile, Placed};
+use crate::options::resolved::ResolvedOptions;
+use crate::process::client::{self, SpawnRequest, SpawnedProcess};
+use crate::util::files::{CopiedFile, CopyOutcome, FetchedFile};
 
 #[derive(Debug)]
 pub(crate) enum HostConnection {}
@@ -32,7 +32,7 @@ impl HostConnection {
         &self,
         _: &[CopiedFile],
         _: &Path,
-    ) -> Result<Vec<Placed>, HostFailure> {
+    ) -> Result<Vec<CopyOutcome>, HostFailure> {
         match *self {}
     }
 
@@ -41,11 +41,11 @@ impl HostConnection {
         _: SpawnRequest,
         _: Option<&str>,
         _: bool,
-    ) -> io::Result<Spawned> {
+    ) -> io::Result<SpawnedProcess> {
         match **self {}
     }
 
-    pub(crate) fn failure(&self, _: String, _: &io::Error) -> HostFailure {
+    pub(crate) fn spawn_failure(&self, _: String, _: &io::Error) -> HostFailure {
         match *self {}
     }
 }
@@ -56,15 +56,15 @@ impl HostConnection {
 pub enum HostLease {}
 
 impl HostLease {
-    pub async fn fetch(&self, _: &Path) -> Option<Vec<FetchedFile>> {
+    pub async fn fetch_files(&self, _: &Path) -> Option<Vec<FetchedFile>> {
         match *self {}
     }
 
-    pub(crate) fn of(_: &Resolved) -> Option<Self> {
+    pub(crate) fn from_options(_: &ResolvedOptions) -> Option<Self> {
         None
     }
 
-    pub(crate) async fn leave(self) {
+    pub(crate) async fn release(self) {
         match self {}
     }
 }
@@ -75,18 +75,18 @@ impl HostLease {
         match *self {}
     }
 
-    pub(crate) async fn try_leave(self) -> Result<(), String> {
+    pub(crate) async fn try_release(self) -> Result<(), String> {
         match self {}
     }
 
-    pub(crate) fn clear(&self, _: &Path, _: bool) -> Option<PathBuf> {
+    pub(crate) fn clean_up_directory(&self, _: &Path, _: bool) -> Option<PathBuf> {
         match *self {}
     }
 }
 
 pub(crate) async fn connect(
     _: &str,
-    options: &Resolved,
+    options: &ResolvedOptions,
 ) -> Result<Option<Arc<HostConnection>>, HostFailure> {
     let Some(host) = &options.on else {
         return Ok(None);
@@ -98,20 +98,23 @@ pub(crate) async fn connect(
     };
     let (host, launcher) = (
         format!("`{host}`"),
-        host.program().to_string_lossy().into_owned(),
+        host.launcher_program().to_string_lossy().into_owned(),
     );
     Err(HostFailure {
         host,
         launcher,
         problem: HostProblem::Other(what.to_owned()),
-        said: String::new(),
+        launcher_output: String::new(),
     })
 }
 
-pub(crate) async fn spawn_beside(_: &Resolved, request: SpawnRequest) -> io::Result<Spawned> {
+pub(crate) async fn spawn_on_peer_host(
+    _: &ResolvedOptions,
+    request: SpawnRequest,
+) -> io::Result<SpawnedProcess> {
     client::spawn(request, None).await
 }
 
-pub extern "C" fn leave_all() {}
+pub extern "C" fn disconnect_all() {}
 
-pub(crate) fn serve_if_asked(_: &[OsString]) {}
+pub(crate) fn run_relay_if_asked(_: &[OsString]) {}

@@ -11,23 +11,24 @@ use rand::RngExt;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
 
-use crate::options::{Host, Launcher, StartOptions, hosts, peer_ip};
+use crate::options::{Host, Launcher, StartOptions, parse_host_list, peer_ip};
 
 /// The environment variable that lists the hosts, such as `ssh:db1,db2`.
-pub const PLACEMENT: &str = "PEER_PLACEMENT";
+pub const PLACEMENT_VARIABLE: &str = "PEER_PLACEMENT";
 
 /// The environment variable with extra launcher arguments for the `PEER_PLACEMENT` hosts, quoted as
 /// in a shell.
-const ARGS: &str = "PEER_PLACEMENT_ARGS";
+const PLACEMENT_ARGS_VARIABLE: &str = "PEER_PLACEMENT_ARGS";
 
-static HOSTS: LazyLock<Result<Vec<Host>, String>> = LazyLock::new(|| {
-    let Some(list) = setting::text(PLACEMENT).filter(|list| !setting::is_off(list)) else {
+static PLACEMENT_HOSTS: LazyLock<Result<Vec<Host>, String>> = LazyLock::new(|| {
+    let Some(list) = setting::read_text(PLACEMENT_VARIABLE).filter(|list| !setting::is_off(list))
+    else {
         return Ok(Vec::new());
     };
-    let hosts = hosts(&list)
-        .map(spread)
+    let hosts = parse_host_list(&list)
+        .map(expand_slurm_allocation)
         .map_err(|error| error.to_string())?;
-    let args = setting::variable(ARGS, |text| {
+    let args = setting::parse_variable(PLACEMENT_ARGS_VARIABLE, |text| {
         shlex::split(text).ok_or("words with closed quotes")
     })
     .map_err(|error| error.to_string())?;
@@ -39,7 +40,7 @@ static HOSTS: LazyLock<Result<Vec<Host>, String>> = LazyLock::new(|| {
 
 /// Expands `srun` into one host per machine of the Slurm allocation. Otherwise Slurm would run most
 /// job steps on the first machine.
-fn spread(hosts: Vec<Host>) -> Vec<Host> {
+fn expand_slurm_allocation(hosts: Vec<Host>) -> Vec<Host> {
     let machines = std::env::var("SLURM_JOB_NUM_NODES")
         .ok()
         .and_then(|number| number.parse::<u16>().ok());
@@ -58,8 +59,8 @@ fn spread(hosts: Vec<Host>) -> Vec<Host> {
 }
 
 /// Returns the reason why the placement variables are invalid, or `None` if they are valid.
-pub fn problem() -> Option<&'static str> {
-    HOSTS.as_ref().err().map(|problem| &**problem)
+pub fn configuration_error() -> Option<&'static str> {
+    PLACEMENT_HOSTS.as_ref().err().map(|problem| &**problem)
 }
 
 /// Returns how many machines the nodes are spread over. Each distinct `ssh` host counts as one
@@ -67,9 +68,9 @@ pub fn problem() -> Option<&'static str> {
 ///
 /// A test takes its slots before it is known where its nodes will run. So all hosts share one pool
 /// of slots, which each of these machines enlarges.
-pub fn machines() -> u32 {
+pub fn machine_count() -> u32 {
     let (mut behind_ssh, mut others) = (0, 0);
-    let hosts = HOSTS.as_deref().unwrap_or_default();
+    let hosts = PLACEMENT_HOSTS.as_deref().unwrap_or_default();
     for (at, host) in hosts.iter().enumerate() {
         match host.launcher {
             Launcher::Ssh(_) => behind_ssh += u32::from(!hosts[..at].contains(host)),
@@ -82,24 +83,26 @@ pub fn machines() -> u32 {
 /// Whether `PEER_PLACEMENT` lists this host.
 #[cfg(hosts)]
 pub(crate) fn is_placed(host: &Host) -> bool {
-    HOSTS.as_ref().is_ok_and(|hosts| hosts.contains(host))
+    PLACEMENT_HOSTS
+        .as_ref()
+        .is_ok_and(|hosts| hosts.contains(host))
 }
 
 /// Whether this host may have come from `PEER_PLACEMENT`. The comparison ignores the launcher
 /// arguments, because the test may have added some.
 pub(crate) fn may_be_placed(host: &Host) -> bool {
-    HOSTS
+    PLACEMENT_HOSTS
         .as_ref()
         .is_ok_and(|hosts| hosts.iter().any(|placed| placed.launcher == host.launcher))
 }
 
 /// Chooses the host of a peer. By default, a peer stays on this machine if it is not a node, or if
 /// its options depend on this machine, as `disk` and `exec` do.
-pub(crate) fn place(options: &mut StartOptions) -> Result<(), Error> {
+pub(crate) fn assign_host(options: &mut StartOptions) -> Result<(), Error> {
     static TURN: AtomicUsize = AtomicUsize::new(0);
-    let hosts = HOSTS
-        .as_ref()
-        .map_err(|problem| Error::bad_option(format!("invalid variable {PLACEMENT}: {problem}")))?;
+    let hosts = PLACEMENT_HOSTS.as_ref().map_err(|problem| {
+        Error::bad_option(format!("invalid variable {PLACEMENT_VARIABLE}: {problem}"))
+    })?;
     let is = |launcher| {
         options
             .on
@@ -108,23 +111,23 @@ pub(crate) fn place(options: &mut StartOptions) -> Result<(), Error> {
     };
     let moves = is(Launcher::Placed) || (options.on.is_none() && !options.needs_this_machine());
     if moves && !hosts.is_empty() {
-        variables::mark_used(PLACEMENT);
+        variables::mark_used(PLACEMENT_VARIABLE);
         // Start at a random host. Under nextest each test is a separate process, and they would
         // otherwise all begin with the same host.
         static FIRST: LazyLock<usize> = LazyLock::new(|| UnwrapErr(SysRng).random::<u16>().into());
         let host = &hosts[(*FIRST + TURN.fetch_add(1, Ordering::Relaxed)) % hosts.len()];
-        options.on = Some(host.in_place_of(options.on.as_ref().unwrap_or(&Host::placed())));
+        options.on = Some(host.with_settings_of(options.on.as_ref().unwrap_or(&Host::placed())));
     }
     options.on = options
         .on
         .take()
         .filter(|host| !matches!(host.launcher, Launcher::Here | Launcher::Placed));
-    peer_ip::of_peer(options)?;
-    ip::of_variable().map_err(|error| Error::bad_option(error.to_string()))?;
+    peer_ip::from_options(options)?;
+    ip::from_env().map_err(|error| Error::bad_option(error.to_string()))?;
     #[cfg(hosts)]
     if let Some(host) = &options.on {
-        Host::timeout_of_variable().map_err(Error::bad_option)?;
-        super::command::check(host)?;
+        Host::timeout_from_env().map_err(Error::bad_option)?;
+        super::command::check_launcher_args(host)?;
     }
     Ok(())
 }

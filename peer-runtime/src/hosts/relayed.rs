@@ -3,19 +3,19 @@
 mod connection;
 mod directory;
 mod fetch;
-mod files;
-mod greeting;
+mod file_transfer;
+mod handshake;
+mod incoming_file;
 mod launcher;
+mod multiplexer;
 mod network;
-mod new_file;
-mod portable;
+mod portable_copy;
 mod programs;
 mod registry;
 mod relay;
-mod trunk;
 mod upload;
 
 pub(crate) use connection::HostConnection;
-pub use registry::leave_all;
-pub(crate) use registry::{HostLease, connect, spawn_beside};
-pub(crate) use relay::serve_if_asked;
+pub use registry::disconnect_all;
+pub(crate) use registry::{HostLease, connect, spawn_on_peer_host};
+pub(crate) use relay::run_relay_if_asked;

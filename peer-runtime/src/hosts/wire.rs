@@ -8,37 +8,37 @@ use peer_base::diag::crash_report::CrashReport;
 use peer_keeper::wire::{ProcessEvent, ProcessRequest};
 use serde::{Deserialize, Serialize};
 
-use crate::util::files::{FetchedFile, Placed};
+use crate::util::files::{CopyOutcome, FetchedFile};
 
 /// The argument that makes a process a relay.
-pub(crate) const RELAY: &str = "--peer-relay=1";
+pub(crate) const RELAY_FLAG: &str = "--peer-relay=1";
 /// The argument for the first process of a container. That process adds its libraries to the
 /// library path, and then becomes the relay.
-pub(crate) const PORTABLE_RELAY: &str = "--peer-relay=portable";
+pub(crate) const PORTABLE_RELAY_FLAG: &str = "--peer-relay=portable";
 /// The path of a tmpfs that is mounted in each container as a fallback. The relay uses it if it
 /// cannot write or execute files in `/tmp`.
-pub(crate) const SPARE_DIRECTORY: &str = "/peer-tmp";
+pub(crate) const FALLBACK_TEMP_DIR: &str = "/peer-tmp";
 /// The argument that makes a process exit with status 0, which proves that the host can load the
 /// executable.
-pub(crate) const PROBE: &str = "--peer-relay=probe";
+pub(crate) const PROBE_FLAG: &str = "--peer-relay=probe";
 /// The frame limit. It exceeds the kernel's size limit for the arguments and environment of one
 /// process.
-pub(crate) const LIMIT: usize = 64 << 20;
+pub(crate) const MAX_RELAY_FRAME_BYTES: usize = 64 << 20;
 /// The maximum number of bytes of pipe data in one message.
-pub(crate) const CHUNK: usize = 32 << 10;
+pub(crate) const MAX_CHUNK_BYTES: usize = 32 << 10;
 /// The flow-control window: the maximum number of unacknowledged bytes per pipe. It keeps an unread
 /// console from blocking the other pipes.
-pub(crate) const WINDOW: usize = 1 << 20;
+pub(crate) const WINDOW_BYTES: usize = 1 << 20;
 
 /// A message in either direction. `M` is the type of the sending side's control messages.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum Relayed<M> {
+pub(crate) enum RelayMessage<M> {
     /// The payload is data for this pipe. An empty payload means end of file.
     Data(PipeId),
     /// Acknowledges that the receiver has consumed this many bytes of the pipe's data.
-    Taken(PipeId, u32),
+    Ack(PipeId, u32),
     /// A heartbeat, which shows that the sender is still alive.
-    Alive,
+    Heartbeat,
     Control(M),
 }
 
@@ -46,11 +46,11 @@ pub(crate) enum Relayed<M> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct PipeId {
     pub(crate) process: u64,
-    pub(crate) pipe: Pipe,
+    pub(crate) pipe: RelayedPipe,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) enum Pipe {
+pub(crate) enum RelayedPipe {
     Input,
     /// The pipe that carries a node's protocol frames.
     Frames,
@@ -61,14 +61,14 @@ pub(crate) enum Pipe {
 pub(crate) enum ToRelay {
     /// The first message. It carries the origin's working directory. If that path also exists on
     /// the host, processes run there.
-    Enter(OsString),
+    SetCurrentDir(OsString),
     /// A test has ended. The relay removes the test's directory on the host, or keeps it
     /// permanently if `keeps` is set.
-    Clear { directory: OsString, keeps: bool },
+    CleanUpDirectory { directory: OsString, keeps: bool },
     /// Creates a file on the host, without overwriting an existing file. The content is sent like
     /// the standard input of a process, with `number` in place of the process id. Answered with
     /// `Written`.
-    File {
+    WriteFile {
         number: u64,
         path: OsString,
         /// The permissions of the new file, or `None` to only compare the content with the existing
@@ -80,10 +80,13 @@ pub(crate) enum ToRelay {
     /// Asks for the files in the directory of a node. Answered with `Fetched`.
     Fetch { number: u64, directory: OsString },
     /// The last message. It tells the relay that the connection is being closed on purpose.
-    End,
+    Shutdown,
     /// Spawns a process, which the origin identifies by the number `process`. Answered with
     /// `Spawned`.
-    Spawn { process: u64, spawn: FarSpawn },
+    Spawn {
+        process: u64,
+        spawn: RelaySpawnRequest,
+    },
     Process {
         process: u64,
         request: ProcessRequest,
@@ -92,7 +95,7 @@ pub(crate) enum ToRelay {
 
 /// A process to spawn on the host of the relay.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct FarSpawn {
+pub(crate) struct RelaySpawnRequest {
     /// The name of the peer, which the keeper on the host reserves.
     pub(crate) name: Option<String>,
     pub(crate) program: OsString,
@@ -118,17 +121,17 @@ pub(crate) enum FromRelay {
     /// The answer to `Spawn`, with the pid.
     Spawned {
         process: u64,
-        outcome: Result<u32, FarSpawnFailure>,
+        outcome: Result<u32, RelaySpawnFailure>,
     },
     Process {
         process: u64,
         event: ProcessEvent,
     },
-    /// The answer to `File`. The outcome is an error message if the file was not written
+    /// The answer to `WriteFile`. The outcome is an error message if the file was not written
     /// completely.
     Written {
         number: u64,
-        outcome: Result<Placed, String>,
+        outcome: Result<CopyOutcome, String>,
     },
     Fetched {
         number: u64,
@@ -152,35 +155,35 @@ pub(crate) struct RelayHello {
     pub(crate) directory: OsString,
     /// The directory of the portable copy, if the relay runs from such a copy. A portable copy is
     /// one directory with the origin's executable, its dynamic loader and all its libraries.
-    pub(crate) portable: Option<String>,
+    pub(crate) portable_folder: Option<String>,
     /// The directory for copied programs.
-    pub(crate) programs: OsString,
+    pub(crate) programs_directory: OsString,
     /// The host's own `LD_LIBRARY_PATH`.
     pub(crate) library_path: Option<OsString>,
-    pub(crate) network: Network,
+    pub(crate) network: HostNetworkInfo,
 }
 
 /// What a relay knows about its network.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Network {
-    pub(crate) host: String,
+pub(crate) struct HostNetworkInfo {
+    pub(crate) host_name: String,
     /// Identifies the network namespace. It is equal for all processes that share a loopback
     /// interface.
     pub(crate) namespace: String,
     /// The address that the user has set with `PEER_IP` on the host.
-    pub(crate) chosen: Option<IpAddr>,
+    pub(crate) configured_ip: Option<IpAddr>,
     /// The address at which `ssh` has reached the host.
-    pub(crate) ssh: Option<IpAddr>,
+    pub(crate) ssh_server_ip: Option<IpAddr>,
     /// The address of the interface with the default route.
-    pub(crate) outward: IpAddr,
+    pub(crate) external_ip: IpAddr,
 }
 
 /// Why a spawn failed, in `execve` or in an earlier step: an error number if there is one, and a
 /// message otherwise.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum FarSpawnFailure {
+pub(crate) enum RelaySpawnFailure {
     Os(i32),
     /// The process could not enter its directory.
-    NotEntered(String),
+    WorkingDirectory(String),
     Other(String),
 }

@@ -2,18 +2,18 @@
 
 use std::os::fd::OwnedFd;
 
-use peer_node::protocol::wire::frame::{Item, Stream};
+use peer_node::protocol::wire::frame::{FrameStream, StreamItem};
 use peer_node::protocol::wire::message::{self, ToOrigin};
-use peer_node::protocol::wire::{MAGIC, PROTOCOL};
+use peer_node::protocol::wire::{MAGIC, PROTOCOL_VERSION};
 
 /// The maximum size of a hello message, in bytes.
-const HELLO: usize = 1024;
+const MAX_HELLO_BYTES: usize = 1024;
 
 /// How many characters of an unexpected first message are quoted in the error.
-const SHOWN: usize = 200;
+const MAX_QUOTED_CHARS: usize = 200;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Hello {
+pub(crate) struct NodeHello {
     pub(crate) build: u128,
     pub(crate) os_pid: u32,
     pub(crate) host: String,
@@ -22,91 +22,90 @@ pub(crate) struct Hello {
 
 /// A TCP connection whose client has proved that it is the peer.
 #[derive(Debug)]
-pub(super) struct Authenticated {
+pub(super) struct AuthenticatedSocket {
     pub(super) socket: OwnedFd,
     /// The receive buffer, which holds any bytes that the peer sent after its hello.
-    pub(super) stream: Stream,
-    pub(super) hello: Hello,
+    pub(super) stream: FrameStream,
+    pub(super) hello: NodeHello,
 }
 
 /// Collects the bytes that one TCP client has sent so far. They must begin with the magic bytes and
 /// a hello message.
 #[derive(Debug)]
-pub(crate) struct Handshake {
+pub(crate) struct TcpHandshake {
     magic: [u8; MAGIC.len()],
-    got: usize,
-    stream: Stream,
+    magic_bytes_received: usize,
+    stream: FrameStream,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum HandshakeStep {
-    Proved(Hello),
+    Authenticated(NodeHello),
     Refused,
     Unfinished,
 }
 
-impl Handshake {
+impl TcpHandshake {
     pub(crate) fn new() -> Self {
         Self {
             magic: [0; MAGIC.len()],
-            got: 0,
-            stream: Stream::frames(HELLO),
+            magic_bytes_received: 0,
+            stream: FrameStream::frames(MAX_HELLO_BYTES),
         }
     }
 
     /// Returns the buffer into which the next bytes should be read.
-    pub(crate) fn spare(&mut self) -> &mut [u8] {
-        if self.got < self.magic.len() {
-            &mut self.magic[self.got..]
+    pub(crate) fn unfilled_mut(&mut self) -> &mut [u8] {
+        if self.magic_bytes_received < self.magic.len() {
+            &mut self.magic[self.magic_bytes_received..]
         } else {
-            self.stream.spare()
+            self.stream.unfilled_mut()
         }
     }
 
-    /// Records that `bytes` bytes were written to [`spare`](Self::spare).
-    pub(crate) fn filled(&mut self, bytes: usize) {
-        if self.got < self.magic.len() {
-            self.got += bytes
+    /// Records that `bytes` bytes were written to [`unfilled_mut`](Self::spare).
+    pub(crate) fn mark_filled(&mut self, bytes: usize) {
+        if self.magic_bytes_received < self.magic.len() {
+            self.magic_bytes_received += bytes
         } else {
-            self.stream.filled(bytes)
+            self.stream.mark_filled(bytes)
         }
     }
 
     /// Checks the bytes received so far. Accepts or refuses the client as soon as enough bytes have
     /// arrived.
     pub(crate) fn check(&mut self, token: &[u8; 32]) -> HandshakeStep {
-        if self.magic[..self.got] != MAGIC[..self.got] {
+        if self.magic[..self.magic_bytes_received] != MAGIC[..self.magic_bytes_received] {
             return HandshakeStep::Refused;
         }
-        if self.got < self.magic.len() {
+        if self.magic_bytes_received < self.magic.len() {
             return HandshakeStep::Unfinished;
         }
         match self.stream.next() {
-            Ok(Some(Item::Frame(frame))) => {
-                read_hello(frame, token).map_or(HandshakeStep::Refused, HandshakeStep::Proved)
-            }
-            Ok(Some(Item::Console(_))) | Err(_) => HandshakeStep::Refused,
+            Ok(Some(StreamItem::Frame(frame))) => read_hello(frame, token)
+                .map_or(HandshakeStep::Refused, HandshakeStep::Authenticated),
+            Ok(Some(StreamItem::Console(_))) | Err(_) => HandshakeStep::Refused,
             Ok(None) => HandshakeStep::Unfinished,
         }
     }
 
-    pub(super) fn into_stream(self) -> Stream {
+    pub(super) fn into_stream(self) -> FrameStream {
         self.stream
     }
 
     /// Returns the size of the receive buffer, in bytes.
     #[cfg(any(test, fuzzing))]
-    pub(crate) fn room(&self) -> usize {
-        self.stream.room()
+    pub(crate) fn buffer_size(&self) -> usize {
+        self.stream.buffer_size()
     }
 }
 
 /// Decodes and verifies the hello, the first frame that a peer sends. The error describes what is
 /// wrong with the frame.
-pub(crate) fn read_hello(frame: &[u8], token: &[u8; 32]) -> Result<Hello, String> {
+pub(crate) fn read_hello(frame: &[u8], token: &[u8; 32]) -> Result<NodeHello, String> {
     match message::decode::<ToOrigin<'_>>(frame) {
-        Ok((ToOrigin::Hello { protocol, .. }, _)) if protocol != PROTOCOL => Err(format!(
-            "the node uses protocol version {protocol}, not {PROTOCOL}: rebuild the node with the \
+        Ok((ToOrigin::Hello { protocol, .. }, _)) if protocol != PROTOCOL_VERSION => Err(format!(
+            "the node uses protocol version {protocol}, not {PROTOCOL_VERSION}: rebuild the node with the \
              same version of `peer`"
         )),
         Ok((
@@ -120,12 +119,12 @@ pub(crate) fn read_hello(frame: &[u8], token: &[u8; 32]) -> Result<Hello, String
             },
             _,
         )) => {
-            if !same(&proof, token) {
+            if !constant_time_eq(&proof, token) {
                 return Err(
                     "the process failed to prove that it is the peer that was started".to_owned(),
                 );
             }
-            Ok(Hello {
+            Ok(NodeHello {
                 build,
                 os_pid,
                 host: host.to_owned(),
@@ -133,7 +132,10 @@ pub(crate) fn read_hello(frame: &[u8], token: &[u8; 32]) -> Result<Hello, String
             })
         }
         Ok((other, _)) => {
-            let other: String = format!("{other:?}").chars().take(SHOWN).collect();
+            let other: String = format!("{other:?}")
+                .chars()
+                .take(MAX_QUOTED_CHARS)
+                .collect();
             Err(format!(
                 "the node's first message is not a hello (the greeting of the protocol) but {other}"
             ))
@@ -143,6 +145,6 @@ pub(crate) fn read_hello(frame: &[u8], token: &[u8; 32]) -> Result<Hello, String
 }
 
 /// Compares two tokens in constant time.
-fn same(a: &[u8; 32], b: &[u8; 32]) -> bool {
+fn constant_time_eq(a: &[u8; 32], b: &[u8; 32]) -> bool {
     std::hint::black_box(a.iter().zip(b).fold(0, |differs, (a, b)| differs | (a ^ b))) == 0
 }

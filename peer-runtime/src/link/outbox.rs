@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 
 use peer_base::util::buffers;
 use peer_base::util::mutex::Mutex;
-use peer_node::protocol::wire::dialect::Encode;
+use peer_node::protocol::wire::dialect::DialectEncoder;
 use socket2::SockRef;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
@@ -19,20 +19,20 @@ use crate::os;
 
 /// How many frames in a row may be written directly without any data arriving from the peer.
 /// Further frames are queued, and the I/O thread writes them in batches.
-const ALONE: usize = 2;
+const MAX_DIRECT_WRITES: usize = 2;
 
 /// While the queue still holds unwritten bytes, the written bytes at its front are removed only if
 /// there are more than this many of them.
-const KEPT: usize = 1 << 20;
+const COMPACTION_THRESHOLD: usize = 1 << 20;
 
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
     state: Mutex<OutboxState>,
     /// Notified when [`Outbox::drive`] has something to do.
-    left: Notify,
+    work_available: Notify,
     /// The encoder that translates outgoing frames. Set only for an Erlang node, which uses a
     /// different wire format.
-    dialect: OnceLock<Box<dyn Encode>>,
+    dialect: OnceLock<Box<dyn DialectEncoder>>,
 }
 
 #[derive(Debug, Default)]
@@ -41,17 +41,17 @@ struct OutboxState {
     queue: Vec<u8>,
     /// How many bytes of the queue are written already.
     sent: usize,
-    sink: Sink,
+    sink: OutboxSink,
     /// The number of frames that senders have written directly since data last arrived from the
     /// peer.
-    unheard: usize,
+    direct_writes: usize,
     /// Whether further frames are refused. If set, the connection closes as soon as the queue is
     /// empty.
     finishing: bool,
 }
 
 #[derive(Debug, Default)]
-enum Sink {
+enum OutboxSink {
     /// The connection is not open yet, so frames are queued.
     #[default]
     Pending,
@@ -62,20 +62,20 @@ enum Sink {
 impl Outbox {
     /// Connects the outbox to a non-blocking descriptor.
     pub(crate) fn open(&self, fd: OwnedFd) -> io::Result<()> {
-        let sink = Arc::new(os::watch(fd, Interest::WRITABLE)?);
+        let sink = Arc::new(os::register_async_fd(fd, Interest::WRITABLE)?);
         let mut state = self.state.lock();
-        if !matches!(state.sink, Sink::Closed) {
-            state.sink = Sink::Open(sink);
+        if !matches!(state.sink, OutboxSink::Closed) {
+            state.sink = OutboxSink::Open(sink);
         }
         drop(state);
-        self.left.notify_one();
+        self.work_available.notify_one();
         Ok(())
     }
 
     /// Closes the connection, and discards unsent data.
     pub(crate) fn close(&self) {
         let mut state = self.state.lock();
-        if let Sink::Open(sink) = std::mem::replace(&mut state.sink, Sink::Closed) {
+        if let OutboxSink::Open(sink) = std::mem::replace(&mut state.sink, OutboxSink::Closed) {
             // Shut the socket down, because other descriptors would keep it open after this one is
             // closed. The call fails for a pipe, which has no other descriptors and needs no
             // shutdown.
@@ -84,18 +84,18 @@ impl Outbox {
         state.queue = Vec::new();
         state.sent = 0;
         drop(state);
-        self.left.notify_one();
+        self.work_available.notify_one();
     }
 
     /// Closes the connection when the queue is sent, and refuses further frames.
     pub(crate) fn finish(&self) {
         self.state.lock().finishing = true;
-        self.left.notify_one();
+        self.work_available.notify_one();
     }
 
     /// Makes `encoder` translate all frames that are sent from now on.
     #[cfg(feature = "erlang")]
-    pub(crate) fn translate(&self, encoder: impl Encode + 'static) {
+    pub(crate) fn set_encoder(&self, encoder: impl DialectEncoder + 'static) {
         // `set` cannot fail: this method is called once, before anything is sent.
         let _ = self.dialect.set(Box::new(encoder));
     }
@@ -114,11 +114,13 @@ impl Outbox {
     fn send_bytes(&self, frame: &[u8]) -> bool {
         let mut state = self.state.lock();
         let written = match &state.sink {
-            Sink::Closed => return false,
+            OutboxSink::Closed => return false,
             _ if state.finishing => return false,
-            Sink::Open(sink) if state.queue.is_empty() && state.unheard < ALONE => {
+            OutboxSink::Open(sink)
+                if state.queue.is_empty() && state.direct_writes < MAX_DIRECT_WRITES =>
+            {
                 let written = write(sink.get_ref(), frame);
-                state.unheard += 1;
+                state.direct_writes += 1;
                 written
             }
             _ => 0,
@@ -126,13 +128,13 @@ impl Outbox {
         if written < frame.len() {
             buffers::extend(&mut state.queue, &frame[written..]);
             drop(state);
-            self.left.notify_one();
+            self.work_available.notify_one();
         }
         true
     }
 
-    pub(crate) fn heard(&self) {
-        self.state.lock().unheard = 0;
+    pub(crate) fn on_data_received(&self) {
+        self.state.lock().direct_writes = 0;
     }
 
     /// Sends what is queued, until the connection is closed.
@@ -142,9 +144,9 @@ impl Outbox {
                 let sink = {
                     let state = self.state.lock();
                     match &state.sink {
-                        Sink::Closed => return,
-                        Sink::Open(sink) if !state.queue.is_empty() => Arc::clone(sink),
-                        Sink::Open(_) if state.finishing => {
+                        OutboxSink::Closed => return,
+                        OutboxSink::Open(sink) if !state.queue.is_empty() => Arc::clone(sink),
+                        OutboxSink::Open(_) if state.finishing => {
                             drop(state);
                             return self.close();
                         }
@@ -157,7 +159,7 @@ impl Outbox {
                 let mut state = self.state.lock();
                 let written = write(sink.get_ref(), &state.queue[state.sent..]);
                 state.sent += written;
-                if state.sent > KEPT.max(state.queue.len() / 2) {
+                if state.sent > COMPACTION_THRESHOLD.max(state.queue.len() / 2) {
                     // Remove the written bytes now, because the queue may never become empty. Each
                     // removal copies the remaining bytes to the front. Waiting until half of the
                     // queue is written keeps the total cost of these copies linear in the number of
@@ -173,11 +175,11 @@ impl Outbox {
                 // Allow direct writes again now that the queue is empty. Otherwise only data from
                 // the peer would reset this counter. Casts get no replies, so a sender that only
                 // casts could never write directly again.
-                state.unheard = 0;
+                state.direct_writes = 0;
                 state.sent = 0;
                 buffers::clear(&mut state.queue);
             }
-            self.left.notified().await;
+            self.work_available.notified().await;
         }
     }
 }

@@ -9,20 +9,20 @@ use std::time::{Duration, Instant};
 use peer_base::diag::reason::Reason;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::sort;
-use peer_base::util::timeouts::{self, Deadline, EXIT_REPORT};
+use peer_base::util::timeouts::{self, Deadline, EXIT_REPORT_TIMEOUT};
 use peer_node::api::value;
 use peer_node::diag::error::Exception;
 use peer_node::diag::panic::RemotePanic;
-use peer_node::protocol::wire::message::Refusal;
+use peer_node::protocol::wire::message::CallRefusal;
 use tokio::sync::{Notify, oneshot};
 
 /// Limits how many calls the timeline of a failed test shows. A call is recorded only if it starts
 /// at least this long after the previous recorded call.
-const BETWEEN_CALLS: Duration = Duration::from_micros(20);
+const MIN_RECORDING_INTERVAL: Duration = Duration::from_micros(20);
 
 /// The placeholder function name of the origin's internal queries to a node. Reports do not show
 /// these queries.
-pub(crate) const QUESTION: &str = "";
+pub(crate) const INTERNAL_QUERY: &str = "";
 
 pub(crate) enum CallAnswer {
     Reply(Vec<u8>),
@@ -32,7 +32,7 @@ pub(crate) enum CallAnswer {
         allow(dead_code, reason = "only Erlang raises exceptions")
     )]
     Raised(Box<Exception>),
-    Refused(Refusal, String),
+    Refused(CallRefusal, String),
     TimedOut,
     Down(Reason),
 }
@@ -40,7 +40,7 @@ pub(crate) enum CallAnswer {
 impl CallAnswer {
     /// Describes the failure that the node has reported, including an `Err` that the function has
     /// returned as its value.
-    pub(crate) fn failure(&self) -> Option<String> {
+    pub(crate) fn describe_failure(&self) -> Option<String> {
         match self {
             Self::Reply(payload) if value::is_err(payload) => {
                 Some(format!("it returned {}", value::describe(payload)))
@@ -54,12 +54,12 @@ impl CallAnswer {
 }
 
 /// An answer, and when the origin got it.
-pub(crate) struct Arrival {
+pub(crate) struct ReceivedAnswer {
     pub(crate) answer: CallAnswer,
     pub(crate) at: Instant,
 }
 
-impl Arrival {
+impl ReceivedAnswer {
     pub(crate) fn now(answer: CallAnswer) -> Self {
         Self {
             answer,
@@ -70,7 +70,7 @@ impl Arrival {
 
 /// Who gets the error of a call.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Caller {
+pub(crate) enum CallerKind {
     Test,
     /// An attempt of `eventually`, to which an error means "not yet". The time limit may cancel the
     /// attempt.
@@ -83,11 +83,11 @@ pub(crate) enum Caller {
 /// replies or exits, even if the caller has stopped waiting.
 #[derive(Default)]
 pub(crate) struct PendingCalls {
-    next: AtomicU64,
+    next_seq: AtomicU64,
     table: Mutex<CallTable>,
     /// Notified when a new call has an earlier deadline than the deadline that `expire` is
     /// currently waiting for.
-    earlier: Notify,
+    earlier_deadline: Notify,
     /// The last function whose result was an `Err`, and when the caller received that result.
     last_err: Mutex<Option<(Arc<str>, Instant)>>,
 }
@@ -96,22 +96,22 @@ pub(crate) struct PendingCalls {
 struct CallTable {
     pending: BTreeMap<u64, PendingCall>,
     closed: Option<Reason>,
-    armed: Option<Instant>,
+    next_deadline: Option<Instant>,
     /// The start time of the last call that was recorded in the history.
-    kept: Option<Instant>,
+    last_recorded_start: Option<Instant>,
 }
 
 pub(crate) struct PendingCall {
     pub(crate) name: CallName,
-    pub(crate) since: Instant,
-    made_by: Caller,
+    pub(crate) started_at: Instant,
+    made_by: CallerKind,
     /// The deadline, and the channel to the caller. `None` if the call has timed out or was
     /// dropped, although it still runs in the node.
-    caller: Option<(Deadline, oneshot::Sender<Arrival>)>,
+    caller: Option<(Deadline, oneshot::Sender<ReceivedAnswer>)>,
 }
 
 impl PendingCall {
-    fn until(&self) -> Option<Instant> {
+    fn deadline(&self) -> Option<Instant> {
         self.caller
             .as_ref()
             .and_then(|(deadline, _)| deadline.instant())
@@ -121,7 +121,7 @@ impl PendingCall {
     /// a failed test waits for it.
     fn postpone(&mut self, later: Deadline) {
         if let Some((deadline, _)) = &mut self.caller
-            && &*self.name.function != QUESTION
+            && &*self.name.function != INTERNAL_QUERY
             && deadline
                 .instant()
                 .is_some_and(|at| Some(at) < later.instant())
@@ -132,13 +132,13 @@ impl PendingCall {
 
     /// Sends `answer` to the caller. Returns it instead if the caller is the test, and has stopped
     /// waiting.
-    pub(crate) fn answer(&mut self, answer: CallAnswer) -> Option<Arrival> {
-        let arrival = Arrival::now(answer);
+    pub(crate) fn send_answer(&mut self, answer: CallAnswer) -> Option<ReceivedAnswer> {
+        let arrival = ReceivedAnswer::now(answer);
         let unheard = match self.caller.take() {
             Some((_, caller)) => caller.send(arrival).err(),
             None => Some(arrival),
         };
-        if self.made_by == Caller::Test {
+        if self.made_by == CallerKind::Test {
             unheard
         } else {
             None
@@ -149,13 +149,13 @@ impl PendingCall {
 #[derive(Clone)]
 pub(crate) struct CallInFlight {
     pub(crate) name: CallName,
-    pub(crate) time: Duration,
+    pub(crate) elapsed: Duration,
     pub(crate) has_caller: bool,
 }
 
 impl PendingCalls {
-    pub(crate) fn number(&self) -> u64 {
-        self.next.fetch_add(1, Ordering::Relaxed)
+    pub(crate) fn allocate_seq(&self) -> u64 {
+        self.next_seq.fetch_add(1, Ordering::Relaxed)
     }
 
     /// Returns the calls in flight. Calls whose caller is still waiting come first, and each group
@@ -164,15 +164,15 @@ impl PendingCalls {
         let now = Instant::now();
         let in_flight = |PendingCall {
                              name,
-                             since,
+                             started_at: since,
                              caller,
                              ..
                          }: &PendingCall| CallInFlight {
             name: name.clone(),
-            time: now.saturating_duration_since(*since),
+            elapsed: now.saturating_duration_since(*since),
             has_caller: caller.is_some(),
         };
-        let is_call = |call: &&PendingCall| &*call.name.function != QUESTION;
+        let is_call = |call: &&PendingCall| &*call.name.function != INTERNAL_QUERY;
         let mut calls: Vec<_> = self
             .table
             .lock()
@@ -182,7 +182,7 @@ impl PendingCalls {
             .map(in_flight)
             .collect();
         sort::by_key(&mut calls, |call| {
-            (!call.has_caller, std::cmp::Reverse(call.time))
+            (!call.has_caller, std::cmp::Reverse(call.elapsed))
         });
         calls
     }
@@ -191,46 +191,46 @@ impl PendingCalls {
         &self,
         seq: u64,
         name: CallName,
-        made_by: Caller,
+        made_by: CallerKind,
         deadline: Deadline,
-    ) -> oneshot::Receiver<Arrival> {
+    ) -> oneshot::Receiver<ReceivedAnswer> {
         let (caller, receiver) = oneshot::channel();
         let mut table = self.table.lock();
         if let Some(reason) = &table.closed {
             // The send cannot fail, because `receiver` is still alive.
-            let _ = caller.send(Arrival::now(CallAnswer::Down(reason.clone())));
+            let _ = caller.send(ReceivedAnswer::now(CallAnswer::Down(reason.clone())));
             return receiver;
         }
         table.pending.insert(
             seq,
             PendingCall {
                 name,
-                since: Instant::now(),
+                started_at: Instant::now(),
                 made_by,
                 caller: Some((deadline, caller)),
             },
         );
         if let Some(at) = deadline.instant()
-            && table.armed.is_none_or(|armed| at < armed)
+            && table.next_deadline.is_none_or(|armed| at < armed)
         {
-            table.armed = Some(at);
+            table.next_deadline = Some(at);
             drop(table);
-            self.earlier.notify_one();
+            self.earlier_deadline.notify_one();
         }
         receiver
     }
 
     /// Whether the call `seq` is an internal query of the origin, as opposed to a call by the user.
     #[cfg(feature = "erlang")]
-    pub(crate) fn is_question(&self, seq: u64) -> bool {
+    pub(crate) fn is_internal_query(&self, seq: u64) -> bool {
         self.table
             .lock()
             .pending
             .get(&seq)
-            .is_none_or(|call| &*call.name.function == QUESTION)
+            .is_none_or(|call| &*call.name.function == INTERNAL_QUERY)
     }
 
-    pub(crate) fn give_up(&self, seq: u64) {
+    pub(crate) fn stop_waiting(&self, seq: u64) {
         let caller = self
             .table
             .lock()
@@ -249,11 +249,11 @@ impl PendingCalls {
     pub(crate) fn remove(&self, seq: u64) -> Option<(PendingCall, bool)> {
         let mut table = self.table.lock();
         let pending = table.pending.remove(&seq)?;
-        let is_kept = table
-            .kept
-            .is_none_or(|kept| pending.since.saturating_duration_since(kept) >= BETWEEN_CALLS);
+        let is_kept = table.last_recorded_start.is_none_or(|kept| {
+            pending.started_at.saturating_duration_since(kept) >= MIN_RECORDING_INTERVAL
+        });
         if is_kept {
-            table.kept = Some(pending.since);
+            table.last_recorded_start = Some(pending.started_at);
         }
         Some((pending, is_kept))
     }
@@ -269,13 +269,13 @@ impl PendingCalls {
         let mut calls = Vec::new();
         for mut call in pending.into_values() {
             // Without a caller, no error is lost: the end of the node is judged by itself.
-            call.answer(CallAnswer::Down(reason.clone()));
-            calls.push((call.name.shown(), call.since));
+            call.send_answer(CallAnswer::Down(reason.clone()));
+            calls.push((call.name.display_name(), call.started_at));
         }
         calls
     }
 
-    pub(crate) fn returned_err(&self, function: Arc<str>) {
+    pub(crate) fn record_returned_err(&self, function: Arc<str>) {
         *self.last_err.lock() = Some((function, Instant::now()));
     }
 
@@ -289,14 +289,14 @@ impl PendingCalls {
     pub(crate) async fn expire(&self, is_exiting: impl Fn() -> bool) {
         let mut exit_reported_by = None;
         loop {
-            let armed = self.table.lock().armed;
+            let armed = self.table.lock().next_deadline;
             tokio::select! {
-                () = self.earlier.notified() => continue,
-                () = Deadline::at(armed).passed() => {}
+                () = self.earlier_deadline.notified() => continue,
+                () = Deadline::at(armed).wait() => {}
             }
             let now = timeouts::now();
-            exit_reported_by =
-                exit_reported_by.or_else(|| is_exiting().then(|| Deadline::after(EXIT_REPORT)));
+            exit_reported_by = exit_reported_by
+                .or_else(|| is_exiting().then(|| Deadline::after(EXIT_REPORT_TIMEOUT)));
             let mut table = self.table.lock();
             if let Some(later) = exit_reported_by {
                 table
@@ -304,18 +304,23 @@ impl PendingCalls {
                     .values_mut()
                     .for_each(|pending| pending.postpone(later));
             }
-            let is_late = |pending: &&mut PendingCall| pending.until().is_some_and(|at| at <= now);
+            let is_late =
+                |pending: &&mut PendingCall| pending.deadline().is_some_and(|at| at <= now);
             let late: Vec<_> = table
                 .pending
                 .values_mut()
                 .filter(is_late)
                 .filter_map(|pending| pending.caller.take())
                 .collect();
-            table.armed = table.pending.values().filter_map(PendingCall::until).min();
+            table.next_deadline = table
+                .pending
+                .values()
+                .filter_map(PendingCall::deadline)
+                .min();
             drop(table);
             for (_, caller) in late {
                 // The send fails if the `Call` future was dropped.
-                let _ = caller.send(Arrival::now(CallAnswer::TimedOut));
+                let _ = caller.send(ReceivedAnswer::now(CallAnswer::TimedOut));
             }
         }
     }
@@ -331,7 +336,7 @@ pub struct CallName {
 }
 
 impl CallName {
-    pub fn of(function: impl Into<Arc<str>>) -> Self {
+    pub fn new(function: impl Into<Arc<str>>) -> Self {
         Self {
             function: function.into(),
             rank: None,
@@ -339,7 +344,7 @@ impl CallName {
     }
 
     /// Returns the name as it is displayed. This allocates only for the call of a rank.
-    pub(crate) fn shown(&self) -> Arc<str> {
+    pub(crate) fn display_name(&self) -> Arc<str> {
         if self.rank.is_some() {
             self.to_string().into()
         } else {

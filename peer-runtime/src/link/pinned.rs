@@ -4,16 +4,16 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
-use peer_node::api::barrier::{BarrierOutcome, Members};
+use peer_node::api::barrier::{BarrierMembers, BarrierOutcome};
 use peer_node::api::codec::Encoding;
-use peer_node::api::mailbox::Target;
+use peer_node::api::mailbox::MessageTarget;
 use peer_node::protocol::wire::message::{
-    self, BootSpec, Connect, Function, Refusal, ToOrigin, ToPeer,
+    self, BootSpec, CallRefusal, ControlTransport, FunctionRef, ToOrigin, ToPeer,
 };
-use peer_node::protocol::wire::{MAGIC, PROTOCOL};
+use peer_node::protocol::wire::{MAGIC, PROTOCOL_VERSION};
 use serde::{Deserialize, Serialize};
 
-use super::first_edition;
+use super::legacy_protocol;
 
 fn frame(bytes: &[u8]) -> Vec<u8> {
     [&u32::try_from(bytes.len()).unwrap().to_be_bytes(), bytes].concat()
@@ -21,13 +21,13 @@ fn frame(bytes: &[u8]) -> Vec<u8> {
 
 #[track_caller]
 fn pin<'a, M: Serialize + Deserialize<'a> + PartialEq + Debug>(message: M, bytes: &'a [u8]) {
-    assert_eq!(message::small(&message), frame(bytes));
+    assert_eq!(message::to_frame(&message), frame(bytes));
     assert_eq!(message::decode::<M>(bytes).unwrap(), (message, &[][..]));
 }
 
 #[test]
 fn the_handshake_is_unchanged() {
-    assert_eq!((MAGIC, PROTOCOL), (b"\0\xffpeer-1\xfe\r\n\0", 1));
+    assert_eq!((MAGIC, PROTOCOL_VERSION), (b"\0\xffpeer-1\xfe\r\n\0", 1));
     let token = [7; 32];
     let spec = BootSpec {
         protocol: 1,
@@ -36,15 +36,15 @@ fn the_handshake_is_unchanged() {
         longnames: false,
         origin: "o".into(),
         token,
-        connect: Connect::Tcp {
+        transport: ControlTransport::Tcp {
             addresses: vec![([127, 0, 0, 1], 80).into()],
             heartbeat: true,
         },
         build: 2,
         frame_limit: 4096,
-        terminal: None,
-        input: false,
-        is_watched: true,
+        terminal_pid: None,
+        has_input: false,
+        announces_crashes: true,
         debug: false,
         directory: Some("/d".into()),
     };
@@ -56,11 +56,11 @@ fn the_handshake_is_unchanged() {
     .concat();
     let tail = b"\0\x01\0\x02/d";
     assert_eq!(
-        first_edition::boot_frame(&spec),
+        legacy_protocol::boot_frame(&spec),
         frame(&[&head[..], tail].concat())
     );
     pin(ToPeer::Boot(spec), &[&head[..], b"\x01", tail].concat());
-    pin(Connect::StandardIo, b"\0");
+    pin(ControlTransport::StandardIo, b"\0");
     let hello = ToOrigin::Hello {
         protocol: 1,
         token,
@@ -78,7 +78,7 @@ fn the_handshake_is_unchanged() {
 
 #[test]
 fn the_frames_to_a_node_are_unchanged() {
-    let function = Function::Named {
+    let function = FunctionRef::Named {
         module: "m",
         name: "n",
         signature: "s",
@@ -89,13 +89,13 @@ fn the_frames_to_a_node_are_unchanged() {
     );
     pin(
         ToPeer::Cast {
-            function: Function::Typed("t"),
+            function: FunctionRef::Typed("t"),
         },
         b"\x02\0\x01t",
     );
     pin(
         ToPeer::Message {
-            to: Target::Name("m".into()),
+            to: MessageTarget::Name("m".into()),
             type_name: "t",
             encoding: Encoding::MessagePack,
         },
@@ -119,7 +119,7 @@ fn the_frames_to_a_node_are_unchanged() {
         b"\x09\x01\0",
     );
     pin(ToPeer::Backtrace { seq: 1, panic: 2 }, b"\x0a\x01\x02");
-    pin(ToPeer::Places { seq: 1 }, b"\x0b\x01");
+    pin(ToPeer::AwaitLocations { seq: 1 }, b"\x0b\x01");
     pin(
         ToPeer::IsCaught {
             seq: 1,
@@ -127,13 +127,13 @@ fn the_frames_to_a_node_are_unchanged() {
         },
         b"\x0c\x01\x01l",
     );
-    pin(ToPeer::Seen, b"\x0d");
+    pin(ToPeer::CrashSeen, b"\x0d");
     pin(ToPeer::Stacks { seq: 1 }, b"\x0e\x01");
 }
 
 #[test]
 fn the_frames_from_a_node_are_unchanged() {
-    use Refusal::{BadArg, Codec, NotRun, Returned, TooLarge, Undef};
+    use CallRefusal::{BadArg, Codec, NotRun, Returned, TooLarge, Undef};
     pin(ToOrigin::Reply { seq: 9 }, b"\x02\x09");
     let Ok((ToOrigin::Panic { seq: 9, panic }, [])) =
         message::decode(b"\x03\x09\x01m\x01l\x01\x05")
@@ -141,7 +141,7 @@ fn the_frames_from_a_node_are_unchanged() {
         panic!()
     };
     assert_eq!((panic.message(), panic.location()), ("m", "l"));
-    let (seq, panic) = first_edition::panic(b"\x03\x09\x01m\x01l\x02bt").unwrap();
+    let (seq, panic) = legacy_protocol::decode_panic(b"\x03\x09\x01m\x01l\x02bt").unwrap();
     assert_eq!(
         (seq, panic.message(), panic.location(), panic.backtrace()),
         (9, "m", "l", "bt")
@@ -158,7 +158,7 @@ fn the_frames_from_a_node_are_unchanged() {
         [BadArg, TooLarge, Codec, NotRun, Returned],
         b"\x01\x02\x03\x04\x05",
     );
-    let to = Target::Address {
+    let to = MessageTarget::Address {
         home: 2,
         table: 3,
         name: "m".into(),
@@ -179,11 +179,11 @@ fn the_frames_from_a_node_are_unchanged() {
         ToOrigin::Arrive {
             id: 1,
             name: "n",
-            members: Members::Count(3),
+            members: BarrierMembers::Count(3),
             timeout: Duration::new(4, 5),
         },
         b"\x09\x01\x01n\x02\x03\x04\x05",
     );
-    pin([Members::All, Members::Nodes], b"\0\x01");
+    pin([BarrierMembers::All, BarrierMembers::Nodes], b"\0\x01");
     pin(ToOrigin::Withdraw { id: 1 }, b"\x0a\x01");
 }

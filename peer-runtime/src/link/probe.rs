@@ -14,38 +14,38 @@ pub(crate) struct LinkProbe {
     pings: u64,
     replies: u64,
     /// The value of `pings` after the last probe.
-    awaited: u64,
+    awaited_replies: u64,
 }
 
 impl LinkProbe {
-    pub(crate) fn console_closed(&mut self) {
+    pub(crate) fn on_console_closed(&mut self) {
         self.has_lost_console = true;
     }
 
     /// Records that no reply can come any more, because the connection has ended or the node has
     /// said goodbye.
-    pub(crate) fn ended(&mut self) {
+    pub(crate) fn on_connection_ended(&mut self) {
         self.has_ended = true;
     }
 
     /// Calls `send` if a probe is useful. `send` returns whether it has sent a ping.
     pub(crate) fn probe(&mut self, send: impl FnOnce() -> bool) {
         if self.has_lost_console && !self.has_ended && send() {
-            self.pinged();
-            self.awaited = self.pings;
+            self.on_ping_sent();
+            self.awaited_replies = self.pings;
         }
     }
 
-    pub(crate) fn pinged(&mut self) {
+    pub(crate) fn on_ping_sent(&mut self) {
         self.pings += 1;
     }
 
-    pub(crate) fn answered(&mut self) {
+    pub(crate) fn on_pong(&mut self) {
         self.replies += 1;
     }
 
-    pub(crate) fn is_in_doubt(&self) -> bool {
-        !self.has_ended && self.replies < self.awaited
+    pub(crate) fn is_awaiting_reply(&self) -> bool {
+        !self.has_ended && self.replies < self.awaited_replies
     }
 }
 
@@ -57,34 +57,34 @@ mod tests {
     fn a_node_without_a_console_is_asked_again_after_a_reply() {
         let mut link = LinkProbe::default();
         link.probe(|| panic!("the console is open"));
-        link.console_closed();
+        link.on_console_closed();
         for _ in 0..2 {
             link.probe(|| true);
-            assert!(link.is_in_doubt());
-            link.answered();
-            assert!(!link.is_in_doubt());
+            assert!(link.is_awaiting_reply());
+            link.on_pong();
+            assert!(!link.is_awaiting_reply());
         }
     }
 
     #[test]
     fn only_the_reply_to_the_last_probe_ends_the_doubt() {
         let mut link = LinkProbe::default();
-        link.pinged();
-        link.console_closed();
+        link.on_ping_sent();
+        link.on_console_closed();
         link.probe(|| true);
         link.probe(|| true);
-        link.pinged();
-        let doubts = [(); 3].map(|()| (link.answered(), link.is_in_doubt()).1);
+        link.on_ping_sent();
+        let doubts = [(); 3].map(|()| (link.on_pong(), link.is_awaiting_reply()).1);
         assert_eq!(doubts, [true, true, false]);
     }
 
     #[test]
     fn no_reply_is_awaited_after_the_end() {
         let mut link = LinkProbe::default();
-        link.console_closed();
+        link.on_console_closed();
         link.probe(|| true);
-        link.ended();
+        link.on_connection_ended();
         link.probe(|| panic!("no reply can come"));
-        assert!(!link.is_in_doubt());
+        assert!(!link.is_awaiting_reply());
     }
 }

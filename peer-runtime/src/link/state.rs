@@ -7,18 +7,18 @@ use std::sync::{OnceLock, Weak};
 use peer_base::util::mutex::Mutex;
 use peer_node::diag::panic::RemoteBacktrace;
 
-use super::handshake::Hello;
+use super::handshake::NodeHello;
 use super::outbox::Outbox;
 use super::pending_calls::PendingCalls;
 use super::probe::LinkProbe;
 use crate::os;
 
 #[derive(Default)]
-pub struct Link {
+pub struct ControlLink {
     pub(crate) frame_limit: usize,
     /// Whether the node speaks the [`first_edition`](crate::link::first_edition) of the protocol.
-    pub(crate) is_first_edition: bool,
-    pub(crate) hello: OnceLock<Hello>,
+    pub(crate) is_legacy_protocol: bool,
+    pub(crate) hello: OnceLock<NodeHello>,
     pub(crate) outbox: Outbox,
     pub(crate) calls: PendingCalls,
     /// Weak references to the backtraces of the node's panics that may still be fetched.
@@ -28,22 +28,22 @@ pub struct Link {
     pub(crate) probe: Mutex<LinkProbe>,
     /// The node's process id, if the node was started through a command prefix and is a local
     /// descendant of the prefix process. Cleared when the connection ends.
-    pub(crate) behind_prefix: Mutex<Option<u32>>,
+    pub(crate) pid_behind_prefix: Mutex<Option<u32>>,
 }
 
-impl Link {
+impl ControlLink {
     /// Returns the number that identifies the node's process in mailbox addresses. `None` until the
     /// node has sent its hello.
-    pub fn home(&self) -> Option<u128> {
+    pub fn home_id(&self) -> Option<u128> {
         self.hello.get().map(|hello| hello.home)
     }
 
     /// Whether any caller in the origin is waiting for the result of a remote call to this peer.
-    pub(crate) fn is_called(&self) -> bool {
+    pub(crate) fn has_waiting_caller(&self) -> bool {
         self.calls.in_flight().iter().any(|call| call.has_caller)
     }
 
-    pub(crate) fn same_build(&self) -> bool {
+    pub(crate) fn is_same_build(&self) -> bool {
         self.hello
             .get()
             .is_some_and(|hello| hello.build == os::build_id())

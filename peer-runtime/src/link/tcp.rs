@@ -5,47 +5,47 @@ use std::net::{IpAddr, Ipv4Addr, Shutdown, SocketAddr, TcpListener};
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
-use peer_base::util::timeouts::{ACCEPT_AGAIN, Deadline};
-use peer_node::protocol::link::reader::Reader;
-use peer_node::protocol::wire::frame::Stream;
+use peer_base::util::timeouts::{ACCEPT_RETRY_DELAY, Deadline};
+use peer_node::protocol::link::reader::AsyncFdReader;
+use peer_node::protocol::wire::frame::FrameStream;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use socket2::SockRef;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
-use super::handshake::{Authenticated, Hello};
-use super::unconfirmed::PendingHandshakes;
+use super::handshake::{AuthenticatedSocket, NodeHello};
+use super::pending_handshakes::PendingHandshakes;
 use crate::options::Connection;
 use crate::os;
 
 /// How long `accept` may keep failing while a connection is pending, before the origin gives up on
 /// the peer.
-const ACCEPT: Duration = Duration::from_secs(2);
+const ACCEPT_FAILURE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The listen backlog. It is large because a client that finds the backlog full retries only after
 /// a second.
-const QUEUE: i32 = 4096;
+const LISTEN_BACKLOG: i32 = 4096;
 
 /// A TCP port on which the origin waits for one peer.
 #[derive(Debug)]
-pub(crate) struct Listener {
+pub(crate) struct ControlListener {
     socket: AsyncFd<OwnedFd>,
     pub(crate) addresses: Vec<SocketAddr>,
     /// Whether a connection to this port can be half-open, and needs heartbeats. A loopback
     /// connection cannot.
-    pub(crate) heartbeat: bool,
+    pub(crate) needs_heartbeat: bool,
 }
 
 /// The peer's accepted connection, with the data that the peer has sent so far.
 #[derive(Debug)]
-pub(crate) struct Client {
-    pub(crate) reader: Reader,
+pub(crate) struct AcceptedConnection {
+    pub(crate) reader: AsyncFdReader,
     pub(crate) write: OwnedFd,
-    pub(crate) stream: Stream,
-    pub(crate) hello: Hello,
+    pub(crate) stream: FrameStream,
+    pub(crate) hello: NodeHello,
 }
 
-impl Listener {
+impl ControlListener {
     /// Listens on the port that `connection` specifies. Returns `None` if `connection` is not TCP.
     /// Must be called on the I/O thread.
     pub(crate) fn bind(connection: Connection) -> io::Result<Option<Self>> {
@@ -55,23 +55,27 @@ impl Listener {
             _ => return Ok(None),
         };
         let socket = TcpListener::bind(address)?;
-        SockRef::from(&socket).listen(QUEUE)?;
+        SockRef::from(&socket).listen(LISTEN_BACKLOG)?;
         socket.set_nonblocking(true)?;
         let local = socket.local_addr()?;
-        let addresses = reachable(local.ip())
+        let addresses = reachable_addresses(local.ip())
             .into_iter()
             .map(|ip| SocketAddr::new(ip, local.port()))
             .collect();
         Ok(Some(Self {
-            socket: os::watch(socket.into(), Interest::READABLE)?,
+            socket: os::register_async_fd(socket.into(), Interest::READABLE)?,
             addresses,
-            heartbeat: !local.ip().is_loopback(),
+            needs_heartbeat: !local.ip().is_loopback(),
         }))
     }
 
     /// Waits for a client that proves with `token` that it is the peer. Several handshakes run
     /// concurrently.
-    pub(crate) async fn accept(self, token: [u8; 32], limit: usize) -> Result<Client, AcceptError> {
+    pub(crate) async fn accept(
+        self,
+        token: [u8; 32],
+        limit: usize,
+    ) -> Result<AcceptedConnection, AcceptError> {
         let mut pending = PendingHandshakes::default();
         let mut pause = None;
         // The deadline for giving up. It is set while connections are pending but `accept` keeps
@@ -80,14 +84,14 @@ impl Listener {
         loop {
             let next = async {
                 if let Some(pause) = pause {
-                    Deadline::after(pause).passed().await;
+                    Deadline::after(pause).wait().await;
                 }
-                self.arrival().await
+                self.accept_socket().await
             };
             tokio::select! {
                 biased;
                 Some(ended) = pending.next() => if let Some(peer) = ended {
-                    return admit(peer, limit);
+                    return split_connection(peer, limit);
                 },
                 arrived = next, if !pending.is_full() => match arrived.and_then(|socket| pending.begin(socket, token)) {
                     Ok(()) => (failing, pause) = (None, None),
@@ -95,11 +99,11 @@ impl Listener {
                         // This process is most likely out of file descriptors. Pause before the
                         // next `accept`, so that other code in the process has time to close some
                         // descriptors.
-                        pause = Some(ACCEPT_AGAIN);
+                        pause = Some(ACCEPT_RETRY_DELAY);
                         // Count the failure only if a connection is pending. Without a free file
                         // descriptor, `accept` fails even if no client is waiting.
-                        failing = self.has_caller().then(|| failing.unwrap_or_else(|| Deadline::after(ACCEPT)));
-                        if failing.is_some_and(|until| until.left().is_zero()) {
+                        failing = self.has_pending_connection().then(|| failing.unwrap_or_else(|| Deadline::after(ACCEPT_FAILURE_TIMEOUT)));
+                        if failing.is_some_and(|until| until.remaining().is_zero()) {
                             return Err(AcceptError { error, _socket: None });
                         }
                     }
@@ -111,20 +115,20 @@ impl Listener {
     /// Waits for the first connection from the process `pid` or one of its descendants, and returns
     /// the read and write halves. Connections from other processes are refused.
     #[cfg(feature = "erlang")]
-    pub(crate) async fn accept_process(self, pid: u32) -> io::Result<(Reader, OwnedFd)> {
+    pub(crate) async fn accept_process(self, pid: u32) -> io::Result<(AsyncFdReader, OwnedFd)> {
         loop {
-            let socket = self.arrival().await?;
+            let socket = self.accept_socket().await?;
             if os::is_connected_to(&socket, pid)? {
                 // Disable Nagle's algorithm, or a second reply would wait 40 ms for the
                 // acknowledgement of the first.
                 SockRef::from(&socket).set_tcp_nodelay(true)?;
                 let write = socket.try_clone()?;
-                return Ok((Reader::new(socket)?, write));
+                return Ok((AsyncFdReader::new(socket)?, write));
             }
         }
     }
 
-    async fn arrival(&self) -> io::Result<OwnedFd> {
+    async fn accept_socket(&self) -> io::Result<OwnedFd> {
         loop {
             let mut ready = self.socket.readable().await?;
             if let Ok(accepted) = ready.try_io(|socket| SockRef::from(socket).accept()) {
@@ -135,7 +139,7 @@ impl Listener {
         }
     }
 
-    fn has_caller(&self) -> bool {
+    fn has_pending_connection(&self) -> bool {
         let mut polls = [PollFd::new(&self.socket, PollFlags::IN)];
         // If `poll` fails, assume that a connection is pending.
         !matches!(poll(&mut polls, Some(&Timespec::default())), Ok(0))
@@ -144,11 +148,11 @@ impl Listener {
 
 /// Returns the addresses at which a peer can reach a listener on `ip`. For a wildcard `ip`, the
 /// loopback addresses come last, because the peer may run on another machine.
-fn reachable(ip: IpAddr) -> Vec<IpAddr> {
+fn reachable_addresses(ip: IpAddr) -> Vec<IpAddr> {
     if !ip.is_unspecified() {
         return vec![ip];
     }
-    let same_family = os::addresses()
+    let same_family = os::local_addresses()
         .into_iter()
         .filter(|other| other.is_ipv4() == ip.is_ipv4());
     let (loopback, mut all): (Vec<_>, Vec<_>) = same_family.partition(IpAddr::is_loopback);
@@ -156,7 +160,7 @@ fn reachable(ip: IpAddr) -> Vec<IpAddr> {
     all
 }
 
-impl Drop for Listener {
+impl Drop for ControlListener {
     fn drop(&mut self) {
         // Shut the socket down instead of only closing it: a child process between fork and exec
         // holds a copy that would keep the port open.
@@ -174,8 +178,11 @@ pub(crate) struct AcceptError {
 
 /// Makes the reading and the writing end of the peer's connection, for frames of at most `limit`
 /// bytes.
-fn admit(peer: Authenticated, limit: usize) -> Result<Client, AcceptError> {
-    let Authenticated {
+fn split_connection(
+    peer: AuthenticatedSocket,
+    limit: usize,
+) -> Result<AcceptedConnection, AcceptError> {
+    let AuthenticatedSocket {
         socket,
         mut stream,
         hello,
@@ -183,9 +190,9 @@ fn admit(peer: Authenticated, limit: usize) -> Result<Client, AcceptError> {
     stream.set_limit(limit);
     let reader = SockRef::from(&socket)
         .set_tcp_nodelay(true)
-        .and_then(|()| Reader::new(socket.try_clone()?));
+        .and_then(|()| AsyncFdReader::new(socket.try_clone()?));
     match reader {
-        Ok(reader) => Ok(Client {
+        Ok(reader) => Ok(AcceptedConnection {
             reader,
             write: socket,
             stream,

@@ -4,29 +4,29 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::user::User;
+use super::user::UserSpec;
 
 /// If a program name, an argument or a directory contains a NUL byte, `Command` stores this
 /// placeholder instead.
-const HAD_NUL: &str = "<string-with-nul>";
+const NUL_PLACEHOLDER: &str = "<string-with-nul>";
 
 /// The settings of a `Command` that are visible only in its `Debug` output.
-pub(super) struct Hidden {
+pub(super) struct HiddenCommandSettings {
     pub(super) clears_env: bool,
     pub(super) pipes_input: bool,
-    pub(super) user: Option<User>,
-    pub(super) unsupported: Option<Unsupported>,
+    pub(super) user: Option<UserSpec>,
+    pub(super) unsupported: Option<UnsupportedCommandSetting>,
 }
 
 /// A setting of a `Command` that a peer cannot have.
 #[derive(Clone, Copy)]
-pub(crate) struct Unsupported {
+pub(crate) struct UnsupportedCommandSetting {
     pub(super) what: &'static str,
     pub(super) hint: &'static str,
 }
 
-impl Hidden {
-    pub(super) fn of(command: &Command) -> Self {
+impl HiddenCommandSettings {
+    pub(super) fn parse(command: &Command) -> Self {
         // The pretty `Debug` output has one line per field. Strings are quoted and escaped, so no
         // string can be mistaken for a field.
         let text = format!("{command:#?}");
@@ -43,7 +43,7 @@ impl Hidden {
         let words = command.get_args().chain([command.get_program()]);
         let has_nul = words
             .chain(command.get_current_dir().map(Path::as_os_str))
-            .any(|word| word == HAD_NUL);
+            .any(|word| word == NUL_PLACEHOLDER);
         let id = |field: &str| {
             after(&format!("{field}: Some("))?
                 .trim_end_matches(',')
@@ -79,17 +79,17 @@ impl Hidden {
         Self {
             clears_env: lines.contains(&"clear: true,"),
             pipes_input: after("stdin: Some(") == Some("MakePipe,"),
-            user: uid.or(gid).map(|_| User::OfCommand { uid, gid }),
-            unsupported: settings
-                .into_iter()
-                .find_map(|(is, what, hint)| is.then_some(Unsupported { what, hint })),
+            user: uid.or(gid).map(|_| UserSpec::FromCommand { uid, gid }),
+            unsupported: settings.into_iter().find_map(|(is, what, hint)| {
+                is.then_some(UnsupportedCommandSetting { what, hint })
+            }),
         }
     }
 }
 
 /// The program's path as seen from the origin's directory. A `Command` resolves a relative path
 /// against its own `current_dir`, so that directory is prepended.
-pub(super) fn program(command: &Command) -> PathBuf {
+pub(super) fn program_path(command: &Command) -> PathBuf {
     let program = Path::new(command.get_program());
     let is_path = program.as_os_str().as_encoded_bytes().contains(&b'/');
     command
@@ -99,7 +99,7 @@ pub(super) fn program(command: &Command) -> PathBuf {
 }
 
 /// The environment variables that `command` sets or removes.
-pub(super) fn variables(command: &Command) -> impl Iterator<Item = (OsString, Option<OsString>)> {
+pub(super) fn env_changes(command: &Command) -> impl Iterator<Item = (OsString, Option<OsString>)> {
     command
         .get_envs()
         .map(|(name, value)| (name.to_owned(), value.map(ToOwned::to_owned)))

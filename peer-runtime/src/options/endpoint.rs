@@ -46,7 +46,7 @@ impl Endpoint {
     /// Returns the host name of this endpoint: `n1`, `n2` and so on. Peers in the network can
     /// resolve the name, but the test cannot.
     pub fn host_name(&self) -> String {
-        peer_base::util::network_host::host_name(self.host())
+        peer_base::util::network_member::member_name(self.host())
     }
 
     /// The host number, which is the last byte of the IP address.

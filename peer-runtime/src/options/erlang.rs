@@ -6,8 +6,8 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use peer_base::text::sanitize;
-use peer_node::diag::error::{Error, ErrorKind, Operation};
-use peer_node::distribution::{Member, Node};
+use peer_node::diag::error::{Error, ErrorKind, FailedOperation};
+use peer_node::distribution::{LocalNodeHandle, Node};
 
 /// The options of a peer that is an Erlang or Elixir node. Needs the feature `erlang`, and an
 /// installation of OTP 25 or later.
@@ -90,7 +90,7 @@ use peer_node::distribution::{Member, Node};
 #[derive(Clone, Default, PartialEq, Eq)]
 #[must_use = "options do nothing until a peer starts with them"]
 pub struct Erlang {
-    pub(crate) cluster: Option<Member>,
+    pub(crate) cluster: Option<LocalNodeHandle>,
     pub(crate) cookie: Option<String>,
     pub(crate) is_distributed: bool,
     pub(crate) install: Option<PathBuf>,
@@ -291,7 +291,7 @@ impl Erlang {
     }
 
     /// Uses the first installation in `PATH` that has this release of OTP.
-    pub(super) fn select(&mut self, release: &str) -> Result<(), Error> {
+    pub(super) fn select_otp_release(&mut self, release: &str) -> Result<(), Error> {
         let refuse = |problem| Err(Error::option("release", format!("{release:?}"), problem));
         if release.parse::<u8>().is_err() {
             return refuse("write a major release of OTP, such as \"27\"");
@@ -307,10 +307,10 @@ impl Erlang {
             }
             None => {}
         }
-        let found = installations().into_iter().find(has_release);
+        let found = installations_in_path().into_iter().find(has_release);
         self.install = Some(found.ok_or_else(|| {
             let what = format!("OTP {release} is not available: no `erl` in PATH has this release");
-            Error::new(ErrorKind::NotAvailable, Operation::Start, what)
+            Error::new(ErrorKind::NotAvailable, FailedOperation::Start, what)
                 .hint("add the `bin` directory of that release to the end of PATH")
         })?);
         Ok(())
@@ -319,7 +319,7 @@ impl Erlang {
 
 /// The root directories of all Erlang installations that are reachable through `PATH`, either by
 /// their `bin/erl` or through the shims of asdf or mise.
-fn installations() -> Vec<PathBuf> {
+fn installations_in_path() -> Vec<PathBuf> {
     let mut roots = Vec::new();
     for directory in std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()) {
         if directory.ends_with("shims") {

@@ -14,7 +14,7 @@ use peer_base::util::setting;
 
 /// The environment variable that sets the default for [`Host::timeout`].
 #[cfg(hosts)]
-const TIMEOUT: &str = "PEER_HOST_TIMEOUT";
+const TIMEOUT_VARIABLE: &str = "PEER_HOST_TIMEOUT";
 
 /// A host on which a peer runs instead of this machine: an `ssh` server, a container, or a batch
 /// job. Needs the feature `hosts`.
@@ -366,7 +366,7 @@ impl Host {
     /// Returns a copy of this host with the extra arguments and the time-out of `placed`. Used when
     /// this host, an entry of `PEER_PLACEMENT`, replaces the placeholder `Host::placed()`. `placed`
     /// is that placeholder.
-    pub(crate) fn in_place_of(&self, placed: &Self) -> Self {
+    pub(crate) fn with_settings_of(&self, placed: &Self) -> Self {
         Self {
             timeout: placed.timeout,
             ..self.clone()
@@ -375,7 +375,7 @@ impl Host {
     }
 
     /// The program that connects to the host.
-    pub(crate) fn program(&self) -> &OsStr {
+    pub(crate) fn launcher_program(&self) -> &OsStr {
         match &self.launcher {
             Launcher::Here | Launcher::Placed => OsStr::new(""),
             Launcher::Ssh(_) => OsStr::new("ssh"),
@@ -394,14 +394,15 @@ impl Host {
 // These methods are needed only by the code that connects to other hosts.
 #[cfg(hosts)]
 impl Host {
-    pub(crate) fn timeout_of_variable() -> Result<Option<Duration>, String> {
-        setting::variable(TIMEOUT, setting::duration).map_err(|error| error.to_string())
+    pub(crate) fn timeout_from_env() -> Result<Option<Duration>, String> {
+        setting::parse_variable(TIMEOUT_VARIABLE, setting::parse_duration)
+            .map_err(|error| error.to_string())
     }
 
     /// The time-out that the user has set, directly or with `PEER_HOST_TIMEOUT`. An invalid value
     /// of the variable is ignored here, because the start has already rejected it.
-    pub(crate) fn chosen_timeout(&self) -> Option<Duration> {
-        self.timeout.or_else(|| Self::timeout_of_variable().ok()?)
+    pub(crate) fn configured_timeout(&self) -> Option<Duration> {
+        self.timeout.or_else(|| Self::timeout_from_env().ok()?)
     }
 
     /// Whether each peer has a host of its own.
@@ -415,13 +416,13 @@ impl Host {
 
 /// Parses a host list such as `ssh:db1,db2`. An entry without a kind prefix inherits the kind of
 /// the previous entry.
-pub(crate) fn hosts(list: &str) -> Result<Vec<Host>, InvalidHost> {
+pub(crate) fn parse_host_list(list: &str) -> Result<Vec<Host>, InvalidHost> {
     let mut kind = "";
     let mut hosts = Vec::new();
     for item in list.split(',').map(str::trim) {
         let (of, name) = match item.split_once(':') {
-            Some((of, name)) if is_kind(of) => (of, name),
-            None if is_kind(item) => (item, ""),
+            Some((of, name)) if is_host_kind(of) => (of, name),
+            None if is_host_kind(item) => (item, ""),
             _ => (kind, item),
         };
         hosts.push(format!("{of}:{name}").parse()?);
@@ -430,7 +431,7 @@ pub(crate) fn hosts(list: &str) -> Result<Vec<Host>, InvalidHost> {
     Ok(hosts)
 }
 
-fn is_kind(word: &str) -> bool {
+fn is_host_kind(word: &str) -> bool {
     ["here", "ssh", "docker", "podman", "srun", "kubectl"]
         .iter()
         .any(|kind| kind.eq_ignore_ascii_case(word.trim()))

@@ -18,7 +18,7 @@ pub(crate) struct HostAddress {
 
 /// Returns the peer's IP address if its options determine it. That is the case if the option `env`
 /// sets or removes `PEER_IP`, or if the peer is in a test network.
-pub(crate) fn of_peer(options: &StartOptions) -> Result<Option<IpAddr>, Error> {
+pub(crate) fn from_options(options: &StartOptions) -> Result<Option<IpAddr>, Error> {
     let value = options
         .env
         .iter()

@@ -14,8 +14,8 @@ use super::values::Exec;
 mod check;
 mod url;
 
-pub(crate) use check::Check;
-pub(crate) use url::{HttpRequest, Server, Url};
+pub(crate) use check::ReadyCheck;
+pub(crate) use url::{HttpRequest, ReadyUrl, UrlHost};
 
 /// The condition under which a [`program`](crate::StartOptions::program) counts as started.
 ///
@@ -80,8 +80,8 @@ pub(crate) enum ReadyCondition {
     Unix(PathBuf),
     /// The URL and the expected status. If no status is given, any status from 200 to 299 is
     /// accepted.
-    Http(Url, Option<u16>),
-    Check(Check),
+    Http(ReadyUrl, Option<u16>),
+    Check(ReadyCheck),
 }
 
 #[expect(
@@ -206,7 +206,7 @@ impl Ready {
     /// # Ok(()) }
     /// ```
     pub fn Http(url: impl AsRef<str>) -> Self {
-        Self(ReadyCondition::Http(Url::new(url.as_ref()), None))
+        Self(ReadyCondition::Http(ReadyUrl::new(url.as_ref()), None))
     }
 
     /// Like [`Http`](Self::Http), but the response must have exactly this status.
@@ -216,7 +216,10 @@ impl Ready {
     /// assert_eq!(ready.to_string(), r#"HttpStatus("localhost:9200", 401)"#);
     /// ```
     pub fn HttpStatus(url: impl AsRef<str>, status: u16) -> Self {
-        Self(ReadyCondition::Http(Url::new(url.as_ref()), Some(status)))
+        Self(ReadyCondition::Http(
+            ReadyUrl::new(url.as_ref()),
+            Some(status),
+        ))
     }
 
     /// Ready when this async closure returns `true`, `Some` or `Ok`, by the rules of
@@ -254,9 +257,10 @@ impl Ready {
     /// ```
     #[track_caller]
     pub fn Check<L: Look + 'static>(check: impl AsyncFn() -> L + Send + Sync + 'static) -> Self {
-        Self(ReadyCondition::Check(Check::new(false, async move |_| {
-            check().await
-        })))
+        Self(ReadyCondition::Check(ReadyCheck::new(
+            false,
+            async move |_| check().await,
+        )))
     }
 
     /// Like [`Check`](Self::Check), but the closure receives [`Peer::ip`](crate::Peer::ip). Use
@@ -275,21 +279,21 @@ impl Ready {
     pub fn CheckIp<L: Look + 'static>(
         check: impl AsyncFn(IpAddr) -> L + Send + Sync + 'static,
     ) -> Self {
-        Self(ReadyCondition::Check(Check::new(true, check)))
+        Self(ReadyCondition::Check(ReadyCheck::new(true, check)))
     }
 }
 
 impl ReadyCondition {
     /// Whether this condition refers to the origin's machine, and so cannot be used for a peer on
     /// another host.
-    pub(super) fn is_local(&self) -> bool {
+    pub(super) fn needs_this_machine(&self) -> bool {
         // 127.0.0.1 is an exception: for a peer on another host, the check uses the peer's address
         // instead.
         let is_local = |ip: IpAddr| ip.is_loopback() && ip != Ipv4Addr::LOCALHOST;
         match self {
             Self::Tcp(at) => is_local(at.ip()),
             Self::Http(url, _) => {
-                matches!(url.request, Ok(HttpRequest { server: Server::Ip(ip), .. }) if is_local(ip))
+                matches!(url.request, Ok(HttpRequest { host: UrlHost::Ip(ip), .. }) if is_local(ip))
             }
             Self::File(_) | Self::Unix(_) => true,
             Self::Spawned | Self::Line(_) | Self::Probe(_) | Self::Check(_) => false,
@@ -310,7 +314,7 @@ impl ReadyCondition {
             Self::File(path) | Self::Unix(path) if path.as_os_str().is_empty() => {
                 Some("the path is empty")
             }
-            Self::Unix(path) if abstract_name(path).is_some() => {
+            Self::Unix(path) if abstract_socket_name(path).is_some() => {
                 (!cfg!(target_os = "linux")).then_some("only Linux has abstract sockets")
             }
             Self::File(path) | Self::Unix(path) if path.as_os_str().as_bytes().contains(&0) => {
@@ -325,7 +329,7 @@ impl ReadyCondition {
 }
 
 /// The name of the abstract socket that `path` denotes, if `path` starts with `@` or a NUL byte.
-pub(crate) fn abstract_name(path: &Path) -> Option<&OsStr> {
+pub(crate) fn abstract_socket_name(path: &Path) -> Option<&OsStr> {
     let [b'@' | 0, name @ ..] = path.as_os_str().as_bytes() else {
         return None;
     };

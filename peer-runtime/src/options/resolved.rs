@@ -5,12 +5,12 @@ use std::path::PathBuf;
 
 use peer_node::diag::error::Error;
 
-use super::user::Account;
+use super::user::UserAccount;
 use super::{Connection, Endpoint, EnvValue, Erlang, Exec, Host, StartOptions};
 
 /// The options in effect. Read an option from `given` only if this type has no field for it.
 #[derive(Debug, Default)]
-pub struct Resolved {
+pub struct ResolvedOptions {
     /// The user's options, plus the name, host and endpoint that were assigned to the peer. A start
     /// with these options creates the same peer again.
     pub(crate) given: StartOptions,
@@ -31,16 +31,16 @@ pub struct Resolved {
     /// The directory of `own_tmp`.
     pub(crate) tmp_dir: Option<PathBuf>,
     /// `None` for the user of this process.
-    pub(crate) account: Option<Account>,
+    pub(crate) account: Option<UserAccount>,
     /// Unique among the peers of this process, and kept across restarts.
     pub(crate) serial: u64,
 }
 
-impl Resolved {
+impl ResolvedOptions {
     /// `completed` is `written` with the implied options, a name, a host and an endpoint, and must
     /// be valid.
     pub(crate) fn new(written: StartOptions, completed: StartOptions) -> Result<Self, Error> {
-        let account = account(&completed)?;
+        let account = resolve_account(&completed)?;
         let StartOptions {
             name,
             network,
@@ -53,7 +53,7 @@ impl Resolved {
             ..
         } = completed;
         if let (Some(erlang), Some(release)) = (&mut erlang, &written.release) {
-            erlang.select(release)?;
+            erlang.select_otp_release(release)?;
         }
         if on.is_some() {
             // All traffic goes through the connection to the host, so the option `connection` does
@@ -89,7 +89,7 @@ impl Resolved {
     }
 
     /// The options as the user has written them, without the name.
-    pub(crate) fn written(&self) -> StartOptions {
+    pub(crate) fn as_written(&self) -> StartOptions {
         let network = self.given.network.filter(|_| self.has_written_network);
         StartOptions {
             name: None,
@@ -130,23 +130,23 @@ impl Resolved {
     }
 
     /// The ids of the peer, if they differ from those of this process.
-    pub(crate) fn credentials(&self) -> Option<&crate::os::Credentials> {
+    pub(crate) fn credentials(&self) -> Option<&crate::os::UserCredentials> {
         self.account.as_ref().map(|account| &account.credentials)
     }
 }
 
 /// Looks up the option `user`, and checks that this process can manage such a peer.
-fn account(options: &StartOptions) -> Result<Option<Account>, Error> {
+fn resolve_account(options: &StartOptions) -> Result<Option<UserAccount>, Error> {
     let Some(user) = &options.user else {
         return Ok(None);
     };
-    let account = user.account()?;
+    let account = user.look_up_account()?;
     if account.is_some() && options.clock {
-        user.require("SYS_PTRACE", "with `clock`, it")?;
+        user.require_capability("SYS_PTRACE", "with `clock`, it")?;
     }
     if account.is_some() && options.endpoint().is_some() {
         let hint = "remove `user`: in a network, a peer does not run as root";
-        user.require("SYS_ADMIN", "with `network`, it")
+        user.require_capability("SYS_ADMIN", "with `network`, it")
             .map_err(|error| error.hint(hint))?;
     }
     Ok(account)
@@ -165,9 +165,9 @@ mod tests {
             .on(Host::ssh("db1"))
             .own_dir(true)
             .network(None);
-        let resolved = Resolved::new(written, completed).unwrap();
+        let resolved = ResolvedOptions::new(written, completed).unwrap();
         assert!(resolved.own_dir && resolved.connection == Connection::StandardIo);
-        assert_eq!(resolved.written().to_string(), "{ connection: Tcp(0) }");
+        assert_eq!(resolved.as_written().to_string(), "{ connection: Tcp(0) }");
         assert_eq!(
             resolved.given.to_string(),
             r#"{ name: "db", on: ssh:db1, network: None, connection: Tcp(0) }"#

@@ -8,22 +8,25 @@ use std::fmt::Debug;
 use peer_node::api::ip;
 use peer_node::diag::error::{Error, ErrorKind};
 
-use super::resolved::Resolved;
+use super::resolved::ResolvedOptions;
 use super::{Host, Launcher, StartOptions, peer_ip};
 
 /// Returns the options for a restart: `new`, plus the peer's original values of the options that
 /// persist across restarts.
-pub(crate) fn inherit(mut new: StartOptions, old: &Resolved) -> Result<StartOptions, Error> {
-    let given = old.written();
+pub(crate) fn inherit_options(
+    mut new: StartOptions,
+    old: &ResolvedOptions,
+) -> Result<StartOptions, Error> {
+    let given = old.as_written();
     let now = &mut StartOptions {
         on: old.on.clone(),
         ..old.given.clone()
     };
-    now.imply();
+    now.enable_implied_options();
     inherit_program(&mut new, &given);
-    same("name", new.name.as_ref(), now.name.as_ref())?;
-    same("host", new.host.as_ref(), now.host.as_ref())?;
-    same(
+    require_unchanged("name", new.name.as_ref(), now.name.as_ref())?;
+    require_unchanged("host", new.host.as_ref(), now.host.as_ref())?;
+    require_unchanged(
         "longnames",
         new.longnames,
         now.longnames.or(Some(
@@ -32,7 +35,11 @@ pub(crate) fn inherit(mut new: StartOptions, old: &Resolved) -> Result<StartOpti
     )?;
     let address = |options: &StartOptions| options.endpoint().map(|endpoint| endpoint.ip());
     if new.network.is_some() && new.endpoint() != now.endpoint() {
-        return Err(refusal("network", &address(&new), address(now)));
+        return Err(changed_option_error(
+            "network",
+            &address(&new),
+            address(now),
+        ));
     }
     let is_here = |host: &Host| host.launcher == Launcher::Here && now.on.is_none();
     if let Some(host) = new
@@ -40,7 +47,7 @@ pub(crate) fn inherit(mut new: StartOptions, old: &Resolved) -> Result<StartOpti
         .as_ref()
         .filter(|host| new.on != given.on && new.on != now.on && !is_here(host))
     {
-        return Err(refusal(
+        return Err(changed_option_error(
             "on",
             &host.to_string(),
             now.on.as_ref().map(Host::to_string),
@@ -58,23 +65,23 @@ pub(crate) fn inherit(mut new: StartOptions, old: &Resolved) -> Result<StartOpti
         .current_dir
         .clone()
         .map(|path| absolute(path.clone()).unwrap_or(path));
-    same(
+    require_unchanged(
         "current_dir",
         directory.as_ref(),
         given.current_dir.as_ref(),
     )?;
-    same("user", new.user.as_ref(), now.user.as_ref())?;
-    same("clock_at", new.clock_at, now.clock_at)?;
-    same_switches(&new, now)?;
+    require_unchanged("user", new.user.as_ref(), now.user.as_ref())?;
+    require_unchanged("clock_at", new.clock_at, now.clock_at)?;
+    require_same_switches(&new, now)?;
     let mut ports = given.ports.clone();
     for (name, port) in std::mem::take(&mut new.ports.0) {
         match ports.0.iter().find(|(known, _)| *known == name) {
-            Some(known) => same("ports", Some(&(name, port)), Some(known))?,
+            Some(known) => require_unchanged("ports", Some(&(name, port)), Some(known))?,
             None => ports.0.push((name, port)),
         }
     }
     match new.env.iter().any(|(name, _)| name == ip::VARIABLE) {
-        true => same_address(&new, now)?,
+        true => require_same_address(&new, now)?,
         false => new.env.extend(
             given
                 .env
@@ -121,9 +128,9 @@ fn inherit_program(new: &mut StartOptions, given: &StartOptions) {
     }
 }
 
-fn same_switches(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
+fn require_same_switches(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
     let mut implied = new.clone();
-    implied.imply();
+    implied.enable_implied_options();
     let switches = [
         ("fillable", implied.fillable, now.fillable),
         (
@@ -137,7 +144,7 @@ fn same_switches(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
         ("own_tmp", implied.own_tmp, now.own_tmp),
     ];
     switches.into_iter().try_for_each(|(option, is_on, now)| {
-        same(
+        require_unchanged(
             option,
             (is_on || new.turned_off.contains(&option)).then_some(is_on),
             Some(now),
@@ -145,34 +152,38 @@ fn same_switches(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
     })
 }
 
-fn same_address(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
-    if peer_ip::of_peer(new)? == peer_ip::of_peer(now)? {
+fn require_same_address(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
+    if peer_ip::from_options(new)? == peer_ip::from_options(now)? {
         return Ok(());
     }
-    Err(cannot_change(
+    Err(cannot_change_error(
         "env",
         ip::VARIABLE,
         "a restart cannot change the address of the peer",
     ))
 }
 
-fn same<T: PartialEq + Debug>(option: &str, new: Option<T>, now: Option<T>) -> Result<(), Error> {
+fn require_unchanged<T: PartialEq + Debug>(
+    option: &str,
+    new: Option<T>,
+    now: Option<T>,
+) -> Result<(), Error> {
     match new {
-        Some(new) if Some(&new) != now.as_ref() => Err(refusal(option, &new, now)),
+        Some(new) if Some(&new) != now.as_ref() => Err(changed_option_error(option, &new, now)),
         _ => Ok(()),
     }
 }
 
-fn refusal(option: &str, new: &dyn Debug, now: Option<impl Debug>) -> Error {
+fn changed_option_error(option: &str, new: &dyn Debug, now: Option<impl Debug>) -> Error {
     let now = now.map_or_else(|| "none".to_owned(), |now| format!("`{now:?}`"));
-    cannot_change(
+    cannot_change_error(
         option,
         &format!("{new:?}"),
         &format!("a restart cannot change this option; its current value is {now}"),
     )
 }
 
-pub(crate) fn cannot_change(option: &str, value: &str, problem: &str) -> Error {
+pub(crate) fn cannot_change_error(option: &str, value: &str, problem: &str) -> Error {
     Error::new(
         ErrorKind::BadOption,
         "restart",

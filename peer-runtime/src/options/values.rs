@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use peer_base::util::timeouts::display;
+use peer_base::util::timeouts::format_duration;
 use serde::{Deserialize, Serialize};
 
 /// The control connection between origin and peer. When it closes, the peer ends.
@@ -237,9 +237,11 @@ impl fmt::Display for Shutdown {
         match self {
             Self::Close => f.write_str("Close"),
             Self::Halt => f.write_str("Halt"),
-            Self::HaltWithin(within) => write!(f, "HaltWithin({})", display(*within)),
-            Self::Graceful(within) => write!(f, "Graceful({})", display(*within)),
-            Self::Signal(signal, within) => write!(f, "Signal({signal:?}, {})", display(*within)),
+            Self::HaltWithin(within) => write!(f, "HaltWithin({})", format_duration(*within)),
+            Self::Graceful(within) => write!(f, "Graceful({})", format_duration(*within)),
+            Self::Signal(signal, within) => {
+                write!(f, "Signal({signal:?}, {})", format_duration(*within))
+            }
         }
     }
 }

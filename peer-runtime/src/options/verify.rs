@@ -5,20 +5,20 @@ use std::fmt::Display;
 use std::os::unix::ffi::OsStrExt;
 use std::time::Duration;
 
-use peer_base::util::timeouts::display;
+use peer_base::util::timeouts::format_duration;
 use peer_base::util::{name, setting};
 use peer_node::diag::error::Error;
 
 use super::{Connection, EnvValue, Exec, Input, ReadyCondition, Shutdown, StartOptions};
 
 /// The minimum time-out that a shutdown policy accepts, as in OTP.
-const SHORTEST_SHUTDOWN: Duration = Duration::from_secs(1);
+const MIN_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The valid range of `frame_limit`. The minimum leaves room for the protocol's own messages. The
 /// maximum is the largest value of the four-byte length prefix.
 const FRAME_LIMITS: std::ops::RangeInclusive<usize> = 4096..=u32::MAX as usize;
 
-const NUL: &str = "it contains a NUL byte";
+const CONTAINS_NUL: &str = "it contains a NUL byte";
 
 fn refuse(option: &str, value: impl Display, problem: impl Display) -> Result<(), Error> {
     Err(Error::option(option, value, problem))
@@ -34,12 +34,12 @@ impl StartOptions {
         if let Some((name, problem)) = self
             .name
             .as_ref()
-            .and_then(|name| Some((name, name::problem(name)?)))
+            .and_then(|name| Some((name, name::invalid_reason(name)?)))
         {
             return refuse("name", format!("{name:?}"), problem);
         }
         self.verify_command()?;
-        self.verify_host()?;
+        self.verify_host_name()?;
         if let Some((exec, problem)) = self
             .exec
             .as_ref()
@@ -59,12 +59,12 @@ impl StartOptions {
             );
         }
         self.verify_erlang()?;
-        self.verify_devices()?;
-        self.verify_surroundings()?;
+        self.verify_clock_and_disk()?;
+        self.verify_tmp_and_user()?;
         self.verify_launcher()?;
         self.verify_program()?;
         self.verify_ready()?;
-        self.verify_directory()?;
+        self.verify_current_dir()?;
         if !self.files.is_empty() && !self.own_dir {
             return refuse(
                 "files",
@@ -73,7 +73,7 @@ impl StartOptions {
             );
         }
         if let Some(arg) = self.args.iter().find(|arg| has_nul(arg)) {
-            return refuse("args", format!("{arg:?}"), NUL);
+            return refuse("args", format!("{arg:?}"), CONTAINS_NUL);
         }
         for (key, value) in &self.env {
             if key.is_empty() || has_nul(key) || key.as_bytes().contains(&b'=') {
@@ -88,11 +88,11 @@ impl StartOptions {
         if let Shutdown::HaltWithin(within)
         | Shutdown::Graceful(within)
         | Shutdown::Signal(_, within) = self.shutdown
-            && within < SHORTEST_SHUTDOWN
+            && within < MIN_SHUTDOWN_TIMEOUT
         {
             let problem = format!(
                 "the time limit must be at least {}, or peer::UNLIMITED",
-                display(SHORTEST_SHUTDOWN)
+                format_duration(MIN_SHUTDOWN_TIMEOUT)
             );
             return refuse("shutdown", self.shutdown, problem);
         }
@@ -104,7 +104,11 @@ impl StartOptions {
                     "a node on another host cannot use this terminal",
                 );
             }
-            if let Some(ready) = self.ready.as_ref().filter(|ready| ready.0.is_local()) {
+            if let Some(ready) = self
+                .ready
+                .as_ref()
+                .filter(|ready| ready.0.needs_this_machine())
+            {
                 let problem = format!("it checks this machine, not host `{host}`");
                 return Err(Error::option("ready", ready, problem)
                     .hint("use `Ready::Line`, or a `Ready::Probe`, which runs there"));
@@ -135,7 +139,7 @@ impl StartOptions {
     }
 
     /// Turns on the options that other options imply.
-    pub(crate) fn imply(&mut self) {
+    pub(crate) fn enable_implied_options(&mut self) {
         self.disk |= self.fillable || self.incremental_syncs;
         self.own_dir |= self.disk;
         self.clock |= self.clock_at.is_some();
@@ -239,7 +243,7 @@ impl StartOptions {
     }
 
     /// Validates `own_tmp` and `user`.
-    fn verify_surroundings(&self) -> Result<(), Error> {
+    fn verify_tmp_and_user(&self) -> Result<(), Error> {
         let is_elsewhere = || {
             self.on.is_some()
                 || self
@@ -266,15 +270,15 @@ impl StartOptions {
             );
         }
         match &self.user {
-            Some(user) if is_elsewhere() => Err(user.refusal(only_here)),
+            Some(user) if is_elsewhere() => Err(user.option_error(only_here)),
             Some(user) if self.is_erlang() => {
-                Err(user.refusal("it cannot be combined with `erlang`"))
+                Err(user.option_error("it cannot be combined with `erlang`"))
             }
             _ => Ok(()),
         }
     }
 
-    fn verify_devices(&self) -> Result<(), Error> {
+    fn verify_clock_and_disk(&self) -> Result<(), Error> {
         let is_elsewhere = || {
             self.on.is_some()
                 || self
@@ -308,7 +312,7 @@ impl StartOptions {
         Ok(())
     }
 
-    fn verify_directory(&self) -> Result<(), Error> {
+    fn verify_current_dir(&self) -> Result<(), Error> {
         let Some(dir) = &self.current_dir else {
             return Ok(());
         };
@@ -322,7 +326,7 @@ impl StartOptions {
             );
         }
         if has_nul(dir.as_os_str()) {
-            return refuse("current_dir", value, NUL);
+            return refuse("current_dir", value, CONTAINS_NUL);
         }
         if self.on.is_some() {
             return Ok(()); // A missing directory is detected on the host.
@@ -403,17 +407,17 @@ impl StartOptions {
         problem.map_or(Ok(()), |problem| refuse("ready", ready, problem))
     }
 
-    fn verify_host(&self) -> Result<(), Error> {
+    fn verify_host_name(&self) -> Result<(), Error> {
         let Some(host) = &self.host else {
             if self.longnames == Some(true)
                 && self.exec.is_none()
                 && !self.is_erlang()
-                && !name::full_host().contains('.')
+                && !name::full_host_name().contains('.')
             {
                 let problem = format!(
                     "this machine's name `{}` has no domain; set the option `host` to a name with \
                      a domain",
-                    name::full_host()
+                    name::full_host_name()
                 );
                 return refuse("longnames", true, problem);
             }
@@ -423,7 +427,7 @@ impl StartOptions {
             _ if host.contains('@') => {
                 Some("it contains `@`; set the part before the `@` with the option `name`")
             }
-            _ if name::problem(host).is_some() => name::problem(host),
+            _ if name::invalid_reason(host).is_some() => name::invalid_reason(host),
             (Some(true), false) => {
                 Some("a long name needs a domain in its host part, such as \"db1.test\"")
             }

@@ -56,17 +56,17 @@ mod tests {
 
     #[test]
     fn the_callers_show_a_drop() {
-        use peer_base::diag::libraries::language::DROPS;
+        use peer_base::diag::libraries::language::DROP_SYMBOLS;
         struct Guard<'a>(&'a mut bool);
         impl Drop for Guard<'_> {
             #[inline(never)]
             fn drop(&mut self) {
-                *self.0 = super::name_contains(&super::callers(), DROPS);
+                *self.0 = super::name_contains(&super::callers(), DROP_SYMBOLS);
             }
         }
         let mut is_in_drop = false;
         drop(Guard(&mut is_in_drop));
-        assert!(is_in_drop && !super::name_contains(&super::callers(), DROPS));
+        assert!(is_in_drop && !super::name_contains(&super::callers(), DROP_SYMBOLS));
     }
 
     struct Apart<'a>(&'a mut bool);
@@ -77,7 +77,10 @@ mod tests {
         impl Drop for super::Apart<'_> {
             #[inline(never)]
             fn drop(&mut self) {
-                *self.0 = name_contains(&callers(), peer_base::diag::libraries::language::DROPS);
+                *self.0 = name_contains(
+                    &callers(),
+                    peer_base::diag::libraries::language::DROP_SYMBOLS,
+                );
             }
         }
     }

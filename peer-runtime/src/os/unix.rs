@@ -2,12 +2,12 @@
 
 pub(crate) mod accounts;
 mod addresses;
-pub(crate) mod foreign_tree;
-mod search;
-mod terminate;
+mod byte_search;
+mod deferred_signals;
+pub(crate) mod untrusted_tree;
 
-pub(crate) use addresses::addresses;
 #[cfg(hosts)]
-pub(crate) use addresses::interfaces;
-pub use search::contains;
-pub use terminate::{defer_signals, die_of};
+pub(crate) use addresses::interface_addresses;
+pub(crate) use addresses::local_addresses;
+pub use byte_search::contains_text;
+pub use deferred_signals::{defer_signals, die_of_signal};

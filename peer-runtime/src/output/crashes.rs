@@ -5,26 +5,26 @@
 //! its lines.
 
 mod formats;
-mod reader;
 mod report;
+mod scanner;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use formats::Sign;
-pub(crate) use reader::{Found, Reader};
-pub(crate) use report::Fate;
-pub use report::{Kind, Report};
+pub(crate) use formats::ExitIndicator;
+pub(crate) use report::CrashFatality;
+pub use report::{PrintedCrashKind, PrintedCrashReport};
+pub(crate) use scanner::{CrashScanEvent, CrashScanner};
 
 /// Whether `line` is the first line of a report.
 pub(crate) fn begins_report(line: &str) -> bool {
-    let (mut reader, mut has_begun) = (Reader::default(), false);
-    reader.read(format!("{line}\n").as_bytes(), &mut |found| {
-        has_begun |= !matches!(found, Found::Sign(_))
+    let (mut reader, mut has_begun) = (CrashScanner::default(), false);
+    reader.scan(format!("{line}\n").as_bytes(), &mut |found| {
+        has_begun |= !matches!(found, CrashScanEvent::Indicator(_))
     });
     has_begun
 }
 
 /// Returns false if no line of `text` begins a report.
 pub(crate) fn may_have_report(text: &str) -> bool {
-    !reader::markers_in(text.as_bytes()).is_empty()
+    !scanner::markers_in(text.as_bytes()).is_empty()
 }

@@ -6,41 +6,41 @@ use std::time::Duration;
 
 use peer_base::util::mutex::Mutex;
 
-use super::journal::{Journal, Loss, Source};
+use super::journal::{Journal, OutputLoss, OutputSource};
 
 /// The bytes of one read from a peer's output.
 #[derive(Clone)]
-pub struct Excerpt {
-    storage: Storage,
-    pub(super) source: Source,
+pub struct JournalExcerpt {
+    storage: ExcerptStorage,
+    pub(super) source: OutputSource,
     /// Whether the first byte continues a line.
     pub(super) is_within_line: bool,
 }
 
 #[derive(Clone)]
-enum Storage {
+enum ExcerptStorage {
     Journal(Arc<Mutex<Journal>>, Range<u64>),
     /// For output that no journal keeps.
-    Own(Arc<[u8]>),
+    Owned(Arc<[u8]>),
     Lost,
 }
 
-impl Excerpt {
-    /// Appends `bytes` to `locked`, which is `journal`. Also returns a `Loss` if this call is the
+impl JournalExcerpt {
+    /// Appends `bytes` to `locked`, which is `journal`. Also returns a `OutputLoss` if this call is the
     /// first to lose output.
     pub(crate) fn append(
         journal: &Arc<Mutex<Journal>>,
         locked: &mut Journal,
-        source: Source,
+        source: OutputSource,
         time: Duration,
         bytes: &[u8],
-    ) -> (Self, Option<Loss>) {
-        let (start, is_within_line) = (locked.end(), locked.is_within_line(source));
+    ) -> (Self, Option<OutputLoss>) {
+        let (start, is_within_line) = (locked.end_position(), locked.is_within_line(source));
         let loss = locked.push(source, time, bytes);
-        let storage = if locked.is_whole() {
-            Storage::Journal(Arc::clone(journal), start..locked.end())
+        let storage = if locked.is_intact() {
+            ExcerptStorage::Journal(Arc::clone(journal), start..locked.end_position())
         } else {
-            Storage::Own(bytes.into())
+            ExcerptStorage::Owned(bytes.into())
         };
         (
             Self {
@@ -53,9 +53,9 @@ impl Excerpt {
     }
 
     /// Keeps `bytes` without a journal.
-    pub(crate) fn apart(source: Source, bytes: &[u8]) -> Self {
+    pub(crate) fn without_journal(source: OutputSource, bytes: &[u8]) -> Self {
         Self {
-            storage: Storage::Own(bytes.into()),
+            storage: ExcerptStorage::Owned(bytes.into()),
             source,
             is_within_line: false,
         }
@@ -64,17 +64,17 @@ impl Excerpt {
     /// Copies the bytes, so that this excerpt no longer keeps its journal and the file of that
     /// journal alive.
     pub(super) fn detach(&mut self) {
-        self.storage = self
-            .read()
-            .map_or(Storage::Lost, |bytes| Storage::Own(bytes.into()));
+        self.storage = self.read().map_or(ExcerptStorage::Lost, |bytes| {
+            ExcerptStorage::Owned(bytes.into())
+        });
     }
 
     /// Returns `None` if the journal has lost the bytes.
     pub(super) fn read(&self) -> Option<Vec<u8>> {
         let (journal, mut rest) = match &self.storage {
-            Storage::Journal(journal, range) => (journal, range.clone()),
-            Storage::Own(bytes) => return Some(bytes.to_vec()),
-            Storage::Lost => return None,
+            ExcerptStorage::Journal(journal, range) => (journal, range.clone()),
+            ExcerptStorage::Owned(bytes) => return Some(bytes.to_vec()),
+            ExcerptStorage::Lost => return None,
         };
         let mut bytes = Vec::new();
         while !rest.is_empty() {

@@ -19,7 +19,7 @@ pub struct Line {
     /// The text of the line, including its line break.
     text: String,
     /// The original bytes of the line, stored only if they are not valid UTF-8.
-    invalid: Option<Box<[u8]>>,
+    non_utf8_bytes: Option<Box<[u8]>>,
     time: Duration,
     is_stderr: bool,
 }
@@ -35,7 +35,7 @@ impl Line {
         };
         Self {
             text,
-            invalid,
+            non_utf8_bytes: invalid,
             time,
             is_stderr,
         }
@@ -67,7 +67,9 @@ impl Line {
     /// # Ok(()) }
     /// ```
     pub fn bytes(&self) -> &[u8] {
-        self.invalid.as_deref().unwrap_or(self.text.as_bytes())
+        self.non_utf8_bytes
+            .as_deref()
+            .unwrap_or(self.text.as_bytes())
     }
 
     /// Returns the text of the line without colours and other escape sequences.

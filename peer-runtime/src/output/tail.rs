@@ -5,33 +5,33 @@ use std::collections::VecDeque;
 use super::crashes;
 
 /// Number of bytes of a peer's output that are kept for reports.
-pub(crate) const KEPT: usize = 64 << 10;
+pub(crate) const DEFAULT_TAIL_BYTES: usize = 64 << 10;
 
 /// The newest bytes that a peer printed.
 #[derive(Debug)]
-pub(crate) struct Tail {
+pub(crate) struct OutputTail {
     bytes: VecDeque<u8>,
-    keeps: usize,
+    max_bytes: usize,
 }
 
-impl Default for Tail {
+impl Default for OutputTail {
     fn default() -> Self {
-        Self::of(KEPT)
+        Self::with_limit(DEFAULT_TAIL_BYTES)
     }
 }
 
-impl Tail {
+impl OutputTail {
     /// Creates a buffer that keeps only the newest `keeps` bytes.
-    pub(crate) fn of(keeps: usize) -> Self {
+    pub(crate) fn with_limit(keeps: usize) -> Self {
         Self {
             bytes: VecDeque::new(),
-            keeps,
+            max_bytes: keeps,
         }
     }
 
     pub(crate) fn push(&mut self, bytes: &[u8]) {
-        let bytes = &bytes[bytes.len().saturating_sub(self.keeps)..];
-        let excess = (self.bytes.len() + bytes.len()).saturating_sub(self.keeps);
+        let bytes = &bytes[bytes.len().saturating_sub(self.max_bytes)..];
+        let excess = (self.bytes.len() + bytes.len()).saturating_sub(self.max_bytes);
         self.bytes.drain(..excess);
         self.bytes.extend(bytes);
     }
@@ -51,7 +51,7 @@ impl Tail {
 
     /// Returns the last `count` lines. If a crash message begins before those lines, returns two
     /// halves instead: the first lines of the crash message, and the last lines of the output.
-    pub(crate) fn lines(&self, count: usize) -> String {
+    pub(crate) fn last_lines(&self, count: usize) -> String {
         let text = self.text();
         let lines: Vec<&str> = text.lines().collect();
         let from = lines.len().saturating_sub(count);
@@ -83,9 +83,9 @@ mod tests {
     }
 
     fn last(lines: &[String], count: usize) -> Vec<String> {
-        let mut tail = Tail::default();
+        let mut tail = OutputTail::default();
         tail.push(lines.join("\n").as_bytes());
-        tail.lines(count).lines().map(str::to_owned).collect()
+        tail.last_lines(count).lines().map(str::to_owned).collect()
     }
 
     #[test]

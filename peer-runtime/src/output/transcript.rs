@@ -12,12 +12,12 @@ use std::time::{Duration, Instant};
 use peer_base::text::secrets;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::name;
-use peer_node::node::extension::NOTE;
+use peer_node::node::extension::CONSOLE_PREFIX;
 use peer_report::facts::line::{Line, LineKind};
 
-use super::excerpt::Excerpt;
-use super::journal::Source;
-use super::lines::{self, Splitter};
+use super::excerpt::JournalExcerpt;
+use super::journal::OutputSource;
+use super::line_splitter::{self, LineSplitter};
 use crate::util::bounded_log::BoundedLog;
 
 #[cfg(test)]
@@ -25,78 +25,78 @@ mod tests;
 
 /// A callback that displays a console line immediately, and must not block. Its arguments are the
 /// node's label and the line.
-pub type Show = Arc<dyn Fn(Option<Arc<str>>, String) + Send + Sync>;
+pub type LiveOutputSink = Arc<dyn Fn(Option<Arc<str>>, String) + Send + Sync>;
 
 /// The memory limit, in bytes, for the lines of a report. A read without a line break costs as much
 /// as a line.
-const KEPT: usize = 16 << 20;
+const MAX_LOG_BYTES: usize = 16 << 20;
 /// The memory overhead of such a line: its structure, plus the allocator's overhead for two
 /// strings.
-const OVERHEAD: usize = size_of::<Line>() + 32;
+const LINE_OVERHEAD_BYTES: usize = size_of::<Line>() + 32;
 /// The maximum line length, in bytes. Longer lines are split into pieces of this size.
-const LONGEST: usize = 64 << 10;
+const MAX_LINE_BYTES: usize = 64 << 10;
 
 pub(crate) struct Transcript {
-    since: Instant,
+    started_at: Instant,
     state: Mutex<TranscriptState>,
-    destination: Destination,
+    destination: TranscriptDestination,
 }
 
-enum Destination {
+enum TranscriptDestination {
     /// Standard error of this program. Nothing is logged.
     Stderr,
     /// A callback, for a test that displays its output live, and the log.
-    Show(Show),
+    Live(LiveOutputSink),
     /// Only the log, which the report of a failed test shows.
     Log,
 }
 
 struct TranscriptState {
     /// Makes the lines that are displayed at once.
-    live: Splitters,
+    live_splitters: NodeLineSplitters,
     /// The label of each node that has one.
     labels: HashMap<String, Arc<str>>,
-    log: BoundedLog<Logged>,
+    log: BoundedLog<TranscriptEntry>,
     /// How many lines the log has received, including those that it has dropped.
-    lines: usize,
+    total_lines: usize,
     /// Whether lines only go into the log, although the transcript is live.
     is_muted: bool,
 }
 
 #[derive(Clone)]
-struct Logged {
+struct TranscriptEntry {
     at: Duration,
     node: String,
     is_shown: bool,
-    content: Content,
+    content: TranscriptContent,
     /// The number of lines that `content` completes.
-    lines: usize,
+    line_count: usize,
     /// Whether `content` ends within a line.
     is_unfinished: bool,
 }
 
 #[derive(Clone)]
-enum Content {
-    Output(Excerpt),
+enum TranscriptContent {
+    Output(JournalExcerpt),
     /// The output of the node has ended, so its incomplete line counts as a line.
     End,
     /// The output of all nodes has ended.
     EndOfAll,
     /// One line of the origin.
-    Remark(LineKind, String),
+    OriginLine(LineKind, String),
 }
 
 /// The incomplete lines of each node.
-struct Splitters {
-    of_nodes: HashMap<String, Splitter>,
-    longest: usize,
+struct NodeLineSplitters {
+    by_node: HashMap<String, LineSplitter>,
+    max_line_bytes: usize,
 }
 
-impl Splitters {
+impl NodeLineSplitters {
     fn new(longest: usize) -> Self {
         Self {
-            of_nodes: HashMap::new(),
-            longest,
+            by_node: HashMap::new(),
+            max_line_bytes: longest,
         }
     }
 
@@ -105,25 +105,25 @@ impl Splitters {
     fn push(
         &mut self,
         node: &str,
-        content: &Content,
+        content: &TranscriptContent,
         bytes: &[u8],
         found: &mut dyn FnMut(&str, LineKind, &[u8]),
     ) {
-        let mut finish = |(node, mut splitter): (String, Splitter)| {
+        let mut finish = |(node, mut splitter): (String, LineSplitter)| {
             splitter
                 .finish()
                 .for_each(|line| found(&node, LineKind::Output, line.bytes()));
         };
         match content {
-            Content::End => self
-                .of_nodes
+            TranscriptContent::End => self
+                .by_node
                 .remove_entry(node)
                 .into_iter()
                 .for_each(&mut finish),
-            Content::EndOfAll => self.of_nodes.drain().for_each(&mut finish),
-            Content::Remark(kind, text) => found(node, *kind, text.as_bytes()),
-            Content::Output(stored) => {
-                self.of(node)
+            TranscriptContent::EndOfAll => self.by_node.drain().for_each(&mut finish),
+            TranscriptContent::OriginLine(kind, text) => found(node, *kind, text.as_bytes()),
+            TranscriptContent::Output(stored) => {
+                self.for_node(node)
                     .push(stored.source, Duration::ZERO, bytes, &mut |line, _| {
                         found(
                             node,
@@ -135,44 +135,44 @@ impl Splitters {
         }
     }
 
-    fn of(&mut self, node: &str) -> &mut Splitter {
-        self.of_nodes
+    fn for_node(&mut self, node: &str) -> &mut LineSplitter {
+        self.by_node
             .entry(node.to_owned())
-            .or_insert_with(|| Splitter::new(self.longest))
+            .or_insert_with(|| LineSplitter::new(self.max_line_bytes))
     }
 }
 
 impl Transcript {
-    pub(crate) fn of_program() -> Self {
+    pub(crate) fn for_program() -> Self {
         Self {
-            destination: Destination::Stderr,
-            ..Self::of_test(None)
+            destination: TranscriptDestination::Stderr,
+            ..Self::for_test(None)
         }
     }
 
-    pub(crate) fn of_test(show: Option<Show>) -> Self {
-        Self::limited(show, LONGEST, KEPT)
+    pub(crate) fn for_test(show: Option<LiveOutputSink>) -> Self {
+        Self::with_limits(show, MAX_LINE_BYTES, MAX_LOG_BYTES)
     }
 
     /// Creates a transcript that splits lines after `longest` bytes, and gives a report up to
     /// `kept` bytes.
-    pub(crate) fn limited(show: Option<Show>, longest: usize, kept: usize) -> Self {
-        let (live, log) = (Splitters::new(longest), BoundedLog::new(kept));
+    pub(crate) fn with_limits(show: Option<LiveOutputSink>, longest: usize, kept: usize) -> Self {
+        let (live, log) = (NodeLineSplitters::new(longest), BoundedLog::new(kept));
         let state = Mutex::new(TranscriptState {
-            live,
+            live_splitters: live,
             labels: HashMap::new(),
             log,
-            lines: 0,
+            total_lines: 0,
             is_muted: false,
         });
         Self {
-            since: Instant::now(),
+            started_at: Instant::now(),
             state,
-            destination: show.map_or(Destination::Log, Destination::Show),
+            destination: show.map_or(TranscriptDestination::Log, TranscriptDestination::Live),
         }
     }
 
-    pub(crate) fn label(&self, node: &str, label: &Arc<str>) {
+    pub(crate) fn set_label(&self, node: &str, label: &Arc<str>) {
         self.state
             .lock()
             .labels
@@ -180,32 +180,39 @@ impl Transcript {
     }
 
     /// Appends output from `node`, and shows each line that is now complete.
-    pub(crate) fn printed(&self, node: &str, bytes: &[u8], stored: Excerpt) {
-        self.add(&mut self.state.lock(), node, Content::Output(stored), bytes);
+    pub(crate) fn add_output(&self, node: &str, bytes: &[u8], stored: JournalExcerpt) {
+        self.add_entry(
+            &mut self.state.lock(),
+            node,
+            TranscriptContent::Output(stored),
+            bytes,
+        );
     }
 
-    pub(crate) fn note(&self, node: &str, text: &str) {
-        self.remark(node, LineKind::Note, text);
+    pub(crate) fn add_note(&self, node: &str, text: &str) {
+        self.add_origin_lines(node, LineKind::Note, text);
     }
 
-    pub(crate) fn fault(&self, node: &str, text: &str) {
-        self.remark(node, LineKind::Fault, text);
+    pub(crate) fn add_fault(&self, node: &str, text: &str) {
+        self.add_origin_lines(node, LineKind::Fault, text);
     }
 
-    fn remark(&self, node: &str, kind: LineKind, text: &str) {
+    fn add_origin_lines(&self, node: &str, kind: LineKind, text: &str) {
         // Do not prefix a note with this process's own name on standard error. If this process is a
         // node, its origin adds the name.
-        let node = if matches!(self.destination, Destination::Stderr) && node == name::own() {
+        let node = if matches!(self.destination, TranscriptDestination::Stderr)
+            && node == name::own_full_name()
+        {
             ""
         } else {
             node
         };
         let mut state = self.state.lock();
         for line in text.lines() {
-            self.add(
+            self.add_entry(
                 &mut state,
                 node,
-                Content::Remark(kind, format!("{NOTE}{line}")),
+                TranscriptContent::OriginLine(kind, format!("{CONSOLE_PREFIX}{line}")),
                 &[],
             );
         }
@@ -213,50 +220,56 @@ impl Transcript {
 
     /// Shows the unfinished line of `node`, whose output has ended.
     pub(crate) fn flush_node(&self, node: &str) {
-        self.add(&mut self.state.lock(), node, Content::End, &[]);
+        self.add_entry(&mut self.state.lock(), node, TranscriptContent::End, &[]);
     }
 
     pub(crate) fn flush(&self) {
-        self.add(&mut self.state.lock(), "", Content::EndOfAll, &[]);
+        self.add_entry(&mut self.state.lock(), "", TranscriptContent::EndOfAll, &[]);
     }
 
-    pub(crate) fn mute(&self, is_muted: bool) {
+    pub(crate) fn set_muted(&self, is_muted: bool) {
         self.state.lock().is_muted = is_muted;
     }
 
     pub(crate) fn is_live(&self) -> bool {
-        matches!(self.destination, Destination::Show(_))
+        matches!(self.destination, TranscriptDestination::Live(_))
     }
 
-    pub(crate) fn since(&self) -> Instant {
-        self.since
+    pub(crate) fn started_at(&self) -> Instant {
+        self.started_at
     }
 
     /// Returns the memory used by unfinished lines, in bytes.
     #[cfg(any(test, fuzzing))]
-    pub(crate) fn unfinished(&self) -> usize {
+    pub(crate) fn partial_line_bytes(&self) -> usize {
         self.state
             .lock()
-            .live
-            .of_nodes
+            .live_splitters
+            .by_node
             .values()
-            .map(Splitter::capacity)
+            .map(LineSplitter::capacity)
             .sum()
     }
 
-    fn add(&self, state: &mut TranscriptState, node: &str, content: Content, bytes: &[u8]) {
-        let (at, is_shown) = (self.since.elapsed(), self.is_live() && !state.is_muted);
+    fn add_entry(
+        &self,
+        state: &mut TranscriptState,
+        node: &str,
+        content: TranscriptContent,
+        bytes: &[u8],
+    ) {
+        let (at, is_shown) = (self.started_at.elapsed(), self.is_live() && !state.is_muted);
         match &self.destination {
-            Destination::Stderr => {
+            TranscriptDestination::Stderr => {
                 return state
-                    .live
+                    .live_splitters
                     .push(node, &content, bytes, &mut |node, _, line| {
-                        print(node, line)
+                        print_to_stderr(node, line)
                     });
             }
-            Destination::Show(show) => {
+            TranscriptDestination::Live(show) => {
                 state
-                    .live
+                    .live_splitters
                     .push(node, &content, bytes, &mut |node, _, line| {
                         if is_shown {
                             show(
@@ -266,22 +279,22 @@ impl Transcript {
                         }
                     })
             }
-            Destination::Log => {}
+            TranscriptDestination::Log => {}
         }
         let (lines, text) = match &content {
-            Content::Remark(_, text) => (1, text.len()),
-            _ => (lines::count(bytes), bytes.len()),
+            TranscriptContent::OriginLine(_, text) => (1, text.len()),
+            _ => (line_splitter::count_line_breaks(bytes), bytes.len()),
         };
-        state.lines += lines;
-        let size = text + lines.max(1) * (OVERHEAD + node.len());
+        state.total_lines += lines;
+        let size = text + lines.max(1) * (LINE_OVERHEAD_BYTES + node.len());
         let is_unfinished = bytes.last().is_some_and(|byte| *byte != b'\n');
         state.log.push(
-            Logged {
+            TranscriptEntry {
                 at,
                 node: node.to_owned(),
                 is_shown,
                 content,
-                lines,
+                line_count: lines,
                 is_unfinished,
             },
             size,
@@ -292,30 +305,30 @@ impl Transcript {
     /// until the process exits.
     pub(crate) fn detach(&self) {
         for logged in self.state.lock().log.iter_mut() {
-            if let Content::Output(stored) = &mut logged.content {
+            if let TranscriptContent::Output(stored) = &mut logged.content {
                 stored.detach();
             }
         }
     }
 
     /// The logged lines, oldest first.
-    pub(crate) fn kept(&self) -> Vec<Line> {
-        self.read(Duration::ZERO, false, usize::MAX)
+    pub(crate) fn logged_lines(&self) -> Vec<Line> {
+        self.read_lines(Duration::ZERO, false, usize::MAX)
     }
 
     /// Returns the logged lines, followed by the lines that `others` have logged since this
     /// transcript was created. If `last` is true, also empties the log. Only the `newest` own lines
     /// are certain to be included.
-    pub(crate) fn kept_with<'a>(
+    pub(crate) fn logged_lines_with<'a>(
         &self,
         others: impl IntoIterator<Item = &'a Self>,
         last: bool,
         newest: usize,
     ) -> Vec<Line> {
-        let mut lines = self.read(Duration::ZERO, last, newest);
+        let mut lines = self.read_lines(Duration::ZERO, last, newest);
         for other in others {
-            lines.extend(other.read(
-                self.since.saturating_duration_since(other.since),
+            lines.extend(other.read_lines(
+                self.started_at.saturating_duration_since(other.started_at),
                 false,
                 usize::MAX,
             ));
@@ -324,9 +337,12 @@ impl Transcript {
     }
 
     /// Makes the lines since the time `begun`, and counts their times from there.
-    fn read(&self, begun: Duration, last: bool, newest: usize) -> Vec<Line> {
+    fn read_lines(&self, begun: Duration, last: bool, newest: usize) -> Vec<Line> {
         let mut state = self.state.lock();
-        let (mut splitters, mut dropped) = (Splitters::new(state.live.longest), state.lines);
+        let (mut splitters, mut dropped) = (
+            NodeLineSplitters::new(state.live_splitters.max_line_bytes),
+            state.total_lines,
+        );
         let mut has_gap = state.log.dropped() > 0;
         let mut log: Vec<_> = if last {
             state.log.take().0
@@ -334,12 +350,12 @@ impl Transcript {
             state.log.iter().cloned().collect()
         };
         if last {
-            state.lines = 0;
+            state.total_lines = 0;
         }
         drop(state);
         let mut behind = 0;
-        let is_enough = |logged: &Logged| {
-            behind += logged.lines;
+        let is_enough = |logged: &TranscriptEntry| {
+            behind += logged.line_count;
             behind > newest
         };
         let first = log
@@ -351,19 +367,19 @@ impl Transcript {
         let mut followed = HashSet::new();
         // The gap is the time of the first entry behind the last missing one.
         let (mut all, mut gap) = (Vec::new(), None);
-        for Logged {
+        for TranscriptEntry {
             at,
             node,
             is_shown,
             content,
-            lines,
+            line_count: lines,
             ..
         } in log
         {
             let mut bytes = Vec::new();
-            if let Content::Output(stored) = &content {
+            if let TranscriptContent::Output(stored) = &content {
                 let Some(read) = stored.read() else {
-                    splitters.of_nodes.remove(&node);
+                    splitters.by_node.remove(&node);
                     followed.remove(&(node, stored.source));
                     (has_gap, gap) = (true, None);
                     continue;
@@ -376,7 +392,7 @@ impl Transcript {
                     && stored.is_within_line
                     && lines > 0
                 {
-                    splitters.of(&node).is_cut[stored.source as usize] = true;
+                    splitters.for_node(&node).is_start_lost[stored.source as usize] = true;
                     dropped += 1;
                 }
             }
@@ -395,7 +411,7 @@ impl Transcript {
             });
         }
         if let Some(at) = gap
-            .unwrap_or(self.since.elapsed())
+            .unwrap_or(self.started_at.elapsed())
             .checked_sub(begun)
             .filter(|_| has_gap)
         {
@@ -418,36 +434,36 @@ impl Transcript {
 
 /// Returns the index of the entry that begins the oldest line which is unfinished at the end of
 /// `log`.
-fn oldest_unfinished(log: &[Logged]) -> Option<usize> {
-    let mut unfinished = Vec::<(usize, (&str, Source))>::new();
+fn oldest_unfinished(log: &[TranscriptEntry]) -> Option<usize> {
+    let mut unfinished = Vec::<(usize, (&str, OutputSource))>::new();
     for (
         at,
-        Logged {
+        TranscriptEntry {
             node,
             content,
-            lines,
+            line_count: lines,
             is_unfinished,
             ..
         },
     ) in log.iter().enumerate()
     {
         match content {
-            Content::Output(stored) => {
+            TranscriptContent::Output(stored) => {
                 let stream = (&**node, stored.source);
                 unfinished.retain(|(_, other)| *other != stream || *lines == 0);
                 if *is_unfinished && unfinished.iter().all(|(_, other)| *other != stream) {
                     unfinished.push((at, stream));
                 }
             }
-            Content::End => unfinished.retain(|(_, (other, _))| other != node),
-            Content::EndOfAll => unfinished.clear(),
-            Content::Remark(..) => {}
+            TranscriptContent::End => unfinished.retain(|(_, (other, _))| other != node),
+            TranscriptContent::EndOfAll => unfinished.clear(),
+            TranscriptContent::OriginLine(..) => {}
         }
     }
     unfinished.first().map(|(at, _)| *at)
 }
 
-fn print(node: &str, line: &[u8]) {
+fn print_to_stderr(node: &str, line: &[u8]) {
     // A test reads the output of a node, and masks it only for its report.
     let line = if peer_node::node::is_node() {
         line.into()

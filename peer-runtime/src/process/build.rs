@@ -6,50 +6,50 @@ use std::time::Duration;
 use peer_base::diag::reason::Reason;
 use peer_base::util::timeouts::Deadline;
 use peer_base::util::{io_thread, setting};
-use peer_node::protocol::link::reader::Reader;
+use peer_node::protocol::link::reader::AsyncFdReader;
 
-use super::client::{self, SpawnRequest, Spawned};
-use crate::output::tail::Tail;
+use super::client::{self, SpawnRequest, SpawnedProcess};
+use crate::output::tail::OutputTail;
 
 /// Number of output lines that the error of a failed build includes.
-const LINES: usize = 40;
+const MAX_ERROR_LINES: usize = 40;
 
 /// How many bytes of each output are kept. Cargo prints a message for every package, and that of
 /// the program need not be the last one.
-const KEPT: usize = 16 << 20;
+const MAX_OUTPUT_BYTES: usize = 16 << 20;
 
 /// How long a build may take, including its wait for the lock of another cargo.
-pub(crate) fn limit() -> Duration {
-    setting::extended(Duration::from_secs(60 * 60))
+pub(crate) fn time_limit() -> Duration {
+    setting::extend_limit(Duration::from_secs(60 * 60))
 }
 
 /// A command that has ended before its deadline.
 #[derive(Debug)]
-pub(crate) struct Finished {
+pub(crate) struct FinishedBuild {
     /// The end of its standard output.
-    pub(crate) output: Tail,
+    pub(crate) output: OutputTail,
     /// Its exit status and its error output, if it has failed.
     pub(crate) failure: Option<String>,
 }
 
 /// Returns the end of the command's standard output. On failure, returns its error output.
-pub(crate) async fn output(request: SpawnRequest) -> Result<Tail, String> {
-    let Finished { output, failure } = finish(request).await?;
+pub(crate) async fn run_for_output(request: SpawnRequest) -> Result<OutputTail, String> {
+    let FinishedBuild { output, failure } = run_to_completion(request).await?;
     failure.map_or(Ok(output), Err)
 }
 
 /// Fails only if the command does not start, or does not end in time.
-pub(crate) async fn finish(request: SpawnRequest) -> Result<Finished, String> {
-    io_thread::run(run(request, limit()))
+pub(crate) async fn run_to_completion(request: SpawnRequest) -> Result<FinishedBuild, String> {
+    io_thread::run(run_within(request, time_limit()))
         .await
         .ok_or("the I/O thread has finished")?
 }
 
-async fn run(request: SpawnRequest, limit: Duration) -> Result<Finished, String> {
+async fn run_within(request: SpawnRequest, limit: Duration) -> Result<FinishedBuild, String> {
     let spawned = client::spawn(request, None)
         .await
         .map_err(|error| error.to_string())?;
-    let Spawned {
+    let SpawnedProcess {
         process,
         frames: Some(printed),
         console: Some(errors),
@@ -58,39 +58,45 @@ async fn run(request: SpawnRequest, limit: Duration) -> Result<Finished, String>
     else {
         unreachable!("a build has separate outputs");
     };
-    let (mut output, mut words) = (Tail::of(KEPT), Tail::of(KEPT));
+    let (mut output, mut words) = (
+        OutputTail::with_limit(MAX_OUTPUT_BYTES),
+        OutputTail::with_limit(MAX_OUTPUT_BYTES),
+    );
     let finished = async {
-        tokio::join!(read(printed, &mut output), read(errors, &mut words));
+        tokio::join!(
+            read_into_tail(printed, &mut output),
+            read_into_tail(errors, &mut words)
+        );
         process.ended().await
     };
     let deadline = Deadline::after(limit);
     let reason = tokio::select! {
         reason = finished => Some(reason),
-        _ = deadline.passed() => None,
+        _ = deadline.wait() => None,
     };
     match reason {
-        Some(Reason::Exited(0)) => Ok(Finished {
+        Some(Reason::Exited(0)) => Ok(FinishedBuild {
             output,
             failure: None,
         }),
-        Some(reason) => Ok(Finished {
+        Some(reason) => Ok(FinishedBuild {
             output,
-            failure: Some(format!("{reason}\n{}", words.lines(LINES))),
+            failure: Some(format!("{reason}\n{}", words.last_lines(MAX_ERROR_LINES))),
         }),
         None => {
             process.kill();
             Err(format!(
                 "it did not finish within {limit:?} (PEER_TIMETRAP_FACTOR multiplies this \
                  limit)\n{}",
-                words.lines(LINES)
+                words.last_lines(MAX_ERROR_LINES)
             ))
         }
     }
 }
 
-async fn read(pipe: std::os::fd::OwnedFd, tail: &mut Tail) {
+async fn read_into_tail(pipe: std::os::fd::OwnedFd, tail: &mut OutputTail) {
     let mut buffer = vec![0; 4 << 10];
-    if let Ok(reader) = Reader::new(pipe) {
+    if let Ok(reader) = AsyncFdReader::new(pipe) {
         while let Ok(bytes @ 1..) = reader.read(&mut buffer).await {
             tail.push(&buffer[..bytes]);
         }
@@ -106,7 +112,7 @@ mod tests {
     #[test]
     fn a_build_ends_at_its_deadline() {
         let request = SpawnRequest::new("sleep", vec!["60".into()]);
-        let result = threads::block_on(io_thread::run(run(request, Duration::ZERO)));
+        let result = threads::block_on(io_thread::run(run_within(request, Duration::ZERO)));
         let error = result.unwrap().unwrap_err();
         assert!(error.contains("did not finish"), "{error}");
     }

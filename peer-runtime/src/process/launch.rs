@@ -7,44 +7,54 @@ use std::path::{Path, PathBuf};
 
 use peer_base::util::name;
 use peer_node::diag::error::Error;
-use peer_node::protocol::wire::{MAIN, SELF};
+use peer_node::protocol::wire::{NODE_ONLY_ARG, NODE_WITH_MAIN_ARG};
 
-use crate::options::resolved::Resolved;
+use crate::options::resolved::ResolvedOptions;
 use crate::options::{Connection, Exec, Input};
 use crate::os::processes;
-use crate::process::client::{Output, SpawnRequest, Stdin};
+use crate::process::client::{OutputPipes, SpawnRequest, StdinMode};
 use crate::util::cargo;
 
 /// The name of the command-line flag that makes a process a node. An executable that does not know
 /// the flag prints this name in its error message.
-pub(crate) const FLAG: &str = "peer-node";
+pub(crate) const NODE_FLAG_NAME: &str = "peer-node";
 
 /// The name of the folder with the programs that were built from other releases.
-pub(crate) const RELEASES: &str = "peer-releases";
+pub(crate) const RELEASES_FOLDER: &str = "peer-releases";
 
 /// Builds the spawn request for `options`. Fails if `post_process_args` returned invalid arguments.
-pub fn request(options: &Resolved) -> Result<SpawnRequest, Error> {
+pub fn peer_request(options: &ResolvedOptions) -> Result<SpawnRequest, Error> {
     let (program, arg0, leading, marker) = match (&options.exec, &options.given.program) {
         (None, None) => (
             processes::own_executable().to_owned(),
-            Some(name::own_path().into_os_string()),
+            Some(name::own_executable_path().into_os_string()),
             &[] as &[_],
-            Some(SELF),
+            Some(NODE_ONLY_ARG),
         ),
-        (Some(exec), _) => (program_of(exec, options), None, &exec.args[..], Some(MAIN)),
-        (None, Some(program)) => (program_of(program, options), None, &program.args[..], None),
+        (Some(exec), _) => (
+            program_path(exec, options),
+            None,
+            &exec.args[..],
+            Some(NODE_WITH_MAIN_ARG),
+        ),
+        (None, Some(program)) => (
+            program_path(program, options),
+            None,
+            &program.args[..],
+            None,
+        ),
     };
     let mut args: Vec<OsString> = leading.to_vec();
     args.extend(marker.map(OsString::from));
     args.extend(options.given.args.iter().cloned());
     if let Some(post_process) = &options.given.post_process_args {
         args = post_process(args);
-        // Check that `post_process_args` has kept the `SELF` argument. Without it, the process
-        // would run `main` instead of becoming a node. The `MAIN` argument is not checked, because
+        // Check that `post_process_args` has kept the `NODE_ONLY_ARG` argument. Without it, the process
+        // would run `main` instead of becoming a node. The `NODE_WITH_MAIN_ARG` argument is not checked, because
         // a wrapper command may embed it in another argument.
-        if marker == Some(SELF) && !args.iter().any(|arg| arg == SELF) {
+        if marker == Some(NODE_ONLY_ARG) && !args.iter().any(|arg| arg == NODE_ONLY_ARG) {
             let problem = format!(
-                "the argument `{SELF}` is missing, without which the process does not become a node"
+                "the argument `{NODE_ONLY_ARG}` is missing, without which the process does not become a node"
             );
             return Err(Error::bad_option(format!(
                 "`post_process_args` returned {args:?}: {problem}"
@@ -57,18 +67,18 @@ pub fn request(options: &Resolved) -> Result<SpawnRequest, Error> {
         }
     }
     let output = match options.connection {
-        _ if options.given.separate_stderr => Output::Separate,
-        _ if options.given.program.is_some() => Output::Console,
-        Connection::StandardIo => Output::Separate,
-        _ if options.given.relays_console() => Output::Console,
-        _ => Output::Inherited,
+        _ if options.given.separate_stderr => OutputPipes::Separate,
+        _ if options.given.program.is_some() => OutputPipes::Console,
+        Connection::StandardIo => OutputPipes::Separate,
+        _ if options.given.relays_console() => OutputPipes::Console,
+        _ => OutputPipes::Inherited,
     };
     let stdin = match options.given.input {
         // A node reads its boot specification from this pipe, and then replaces its standard input
         // itself.
-        _ if options.given.program.is_none() => Stdin::Pipe,
-        Input::Fed => Stdin::Pipe,
-        Input::Empty => Stdin::Null,
+        _ if options.given.program.is_none() => StdinMode::Pipe,
+        Input::Fed => StdinMode::Pipe,
+        Input::Empty => StdinMode::Null,
     };
     let (env, current_dir) = (options.env_changes(), options.current_dir.clone());
     Ok(SpawnRequest {
@@ -84,13 +94,13 @@ pub fn request(options: &Resolved) -> Result<SpawnRequest, Error> {
 
 /// Builds the spawn request for a helper command that runs with the environment and directory of
 /// the peer with these `options`.
-pub(crate) fn beside(command: &Exec, options: &Resolved) -> SpawnRequest {
+pub(crate) fn helper_request(command: &Exec, options: &ResolvedOptions) -> SpawnRequest {
     SpawnRequest {
         env: options.env_changes(),
         current_dir: options.current_dir.clone(),
-        output: Output::Console,
+        output: OutputPipes::Console,
         user: options.credentials().cloned(),
-        ..SpawnRequest::new(program_of(command, options), command.args.clone())
+        ..SpawnRequest::new(program_path(command, options), command.args.clone())
     }
 }
 
@@ -107,8 +117,8 @@ pub(crate) fn command_line(request: &SpawnRequest) -> Vec<OsString> {
 
 /// The path of the program. A relative path is relative to the origin's directory, not to the
 /// peer's.
-pub(crate) fn program_of(exec: &Exec, options: &Resolved) -> PathBuf {
-    if let Some(moved) = cargo::relocated(&exec.program) {
+pub(crate) fn program_path(exec: &Exec, options: &ResolvedOptions) -> PathBuf {
+    if let Some(moved) = cargo::relocated_path(&exec.program) {
         return moved;
     }
     // The keeper searches `PATH` for a name without a directory.

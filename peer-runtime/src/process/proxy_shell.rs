@@ -2,7 +2,7 @@
 //! connection closes when this process exits, which would break any other session that shared it.
 //!
 //! The outer `ssh` does not pass its command-line options to the inner `ssh`. However, for
-//! `ProxyJump` and `ProxyCommand` it starts the inner `ssh` with `$SHELL -c`. So `SHELL` is set to
+//! `ProxyJump` and `ProxyCommand` it starts the inner `ssh` with `$SHELL -c`. So `SHELL_VARIABLE` is set to
 //! this executable, which adds `ControlMaster=no` to the command and then executes the user's real
 //! shell.
 //!
@@ -18,23 +18,23 @@ use super::client;
 use crate::options::EnvValue;
 use crate::os::{self, loader, processes};
 
-const SHELL: &str = "SHELL";
-/// The environment variable that preserves the user's original `SHELL`.
-const USER_SHELL: &str = "PEER_SSH_SHELL";
+const SHELL_VARIABLE: &str = "SHELL";
+/// The environment variable that preserves the user's original `SHELL_VARIABLE`.
+const USER_SHELL_VARIABLE: &str = "PEER_SSH_SHELL";
 
 /// Returns the environment variables that make `ssh` use this executable as its shell.
-pub(crate) fn variables() -> Vec<(OsString, EnvValue)> {
+pub(crate) fn ssh_environment() -> Vec<(OsString, EnvValue)> {
     // A portable copy cannot act as the shell, because it does not start without its library path.
-    if loader::variable().is_some() {
+    if loader::library_path_variable().is_some() {
         return Vec::new();
     }
-    let shell = env::var_os(SHELL)
+    let shell = env::var_os(SHELL_VARIABLE)
         .filter(|shell| !shell.is_empty())
         .unwrap_or_else(|| "/bin/sh".into());
     let own = processes::executable(std::process::id());
     vec![
-        (SHELL.into(), EnvValue::Set(own.into())),
-        (USER_SHELL.into(), EnvValue::Set(shell)),
+        (SHELL_VARIABLE.into(), EnvValue::Set(own.into())),
+        (USER_SHELL_VARIABLE.into(), EnvValue::Set(shell)),
     ]
 }
 
@@ -48,12 +48,12 @@ pub(crate) fn serve_if_asked(args: &[OsString]) {
 }
 
 fn become_shell_if_asked(args: &[OsString]) -> io::Result<()> {
-    let Some(shell) = env::var_os(USER_SHELL) else {
+    let Some(shell) = env::var_os(USER_SHELL_VARIABLE) else {
         return Ok(());
     };
     let Some((_, args)) = args
         .split_first()
-        .filter(|(own, _)| env::var_os(SHELL).as_ref() == Some(own))
+        .filter(|(own, _)| env::var_os(SHELL_VARIABLE).as_ref() == Some(own))
     else {
         return Ok(());
     };
@@ -65,11 +65,15 @@ fn become_shell_if_asked(args: &[OsString]) -> io::Result<()> {
     {
         // Leave the shell variables set, so that the next jump host is handled in the same way.
         let command = format!("exec {program} -o ControlMaster=no {rest}");
-        return Err(client::replace(
+        return Err(client::replace_process(
             &shell,
             &[flag.clone(), command.into()],
             &[],
         ));
     }
-    Err(client::replace(&shell, args, &[(SHELL, &shell)]))
+    Err(client::replace_process(
+        &shell,
+        args,
+        &[(SHELL_VARIABLE, &shell)],
+    ))
 }

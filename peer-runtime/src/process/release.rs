@@ -6,42 +6,42 @@ use std::path::PathBuf;
 
 use peer_node::diag::error::{Error, ErrorKind};
 
-use super::build::output;
+use super::build::run_for_output;
 use super::client::SpawnRequest;
-use super::launch::RELEASES;
+use super::launch::RELEASES_FOLDER;
 use crate::options::Exec;
-use crate::options::resolved::Resolved;
+use crate::options::resolved::ResolvedOptions;
 use crate::util::cargo;
 
-const BUILD: &str = include_str!("release/build.sh");
+const BUILD_SCRIPT: &str = include_str!("release/build.sh");
 
 /// The value of the option `release` that selects the current program, without building another
 /// one.
-const SELF: &str = "self";
+const CURRENT_RELEASE: &str = "self";
 
 /// If the option `release` is set, builds that release and replaces the program in the option
 /// `exec` with the result.
-pub(crate) async fn build(options: &mut Resolved) -> Result<(), Error> {
+pub(crate) async fn build(options: &mut ResolvedOptions) -> Result<(), Error> {
     let (Some(release), Some(exec)) = (options.given.release.clone(), options.exec.clone()) else {
         return Ok(());
     };
-    if release == SELF {
+    if release == CURRENT_RELEASE {
         return Ok(());
     }
     let program = exec.program.file_name().unwrap_or_default().to_owned();
-    let own = cargo::Profile::own();
-    let cache = cargo::output_dir()
-        .map(|target| target.join(RELEASES))
+    let own = cargo::ProfileDir::own();
+    let cache = cargo::target_dir()
+        .map(|target| target.join(RELEASES_FOLDER))
         .unwrap_or_default();
     let profile = if own.is_some_and(|own| own.name() == "release") {
         "--release"
     } else {
         ""
     };
-    let platform = own.and_then(cargo::Profile::platform);
+    let platform = own.and_then(cargo::ProfileDir::platform);
     let args: [OsString; 7] = [
         "-c".into(),
-        BUILD.into(),
+        BUILD_SCRIPT.into(),
         "sh".into(),
         (&release).into(),
         program.clone(),
@@ -65,7 +65,7 @@ pub(crate) async fn build(options: &mut Resolved) -> Result<(), Error> {
             what,
         )
     };
-    let path = PathBuf::from(output(request).await.map_err(failed)?.lines(1));
+    let path = PathBuf::from(run_for_output(request).await.map_err(failed)?.last_lines(1));
     options.exec = Some(Exec {
         program: path,
         args: exec.args,

@@ -10,10 +10,10 @@ use rustix::io::Errno;
 use crate::os::{processes, valgrind};
 use crate::util::cargo;
 
-const FEWER: &str = "run fewer nodes at once (`PEER_JOBS=N`)";
+const FEWER_NODES_HINT: &str = "run fewer nodes at once (`PEER_JOBS=N`)";
 
 /// The maximum number of bytes that the kernel reads from a `#!` line.
-const FIRST_LINE: u64 = 256;
+const MAX_SHEBANG_BYTES: u64 = 256;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum SpawnProblem {
@@ -30,7 +30,11 @@ pub(crate) enum SpawnProblem {
 }
 
 impl SpawnProblem {
-    pub(crate) fn execute(option: &'static str, program: String, error: &io::Error) -> Self {
+    pub(crate) fn from_exec_error(
+        option: &'static str,
+        program: String,
+        error: &io::Error,
+    ) -> Self {
         let (kind, errno) = (error.kind(), Errno::from_io_error(error));
         Self::Execute {
             option,
@@ -47,7 +51,7 @@ impl SpawnProblem {
         let Self::Execute { kind, errno, .. } = self else {
             return true;
         };
-        errno.and_then(shortage).is_some()
+        errno.and_then(shortage_hint).is_some()
             || matches!(
                 kind,
                 BrokenPipe | ExecutableFileBusy | NetworkDown | NotConnected | TimedOut
@@ -63,12 +67,12 @@ impl SpawnProblem {
             ..
         } = self
         else {
-            return shortage(Errno::MFILE);
+            return shortage_hint(Errno::MFILE);
         };
         // An error without an errno comes from a step before the program is executed.
         let hint = match (*errno, kind) {
-            (Some(Errno::NOENT), _) => return Some(not_found(option, program)),
-            (Some(Errno::ACCESS), _) => return not_permitted(program),
+            (Some(Errno::NOENT), _) => return Some(not_found_hint(option, program)),
+            (Some(Errno::ACCESS), _) => return permission_hint(program),
             (Some(Errno::NOEXEC), _) => &format!(
                 "`{program}` is not a program for this machine; if it is a script, add a `#!` line"
             ),
@@ -79,8 +83,10 @@ impl SpawnProblem {
             (Some(Errno::TOOBIG), _) => {
                 "shorten the option `args` or `env`: the operating system limits their total size"
             }
-            (_, io::ErrorKind::NotConnected | io::ErrorKind::BrokenPipe) => return no_keeper(),
-            (Some(errno), _) => return shortage(errno),
+            (_, io::ErrorKind::NotConnected | io::ErrorKind::BrokenPipe) => {
+                return no_keeper_hint();
+            }
+            (Some(errno), _) => return shortage_hint(errno),
             (None, io::ErrorKind::ResourceBusy) => {
                 "simulated disks need Linux 5.14 or later on x86_64 or aarch64; with a disk or a \
                  clock, the test must not run under another seccomp listener; WSL2 installs such a \
@@ -101,7 +107,7 @@ impl SpawnProblem {
 }
 
 /// Returns a hint if `errno` means that the machine or the process has run out of a resource.
-pub(crate) fn shortage(errno: Errno) -> Option<String> {
+pub(crate) fn shortage_hint(errno: Errno) -> Option<String> {
     let remedy = match errno {
         // `ETOOMANYREFS` means that too many file descriptors were sent to the keeper process and
         // not yet received by it.
@@ -111,10 +117,10 @@ pub(crate) fn shortage(errno: Errno) -> Option<String> {
         Errno::NOMEM | Errno::NOBUFS => "free some memory",
         _ => return None,
     };
-    Some(format!("{remedy}, or {FEWER}"))
+    Some(format!("{remedy}, or {FEWER_NODES_HINT}"))
 }
 
-fn no_keeper() -> Option<String> {
+fn no_keeper_hint() -> Option<String> {
     let hint = if valgrind::is_running() {
         "`peer` needs a helper process, the keeper, which cannot run under valgrind: remove \
          `--trace-children=yes`"
@@ -128,7 +134,7 @@ fn no_keeper() -> Option<String> {
 
 /// Finds the file for `program`, which is either a path or a name to look up in the origin's
 /// `PATH`.
-fn file_of(program: &str) -> Option<PathBuf> {
+fn find_program_file(program: &str) -> Option<PathBuf> {
     if program.contains('/') {
         return Path::new(program).exists().then(|| program.into());
     }
@@ -137,10 +143,10 @@ fn file_of(program: &str) -> Option<PathBuf> {
         .find(|file| file.exists())
 }
 
-fn not_found(option: &str, program: &str) -> String {
+fn not_found_hint(option: &str, program: &str) -> String {
     let is_missing =
-        option != "erlang" && file_of(program).is_none() && !Path::new(program).is_file();
-    if is_missing && let Some(name) = cargo::workspace_binary(program) {
+        option != "erlang" && find_program_file(program).is_none() && !Path::new(program).is_file();
+    if is_missing && let Some(name) = cargo::workspace_binary_name(program) {
         return format!(
             "`{name}` is a binary of this workspace: write `{option}: peer::cargo_bin(\"{name}\")?`"
         );
@@ -148,9 +154,11 @@ fn not_found(option: &str, program: &str) -> String {
     if let Some(command) = cargo::build_command(Path::new(program)) {
         return format!("cargo does not build the programs of other packages: run `{command}`");
     }
-    if let Some(file) = file_of(program) {
+    if let Some(file) = find_program_file(program) {
         let shown = file.display();
-        return match interpreter(&file).filter(|interpreter| !Path::new(interpreter).exists()) {
+        return match shebang_interpreter(&file)
+            .filter(|interpreter| !Path::new(interpreter).exists())
+        {
             Some(line) if line.ends_with('\r') => {
                 format!("`{shown}` has Windows line endings: convert them")
             }
@@ -168,7 +176,7 @@ fn not_found(option: &str, program: &str) -> String {
     }
     let has_arguments = program
         .split_once(' ')
-        .is_some_and(|(first, rest)| rest.starts_with('-') || is_file(file_of(first)));
+        .is_some_and(|(first, rest)| rest.starts_with('-') || is_file(find_program_file(first)));
     let hint = match option {
         _ if Path::new(program).is_file() => {
             &format!("a name is not searched in this directory: write `./{program}`")
@@ -199,11 +207,11 @@ fn is_file(path: Option<PathBuf>) -> bool {
 }
 
 /// The program in the `#!` line of a script.
-fn interpreter(file: &Path) -> Option<String> {
+fn shebang_interpreter(file: &Path) -> Option<String> {
     let mut start = Vec::new();
     File::open(file)
         .ok()?
-        .take(FIRST_LINE)
+        .take(MAX_SHEBANG_BYTES)
         .read_to_end(&mut start)
         .ok()?;
     let line = String::from_utf8_lossy(start.strip_prefix(b"#!")?);
@@ -212,8 +220,8 @@ fn interpreter(file: &Path) -> Option<String> {
         .map(str::to_owned)
 }
 
-fn not_permitted(program: &str) -> Option<String> {
-    let Some(file) = file_of(program) else {
+fn permission_hint(program: &str) -> Option<String> {
+    let Some(file) = find_program_file(program) else {
         let place = if program.contains('/') {
             "above the program"
         } else {
@@ -245,7 +253,7 @@ mod tests {
     #[test]
     fn only_a_shortage_gets_the_hint_for_its_limit() {
         for number in 1..130 {
-            let problem = SpawnProblem::execute(
+            let problem = SpawnProblem::from_exec_error(
                 "program",
                 "/none".to_owned(),
                 &io::Error::from_raw_os_error(number),

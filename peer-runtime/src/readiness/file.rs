@@ -12,15 +12,15 @@ use crate::os::{self, processes};
 
 /// File metadata that is compared to detect whether a file has changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Stamp {
+struct FileChangeStamp {
     file: (u64, u64),
     size: u64,
     modified: (i64, i64),
     changed: (i64, i64),
 }
 
-impl Stamp {
-    fn of(found: &Metadata) -> Self {
+impl FileChangeStamp {
+    fn from_metadata(found: &Metadata) -> Self {
         Self {
             file: (found.dev(), found.ino()),
             size: found.size(),
@@ -32,8 +32,8 @@ impl Stamp {
 
 /// The state of a file that already existed before the program was started.
 #[derive(Debug)]
-pub(super) struct Earlier {
-    stamp: Stamp,
+pub(super) struct PreexistingFile {
+    stamp: FileChangeStamp,
     /// The ids of other processes that had the file open for writing.
     writers: Vec<u32>,
     /// Holds an old socket file open, so that its inode number is not reused. A new socket could
@@ -41,8 +41,8 @@ pub(super) struct Earlier {
     _socket: Option<OwnedFd>,
 }
 
-impl Earlier {
-    pub(super) async fn at(path: &Path) -> Option<Self> {
+impl PreexistingFile {
+    pub(super) async fn inspect(path: &Path) -> Option<Self> {
         let found = fs::metadata(path).ok()?;
         let pin =
             || rustix::fs::open(path, os::OPEN_TO_ENTER | OFlags::CLOEXEC, Mode::empty()).ok();
@@ -52,7 +52,7 @@ impl Earlier {
             let path = path.to_owned();
             let others = move || {
                 writers_among(
-                    processes::all().filter(|pid| *pid != std::process::id()),
+                    processes::all_pids().filter(|pid| *pid != std::process::id()),
                     &path,
                 )
             };
@@ -63,7 +63,7 @@ impl Earlier {
                 .unwrap_or_default();
         }
         Some(Self {
-            stamp: Stamp::of(&found),
+            stamp: FileChangeStamp::from_metadata(&found),
             writers,
             _socket: socket,
         })
@@ -71,8 +71,8 @@ impl Earlier {
 
     /// Checks whether the file at `path` may come from an earlier process instead of the new peer.
     /// If so, returns the reason. `found` is the file's current metadata.
-    pub(super) fn doubt(&self, path: &Path, found: &Metadata) -> Option<String> {
-        let stamp = Stamp::of(found);
+    pub(super) fn stale_reason(&self, path: &Path, found: &Metadata) -> Option<String> {
+        let stamp = FileChangeStamp::from_metadata(found);
         if stamp == self.stamp {
             return Some("the file has not changed since the program started".to_owned());
         }
@@ -90,7 +90,7 @@ fn writers_among(pids: impl Iterator<Item = u32>, path: &Path) -> Vec<u32> {
         return Vec::new();
     };
     pids.filter(|pid| {
-        os::written_files(*pid)
+        os::files_open_for_writing(*pid)
             .iter()
             .any(|(_, name, _)| *name == path)
     })

@@ -5,70 +5,73 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use peer_base::util::mutex::Mutex;
-use peer_base::util::timeouts::tenths;
+use peer_base::util::timeouts::format_tenths;
 use tokio::sync::oneshot;
 
-use super::attempts::Attempts;
+use super::checker::ReadinessChecker;
 use super::probe;
-use super::schedule::Schedule;
-use super::status::Miss;
+use super::schedule::ReadinessSchedule;
+use super::status::NotReadyReason;
 use crate::options::ReadyCondition;
-use crate::output::tail::Tail;
+use crate::output::tail::OutputTail;
 use crate::state::boot_failure::BootPhase;
 
-const SILENT: &str = "the program has printed nothing, and may buffer its output: make it flush \
+const NO_OUTPUT_HINT: &str = "the program has printed nothing, and may buffer its output: make it flush \
                       (`stdbuf -oL`, `python -u`). Otherwise, use `Ready::Tcp`, or raise \
                       `wait_boot` if the program is just slow";
 
-const UNANSWERED: &str =
+const NO_ANSWER_HINT: &str =
     "find out why the server does not answer this request; if it is only slow, raise `wait_boot`";
 
 /// An open attempt that is younger than this says nothing about the program.
-const NOTICEABLE: Duration = Duration::from_millis(100);
+const MIN_REPORTED_ATTEMPT_AGE: Duration = Duration::from_millis(100);
 
 /// The handle of an open attempt. Dropping it cancels the attempt.
 #[derive(Debug)]
-pub(super) struct Running {
+pub(super) struct ReadyAttemptHandle {
     pub(super) _cancel: oneshot::Sender<()>,
     /// The output of a probe so far.
-    pub(super) printed: Arc<Mutex<Tail>>,
+    pub(super) probe_output: Arc<Mutex<OutputTail>>,
 }
 
 #[derive(Debug)]
-pub(super) struct Findings {
-    pub(super) schedule: Schedule<Running>,
+pub(super) struct ReadinessFindings {
+    pub(super) schedule: ReadinessSchedule<ReadyAttemptHandle>,
     /// The result of the most recent attempt that finished.
-    pub(super) last: Option<Miss>,
+    pub(super) last_failure: Option<NotReadyReason>,
     /// Why the program can never become ready, and a hint on what to change.
-    pub(super) problem: Option<(String, &'static str)>,
+    pub(super) permanent_failure: Option<(String, &'static str)>,
     pub(super) has_printed: bool,
     /// Whether the origin has stopped waiting.
     pub(super) is_concluded: bool,
 }
 
-impl Findings {
-    pub(super) fn new(attempts: &Attempts) -> Self {
+impl ReadinessFindings {
+    pub(super) fn new(attempts: &ReadinessChecker) -> Self {
         Self {
-            schedule: attempts.schedule(),
-            last: None,
-            problem: None,
+            schedule: attempts.new_schedule(),
+            last_failure: None,
+            permanent_failure: None,
             has_printed: false,
             is_concluded: false,
         }
     }
 
-    pub(super) fn phase(&self, attempts: &Attempts) -> BootPhase {
+    pub(super) fn boot_phase(&self, attempts: &ReadinessChecker) -> BootPhase {
         let is_line = matches!(attempts.condition, ReadyCondition::Line(_));
-        let (problem, advice) = match (&self.problem, &self.last) {
+        let (problem, advice) = match (&self.permanent_failure, &self.last_failure) {
             (Some((problem, hint)), _) => (Some(problem.clone()), Some((*hint).to_owned())),
-            (None, Some(last)) => (None, last.advice.clone()),
+            (None, Some(last)) => (None, last.hint.clone()),
             (None, None) => (
                 None,
-                (is_line && !self.has_printed).then(|| SILENT.to_owned()),
+                (is_line && !self.has_printed).then(|| NO_OUTPUT_HINT.to_owned()),
             ),
         };
-        let last = self.last.as_ref().map(|last| last.found.clone());
-        BootPhase::Ready {
+        let last = self
+            .last_failure
+            .as_ref()
+            .map(|last| last.description.clone());
+        BootPhase::AwaitingReady {
             waited_for: attempts.to_string(),
             last,
             problem,
@@ -78,30 +81,31 @@ impl Findings {
 
     /// Stops the search at `now`. If an attempt is open, that becomes the first part of the last
     /// result.
-    pub(super) fn conclude(&mut self, now: Duration, attempts: &Attempts) {
+    pub(super) fn conclude(&mut self, now: Duration, attempts: &ReadinessChecker) {
         self.is_concluded = true;
-        let Some((begun, running)) = self.schedule.unanswered() else {
+        let Some((begun, running)) = self.schedule.oldest_unanswered() else {
             return;
         };
         let age = now.saturating_sub(begun);
         let open = format!(
             "{} after {}{}",
-            attempts.unanswered(),
-            tenths(age),
-            probe::quote(&running.printed)
+            attempts.describe_unanswered(),
+            format_tenths(age),
+            probe::quote_output(&running.probe_output)
         );
-        let advice = (matches!(attempts.condition, ReadyCondition::Http(..)) && age >= NOTICEABLE)
-            .then(|| UNANSWERED.to_owned());
-        match &mut self.last {
+        let advice = (matches!(attempts.condition, ReadyCondition::Http(..))
+            && age >= MIN_REPORTED_ATTEMPT_AGE)
+            .then(|| NO_ANSWER_HINT.to_owned());
+        match &mut self.last_failure {
             None => {
-                self.last = Some(Miss {
-                    advice,
-                    ..Miss::new(open)
+                self.last_failure = Some(NotReadyReason {
+                    hint: advice,
+                    ..NotReadyReason::new(open)
                 })
             }
-            Some(last) if age >= NOTICEABLE => {
-                last.found = format!("{open}\nbefore that, {}", last.found);
-                last.advice = last.advice.take().or(advice);
+            Some(last) if age >= MIN_REPORTED_ATTEMPT_AGE => {
+                last.description = format!("{open}\nbefore that, {}", last.description);
+                last.hint = last.hint.take().or(advice);
             }
             Some(_) => {}
         }

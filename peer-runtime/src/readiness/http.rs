@@ -4,13 +4,13 @@ use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, Shutdown, SocketAddr};
 
 use peer_base::util::io_thread;
-use peer_base::util::timeouts::{ANSWER, Deadline};
+use peer_base::util::timeouts::{Deadline, PORT_CONNECT_TIMEOUT};
 use socket2::SockRef;
 use tokio::net::TcpStream;
 
+use super::http_response::{self, HttpStatus, HttpStatusError};
 use super::port;
-use super::response::{self, HttpStatus, NoStatus};
-use crate::options::{Endpoint, HttpRequest, Server};
+use crate::options::{Endpoint, HttpRequest, UrlHost};
 
 /// Tries each address of the server in turn, and returns the first connection that succeeds. The
 /// error describes why connecting failed.
@@ -18,15 +18,15 @@ pub(super) async fn connect(
     from: Option<Endpoint>,
     request: &HttpRequest,
 ) -> io::Result<(SocketAddr, TcpStream)> {
-    let addresses: Vec<SocketAddr> = match &request.server {
-        Server::Localhost => {
+    let addresses: Vec<SocketAddr> = match &request.host {
+        UrlHost::Localhost => {
             vec![
                 (Ipv4Addr::LOCALHOST, request.port).into(),
                 (Ipv6Addr::LOCALHOST, request.port).into(),
             ]
         }
-        Server::Ip(ip) => vec![(*ip, request.port).into()],
-        Server::Name(name) => {
+        UrlHost::Ip(ip) => vec![(*ip, request.port).into()],
+        UrlHost::Name(name) => {
             let found = tokio::net::lookup_host((&**name, request.port)).await;
             found
                 .map_err(|error| {
@@ -47,34 +47,34 @@ pub(super) async fn connect(
 
 /// Sends the request, and reads the status of the response. The outer error describes how the
 /// connection ended without a reply.
-pub(super) async fn get(
+pub(super) async fn get_status(
     stream: TcpStream,
     request: &HttpRequest,
-) -> io::Result<Result<HttpStatus, NoStatus>> {
+) -> io::Result<Result<HttpStatus, HttpStatusError>> {
     let reply = exchange(&stream, request.text.as_bytes()).await?;
     if reply.is_ok() {
         io_thread::spawn(async move {
-            drop(io_thread::within(Deadline::after(ANSWER), drain(&stream)).await)
+            drop(io_thread::within(Deadline::after(PORT_CONNECT_TIMEOUT), drain(&stream)).await)
         });
     }
     Ok(reply)
 }
 
 /// Sends `bytes`, and reads the reply until it has a status or cannot have one. The outer error is
-/// as for [`get`].
+/// as for [`get_status`].
 pub(super) async fn exchange(
     stream: &TcpStream,
     bytes: &[u8],
-) -> io::Result<Result<HttpStatus, NoStatus>> {
-    write(stream, bytes).await?;
+) -> io::Result<Result<HttpStatus, HttpStatusError>> {
+    write_all(stream, bytes).await?;
     let mut received = Vec::new();
     loop {
-        let is_closed = read(stream, &mut received).await? == 0;
+        let is_closed = read_more(stream, &mut received).await? == 0;
         if is_closed {
             // Treat the bytes received so far as a complete line.
             received.push(b'\n');
         }
-        match response::status(&received).transpose() {
+        match http_response::parse_status(&received).transpose() {
             Some(reply) => return Ok(reply),
             None if is_closed => {
                 return Err(io::Error::other(
@@ -90,14 +90,14 @@ pub(super) async fn exchange(
 /// many servers log as an error.
 async fn drain(stream: &TcpStream) -> io::Result<()> {
     SockRef::from(stream).shutdown(Shutdown::Write)?;
-    while read(stream, &mut Vec::new()).await? > 0 {
+    while read_more(stream, &mut Vec::new()).await? > 0 {
         // Yield, so that an endless response cannot monopolize the I/O thread.
         tokio::task::yield_now().await;
     }
     Ok(())
 }
 
-async fn write(stream: &TcpStream, mut bytes: &[u8]) -> io::Result<()> {
+async fn write_all(stream: &TcpStream, mut bytes: &[u8]) -> io::Result<()> {
     while !bytes.is_empty() {
         stream.writable().await?;
         match stream.try_write(bytes) {
@@ -110,7 +110,7 @@ async fn write(stream: &TcpStream, mut bytes: &[u8]) -> io::Result<()> {
 
 /// Reads from `stream` and appends to `received`. Returns the number of new bytes, which is 0 at
 /// the end of the stream.
-async fn read(stream: &TcpStream, received: &mut Vec<u8>) -> io::Result<usize> {
+async fn read_more(stream: &TcpStream, received: &mut Vec<u8>) -> io::Result<usize> {
     loop {
         stream.readable().await?;
         let mut buffer = [0; 8 << 10];

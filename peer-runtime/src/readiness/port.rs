@@ -5,27 +5,27 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use peer_base::util::io_thread;
-use peer_base::util::timeouts::{ANSWER, Deadline, display};
+use peer_base::util::timeouts::{Deadline, PORT_CONNECT_TIMEOUT, format_duration};
 use rustix::io::Errno;
 use socket2::{Domain, SockRef, Socket, Type};
 use tokio::net::TcpStream;
 
-use crate::faults::table;
+use crate::faults::provider;
 use crate::options::Endpoint;
 
 /// Connects to the listener at `at`. The error describes why connecting failed.
 pub(super) async fn connect(from: Option<Endpoint>, at: SocketAddr) -> io::Result<TcpStream> {
     let connected = async {
         if from.is_some() {
-            table::connect_from(from, at).await
+            provider::connect_from(from, at).await
         } else {
-            connect_here(at).await
+            connect_directly(at).await
         }
     };
-    match io_thread::within(Deadline::after(ANSWER), connected).await {
+    match io_thread::within(Deadline::after(PORT_CONNECT_TIMEOUT), connected).await {
         None => Err(io::Error::new(
             io::ErrorKind::TimedOut,
-            format!("no answer within {}", display(ANSWER)),
+            format!("no answer within {}", format_duration(PORT_CONNECT_TIMEOUT)),
         )),
         Some(Err(error)) => Err(error),
         Some(Ok(stream)) => {
@@ -49,7 +49,7 @@ pub(super) async fn connect(from: Option<Endpoint>, at: SocketAddr) -> io::Resul
 
 /// Like `TcpStream::connect`, but cheaper if nothing listens on a port of this machine. The kernel
 /// then refuses at once, so the socket needs neither the event loop nor a timer.
-async fn connect_here(at: SocketAddr) -> io::Result<TcpStream> {
+async fn connect_directly(at: SocketAddr) -> io::Result<TcpStream> {
     let socket = Socket::new(Domain::for_address(at), Type::STREAM, None)?;
     socket.set_nonblocking(true)?;
     let is_failure = |error: &io::Error| Errno::from_io_error(error) != Some(Errno::INPROGRESS);

@@ -19,25 +19,25 @@ use crate::state::incarnation::Incarnation;
 /// A smaller number in an argument is unlikely to be a port.
 const LOWEST_PORT: u16 = 1024;
 
-struct Holder {
+struct PortHolder {
     peer: Weak<Incarnation>,
     test: String,
     ports: Vec<u16>,
 }
 
-static HOLDERS: Mutex<Vec<Holder>> = Mutex::new(Vec::new());
+static PORT_HOLDERS: Mutex<Vec<PortHolder>> = Mutex::new(Vec::new());
 
 /// Records a process that has just been spawned, if it is a server that ends with its test.
-pub(crate) fn add(launch_spec: &LaunchSpec, peer: &Arc<Incarnation>) {
+pub(crate) fn register(launch_spec: &LaunchSpec, peer: &Arc<Incarnation>) {
     if let Some((test, ports)) = launch_spec
         .owner
         .test_name()
         .filter(|_| launch_spec.linked)
-        .zip(ports(launch_spec))
+        .zip(likely_ports(launch_spec))
     {
-        let mut holders = HOLDERS.lock();
+        let mut holders = PORT_HOLDERS.lock();
         holders.retain(|holder| holder.peer.strong_count() > 0);
-        holders.push(Holder {
+        holders.push(PortHolder {
             peer: Arc::downgrade(peer),
             test: test.to_owned(),
             ports,
@@ -46,14 +46,14 @@ pub(crate) fn add(launch_spec: &LaunchSpec, peer: &Arc<Incarnation>) {
 }
 
 /// Returns the hint for the case that this server finds its port in use.
-pub(super) fn hint(launch_spec: &LaunchSpec) -> Option<String> {
-    let (wanted, own) = (ports(launch_spec)?, launch_spec.owner.test_name());
-    HOLDERS
+pub(super) fn port_in_use_hint(launch_spec: &LaunchSpec) -> Option<String> {
+    let (wanted, own) = (likely_ports(launch_spec)?, launch_spec.owner.test_name());
+    PORT_HOLDERS
         .lock()
         .iter()
         .filter(|holder| Some(&*holder.test) != own)
-        .find_map(|Holder { peer, test, ports }| {
-            let peer = peer.upgrade().filter(|peer| !peer.life.is_down())?;
+        .find_map(|PortHolder { peer, test, ports }| {
+            let peer = peer.upgrade().filter(|peer| !peer.lifecycle.is_down())?;
             let shared = match wanted.iter().find(|port| ports.contains(port)) {
                 Some(port) => format!("port {port}"),
                 None if wanted.is_empty()
@@ -74,7 +74,7 @@ pub(super) fn hint(launch_spec: &LaunchSpec) -> Option<String> {
 
 /// Returns the port in the option `ready`, or else those in the arguments. Returns `None` unless
 /// the peer is a server in the network of this machine.
-fn ports(
+fn likely_ports(
     LaunchSpec {
         options,
         command_line,

@@ -5,28 +5,28 @@ use std::io;
 use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
-use peer_base::util::timeouts::{Deadline, GONE, KILLED};
-use peer_node::protocol::link::reader::Reader;
+use peer_base::util::timeouts::{DESCENDANTS_EXIT_TIMEOUT, Deadline, SIGKILL_TIMEOUT};
+use peer_node::protocol::link::reader::AsyncFdReader;
 use rustix::io::Errno;
 
-use super::status::{Interrupt, ReadyStatus};
+use super::status::{ReadyCheckInterrupt, ReadyStatus};
 use crate::options::Exec;
-use crate::output::tail::Tail;
-use crate::process::client::Spawned;
+use crate::output::tail::OutputTail;
+use crate::process::client::SpawnedProcess;
 
 /// Number of lines of the probe's output that an error includes.
-const LINES: usize = 10;
+const MAX_QUOTED_LINES: usize = 10;
 
 /// Waits until the probe command exits, and collects its output in `tail`. Kills the command when
 /// `interrupt` completes.
-pub(super) async fn run(
+pub(super) async fn wait_for_result(
     command: &Exec,
-    spawned: io::Result<Spawned>,
-    tail: &Mutex<Tail>,
-    mut interrupt: Interrupt<'_>,
+    spawned: io::Result<SpawnedProcess>,
+    tail: &Mutex<OutputTail>,
+    mut interrupt: ReadyCheckInterrupt<'_>,
 ) -> ReadyStatus {
     let failed = |how: String| ReadyStatus::not_yet(format!("its last run: {how}"));
-    let Spawned {
+    let SpawnedProcess {
         process,
         stdin,
         console,
@@ -36,14 +36,14 @@ pub(super) async fn run(
         Err(error) => {
             let problem = format!("cannot execute the probe {command}: {error}");
             let retry = || failed(format!("cannot execute it: {error}"));
-            return hint_if_lasting(&error)
+            return hint_if_permanent(&error)
                 .map_or_else(retry, |hint| ReadyStatus::Never { problem, hint });
         }
     };
     drop(stdin);
     let mut buffer = vec![0; 4 << 10];
     // If the probe's output cannot be read, continue without it, because the exit status is enough.
-    let reader = console.and_then(|console| Reader::new(console).ok());
+    let reader = console.and_then(|console| AsyncFdReader::new(console).ok());
     let mut is_open = reader.is_some();
     let is_interrupted = loop {
         tokio::select! {
@@ -63,7 +63,7 @@ pub(super) async fn run(
     }
     // Limit the wait, because the kill has no effect if another user owns the process or if the
     // process hangs in the kernel.
-    let status = io_thread::within(Deadline::after(KILLED), process.ended()).await;
+    let status = io_thread::within(Deadline::after(SIGKILL_TIMEOUT), process.ended()).await;
     if status.is_some() {
         // Wait until the probe's descendants have been killed too. Keep reading their output
         // meanwhile, because a remote host reports their exit only after all output has been read.
@@ -75,22 +75,22 @@ pub(super) async fn run(
                 }
             }
         };
-        io_thread::within(Deadline::after(GONE), async {
+        io_thread::within(Deadline::after(DESCENDANTS_EXIT_TIMEOUT), async {
             tokio::join!(process.gone(), drained)
         })
         .await;
     }
     match status {
-        _ if is_interrupted => ReadyStatus::Ended,
+        _ if is_interrupted => ReadyStatus::Interrupted,
         Some(Reason::Exited(0)) => ReadyStatus::Ready,
-        Some(how) => failed(format!("{how}{}", quote(tail))),
+        Some(how) => failed(format!("{how}{}", quote_output(tail))),
         None => failed("its exit status is unknown".to_owned()),
     }
 }
 
 /// Returns the end of a sentence about a run of the probe, with its last output.
-pub(super) fn quote(tail: &Mutex<Tail>) -> String {
-    match tail.lock().lines(LINES) {
+pub(super) fn quote_output(tail: &Mutex<OutputTail>) -> String {
+    match tail.lock().last_lines(MAX_QUOTED_LINES) {
         text if text.is_empty() => String::new(),
         text => format!(", and it printed:\n{text}"),
     }
@@ -98,7 +98,7 @@ pub(super) fn quote(tail: &Mutex<Tail>) -> String {
 
 /// Returns a hint for the user if `error` is permanent, meaning that another attempt to execute the
 /// probe would also fail.
-fn hint_if_lasting(error: &io::Error) -> Option<&'static str> {
+fn hint_if_permanent(error: &io::Error) -> Option<&'static str> {
     Some(match error.kind() {
         io::ErrorKind::NotFound => {
             "install the program of the probe; write its arguments as a list, as in \
@@ -117,7 +117,7 @@ fn hint_if_lasting(error: &io::Error) -> Option<&'static str> {
     })
 }
 
-async fn read(reader: Option<&Reader>, buffer: &mut [u8]) -> usize {
+async fn read(reader: Option<&AsyncFdReader>, buffer: &mut [u8]) -> usize {
     match reader {
         // Treat a read error as the end of the output.
         Some(reader) => reader.read(buffer).await.unwrap_or_default(),

@@ -14,116 +14,130 @@
 use std::time::Duration;
 
 /// The shortest time for which an attempt is the only new one.
-pub(super) const PATIENCE: Duration = Duration::from_secs(5);
+pub(super) const MIN_ANSWER_WAIT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum ReadinessStep {
     Begin,
     /// Cancel all open attempts, and begin another.
     Replace,
 }
 
 #[derive(Debug)]
-struct Open<T> {
+struct OpenReadyAttempt<T> {
     number: u64,
-    begun: Duration,
+    started_at: Duration,
     handle: T,
 }
 
 /// The open attempts. Each has a handle `T`, which is dropped to cancel it.
 #[derive(Debug)]
-pub(super) struct Schedule<T> {
+pub(super) struct ReadinessSchedule<T> {
     /// The time-out of the boot.
-    limit: Duration,
+    boot_timeout: Duration,
     /// Whether an attempt may keep later attempts waiting until it is cancelled.
     may_hold_locks: bool,
     /// The oldest comes first.
-    open: Vec<Open<T>>,
+    open: Vec<OpenReadyAttempt<T>>,
     /// The number of the newest attempt, counted from 1.
-    newest: u64,
+    newest_number: u64,
     /// The highest number of an attempt that has finished.
-    answered: u64,
+    answered_number: u64,
     /// How long that attempt took.
-    took: Duration,
+    last_duration: Duration,
     /// When the pause after that attempt ends.
-    resumes: Duration,
+    resumes_at: Duration,
     cancellations: u32,
 }
 
-impl<T> Schedule<T> {
+impl<T> ReadinessSchedule<T> {
     pub(super) fn new(limit: Duration, may_hold_locks: bool) -> Self {
         let (newest, answered, took, resumes, cancellations) = Default::default();
         Self {
-            limit,
+            boot_timeout: limit,
             may_hold_locks,
             open: Vec::new(),
-            newest,
-            answered,
-            took,
-            resumes,
+            newest_number: newest,
+            answered_number: answered,
+            last_duration: took,
+            resumes_at: resumes,
             cancellations,
         }
     }
 
     /// Returns the next step and its time, which apply unless an attempt finishes first.
-    pub(super) fn next(&self) -> (Duration, Step) {
-        match self.open.last().filter(|_| self.answered < self.newest) {
-            None => (self.resumes, Step::Begin),
+    pub(super) fn next_step(&self) -> (Duration, ReadinessStep) {
+        match self
+            .open
+            .last()
+            .filter(|_| self.answered_number < self.newest_number)
+        {
+            None => (self.resumes_at, ReadinessStep::Begin),
             Some(newest) if self.may_hold_locks => (
-                newest.begun.saturating_add(doubled(self.cancellations)),
-                Step::Replace,
+                newest
+                    .started_at
+                    .saturating_add(doubled_wait(self.cancellations)),
+                ReadinessStep::Replace,
             ),
             Some(newest) => (
-                newest.begun.saturating_add(self.patience(newest.begun)),
-                Step::Begin,
+                newest
+                    .started_at
+                    .saturating_add(self.answer_wait(newest.started_at)),
+                ReadinessStep::Begin,
             ),
         }
     }
 
     /// Returns how long the attempt that began at `begun` remains the newest, if it has no answer.
-    fn patience(&self, begun: Duration) -> Duration {
+    fn answer_wait(&self, begun: Duration) -> Duration {
         let crowd = u32::try_from(self.open.len().saturating_sub(2)).unwrap_or(u32::MAX);
-        let grown = doubled(crowd).max(self.took.saturating_mul(2));
+        let grown = doubled_wait(crowd).max(self.last_duration.saturating_mul(2));
         // Leave time for a late attempt. A fault can extend the boot beyond its limit.
-        self.limit
+        self.boot_timeout
             .checked_sub(begun)
-            .map_or(grown, |left| grown.min(left / 2).max(PATIENCE))
+            .map_or(grown, |left| grown.min(left / 2).max(MIN_ANSWER_WAIT))
     }
 
     /// Takes `step`, and calls `begin` with the number of the new attempt.
-    pub(super) fn take(&mut self, step: Step, now: Duration, begin: impl FnOnce(u64) -> T) {
-        if step == Step::Replace {
+    pub(super) fn take_step(
+        &mut self,
+        step: ReadinessStep,
+        now: Duration,
+        begin: impl FnOnce(u64) -> T,
+    ) {
+        if step == ReadinessStep::Replace {
             self.cancellations += 1;
             self.cancel_all();
         }
-        self.newest += 1;
-        self.open.push(Open {
-            number: self.newest,
-            begun: now,
-            handle: begin(self.newest),
+        self.newest_number += 1;
+        self.open.push(OpenReadyAttempt {
+            number: self.newest_number,
+            started_at: now,
+            handle: begin(self.newest_number),
         });
     }
 
     /// Records the end of an attempt. Returns whether its result is the most recent one: it was not
     /// cancelled, and no later attempt has finished.
-    pub(super) fn finish(&mut self, number: u64, now: Duration, pause: Duration) -> bool {
+    pub(super) fn finish_attempt(&mut self, number: u64, now: Duration, pause: Duration) -> bool {
         let Some(index) = self.open.iter().position(|open| open.number == number) else {
             return false;
         };
-        let begun = self.open.remove(index).begun;
-        let is_recent = number > self.answered;
+        let begun = self.open.remove(index).started_at;
+        let is_recent = number > self.answered_number;
         if is_recent {
-            (self.answered, self.took, self.resumes) = (number, now - begun, now + pause);
+            (self.answered_number, self.last_duration, self.resumes_at) =
+                (number, now - begun, now + pause);
         }
         is_recent
     }
 
     /// Returns when the oldest attempt since the most recent result began, and its handle.
-    pub(super) fn unanswered(&self) -> Option<(Duration, &T)> {
+    pub(super) fn oldest_unanswered(&self) -> Option<(Duration, &T)> {
         self.open
             .iter()
-            .find(|open| open.number > self.answered)
-            .map(|open| (open.begun, &open.handle))
+            .find(|open| open.number > self.answered_number)
+            .map(|open| (open.started_at, &open.handle))
     }
 
     pub(super) fn cancel_all(&mut self) {
@@ -131,8 +145,8 @@ impl<T> Schedule<T> {
     }
 }
 
-fn doubled(times: u32) -> Duration {
-    PATIENCE.saturating_mul(2_u32.saturating_pow(times))
+fn doubled_wait(times: u32) -> Duration {
+    MIN_ANSWER_WAIT.saturating_mul(2_u32.saturating_pow(times))
 }
 
 #[cfg(test)]
@@ -150,13 +164,13 @@ mod tests {
     /// it finds the program ready. With `is_locked`, only the oldest open attempt can finish.
     /// Returns when the program was found ready, and how many attempts were still open then.
     fn boot(
-        mut schedule: Schedule<(Duration, bool)>,
+        mut schedule: ReadinessSchedule<(Duration, bool)>,
         is_locked: bool,
         mut server: impl FnMut(Duration) -> (Duration, bool),
     ) -> Option<(Duration, usize)> {
         let mut now = Duration::ZERO;
         loop {
-            let (due, step) = schedule.next();
+            let (due, step) = schedule.next_step();
             let running = schedule
                 .open
                 .iter()
@@ -167,10 +181,10 @@ mod tests {
                 .filter(|((at, _), _)| *at <= due);
             now = now.max(answer.map_or(due, |((at, _), _)| at));
             match answer {
-                _ if now > schedule.limit.min(seconds(3600)) => return None,
+                _ if now > schedule.boot_timeout.min(seconds(3600)) => return None,
                 Some(((_, true), _)) => return Some((now, schedule.open.len() - 1)),
-                Some((_, number)) => drop(schedule.finish(number, now, PAUSE)),
-                None => schedule.take(step, now, |_| server(now)),
+                Some((_, number)) => drop(schedule.finish_attempt(number, now, PAUSE)),
+                None => schedule.take_step(step, now, |_| server(now)),
             }
         }
     }
@@ -179,14 +193,16 @@ mod tests {
     fn a_slow_answer_within_the_limit_counts() {
         for limit in [7, 15, 25, 60] {
             for slow in 1..limit {
-                let ready = boot(Schedule::new(seconds(limit), false), false, |now| {
-                    (now + seconds(slow), true)
-                });
+                let ready = boot(
+                    ReadinessSchedule::new(seconds(limit), false),
+                    false,
+                    |now| (now + seconds(slow), true),
+                );
                 assert_eq!(ready.map(|(at, _)| at), Some(seconds(slow)), "{limit}");
             }
         }
         assert!(
-            boot(Schedule::new(NEVER, true), false, |now| (
+            boot(ReadinessSchedule::new(NEVER, true), false, |now| (
                 now + seconds(500),
                 true
             ))
@@ -199,7 +215,7 @@ mod tests {
         for (limit, serves) in [(6, 1), (15, 10), (60, 54), (600, 590), (u64::MAX, 1000)] {
             let server = |now| (if now < seconds(serves) { NEVER } else { now }, true);
             assert!(
-                boot(Schedule::new(seconds(limit), false), false, server).is_some(),
+                boot(ReadinessSchedule::new(seconds(limit), false), false, server).is_some(),
                 "{limit}"
             );
         }
@@ -214,7 +230,7 @@ mod tests {
             )
         };
         assert_eq!(
-            boot(Schedule::new(seconds(15), false), false, slow_too).map(|(at, _)| at),
+            boot(ReadinessSchedule::new(seconds(15), false), false, slow_too).map(|(at, _)| at),
             Some(seconds(13))
         );
     }
@@ -233,7 +249,7 @@ mod tests {
                 )
             };
             assert_eq!(
-                boot(Schedule::new(seconds(limit), true), true, server),
+                boot(ReadinessSchedule::new(seconds(limit), true), true, server),
                 Some((seconds(5 + slow), 0))
             );
         }
@@ -247,18 +263,20 @@ mod tests {
                 free = free.max(now) + seconds(slow);
                 (free, free >= seconds(loaded))
             };
-            let (_, queued) = boot(Schedule::new(seconds(600), false), false, server).unwrap();
+            let (_, queued) =
+                boot(ReadinessSchedule::new(seconds(600), false), false, server).unwrap();
             assert!(queued <= most, "{slow} {loaded}: {queued}");
         }
     }
 
     #[test]
     fn an_attempt_is_unanswered_until_it_or_a_later_one_finishes() {
-        let mut schedule = Schedule::new(NEVER, false);
-        (0..3).for_each(|at| schedule.take(Step::Begin, seconds(at), |number| number));
-        assert_eq!(schedule.unanswered(), Some((seconds(0), &1)));
-        assert!(schedule.finish(2, seconds(3), PAUSE));
-        assert_eq!(schedule.unanswered(), Some((seconds(2), &3)));
-        assert!(!schedule.finish(1, seconds(4), PAUSE));
+        let mut schedule = ReadinessSchedule::new(NEVER, false);
+        (0..3)
+            .for_each(|at| schedule.take_step(ReadinessStep::Begin, seconds(at), |number| number));
+        assert_eq!(schedule.oldest_unanswered(), Some((seconds(0), &1)));
+        assert!(schedule.finish_attempt(2, seconds(3), PAUSE));
+        assert_eq!(schedule.oldest_unanswered(), Some((seconds(2), &3)));
+        assert!(!schedule.finish_attempt(1, seconds(4), PAUSE));
     }
 }

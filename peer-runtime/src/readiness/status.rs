@@ -3,47 +3,47 @@
 use std::net::SocketAddr;
 use std::pin::Pin;
 
-use crate::verdicts::caveat::Doubt;
+use crate::verdicts::pending_warning::WarningMessage;
 
 pub(super) enum ReadyStatus {
     Ready,
     /// The program counts as ready, with a warning.
-    Unclear(Doubt),
-    NotYet(Miss),
+    Unclear(WarningMessage),
+    NotYet(NotReadyReason),
     /// The check has failed permanently, so another attempt would not help.
     Never {
         problem: String,
         hint: &'static str,
     },
     /// The attempt was interrupted.
-    Ended,
+    Interrupted,
 }
 
 impl ReadyStatus {
     pub(super) fn not_yet(found: impl Into<String>) -> Self {
-        Self::NotYet(Miss::new(found))
+        Self::NotYet(NotReadyReason::new(found))
     }
 }
 
 /// What an attempt found instead of a ready program.
 #[derive(Debug)]
-pub(super) struct Miss {
-    pub(super) found: String,
+pub(super) struct NotReadyReason {
+    pub(super) description: String,
     /// A hint for the user, shown if the program does not become ready.
-    pub(super) advice: Option<String>,
+    pub(super) hint: Option<String>,
     /// The address of a server whose reaction suggests that it may expect another protocol.
-    pub(super) suspect: Option<SocketAddr>,
+    pub(super) wrong_protocol_suspect: Option<SocketAddr>,
 }
 
-impl Miss {
+impl NotReadyReason {
     pub(super) fn new(found: impl Into<String>) -> Self {
         Self {
-            found: found.into(),
-            advice: None,
-            suspect: None,
+            description: found.into(),
+            hint: None,
+            wrong_protocol_suspect: None,
         }
     }
 }
 
 /// A future that completes when the result of the attempt is no longer needed.
-pub(super) type Interrupt<'a> = Pin<&'a mut (dyn Future<Output = ()> + Send)>;
+pub(super) type ReadyCheckInterrupt<'a> = Pin<&'a mut (dyn Future<Output = ()> + Send)>;

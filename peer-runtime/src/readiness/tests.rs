@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use peer_base::util::io_thread;
 use tokio::net::TcpSocket;
 
-use super::line::Search;
+use super::line::OutputTextSearch;
 use super::port::connect;
 
 /// Returns a port that has no listener, and that Linux may also choose as the source port of a
@@ -61,8 +61,10 @@ fn a_tcp_probe_that_connects_to_itself_is_not_ready() {
 #[test]
 fn a_text_is_found_wherever_it_is_cut() {
     let found = |pieces: &[&str]| {
-        let mut search = Search::new("abac");
-        pieces.iter().any(|piece| search.is_in(piece.as_bytes()))
+        let mut search = OutputTextSearch::new("abac");
+        pieces
+            .iter()
+            .any(|piece| search.search_chunk(piece.as_bytes()))
     };
     for at in 0..=7 {
         let (a, b) = "xababac".split_at(at);
@@ -78,9 +80,9 @@ fn colours_do_not_hide_a_text_wherever_they_are_cut() {
     let line = "\x1b[32mINFO\x1b[0m größe \x1b[3mport\x1b[0m\x1b[2m=\x1b[0m7000".as_bytes();
     for text in ["INFO größe port=7000", "\x1b[32mINFO"] {
         for size in 1..line.len() {
-            let mut search = Search::new(text);
+            let mut search = OutputTextSearch::new(text);
             assert!(
-                line.chunks(size).any(|piece| search.is_in(piece)),
+                line.chunks(size).any(|piece| search.search_chunk(piece)),
                 "{text:?} in pieces of {size}"
             );
         }

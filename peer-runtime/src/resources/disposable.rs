@@ -10,24 +10,24 @@ use std::path::Path;
 
 use rustix::fs::{FlockOperation, XattrFlags, flock, fremovexattr, fsetxattr};
 
-use super::retention::{attribute, has_running_run};
+use super::retention::{belongs_to_active_run, read_xattr};
 use crate::os::{directory, secure_dir};
 
 /// Its value is the directory's name, so a directory that the user has renamed stays.
-const MARK: &str = "user.peer.disposable";
+const DISPOSABLE_XATTR: &str = "user.peer.disposable";
 
 /// The lock on a marked directory. Dropping it removes the mark.
 #[derive(Debug)]
-pub(super) struct Disposable(File);
+pub(super) struct DisposableMark(File);
 
-impl Disposable {
+impl DisposableMark {
     /// Returns `None` on a file system without locks or extended attributes.
-    pub(super) fn mark(directory: &Path) -> Option<Self> {
-        sweep(directory.parent()?);
-        let file = lock(directory)?;
+    pub(super) fn create(directory: &Path) -> Option<Self> {
+        remove_abandoned(directory.parent()?);
+        let file = try_lock(directory)?;
         fsetxattr(
             &file,
-            MARK,
+            DISPOSABLE_XATTR,
             directory.file_name()?.as_encoded_bytes(),
             XattrFlags::empty(),
         )
@@ -36,22 +36,23 @@ impl Disposable {
     }
 }
 
-impl Drop for Disposable {
+impl Drop for DisposableMark {
     fn drop(&mut self) {
         // The directory may be gone.
-        let _ = fremovexattr(&self.0, MARK);
+        let _ = fremovexattr(&self.0, DISPOSABLE_XATTR);
     }
 }
 
-fn lock(directory: &Path) -> Option<File> {
+fn try_lock(directory: &Path) -> Option<File> {
     File::open(directory)
         .ok()
         .filter(|file| flock(file, FlockOperation::NonBlockingLockExclusive).is_ok())
 }
 
-fn sweep(parent: &Path) {
+fn remove_abandoned(parent: &Path) {
     let is_marked = |path: &Path| {
-        attribute(path, MARK).is_some_and(|name| path.file_name() == Some(name.as_ref()))
+        read_xattr(path, DISPOSABLE_XATTR)
+            .is_some_and(|name| path.file_name() == Some(name.as_ref()))
     };
     for path in fs::read_dir(parent)
         .into_iter()
@@ -62,8 +63,8 @@ fn sweep(parent: &Path) {
         // The owner may remove the mark and release the lock after the first check.
         if is_marked(&path)
             && secure_dir::is_own(&path)
-            && !has_running_run(&path)
-            && let Some(_lock) = lock(&path)
+            && !belongs_to_active_run(&path)
+            && let Some(_lock) = try_lock(&path)
             && is_marked(&path)
         {
             // The next run tries again.
@@ -85,14 +86,14 @@ mod tests {
         let all = ["locked", "in_run", "abandoned"].map(|name| parent.join(name));
         all.iter()
             .for_each(|path| secure_dir::create(path).unwrap());
-        retention::mark(&all[1], u32::MAX, std::process::id());
-        let marks = all.each_ref().map(|path| Disposable::mark(path));
+        retention::mark_owner(&all[1], u32::MAX, std::process::id());
+        let marks = all.each_ref().map(|path| DisposableMark::create(path));
         // A kill releases the lock, and leaves the mark.
         marks[1..]
             .iter()
             .flatten()
             .for_each(|mark| flock(&mark.0, FlockOperation::Unlock).unwrap());
-        sweep(&parent);
+        remove_abandoned(&parent);
         assert_eq!(
             all.map(|path| path.exists()),
             [true, true, marks[2].is_none()]

@@ -17,36 +17,36 @@ use socket2::{Domain, Socket, Type};
 
 use crate::os::{self, NameLease};
 
-const FREE_PORT: &str = "free_port";
+const OPERATION: &str = "free_port";
 /// Ports below this number are avoided if possible, because well-known services use them.
-const LOWEST: u16 = 10_000;
+const MIN_PREFERRED_PORT: u16 = 10_000;
 /// The lowest port on which unprivileged processes may listen.
-const UNPRIVILEGED: u16 = 1024;
+const MIN_UNPRIVILEGED_PORT: u16 = 1024;
 /// A range with this many ports is large enough for all tests that run concurrently.
-const ENOUGH: usize = 2000;
+const SUFFICIENT_PORT_COUNT: usize = 2000;
 /// The kernel's default range for outgoing connections.
-const EPHEMERAL: RangeInclusive<u16> = 32_768..=60_999;
+const DEFAULT_EPHEMERAL_PORTS: RangeInclusive<u16> = 32_768..=60_999;
 
 /// The port leases of one scope, or `None` after the scope has released them.
 ///
 /// A lease is a machine-wide lock on a name that contains the port number. The port itself stays
 /// unbound, so that a node can bind it, even after a restart.
 #[derive(Debug)]
-pub(crate) struct Ports(Mutex<Option<Vec<NameLease>>>);
+pub(crate) struct PortLeases(Mutex<Option<Vec<NameLease>>>);
 
-impl Default for Ports {
+impl Default for PortLeases {
     fn default() -> Self {
         Self(Mutex::new(Some(Vec::new())))
     }
 }
 
-impl Ports {
+impl PortLeases {
     pub(crate) fn lease(&self) -> Result<u16, Error> {
         let mut leases = self.0.lock();
         let Some(leases) = &mut *leases else {
             return Err(Error::new(
                 ErrorKind::NoScope,
-                FREE_PORT,
+                OPERATION,
                 "the scope has ended and released its ports: the test or group that owned them is \
                  over",
             ));
@@ -56,7 +56,7 @@ impl Ports {
         Ok(port)
     }
 
-    pub(crate) fn give_back(&self) {
+    pub(crate) fn release_all(&self) {
         *self.0.lock() = None;
     }
 }
@@ -68,32 +68,34 @@ impl Ports {
 fn lease() -> Result<(u16, NameLease), Error> {
     static TURN: OnceLock<AtomicUsize> = OnceLock::new();
     let turn = TURN.get_or_init(|| AtomicUsize::new(UnwrapErr(SysRng).random::<u16>().into()));
-    os::open_files::make_room();
-    let ports = ports();
+    os::open_files::raise_if_needed();
+    let ports = candidate_ports();
     for _ in 0..ports.len() {
         let Some(port) = ports.get(turn.fetch_add(1, Ordering::Relaxed) % ports.len()) else {
             break;
         };
-        match NameLease::take(format!("peer-port/{port}").as_bytes()) {
-            Ok(held) if is_free(port).map_err(|error| failed(&error))? => return Ok((port, held)),
+        match NameLease::acquire(format!("peer-port/{port}").as_bytes()) {
+            Ok(held) if is_free(port).map_err(|error| lease_error(&error))? => {
+                return Ok((port, held));
+            }
             Ok(_) => {}
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => {}
-            Err(error) => return Err(failed(&error)),
+            Err(error) => return Err(lease_error(&error)),
         }
     }
     let what = format!("all {} candidate ports are in use or leased", ports.len());
-    Err(Error::new(ErrorKind::Io, FREE_PORT, what).hint(
+    Err(Error::new(ErrorKind::Io, OPERATION, what).hint(
         "a leased port is released when its test ends; `ss -lntu` lists the listening sockets",
     ))
 }
 
-fn failed(error: &io::Error) -> Error {
+fn lease_error(error: &io::Error) -> Error {
     let failed = Error::new(
         ErrorKind::Io,
-        FREE_PORT,
+        OPERATION,
         format!("cannot lease a port: {error}"),
     );
-    if name::is_short(error) {
+    if name::is_out_of_descriptors(error) {
         failed.hint("each lease needs a file descriptor: raise `ulimit -n`")
     } else {
         failed
@@ -108,7 +110,7 @@ fn is_free(port: u16) -> io::Result<bool> {
     // Avoid binding a UDP socket if possible. If another thread spawns a child process now, the
     // child inherits the socket until its `exec`. During that time, the server could not bind the
     // port.
-    let kinds: &[Type] = match os::is_listed_for_udp(port) {
+    let kinds: &[Type] = match os::is_udp_port_bound(port) {
         Ok(true) => return Ok(false),
         Ok(false) => &[Type::STREAM],
         Err(_) => &[Type::STREAM, Type::DGRAM],
@@ -120,7 +122,7 @@ fn is_free(port: u16) -> io::Result<bool> {
         ] {
             match bind(address, kind) {
                 Ok(()) => {}
-                Err(error) if name::is_short(&error) => return Err(error),
+                Err(error) if name::is_out_of_descriptors(&error) => return Err(error),
                 Err(error) if error.kind() == io::ErrorKind::AddrInUse || address.is_ipv4() => {
                     return Ok(false);
                 }
@@ -150,26 +152,25 @@ fn bind(address: SocketAddr, kind: Type) -> io::Result<()> {
 /// Ephemeral ports are avoided because an outgoing connection could take a leased port while the
 /// node that listens on it restarts. Ports above the ephemeral range are avoided because servers
 /// such as Redis refuse them: such a server adds an offset to its port to get a second port.
-fn ports() -> &'static PortSet {
+fn candidate_ports() -> &'static PortSet {
     static PORTS: OnceLock<PortSet> = OnceLock::new();
     PORTS.get_or_init(|| {
-        select(
-            &os::ephemeral_ports().unwrap_or(EPHEMERAL),
+        select_candidates(
+            &os::ephemeral_ports().unwrap_or(DEFAULT_EPHEMERAL_PORTS),
             &os::reserved_ports(),
         )
     })
 }
 
-fn select(ephemeral: &RangeInclusive<u16>, reserved: &[RangeInclusive<u16>]) -> PortSet {
-    let all = reserved
-        .iter()
-        .fold(PortSet(vec![UNPRIVILEGED..=u16::MAX]), |ports, range| {
-            ports.without(range)
-        });
+fn select_candidates(ephemeral: &RangeInclusive<u16>, reserved: &[RangeInclusive<u16>]) -> PortSet {
+    let all = reserved.iter().fold(
+        PortSet(vec![MIN_UNPRIVILEGED_PORT..=u16::MAX]),
+        |ports, range| ports.without(range),
+    );
     let fixed = all.without(ephemeral);
-    let high = fixed.without(&(0..=LOWEST - 1));
+    let high = fixed.without(&(0..=MIN_PREFERRED_PORT - 1));
     let below = high.without(&(*ephemeral.start()..=u16::MAX));
-    if below.len() >= ENOUGH {
+    if below.len() >= SUFFICIENT_PORT_COUNT {
         return below;
     }
     [high, fixed]
@@ -226,7 +227,7 @@ mod tests {
     fn after_close(is_closed: impl Fn() -> bool) {
         let deadline = Deadline::after(Duration::from_secs(30));
         while !is_closed() {
-            assert!(!deadline.left().is_zero(), "the socket is still open");
+            assert!(!deadline.remaining().is_zero(), "the socket is still open");
             std::thread::yield_now();
         }
     }
@@ -234,21 +235,31 @@ mod tests {
     #[test]
     fn the_best_ports_are_selected() {
         let select = |ephemeral: &_, reserved: &[_]| {
-            let ports = select(ephemeral, reserved);
+            let ports = select_candidates(ephemeral, reserved);
             (0..)
                 .map_while(|index| ports.get(index))
                 .collect::<Vec<_>>()
         };
-        let ports = select(&EPHEMERAL, &[20_000..=20_000, 61_000..=61_009]);
-        assert_eq!((ports[0], ports.len()), (LOWEST, 22_768 - 1));
+        let ports = select(
+            &DEFAULT_EPHEMERAL_PORTS,
+            &[20_000..=20_000, 61_000..=61_009],
+        );
+        assert_eq!((ports[0], ports.len()), (MIN_PREFERRED_PORT, 22_768 - 1));
         assert!(!ports.contains(&20_000) && ports.last() == Some(&32_767));
         let ports = select(&(10_240..=60_999), &[61_000..=61_009]);
-        assert!(ports.contains(&LOWEST) && !ports.contains(&61_009) && ports.contains(&61_010));
-        assert_eq!(
-            select(&(LOWEST..=u16::MAX), &[]),
-            (UNPRIVILEGED..LOWEST).collect::<Vec<_>>()
+        assert!(
+            ports.contains(&MIN_PREFERRED_PORT)
+                && !ports.contains(&61_009)
+                && ports.contains(&61_010)
         );
-        assert_eq!(select(&(UNPRIVILEGED..=u16::MAX), &[]).len(), 64_512);
+        assert_eq!(
+            select(&(MIN_PREFERRED_PORT..=u16::MAX), &[]),
+            (MIN_UNPRIVILEGED_PORT..MIN_PREFERRED_PORT).collect::<Vec<_>>()
+        );
+        assert_eq!(
+            select(&(MIN_UNPRIVILEGED_PORT..=u16::MAX), &[]).len(),
+            64_512
+        );
     }
 
     #[test]
@@ -258,19 +269,19 @@ mod tests {
             name::random_name(&*"x".repeat(240)),
         ] {
             let name = name::socket_name(&name);
-            let held = NameLease::take(&name).unwrap();
+            let held = NameLease::acquire(&name).unwrap();
             assert_eq!(
-                NameLease::take(&name).unwrap_err().kind(),
+                NameLease::acquire(&name).unwrap_err().kind(),
                 io::ErrorKind::AddrInUse
             );
             drop(held);
-            after_close(|| NameLease::take(&name).is_ok());
+            after_close(|| NameLease::acquire(&name).is_ok());
         }
     }
 
     #[test]
     fn a_port_in_use_is_not_free() {
-        let ports = Ports::default();
+        let ports = PortLeases::default();
         let port = ports.lease().unwrap();
         after_close(|| is_free(port).unwrap());
         let has_ipv6 = TcpListener::bind("[::1]:0").is_ok();

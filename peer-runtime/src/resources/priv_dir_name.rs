@@ -17,30 +17,36 @@ use crate::os::{IS_LINUX_BACKEND, secure_dir};
 use crate::util::cargo;
 
 /// Maximum length in bytes of the part of a directory name that identifies the owner.
-const LONGEST: usize = 64;
+const MAX_PREFIX_BYTES: usize = 64;
 /// Maximum length in bytes of a directory path. A Unix socket path has at most 107 bytes on Linux
 /// and 103 on macOS, so this leaves 20 bytes for the socket's file name.
-pub(super) const DIRECTORY: usize = if IS_LINUX_BACKEND { 86 } else { 82 };
-/// Number of bytes that a [`shortened`] link adds to a path.
-const LINK: usize = 7;
+pub(super) const MAX_DIR_PATH_BYTES: usize = if IS_LINUX_BACKEND { 86 } else { 82 };
+/// Number of bytes that a [`shorten_for_sockets`] link adds to a path.
+const SHORT_LINK_BYTES: usize = 7;
 /// Number of bytes that a scope's directory adds to the base path, apart from the owner's name:
 /// separators, a process id and a counter.
-const NUMBERS: usize = 14;
+const SUFFIX_BYTES: usize = 14;
 
 /// Returns an unused path whose last component is `<executable>-<owner>-<ospid>-<n>`, with each
 /// `::` replaced by `-`.
-pub(super) fn fresh(owner: Option<&str>) -> PathBuf {
+pub(super) fn unused_path(owner: Option<&str>) -> PathBuf {
     static NEXT: AtomicU64 = AtomicU64::new(1);
-    let room = |base: &Path| (DIRECTORY - LINK - NUMBERS).saturating_sub(base.as_os_str().len());
-    let others = std::iter::once_with(temporary)
+    let room = |base: &Path| {
+        (MAX_DIR_PATH_BYTES - SHORT_LINK_BYTES - SUFFIX_BYTES)
+            .saturating_sub(base.as_os_str().len())
+    };
+    let others = std::iter::once_with(system_temp_dir)
         .chain(["/tmp".into()])
-        .filter_map(writable);
-    let short = std::iter::once(base().to_owned())
+        .filter_map(ensure_writable);
+    let short = std::iter::once(priv_dir_base().to_owned())
         .chain(others)
         .find(|base| room(base) > 0);
-    let base = short.unwrap_or_else(|| base().to_owned());
-    let prefix = prefix(&name::of_program(&name::own_path()), owner);
-    let prefix = truncate::start(&prefix, room(&base).max(1));
+    let base = short.unwrap_or_else(|| priv_dir_base().to_owned());
+    let prefix = prefix(
+        &name::from_program_path(&name::own_executable_path()),
+        owner,
+    );
+    let prefix = truncate::prefix(&prefix, room(&base).max(1));
     loop {
         let n = NEXT.fetch_add(1, Ordering::Relaxed);
         let path = base.join(format!("{prefix}-{}-{n}", std::process::id()));
@@ -51,21 +57,21 @@ pub(super) fn fresh(owner: Option<&str>) -> PathBuf {
     }
 }
 
-/// Returns the process for which [`fresh`] has returned `path`.
-pub(super) fn process_of(path: &Path) -> Option<u32> {
+/// Returns the process for which [`unused_path`] has returned `path`.
+pub(super) fn creator_pid(path: &Path) -> Option<u32> {
     path.file_name()?.to_str()?.rsplit('-').nth(1)?.parse().ok()
 }
 
 fn prefix(executable: &str, owner: Option<&str>) -> String {
     let owner = owner.map(|owner| format!("-{owner}")).unwrap_or_default();
-    name::for_file(&format!("{executable}{owner}"), LONGEST)
+    name::for_file(&format!("{executable}{owner}"), MAX_PREFIX_BYTES)
 }
 
 /// Returns `directory`, or a hidden symbolic link to it if the path is too long to hold a Unix
 /// socket.
-pub(crate) fn shortened(directory: PathBuf) -> PathBuf {
+pub(crate) fn shorten_for_sockets(directory: PathBuf) -> PathBuf {
     let link = || {
-        let fits = |scope: &&Path| scope.as_os_str().len() + LINK <= DIRECTORY;
+        let fits = |scope: &&Path| scope.as_os_str().len() + SHORT_LINK_BYTES <= MAX_DIR_PATH_BYTES;
         let scope = directory
             .ancestors()
             .take_while(|folder| secure_dir::is_secure(folder))
@@ -81,13 +87,13 @@ pub(crate) fn shortened(directory: PathBuf) -> PathBuf {
         }
         None
     };
-    (directory.as_os_str().len() > DIRECTORY)
+    (directory.as_os_str().len() > MAX_DIR_PATH_BYTES)
         .then(link)
         .flatten()
         .unwrap_or(directory)
 }
 
-/// Removes the links that [`shortened`] has made beside `directory`, and that lead into it.
+/// Removes the links that [`shorten_for_sockets`] has made beside `directory`, and that lead into it.
 pub(crate) fn remove_short_links(directory: &Path) -> std::io::Result<()> {
     let Some((scope, name)) = directory.parent().zip(directory.file_name()) else {
         return Ok(());
@@ -100,7 +106,7 @@ pub(crate) fn remove_short_links(directory: &Path) -> std::io::Result<()> {
 
 /// Returns the directory name for the peer `name`, percent-encoding anything that is not allowed in
 /// a file name.
-pub(super) fn of_peer(name: &str) -> String {
+pub(super) fn peer_dir_name(name: &str) -> String {
     match name {
         "." | ".." => name.replace('.', "%2E"),
         _ => name.replace('%', "%25").replace('/', "%2F"),
@@ -109,20 +115,20 @@ pub(super) fn of_peer(name: &str) -> String {
 
 /// Returns the parent of all directories that this process creates: `tmp` in cargo's target
 /// directory, or else the system's temporary directory.
-pub fn base() -> &'static Path {
+pub fn priv_dir_base() -> &'static Path {
     static BASE: OnceLock<PathBuf> = OnceLock::new();
     BASE.get_or_init(|| {
-        cargo::output_dir()
-            .and_then(|target| writable(target.join("tmp")))
-            .filter(|folder| !ignores_modes(folder) || writable(temporary()).is_none())
-            .unwrap_or_else(temporary)
+        cargo::target_dir()
+            .and_then(|target| ensure_writable(target.join("tmp")))
+            .filter(|folder| !ignores_modes(folder) || ensure_writable(system_temp_dir()).is_none())
+            .unwrap_or_else(system_temp_dir)
     })
 }
 
-fn temporary() -> PathBuf {
+fn system_temp_dir() -> PathBuf {
     let temporary = std::env::temp_dir();
     if ignores_modes(&temporary)
-        && let Some(default) = writable("/tmp".into())
+        && let Some(default) = ensure_writable("/tmp".into())
     {
         return default;
     }
@@ -147,7 +153,7 @@ pub(super) fn ignores_modes(folder: &Path) -> bool {
 }
 
 /// Returns `folder` if it is writable. Creates the directory if it is missing, as cargo does.
-fn writable(folder: PathBuf) -> Option<PathBuf> {
+fn ensure_writable(folder: PathBuf) -> Option<PathBuf> {
     let _ = fs::create_dir_all(&folder);
     rustix::fs::access(&folder, Access::WRITE_OK | Access::EXEC_OK)
         .is_ok()
@@ -170,13 +176,19 @@ mod tests {
         );
         assert_eq!(prefix("store", Some("a/b\u{1b} c")), "store-abc");
         let long = prefix("store", Some(&"測".repeat(64)));
-        assert!((LONGEST - 2..=LONGEST).contains(&long.len()), "{long}");
+        assert!(
+            (MAX_PREFIX_BYTES - 2..=MAX_PREFIX_BYTES).contains(&long.len()),
+            "{long}"
+        );
         assert_eq!(
             prefix("store", Some(&"very_long::".repeat(20))).len(),
-            LONGEST
+            MAX_PREFIX_BYTES
         );
-        assert_eq!(name::of_program(&name::own_path()), "peer_runtime");
-        let (one, two) = (fresh(Some("a::b")), fresh(Some("a::b")));
+        assert_eq!(
+            name::from_program_path(&name::own_executable_path()),
+            "peer_runtime"
+        );
+        let (one, two) = (unused_path(Some("a::b")), unused_path(Some("a::b")));
         assert_ne!(one, two);
         let name = one.file_name().unwrap().to_str().unwrap();
         assert!(
@@ -188,16 +200,23 @@ mod tests {
 
     #[test]
     fn a_test_executable_of_cargo_is_found_to_be_one() {
-        assert!(base().ends_with("tmp"), "{}", base().display());
-        assert_eq!(cargo::Profile::of(Path::new("/usr/bin/store")), None);
-        assert_eq!(writable(PathBuf::from("/proc/self/none")), None);
+        assert!(
+            priv_dir_base().ends_with("tmp"),
+            "{}",
+            priv_dir_base().display()
+        );
+        assert_eq!(
+            cargo::ProfileDir::containing(Path::new("/usr/bin/store")),
+            None
+        );
+        assert_eq!(ensure_writable(PathBuf::from("/proc/self/none")), None);
     }
 
     #[test]
     fn every_name_of_a_node_is_one_directory() {
         let names = ["db-1", ".", "..", "a/b", "a-b", "a%2Fb", "../up", "%2E"];
         let all: std::collections::HashSet<String> =
-            names.iter().map(|name| of_peer(name)).collect();
+            names.iter().map(|name| peer_dir_name(name)).collect();
         assert_eq!(all.len(), names.len());
         assert!(
             all.iter()

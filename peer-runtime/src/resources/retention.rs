@@ -10,31 +10,34 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use peer_base::util::timeouts::BUNDLES_KEPT;
+use peer_base::util::timeouts::MIN_BUNDLE_RETENTION;
 use peer_base::util::{name, setting, sort};
 use rustix::fs::{XattrFlags, lgetxattr, lremovexattr, lsetxattr};
 
-use crate::os::processes::Seen;
+use crate::os::processes::ProcessTableEntry;
 use crate::os::{directory, secure_dir};
 
 /// The number of most recent runs whose files are kept, including the current run.
-const KEPT: usize = 10;
+const KEPT_RUNS: usize = 10;
 /// How long a run in another container counts as running, because its processes cannot be seen.
-const UNSEEN: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+const INVISIBLE_RUN_LIFETIME: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 /// The attribute of a scope's directory: `<host>/<runner>/<process>/<name of the directory>`.
-const MARK: &str = "user.peer.run";
+const RUN_XATTR: &str = "user.peer.run";
 /// The attribute of their parent that names the last run that has pruned it.
-const PRUNED: &str = "user.peer.pruned";
+const PRUNED_XATTR: &str = "user.peer.pruned";
 
 /// Selects the runs to remove from `earlier`, which is ordered from old to new and lacks the
 /// current run.
-pub fn expired<T>(earlier: &[T], changed: impl Fn(&T) -> SystemTime) -> impl Iterator<Item = &T> {
+pub fn expired_runs<T>(
+    earlier: &[T],
+    changed: impl Fn(&T) -> SystemTime,
+) -> impl Iterator<Item = &T> {
     earlier
         .iter()
         .rev()
-        .skip(KEPT - 1)
-        .filter(move |run| is_older(changed(run), BUNDLES_KEPT))
+        .skip(KEPT_RUNS - 1)
+        .filter(move |run| is_older(changed(run), MIN_BUNDLE_RETENTION))
 }
 
 fn is_older(time: SystemTime, age: Duration) -> bool {
@@ -42,12 +45,12 @@ fn is_older(time: SystemTime, age: Duration) -> bool {
 }
 
 /// Names a running process, and no later one with its pid.
-fn identity(pid: u32) -> String {
+fn process_identity(pid: u32) -> String {
     format!(
         "{pid}-{}",
-        Seen::read(pid)
+        ProcessTableEntry::read(pid)
             .filter(|seen| !seen.has_ended())
-            .map_or(0, |seen| seen.started)
+            .map_or(0, |seen| seen.start_time)
     )
 }
 
@@ -56,10 +59,10 @@ fn is_running(process: &str) -> bool {
         .split_once('-')
         .filter(|(_, started)| *started != "0")
         .and_then(|(pid, _)| pid.parse().ok());
-    pid.is_some_and(|pid| identity(pid) == process)
+    pid.is_some_and(|pid| process_identity(pid) == process)
 }
 
-pub(super) fn attribute(path: &Path, name: &str) -> Option<String> {
+pub(super) fn read_xattr(path: &Path, name: &str) -> Option<String> {
     let mut value = [0_u8; 512];
     let length = lgetxattr(path, name, &mut value).ok()?;
     String::from_utf8(value[..length].to_vec()).ok()
@@ -67,54 +70,60 @@ pub(super) fn attribute(path: &Path, name: &str) -> Option<String> {
 
 /// Whether the user has asked to keep all directories. Such a run prunes nothing, and is never
 /// pruned.
-pub(super) fn keeps_all() -> bool {
+pub(super) fn keeps_all_dirs() -> bool {
     setting::is_on("PEER_KEEP_DIRS")
 }
 
 /// Marks a directory as owned by `process`, in the run of the process `runner`.
-pub(super) fn mark(directory: &Path, process: u32, runner: u32) {
-    if keeps_all() {
+pub(super) fn mark_owner(directory: &Path, process: u32, runner: u32) {
+    if keeps_all_dirs() {
         // There is a mark only if a node without the variable has created the directory.
-        let _ = lremovexattr(directory, MARK);
+        let _ = lremovexattr(directory, RUN_XATTR);
         return;
     }
     let (own, file) = (
-        identity(process),
+        process_identity(process),
         directory.file_name().unwrap_or_default().display(),
     );
-    let mark = format!("{}/{}/{own}/{file}", name::short_host(), identity(runner));
+    let mark = format!(
+        "{}/{}/{own}/{file}",
+        name::short_host_name(),
+        process_identity(runner)
+    );
     // On a file system without extended attributes, the directory is never pruned.
-    let _ = lsetxattr(directory, MARK, mark.as_bytes(), XattrFlags::empty());
+    let _ = lsetxattr(directory, RUN_XATTR, mark.as_bytes(), XattrFlags::empty());
 }
 
 /// Whether the run that has marked `directory` is visible from here, and still goes on.
-pub(super) fn has_running_run(directory: &Path) -> bool {
-    attribute(directory, MARK).is_some_and(|mark| mark.split('/').nth(1).is_some_and(is_running))
+pub(super) fn belongs_to_active_run(directory: &Path) -> bool {
+    read_xattr(directory, RUN_XATTR)
+        .is_some_and(|mark| mark.split('/').nth(1).is_some_and(is_running))
 }
 
 /// Returns true only to the first caller in a run. Under nextest, each test would otherwise list
 /// the directory.
-pub(super) fn is_first_in_run(parent: &Path, runner: u32) -> bool {
-    let run = identity(runner);
-    attribute(parent, PRUNED).as_ref() != Some(&run)
-        && lsetxattr(parent, PRUNED, run.as_bytes(), XattrFlags::empty()).is_ok()
+pub(super) fn claim_pruning(parent: &Path, runner: u32) -> bool {
+    let run = process_identity(runner);
+    read_xattr(parent, PRUNED_XATTR).as_ref() != Some(&run)
+        && lsetxattr(parent, PRUNED_XATTR, run.as_bytes(), XattrFlags::empty()).is_ok()
 }
 
-struct Kept {
+struct RetainedDir {
     path: PathBuf,
     run: String,
     changed: SystemTime,
     is_in_use: bool,
 }
 
-impl Kept {
+impl RetainedDir {
     fn read(path: PathBuf) -> Option<Self> {
-        let mark = attribute(&path, MARK)?;
+        let mark = read_xattr(&path, RUN_XATTR)?;
         let [host, runner, process, file] = mark.split('/').collect::<Vec<_>>()[..] else {
             return None;
         };
         let changed = path.metadata().ok()?.modified().ok()?;
-        let is_unseen = host != name::short_host() && !is_older(changed, UNSEEN);
+        let is_unseen =
+            host != name::short_host_name() && !is_older(changed, INVISIBLE_RUN_LIFETIME);
         let is_in_use = is_unseen || is_running(runner) || is_running(process);
         let is_ours = path.file_name()? == file && secure_dir::is_own(&path);
         is_ours.then(|| Self {
@@ -132,15 +141,15 @@ pub(super) fn prune(parent: &Path) {
         .into_iter()
         .flatten()
         .flatten()
-        .filter_map(|entry| Kept::read(entry.path()));
+        .filter_map(|entry| RetainedDir::read(entry.path()));
     // Ignore errors: another run may be removing the same directory.
-    removable(kept.collect())
+    removable_dirs(kept.collect())
         .iter()
         .for_each(|path| drop(directory::remove(path)));
 }
 
-fn removable(kept: Vec<Kept>) -> Vec<PathBuf> {
-    let mut runs: HashMap<String, Vec<Kept>> = HashMap::new();
+fn removable_dirs(kept: Vec<RetainedDir>) -> Vec<PathBuf> {
+    let mut runs: HashMap<String, Vec<RetainedDir>> = HashMap::new();
     for directory in kept {
         runs.entry(directory.run.clone())
             .or_default()
@@ -150,13 +159,13 @@ fn removable(kept: Vec<Kept>) -> Vec<PathBuf> {
         .into_values()
         .filter(|run| !run.iter().any(|it| it.is_in_use))
         .collect();
-    let changed = |run: &Vec<Kept>| {
+    let changed = |run: &Vec<RetainedDir>| {
         run.iter()
             .map(|it| it.changed)
             .fold(SystemTime::UNIX_EPOCH, SystemTime::max)
     };
     sort::by_key(&mut ended, changed);
-    expired(&ended, changed)
+    expired_runs(&ended, changed)
         .flatten()
         .map(|it| it.path.clone())
         .collect()
@@ -166,9 +175,9 @@ fn removable(kept: Vec<Kept>) -> Vec<PathBuf> {
 mod tests {
     use super::*;
 
-    fn kept(run: u64, minutes: u64, is_in_use: bool) -> Kept {
+    fn kept(run: u64, minutes: u64, is_in_use: bool) -> RetainedDir {
         let changed = SystemTime::now() - Duration::from_secs(60 * minutes);
-        Kept {
+        RetainedDir {
             path: run.to_string().into(),
             run: run.to_string(),
             changed,
@@ -178,21 +187,23 @@ mod tests {
 
     #[test]
     fn a_run_goes_if_it_has_ended_and_is_old_and_not_among_the_newest() {
-        assert!(removable((1..=20).map(|run| kept(run, run, false)).collect()).is_empty());
+        assert!(removable_dirs((1..=20).map(|run| kept(run, run, false)).collect()).is_empty());
         let old = (1..=11).map(|run| kept(run, 100 + run, false));
         let all = old.chain([
             kept(1, 900, false),
             kept(10, 900, false),
             kept(11, 900, true),
         ]);
-        assert_eq!(removable(all.collect()), [Path::new("10"); 2]);
+        assert_eq!(removable_dirs(all.collect()), [Path::new("10"); 2]);
     }
 
     #[test]
     fn a_process_is_known_by_its_start() {
-        let own = identity(std::process::id());
+        let own = process_identity(std::process::id());
         assert!(
-            is_running(&own) && !is_running(&format!("{own}1")) && !is_running(&identity(u32::MAX))
+            is_running(&own)
+                && !is_running(&format!("{own}1"))
+                && !is_running(&process_identity(u32::MAX))
         );
     }
 }

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use peer_base::util::mutex::Mutex;
 
-use crate::os::segments::{self, Segment};
+use crate::os::segments::{self, SharedMemorySegment};
 
 /// All clones share one list.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Segments(Arc<Mutex<Vec<Segment>>>);
+pub(crate) struct ScopeSegments(Arc<Mutex<Vec<SharedMemorySegment>>>);
 
-impl Segments {
-    pub(crate) fn add(&self, segment: Segment) {
+impl ScopeSegments {
+    pub(crate) fn add(&self, segment: SharedMemorySegment) {
         self.0.lock().push(segment);
     }
 
@@ -24,7 +24,7 @@ impl Segments {
 
     /// Removes the unattached segments. The keeper tries the others again when this process is
     /// gone.
-    pub(super) fn remove(&self) {
+    pub(super) fn remove_unattached(&self) {
         let own = std::mem::take(&mut *self.0.lock());
         segments::remove_unattached(&own);
     }

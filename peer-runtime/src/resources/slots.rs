@@ -30,46 +30,50 @@ mod lock;
 #[cfg(test)]
 mod tests;
 
-use lock::{Cancel, Lock};
+use lock::{LockWaitCanceller, SlotLock};
 
 /// The maximum budget. It is limited because an exclusive test needs one file descriptor for each
 /// slot.
-pub const MOST: u32 = 256;
+pub const MAX_BUDGET: u32 = 256;
 
 /// The number of slots that an exclusive test requests. It exceeds any budget.
-pub const ALONE: u32 = u32::MAX;
+pub const EXCLUSIVE_WEIGHT: u32 = u32::MAX;
 
 #[derive(Debug)]
-struct Slots {
-    turn: PathBuf,
-    /// The files of all [`MOST`] slots.
-    files: Vec<PathBuf>,
+struct SlotPool {
+    turn_file: PathBuf,
+    /// The files of all [`MAX_BUDGET`] slots.
+    slot_files: Vec<PathBuf>,
     budget: usize,
 }
 
 /// Slots that this process holds. Dropping this value releases them.
 #[derive(Debug, Default)]
-pub struct Taken {
+pub struct HeldSlots {
     #[cfg_attr(
         not(test),
         expect(dead_code, reason = "dropping the locks releases the slots")
     )]
-    locks: Vec<Lock>,
+    locks: Vec<SlotLock>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SlotWait {
-    pub time: Duration,
+    pub waited: Duration,
     /// Number of slots that the test is waiting for.
-    pub slots: usize,
+    pub wanted: usize,
     /// Total number of slots.
-    pub of: usize,
+    pub total: usize,
 }
 
 impl fmt::Display for SlotWait {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { time, slots, of } = self;
-        let time = timeouts::display(*time);
+        let Self {
+            waited: time,
+            wanted: slots,
+            total: of,
+        } = self;
+        let time = timeouts::format_duration(*time);
         write!(
             f,
             "has been waiting for {time} for {slots} of the {of} node slots that all runs of this \
@@ -78,61 +82,61 @@ impl fmt::Display for SlotWait {
     }
 }
 
-impl Slots {
+impl SlotPool {
     /// Uses the first `budget` slots in the user's directory.
-    fn of_user(budget: u32) -> io::Result<Self> {
+    fn open_in_user_dir(budget: u32) -> io::Result<Self> {
         Self::open(&user_dir::path(), budget)
     }
 
     fn open(directory: &Path, budget: u32) -> io::Result<Self> {
-        user_dir::open(directory)?;
-        let files = (0..MOST)
+        user_dir::create_or_open(directory)?;
+        let files = (0..MAX_BUDGET)
             .map(|number| directory.join(format!("slot-{number}")))
             .collect();
         Ok(Self {
-            turn: directory.join("turn"),
-            files,
-            budget: usize::try_from(budget.clamp(1, MOST)).unwrap_or(1),
+            turn_file: directory.join("turn"),
+            slot_files: files,
+            budget: usize::try_from(budget.clamp(1, MAX_BUDGET)).unwrap_or(1),
         })
     }
 
-    /// Waits for `weight` slots, clamped to between 1 and the budget. If `weight` is [`ALONE`],
+    /// Waits for `weight` slots, clamped to between 1 and the budget. If `weight` is [`EXCLUSIVE_WEIGHT`],
     /// waits for all slots. Returns `None` if the wait is cancelled.
-    fn take(
+    fn acquire(
         &self,
         weight: u32,
-        cancel: &Cancel,
+        cancel: &LockWaitCanceller,
         on_wait: &mut dyn FnMut(&SlotWait),
-    ) -> io::Result<Option<Taken>> {
-        let of = if weight == ALONE {
-            self.files.len()
+    ) -> io::Result<Option<HeldSlots>> {
+        let of = if weight == EXCLUSIVE_WEIGHT {
+            self.slot_files.len()
         } else {
             self.budget
         };
-        let weight = clamp(weight, of);
+        let weight = clamp_weight(weight, of);
         let since = Instant::now();
         let mut reports = 0;
         let mut patience = || {
-            let time = timeouts::long(reports);
+            let time = timeouts::next_long_test_notice(reports);
             if since.elapsed() >= time {
                 reports += 1;
                 on_wait(&SlotWait {
-                    time,
-                    slots: weight,
-                    of,
+                    waited: time,
+                    wanted: weight,
+                    total: of,
                 });
             }
-            timeouts::long(reports).saturating_sub(since.elapsed())
+            timeouts::next_long_test_notice(reports).saturating_sub(since.elapsed())
         };
-        let Some(_turn) = lock::take(&[&self.turn], 1, cancel, &mut patience)? else {
+        let Some(_turn) = lock::acquire(&[&self.turn_file], 1, cancel, &mut patience)? else {
             return Ok(None);
         };
-        let locks = lock::take(&self.files[..of], weight, cancel, &mut patience)?;
-        Ok(locks.map(|locks| Taken { locks }))
+        let locks = lock::acquire(&self.slot_files[..of], weight, cancel, &mut patience)?;
+        Ok(locks.map(|locks| HeldSlots { locks }))
     }
 }
 
-fn clamp(weight: u32, of: usize) -> usize {
+fn clamp_weight(weight: u32, of: usize) -> usize {
     usize::try_from(weight).unwrap_or(usize::MAX).clamp(1, of)
 }
 
@@ -140,21 +144,26 @@ static BUDGET: OnceLock<u32> = OnceLock::new();
 
 /// The slots that this process shares with other processes, or `None` if its tests run without a
 /// budget.
-static SHARED: LazyLock<Option<(Slots, Cancel)>> = LazyLock::new(|| {
+static SHARED_POOL: LazyLock<Option<(SlotPool, LockWaitCanceller)>> = LazyLock::new(|| {
     // A process that runs inside a peer uses no budget, because the test that started the peer
     // already holds slots for it. Waiting for more slots could deadlock with that test.
-    if os::is_below_a_peer() {
+    if os::descends_from_peer() {
         return None;
     }
-    let open = || Ok((Slots::of_user(keep_to(None, 1))?, Cancel::new()?));
-    open().inspect_err(report).ok()
+    let open = || {
+        Ok((
+            SlotPool::open_in_user_dir(init_budget(None, 1))?,
+            LockWaitCanceller::new()?,
+        ))
+    };
+    open().inspect_err(record_problem).ok()
 });
 
 /// The reason why the number of running nodes is not limited by slots. It is stored until
 /// [`take_problem`] removes it.
 static PROBLEM: Mutex<Option<String>> = Mutex::new(None);
 
-fn report(error: &io::Error) {
+fn record_problem(error: &io::Error) {
     let text = format!(
         "this process runs its tests without a node limit, because it cannot use the slots that \
          all runs of this user share: {error}"
@@ -170,10 +179,10 @@ pub fn take_problem() -> Option<String> {
 
 /// Sets the budget unless it is already set, and returns the budget in effect. If `jobs` is `None`,
 /// the budget is this machine's default budget multiplied by `machines`.
-pub fn keep_to(jobs: Option<u32>, machines: u32) -> u32 {
+pub fn init_budget(jobs: Option<u32>, machines: u32) -> u32 {
     *BUDGET.get_or_init(|| {
         jobs.unwrap_or_else(|| budget::default_budget().saturating_mul(machines))
-            .clamp(1, MOST)
+            .clamp(1, MAX_BUDGET)
     })
 }
 
@@ -181,19 +190,21 @@ pub fn keep_to(jobs: Option<u32>, machines: u32) -> u32 {
 /// Calls `on_wait` when the wait gets long.
 ///
 /// On an error the test runs without a budget: see [`take_problem`].
-pub fn take_for(weight: u32, on_wait: &mut dyn FnMut(&SlotWait)) -> Option<Taken> {
-    let Some((slots, cancel)) = &*SHARED else {
-        return Some(Taken::default());
+pub fn acquire(weight: u32, on_wait: &mut dyn FnMut(&SlotWait)) -> Option<HeldSlots> {
+    let Some((slots, cancel)) = &*SHARED_POOL else {
+        return Some(HeldSlots::default());
     };
-    slots.take(weight, cancel, on_wait).unwrap_or_else(|error| {
-        report(&error);
-        Some(Taken::default())
-    })
+    slots
+        .acquire(weight, cancel, on_wait)
+        .unwrap_or_else(|error| {
+            record_problem(&error);
+            Some(HeldSlots::default())
+        })
 }
 
-/// Cancels every current and future [`take_for`] call in this process.
+/// Cancels every current and future [`acquire`] call in this process.
 pub fn cancel_all() {
-    if let Some((_, cancel)) = &*SHARED {
+    if let Some((_, cancel)) = &*SHARED_POOL {
         cancel.cancel();
     }
 }

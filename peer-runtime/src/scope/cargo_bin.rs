@@ -18,16 +18,16 @@ use peer_base::util::threads;
 use peer_node::diag::error::{Error, ErrorKind};
 use rustix::fs::{FlockOperation, flock};
 
-use super::time_off::BUILDS;
+use super::excluded_time::BUILD_TIME;
 use crate::options::{EnvValue, Exec};
-use crate::os::{processes, startup};
+use crate::os::{process_env, processes};
 use crate::process::build;
 use crate::process::client::SpawnRequest;
-use crate::process::run::{Run, is_runner, lineage, runs_program};
-use crate::util::cargo::{self, BinBuild, Runner, Source};
+use crate::process::run_identity::{RunIdentity, is_runner, pid_and_ancestors, runs_program};
+use crate::util::cargo::{self, BinBuild, BinSource, RunnerInvocation};
 
 /// How long the record of a run is kept.
-const RECORD_KEPT: Duration = Duration::from_secs(24 * 60 * 60);
+const RECORD_RETENTION: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Builds the binary target `name` of any member of the workspace, and returns the path of its
 /// executable.
@@ -88,15 +88,15 @@ pub fn cargo_bin(name: impl Into<Exec>) -> Result<PathBuf, Error> {
         program: name,
         args,
     } = name.into();
-    let key = hash(&(&name, &args));
+    let key = hex_hash(&(&name, &args));
     BUILT
         .lock()
         .entry(key)
-        .or_insert_with_key(|key| BUILDS.during(|| provide(&name, &args, key)))
+        .or_insert_with_key(|key| BUILD_TIME.exclude(|| build_or_find(&name, &args, key)))
         .clone()
 }
 
-fn provide(name: &Path, args: &[OsString], key: &str) -> Result<PathBuf, Error> {
+fn build_or_find(name: &Path, args: &[OsString], key: &str) -> Result<PathBuf, Error> {
     let failed = |what: String| {
         Error::new(
             ErrorKind::Io,
@@ -104,16 +104,16 @@ fn provide(name: &Path, args: &[OsString], key: &str) -> Result<PathBuf, Error> 
             what,
         )
     };
-    let runner = runner();
-    let plan = BinBuild::of(name, args, &runner).ok_or_else(|| {
+    let runner = describe_runner();
+    let plan = BinBuild::new(name, args, &runner).ok_or_else(|| {
         failed("this executable is not in a target directory of cargo".to_owned())
             .hint("pass the path of the program")
     })?;
-    match plan.cargo() {
+    match plan.find_cargo() {
         Ok(cargo) => {
-            let folder = plan.folder();
-            let built = once_for_run(&folder, key, || {
-                obtain(name, plan.source()?, &cargo, &runner, &folder)
+            let folder = plan.bins_dir();
+            let built = build_once_per_run(&folder, key, || {
+                build_and_store(name, plan.choose_source()?, &cargo, &runner, &folder)
             });
             built
                 .unwrap_or_else(|error| Err(format!("`{}`: {error}", folder.display())))
@@ -138,25 +138,28 @@ fn provide(name: &Path, args: &[OsString], key: &str) -> Result<PathBuf, Error> 
 
 /// Describes the cargo or nextest that runs the tests. A wrapper script or rustdoc may stand in
 /// between.
-fn runner() -> Runner {
-    let leader = Run::whole().pid;
-    let pid = lineage(leader).find(|pid| is_runner(*pid));
-    let rustdoc = lineage(Run::own().pid).find(|pid| runs_program(*pid, "rustdoc"));
-    let environment = pid.and_then(startup::environment).unwrap_or_else(|| {
-        let of_test =
-            startup::environment(leader).or_else(|| startup::environment(std::process::id()));
-        cargo::without_additions(of_test.unwrap_or_else(|| std::env::vars_os().collect()))
-    });
-    Runner {
-        arguments: pid.map(arguments).unwrap_or_default(),
+fn describe_runner() -> RunnerInvocation {
+    let leader = RunIdentity::whole_invocation().leader_pid;
+    let pid = pid_and_ancestors(leader).find(|pid| is_runner(*pid));
+    let rustdoc = pid_and_ancestors(RunIdentity::current().leader_pid)
+        .find(|pid| runs_program(*pid, "rustdoc"));
+    let environment = pid
+        .and_then(process_env::initial_environment)
+        .unwrap_or_else(|| {
+            let of_test = process_env::initial_environment(leader)
+                .or_else(|| process_env::initial_environment(std::process::id()));
+            cargo::without_cargo_variables(of_test.unwrap_or_else(|| std::env::vars_os().collect()))
+        });
+    RunnerInvocation {
+        arguments: pid.map(process_arguments).unwrap_or_default(),
         environment,
-        directory: pid.and_then(startup::working_directory),
+        directory: pid.and_then(process_env::working_directory),
         includes_this_process: pid == Some(leader),
-        rustdoc: rustdoc.map(arguments).unwrap_or_default(),
+        rustdoc_arguments: rustdoc.map(process_arguments).unwrap_or_default(),
     }
 }
 
-fn arguments(pid: u32) -> Vec<String> {
+fn process_arguments(pid: u32) -> Vec<String> {
     processes::arguments(pid)
         .iter()
         .skip(1)
@@ -166,19 +169,19 @@ fn arguments(pid: u32) -> Vec<String> {
 
 /// Returns the result that another process of this run has recorded for `key`, or else the result
 /// of `build`.
-fn once_for_run(
+fn build_once_per_run(
     folder: &Path,
     key: &str,
     build: impl FnOnce() -> Result<PathBuf, String>,
 ) -> io::Result<Result<PathBuf, String>> {
-    let run = &Run::whole().id;
+    let run = &RunIdentity::whole_invocation().id;
     let (records, failed) = (folder.join("runs"), |record: &Path| {
         record.with_extension("failed")
     });
     fs::create_dir_all(&records)?;
     // One lock for all builds, because they may write the same executable.
-    let _lock = Lock::take(File::create(folder.join("lock"))?, build::limit())?;
-    let record = records.join(hash(&(run, key)));
+    let _lock = CargoBinLock::acquire(File::create(folder.join("lock"))?, build::time_limit())?;
+    let record = records.join(hex_hash(&(run, key)));
     let result = match (
         fs::read_to_string(&record),
         fs::read_to_string(failed(&record)),
@@ -189,7 +192,7 @@ fn once_for_run(
             let is_old = |it: &fs::DirEntry| {
                 it.metadata()
                     .and_then(|it| it.modified())
-                    .is_ok_and(|at| at.elapsed().is_ok_and(|age| age > RECORD_KEPT))
+                    .is_ok_and(|at| at.elapsed().is_ok_and(|age| age > RECORD_RETENTION))
             };
             fs::read_dir(&records)?
                 .flatten()
@@ -208,10 +211,10 @@ fn once_for_run(
 
 /// The exclusive lock of a file.
 #[derive(Debug)]
-struct Lock(File);
+struct CargoBinLock(File);
 
-impl Lock {
-    fn take(file: File, limit: Duration) -> io::Result<Self> {
+impl CargoBinLock {
+    fn acquire(file: File, limit: Duration) -> io::Result<Self> {
         let (sender, receiver) = mpsc::channel();
         threads::spawn("peer-build-lock", move || {
             let locked = rustix::io::retry_on_intr(|| flock(&file, FlockOperation::LockExclusive));
@@ -226,7 +229,7 @@ impl Lock {
     }
 }
 
-impl Drop for Lock {
+impl Drop for CargoBinLock {
     fn drop(&mut self) {
         // Closing the file would not release the lock while a forked child has a copy of the
         // descriptor. If this call fails, the lock ends with the last copy.
@@ -234,25 +237,27 @@ impl Drop for Lock {
     }
 }
 
-fn hash(value: &impl Hash) -> String {
+fn hex_hash(value: &impl Hash) -> String {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);
     format!("{:016x}", hasher.finish())
 }
 
 /// Runs cargo if necessary, and keeps the executable in a folder below `folder`.
-fn obtain(
+fn build_and_store(
     name: &Path,
-    source: Source,
+    source: BinSource,
     cargo: &Path,
-    runner: &Runner,
+    runner: &RunnerInvocation,
     folder: &Path,
 ) -> Result<PathBuf, String> {
     let (args, directory) = match source {
-        Source::Run { program, flags } => return keep(&program, &folder.join(hash(&flags))),
-        Source::Build { args, directory } => (args, directory),
+        BinSource::BuiltByRunner { program, flags } => {
+            return store_executable(&program, &folder.join(hex_hash(&flags)));
+        }
+        BinSource::NeedsBuild { args, directory } => (args, directory),
     };
-    let folder = folder.join(hash(&args));
+    let folder = folder.join(hex_hash(&args));
     let removed = std::env::vars_os().map(|(name, _)| (name, EnvValue::Remove));
     let of_runner = runner.environment.iter().cloned();
     let set = of_runner.map(|(name, value)| (name, EnvValue::Set(value)));
@@ -262,18 +267,19 @@ fn obtain(
         ..SpawnRequest::new(cargo, args)
     };
 
-    let build::Finished { output, failure } = threads::block_on(build::finish(request))?;
-    match (cargo::executable_in(&output.text()), failure) {
-        (Some(built), None) => keep(&built, &folder),
+    let build::FinishedBuild { output, failure } =
+        threads::block_on(build::run_to_completion(request))?;
+    match (cargo::parse_built_executable(&output.text()), failure) {
+        (Some(built), None) => store_executable(&built, &folder),
         // Only another target has failed, such as an example.
-        (Some(built), Some(_)) if built.ends_with(name) => keep(&built, &folder),
+        (Some(built), Some(_)) if built.ends_with(name) => store_executable(&built, &folder),
         (_, Some(failure)) => Err(failure),
         (None, None) => Err("cargo has reported no executable".to_owned()),
     }
 }
 
 /// Gives `built` a path below `folder`, which later builds of cargo do not replace.
-fn keep(built: &Path, folder: &Path) -> Result<PathBuf, String> {
+fn store_executable(built: &Path, folder: &Path) -> Result<PathBuf, String> {
     let new = folder.join("new");
     let own = folder
         .join("bin")
@@ -303,7 +309,7 @@ mod tests {
     #[test]
     fn the_wait_for_another_build_has_a_deadline() {
         let path = std::env::temp_dir().join(name::random_name("peer-lock"));
-        let take = |limit| Lock::take(File::create(&path).unwrap(), limit);
+        let take = |limit| CargoBinLock::acquire(File::create(&path).unwrap(), limit);
         let held = take(Duration::from_secs(60)).unwrap();
         assert_eq!(
             take(Duration::ZERO).unwrap_err().kind(),

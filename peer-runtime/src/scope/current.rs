@@ -12,84 +12,84 @@ use peer_node::node;
 use super::handle::Scope;
 use crate::control::boot::Start;
 use crate::options::StartOptions;
-use crate::state::handle::Membership;
-use crate::state::loan::Loan;
+use crate::state::handle::ScopeMembership;
+use crate::state::thread_loan::ThreadLoan;
 use crate::verdicts::incident::Incident;
-use crate::verdicts::lost_error::{LostError, LostKind};
-use crate::verdicts::owner::{PeerEvent, PeerEvents};
-use crate::verdicts::warning::{Policy, Warning};
+use crate::verdicts::lost_error::{LostError, LostErrorKind};
+use crate::verdicts::owner::{PeerEvent, PeerEventSink};
+use crate::verdicts::warning::{IncidentPolicy, Warning};
 
 thread_local! {
-    static CURRENT: RefCell<Option<Scope>> = const { RefCell::new(None) };
+    static ENTERED_SCOPE: RefCell<Option<Scope>> = const { RefCell::new(None) };
 }
 
 /// The functions with which the harness finds the test of a thread that has not entered a scope.
 #[derive(Clone, Copy, Debug)]
-pub struct Threads {
+pub struct TestThreadHooks {
     /// Returns the scope of the calling thread's test, if that scope exists.
-    pub existing: fn() -> Option<Scope>,
+    pub existing_scope: fn() -> Option<Scope>,
     /// Like `existing`, but creates the scope of a plain test.
-    pub created: fn() -> Option<Scope>,
+    pub get_or_create_scope: fn() -> Option<Scope>,
     /// Returns a loan if the calling thread may be working for another test than its own.
-    pub loan: fn() -> Option<Loan>,
+    pub current_loan: fn() -> Option<ThreadLoan>,
     /// Waits until libtest has captured the output of the peers of the calling thread's plain test.
-    pub flush: fn(),
+    pub flush_output: fn(),
 }
 
 pub(super) static ROOT_SCOPE: OnceLock<Scope> = OnceLock::new();
 
-pub(super) static THREADS: OnceLock<Threads> = OnceLock::new();
+pub(super) static THREAD_HOOKS: OnceLock<TestThreadHooks> = OnceLock::new();
 
 /// Runs before `main`.
-pub(crate) fn find_tests_with(threads: Threads) {
-    THREADS.get_or_init(|| threads);
+pub(crate) fn set_thread_hooks(threads: TestThreadHooks) {
+    THREAD_HOOKS.get_or_init(|| threads);
 }
 
 /// Returns the root scope, which lasts as long as this process. It owns everything that no other
 /// scope owns.
 pub fn root() -> &'static Scope {
-    ROOT_SCOPE.get_or_init(Scope::of_program)
+    ROOT_SCOPE.get_or_init(Scope::new_root)
 }
 
 /// Returns the scope of the calling thread. See [`crate::current_scope`].
 pub fn scope() -> Scope {
-    entered()
-        .or_else(|| (THREADS.get()?.created)())
+    entered_scope()
+        .or_else(|| (THREAD_HOOKS.get()?.get_or_create_scope)())
         .unwrap_or_else(|| root().clone())
 }
 
 /// Returns the scope that the calling thread has entered or inherited. Creates none.
-pub fn existing() -> Option<Scope> {
-    entered().or_else(|| (THREADS.get()?.existing)())
+pub fn existing_scope() -> Option<Scope> {
+    entered_scope().or_else(|| (THREAD_HOOKS.get()?.existing_scope)())
 }
 
 /// Returns the loan for what the calling thread takes from its scope now.
-fn loan() -> Option<Loan> {
-    THREADS
+fn current_loan() -> Option<ThreadLoan> {
+    THREAD_HOOKS
         .get()
-        .filter(|_| entered().is_none())
-        .and_then(|threads| (threads.loan)())
+        .filter(|_| entered_scope().is_none())
+        .and_then(|threads| (threads.current_loan)())
 }
 
 /// Returns the scope that the calling thread has entered, if any. Also returns `None` once the
 /// thread-local storage has been destroyed.
-pub fn entered() -> Option<Scope> {
-    CURRENT
+pub fn entered_scope() -> Option<Scope> {
+    ENTERED_SCOPE
         .try_with(|current| current.try_borrow().ok()?.clone())
         .ok()
         .flatten()
 }
 
 /// Returns the scope of the calling thread, or the error for `operation` if it has ended.
-pub fn checked(operation: &str) -> Result<Scope, Error> {
+pub fn require_open(operation: &str) -> Result<Scope, Error> {
     let scope = scope();
-    scope.check(operation)?;
+    scope.ensure_open(operation)?;
     Ok(scope)
 }
 
-/// Like [`checked`], for an operation that uses the directory or the ports of the scope.
-fn lending(operation: &str) -> Result<Scope, Error> {
-    checked(operation).inspect(|scope| scope.0.loans.add(loan()))
+/// Like [`require_open`], for an operation that uses the directory or the ports of the scope.
+fn require_open_and_add_loan(operation: &str) -> Result<Scope, Error> {
+    require_open(operation).inspect(|scope| scope.0.loans.add(current_loan()))
 }
 
 /// A guard, returned by [`Scope::enter`](crate::Scope::enter), that keeps the thread in a scope
@@ -109,7 +109,7 @@ pub struct Entered {
 
 impl Drop for Entered {
     fn drop(&mut self) {
-        set(self.previous.take());
+        replace_entered_scope(self.previous.take());
     }
 }
 
@@ -117,19 +117,19 @@ impl Scope {
     /// Makes the calling thread belong to this scope until the returned guard is dropped.
     pub fn enter(&self) -> Entered {
         Entered {
-            previous: set(Some(self.clone())),
+            previous: replace_entered_scope(Some(self.clone())),
             _thread: std::marker::PhantomData,
         }
     }
 
     /// Makes the calling thread belong to this scope permanently.
-    pub fn enter_for_good(&self) {
-        set(Some(self.clone()));
+    pub fn enter_permanently(&self) {
+        replace_entered_scope(Some(self.clone()));
     }
 }
 
-fn set(scope: Option<Scope>) -> Option<Scope> {
-    CURRENT
+fn replace_entered_scope(scope: Option<Scope>) -> Option<Scope> {
+    ENTERED_SCOPE
         .try_with(|current| current.replace(scope))
         .ok()
         .flatten()
@@ -189,7 +189,7 @@ fn set(scope: Option<Scope>) -> Option<Scope> {
 /// - Under nextest, each test has a process of its own, and so starts its own server. A function
 ///   with `#[peer::shared]` starts only one.
 pub fn start(options: impl Into<StartOptions>) -> Start {
-    scope().start(options.into(), Membership::default())
+    scope().start(options.into(), ScopeMembership::default())
 }
 
 /// Starts a peer that is linked to the current scope. The peer ends when the scope ends. With
@@ -216,7 +216,7 @@ pub fn start_link(options: impl Into<StartOptions>) -> Start {
 }
 
 pub(super) fn start_labelled(options: StartOptions, label: Option<Arc<str>>) -> Start {
-    scope().start_on_loan(options, label, loan())
+    scope().start_linked(options, label, current_loan())
 }
 
 /// Returns the private directory of the current scope, for files of the test. Only this user can
@@ -260,11 +260,11 @@ pub(super) fn start_labelled(options: StartOptions, label: Option<Arc<str>>) -> 
 /// # Ok(()) }
 /// ```
 pub fn priv_dir() -> Result<PathBuf, Error> {
-    lending("priv_dir")?
+    require_open_and_add_loan("priv_dir")?
         .resources()
         .priv_dir
-        .make()
-        .map(crate::resources::shortened)
+        .create()
+        .map(crate::resources::shorten_for_sockets)
 }
 
 /// Leases a free port until the current scope ends. During the lease, no other call of this
@@ -298,7 +298,10 @@ pub fn priv_dir() -> Result<PathBuf, Error> {
 /// # Ok(()) }
 /// ```
 pub fn free_port() -> Result<u16, Error> {
-    lending("free_port")?.resources().ports.lease()
+    require_open_and_add_loan("free_port")?
+        .resources()
+        .ports
+        .lease()
 }
 
 /// Declares that the calling test expects this kind of warning. The test then does not print it,
@@ -318,7 +321,7 @@ pub fn free_port() -> Result<u16, Error> {
 pub fn allow(kind: Warning) {
     scope()
         .incidents()
-        .add_policy(Policy::default().allowing(&[kind]));
+        .add_policy(IncidentPolicy::default().allowing(&[kind]));
 }
 
 /// Calls `cleanup` after the calling test and its linked peers have ended. The argument says
@@ -353,7 +356,7 @@ pub fn allow(kind: Warning) {
 /// that executable.
 pub fn at_end(cleanup: impl FnOnce(bool) + Send + 'static) {
     let scope = scope();
-    scope.0.loans.add(loan());
+    scope.0.loans.add(current_loan());
     scope.at_end(cleanup);
 }
 
@@ -373,8 +376,8 @@ pub fn test_name() -> String {
 
 /// Returns the scope of the test that the calling thread belongs to, if any. Also returns `None`
 /// once the thread-local storage has been destroyed.
-pub(crate) fn test() -> Option<Scope> {
-    existing().filter(Scope::is_test)
+pub(crate) fn test_scope() -> Option<Scope> {
+    existing_scope().filter(Scope::is_test)
 }
 
 /// Returns the mailboxes of the calling thread's scope.
@@ -384,15 +387,15 @@ pub(crate) fn mailboxes() -> Arc<Mailboxes> {
 
 /// Reports to the calling thread's scope that a message of this process has not reached an open
 /// mailbox.
-pub(crate) fn undelivered(problem: &DeliveryProblem) {
+pub(crate) fn report_undelivered(problem: &DeliveryProblem) {
     let scope = scope();
     let text = problem.to_string();
-    scope.event(&node::name(), PeerEvent::Note(&text));
+    scope.on_event(&node::name(), PeerEvent::Note(&text));
     if problem.is_loss() && !scope.has_ended() {
         scope
             .incidents()
             .add(Incident::Lost(Arc::new(LostError::new(
-                LostKind::Error,
+                LostErrorKind::Error,
                 &text,
             ))));
     }
@@ -405,9 +408,9 @@ pub(crate) fn barrier_gate(
     origin: Option<Arc<dyn BarrierGate>>,
 ) -> Result<Arc<dyn BarrierGate>, Error> {
     // On a thread of a test, the barrier belongs to that test, even if this process is also a node.
-    match (test(), origin) {
+    match (test_scope(), origin) {
         (Some(test), _) => Ok(Arc::new(test)),
         (None, Some(origin)) => Ok(origin),
-        (None, None) => Ok(Arc::new(checked(&format!("barrier `{name}`"))?)),
+        (None, None) => Ok(Arc::new(require_open(&format!("barrier `{name}`"))?)),
     }
 }

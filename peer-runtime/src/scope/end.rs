@@ -5,12 +5,12 @@ pub(super) mod cleanups;
 pub(super) mod conclusion;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub(super) mod guards;
-pub(super) mod in_node;
 mod loans;
-pub(super) mod program;
-pub(super) mod settle;
+pub(super) mod peer_sync;
+pub(super) mod report_to_origin;
+pub(super) mod root_cleanup;
 pub(super) mod sharing;
-pub(super) mod stale;
+pub(super) mod stale_handles;
 pub(super) mod stop_order;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub(super) mod survivors;

@@ -6,47 +6,49 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Instant;
 
-use peer_base::diag::libraries::language::DROPS;
-use peer_node::api::barrier::{Arrival, BarrierGate, Who};
-use peer_node::api::mailbox::{DeliveryProblem, Message};
-use peer_node::diag::error::{Error, Operation};
+use peer_base::diag::libraries::language::DROP_SYMBOLS;
+use peer_node::api::barrier::{BarrierArrival, BarrierGate, BarrierParticipant};
+use peer_node::api::mailbox::{DeliveryProblem, MailboxMessage};
+use peer_node::diag::error::{Error, FailedOperation};
 
-use super::barriers::Caller;
-use super::end::{in_node, program};
+use super::barriers::BarrierCaller;
+use super::end::{report_to_origin, root_cleanup};
 use super::handle::Scope;
 use super::{current, route};
 use crate::control::peer::Peer;
 use crate::options::StartOptions;
 use crate::os::functions::{callers, name_contains};
-use crate::state::handle::{Adopter, Handle};
+use crate::state::handle::{OwningScope, PeerHandle};
 use crate::state::incarnation::Incarnation;
 use crate::state::scoped_names::ScopedNames;
 use crate::verdicts::incident::Incident;
 use crate::verdicts::incidents::Incidents;
 use crate::verdicts::observation::{self, Observation};
-use crate::verdicts::owner::{Owner, PeerEvent, PeerEvents};
+use crate::verdicts::owner::{PeerEvent, PeerEventSink, PeerOwner};
 
-impl PeerEvents for Scope {
-    fn event(&self, name: &str, event: PeerEvent<'_>) {
+impl PeerEventSink for Scope {
+    fn on_event(&self, name: &str, event: PeerEvent<'_>) {
         match event {
-            PeerEvent::Labelled(label) => self.0.transcript.label(name, label),
-            PeerEvent::Console(bytes, stored) => self.0.transcript.printed(name, bytes, stored),
+            PeerEvent::Labelled(label) => self.0.transcript.set_label(name, label),
+            PeerEvent::Console(bytes, stored) => self.0.transcript.add_output(name, bytes, stored),
             PeerEvent::ConsoleEnd => self.0.transcript.flush_node(name),
-            PeerEvent::Note(text) => self.0.transcript.note(name, text),
-            PeerEvent::Fault(text) => self.0.transcript.fault(name, text),
-            PeerEvent::Lost(lost) => in_node::report_lost(self, lost),
-            PeerEvent::Band(band) => self.add_band(band),
-            PeerEvent::Caveat(caveat) => self.incidents().add(Incident::Caveat(caveat)),
+            PeerEvent::Note(text) => self.0.transcript.add_note(name, text),
+            PeerEvent::Fault(text) => self.0.transcript.add_fault(name, text),
+            PeerEvent::Lost(lost) => report_to_origin::send_lost_error(self, lost),
+            PeerEvent::FaultBand(band) => self.add_fault_band(band),
+            PeerEvent::PendingWarning(caveat) => {
+                self.incidents().add(Incident::PendingWarning(caveat))
+            }
             PeerEvent::Crashed(report) => {
-                let Some(listener) = &self.0.listener else {
+                let Some(listener) = &self.0.crash_listener else {
                     // This is the root scope and not a test's scope, so the whole process exits
                     // with its linked peer.
-                    self.0.transcript.note(
+                    self.0.transcript.add_note(
                         name,
                         &format!("a linked peer went down, so this program exits:\n{report}"),
                     );
                     self.keep_directory();
-                    if !program::may_exit_after_crash() {
+                    if !root_cleanup::may_exit_after_crash() {
                         return;
                     }
                     #[expect(
@@ -65,24 +67,24 @@ impl PeerEvents for Scope {
                 output,
                 observations,
             } => {
-                self.0.teardown.peer_is_down(name, Instant::now());
+                self.0.teardown.record_peer_down(name, Instant::now());
                 self.barriers()
-                    .node_is_down(name, node, reason, output, || {
+                    .on_node_down(name, node, reason, output, || {
                         observations.add(Observation::Error)
                     });
-                in_node::report(self);
+                report_to_origin::send_crashes(self);
             }
-            PeerEvent::VerdictMayChange => in_node::report(self),
+            PeerEvent::VerdictMayChange => report_to_origin::send_crashes(self),
         }
     }
 }
 
-impl Owner for Scope {
+impl PeerOwner for Scope {
     fn incidents(&self) -> &Incidents {
         self.incidents()
     }
 
-    fn deliver(&self, message: Message) -> Result<(), DeliveryProblem> {
+    fn deliver(&self, message: MailboxMessage) -> Result<(), DeliveryProblem> {
         peer_node::node::route::deliver(&self.0.mailboxes, message)
     }
 
@@ -94,54 +96,58 @@ impl Owner for Scope {
         // A running history operation or cleanup may receive the error instead of the test. Check
         // for those in the enclosing groups too, because a test may use a group's peers and
         // histories.
-        let caller = current::test();
+        let caller = current::test_scope();
         caller
             .as_ref()
             .unwrap_or(self)
-            .and_outer()
-            .all(|scope| observation::is_for_test(scope.consumers()))
+            .self_and_enclosing()
+            .all(|scope| observation::error_reaches_test(scope.error_consumers()))
     }
 }
 
 impl BarrierGate for Scope {
-    fn arrive(&self, who: Who, arrival: Arrival) {
+    fn arrive(&self, who: BarrierParticipant, arrival: BarrierArrival) {
         // The calling thread may be in another scope, for example when a test waits at a barrier of
         // its group.
-        let other = current::existing().filter(|other| other.id() != self.id());
-        let caller = other.map(|other| Caller {
+        let other = current::existing_scope().filter(|other| other.id() != self.id());
+        let caller = other.map(|other| BarrierCaller {
             label: format!("test `{}`", other.name()),
-            scope: other.id(),
+            scope_id: other.id(),
         });
-        if let (Who::Node(name), Some(_)) = (&who, self.0.ended.get()) {
-            self.incidents().break_wait(name);
+        if let (BarrierParticipant::Node(name), Some(_)) = (&who, self.0.end_reason.get()) {
+            self.incidents().record_broken_wait(name);
         }
         self.barriers()
             .arrive(who, caller, arrival, self.errors_reach_test());
     }
 
-    fn withdraw(&self, who: &Who, id: u64) {
+    fn withdraw(&self, who: &BarrierParticipant, id: u64) {
         self.barriers().withdraw(who, id);
     }
 }
 
-impl Adopter for Scope {
-    fn starting(&self) -> Box<dyn Any + Send> {
-        Box::new(self.0.peers.starting())
+impl OwningScope for Scope {
+    fn track_start(&self) -> Box<dyn Any + Send> {
+        Box::new(self.0.peers.track_start())
     }
 
     fn until_ended(&self) -> Pin<Box<dyn Future<Output = ()> + Send>> {
         Box::pin(self.0.peers.until_ended())
     }
 
-    fn place(&self, options: &mut StartOptions, label: Option<&Arc<str>>) -> Result<(), Error> {
-        self.network().place(options, label)
+    fn assign_endpoint(
+        &self,
+        options: &mut StartOptions,
+        label: Option<&Arc<str>>,
+    ) -> Result<(), Error> {
+        self.network().assign_endpoint(options, label)
     }
 
     fn test_name(&self) -> Option<&str> {
         self.is_test().then(|| self.name())
     }
 
-    fn owned(&self) -> Arc<crate::resources::Resources> {
+    fn owned_resources(&self) -> Arc<crate::resources::ScopeResources> {
         // This prepares the resources of a program.
         self.resources();
         Arc::clone(&self.0.resources)
@@ -152,36 +158,40 @@ impl Adopter for Scope {
     }
 
     fn planned_dir(&self, name: &str) -> Option<PathBuf> {
-        self.resources().priv_dir.plan_for(name)
+        self.resources().priv_dir.planned_peer_dir(name)
     }
 
     fn make_dir(&self, name: &str) -> Result<PathBuf, Error> {
-        self.resources().priv_dir.make_for(name)
+        self.resources().priv_dir.create_peer_dir(name)
     }
 
     fn make_short_dir(&self, name: &str) -> Result<PathBuf, Error> {
-        self.make_dir(name).map(crate::resources::shortened)
+        self.make_dir(name)
+            .map(crate::resources::shorten_for_sockets)
     }
 
-    fn before_end(&self, peer: &Arc<Incarnation>) {
+    fn before_end_request(&self, peer: &Arc<Incarnation>) {
         if self.is_test()
             && !self.has_ended()
-            && (std::thread::panicking() || name_contains(&callers(), DROPS))
+            && (std::thread::panicking() || name_contains(&callers(), DROP_SYMBOLS))
         {
-            self.guard_ends(peer);
-            current::THREADS.get().inspect(|threads| (threads.flush)());
+            self.on_guard_drop(peer);
+            current::THREAD_HOOKS
+                .get()
+                .inspect(|threads| (threads.flush_output)());
         }
     }
 
-    fn adopt(&self, handle: &Arc<Handle>, linked: bool) -> Result<(), Error> {
+    fn adopt(&self, handle: &Arc<PeerHandle>, linked: bool) -> Result<(), Error> {
         let peer = Peer::from_handle(Arc::clone(handle));
         self.0
             .peers
-            .add(&peer, linked, || self.check(Operation::Start))?;
+            .add(&peer, linked, || self.ensure_open(FailedOperation::Start))?;
         route::add_peer(&peer);
-        self.incidents().start_began(&peer.current().identity.name);
+        self.incidents()
+            .clear_failed_start(&peer.current().identity.name);
         // The drops before a start were no teardown.
-        self.0.teardown.take(Instant::now());
+        self.0.teardown.take_series(Instant::now());
         if !linked || !self.is_test() {
             super::end::survivors::register(self);
         }

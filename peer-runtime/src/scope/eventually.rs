@@ -6,26 +6,26 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use peer_base::util::io_thread;
-use peer_base::util::timeouts::{Deadline, display};
+use peer_base::util::timeouts::{Deadline, format_duration};
 use peer_node::diag::error::{Error, ErrorKind};
 use peer_report::foreign::client_errors;
 
 use super::current;
-use super::lane::AttemptSeries;
-use crate::options::answer::{Success, attempt};
+use super::test_activity::AttemptSeries;
 use crate::options::look::Look;
-use crate::verdicts::caveat::Doubt;
+use crate::options::poll_result::{PollSuccess, run_attempt};
+use crate::verdicts::pending_warning::WarningMessage;
 
 /// The pause after the first attempt, and the longest pause between two attempts.
 const FIRST_INTERVAL: Duration = Duration::from_millis(1);
-const LONGEST_INTERVAL: Duration = Duration::from_millis(100);
+const MAX_INTERVAL: Duration = Duration::from_millis(100);
 
 /// An attempt that finishes within this time counts as quick. A slower attempt may have been
 /// blocked by a request to a hanging peer.
-const QUICK: Duration = Duration::from_millis(150);
+const QUICK_ATTEMPT_LIMIT: Duration = Duration::from_millis(150);
 
 /// The result recorded for an attempt that the deadline interrupted.
-const UNFINISHED: &str = "it did not finish";
+const UNFINISHED_TEXT: &str = "it did not finish";
 
 /// Calls `look` repeatedly until it returns `true`, `Some` or `Ok`, or until `limit` has passed.
 /// The limit can be [`UNLIMITED`](crate::UNLIMITED). The second attempt follows 1 ms after the
@@ -83,11 +83,11 @@ where
     L: Look,
     F: Future<Output = L>,
 {
-    poll("eventually", limit, look, Location::caller())
+    poll_until_success("eventually", limit, look, Location::caller())
 }
 
 /// `name` is the public function that the test has called.
-pub(super) async fn poll<L, F>(
+pub(super) async fn poll_until_success<L, F>(
     name: &str,
     limit: Duration,
     mut look: impl FnMut() -> F,
@@ -99,45 +99,54 @@ where
 {
     static CALLS: AtomicU64 = AtomicU64::new(0);
     let (deadline, call) = (
-        Deadline::of_user(limit),
+        Deadline::after_unless_debugging(limit),
         CALLS.fetch_add(1, Ordering::Relaxed),
     );
     let (mut pause, mut looks, mut was_quick) = (FIRST_INTERVAL, 0_u32, false);
-    let mut unfinished = UNFINISHED.to_owned();
+    let mut unfinished = UNFINISHED_TEXT.to_owned();
     let give_up = |looks, last: &str, was_quick| {
-        current::test()
+        current::test_scope()
             .filter(|_| was_quick)
-            .inspect(|test| test.lane().stop_polling());
-        Err(expired(name, limit, looks, last, at))
+            .inspect(|test| test.activity_log().record_polling_timeout());
+        Err(timeout_error(name, limit, looks, last, at))
     };
     loop {
         looks += 1;
         let begun = Instant::now();
         let record = move |failure: Option<&str>| {
-            let Some(test) = current::test() else { return };
+            let Some(test) = current::test_scope() else {
+                return;
+            };
             let (ended, failure) = (Instant::now(), failure.map(str::to_owned));
-            test.lane().tried(AttemptSeries {
-                call,
+            test.activity_log().record_attempt(AttemptSeries {
+                call_id: call,
                 location: at,
                 first: looks,
                 last: looks,
-                begun,
-                ended,
+                started_at: begun,
+                ended_at: ended,
                 failure,
             });
         };
-        let Some(seen) = io_thread::within(deadline, attempt(look())).await else {
-            record(Some(UNFINISHED));
-            return give_up(looks, &unfinished, was_quick && begun.elapsed() < QUICK);
+        let Some(seen) = io_thread::within(deadline, run_attempt(look())).await else {
+            record(Some(UNFINISHED_TEXT));
+            return give_up(
+                looks,
+                &unfinished,
+                was_quick && begun.elapsed() < QUICK_ATTEMPT_LIMIT,
+            );
         };
         let last = match seen {
-            Ok(Success { found, unclear }) => {
+            Ok(PollSuccess {
+                found,
+                ambiguity: unclear,
+            }) => {
                 if let Some(answer) = unclear {
-                    let doubt = Doubt::UnclearAnswer {
+                    let doubt = WarningMessage::UnclearAnswer {
                         wait: format!("`{name}` at {at}"),
                         answer,
                     };
-                    current::scope().incidents().raise(doubt);
+                    current::scope().incidents().raise_warning(doubt);
                 }
                 record(None);
                 return Ok(found);
@@ -145,26 +154,29 @@ where
             Err(text) => text,
         };
         record(Some(&last));
-        was_quick = begun.elapsed() < QUICK;
-        if deadline.left() <= pause {
+        was_quick = begun.elapsed() < QUICK_ATTEMPT_LIMIT;
+        if deadline.remaining() <= pause {
             return give_up(
                 looks,
                 &last,
                 was_quick && !client_errors::mentions_timeout(&last),
             );
         }
-        unfinished = format!("{UNFINISHED}; the one before it: {last}");
+        unfinished = format!("{UNFINISHED_TEXT}; the one before it: {last}");
         io_thread::within(Deadline::after(pause), std::future::pending::<()>()).await;
-        pause = (pause * 2).min(LONGEST_INTERVAL);
+        pause = (pause * 2).min(MAX_INTERVAL);
     }
 }
 
-fn expired(name: &str, limit: Duration, looks: u32, last: &str, at: &Location<'_>) -> Error {
+fn timeout_error(name: &str, limit: Duration, looks: u32, last: &str, at: &Location<'_>) -> Error {
     let which = if looks == 1 {
         "the only attempt".to_owned()
     } else {
         format!("the last of {looks} attempts")
     };
-    let what = format!("no success within {}; {which}: {last}", display(limit));
+    let what = format!(
+        "no success within {}; {which}: {last}",
+        format_duration(limit)
+    );
     Error::new(ErrorKind::Timeout, format!("`{name}` at {at}"), what)
 }

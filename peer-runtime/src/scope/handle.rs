@@ -6,39 +6,39 @@ use std::sync::{Arc, OnceLock};
 
 use peer_base::util::name;
 use peer_node::api::mailbox::Mailboxes;
-use peer_node::diag::error::{Error, ErrorKind, Operation};
+use peer_node::diag::error::{Error, ErrorKind, FailedOperation};
 use peer_node::node;
 
-use super::barriers::Barriers;
-use super::end::cleanups::Cleanups;
-use super::end::{program, stop_order};
-use super::lane::Lane;
-use super::peers::Peers;
-use super::time_off::TimeOff;
+use super::barriers::ScopeBarriers;
+use super::end::cleanups::ScopeCleanups;
+use super::end::{root_cleanup, stop_order};
+use super::excluded_time::ExcludedTime;
+use super::peers::ScopePeers;
+use super::test_activity::TestActivityLog;
 use crate::control::boot::{self, Start};
 use crate::faults::network::ScopeNetwork;
-use crate::faults::session::OnLost;
+use crate::faults::network_session::OnSwitchLost;
 use crate::options::StartOptions;
-use crate::output::transcript::{Show, Transcript};
-use crate::process::client::leader_of_run;
-use crate::resources::Resources;
-use crate::state::handle::Membership;
-use crate::state::loan::Loans;
+use crate::output::transcript::{LiveOutputSink, Transcript};
+use crate::process::client::run_leader_pid;
+use crate::resources::ScopeResources;
+use crate::state::handle::ScopeMembership;
 use crate::state::scoped_names::ScopedNames;
+use crate::state::thread_loan::ThreadLoans;
 use crate::verdicts::incidents::Incidents;
-use crate::verdicts::observation::Consumers;
-use crate::verdicts::teardown::Teardown;
-use crate::verdicts::warning::Policy;
+use crate::verdicts::observation::ErrorConsumers;
+use crate::verdicts::teardown::TeardownTracker;
+use crate::verdicts::warning::IncidentPolicy;
 
 mod explorations;
-mod records;
+mod report_records;
 pub(crate) mod stop;
 
-pub use explorations::Replayable;
-pub use records::{Attachment, Dump, SharedServers};
+pub use explorations::ReplayAttachment;
+pub use report_records::{BundleAttachment, FailureDump, SharedServers};
 
 /// A callback that receives the report when a linked peer with `PeerDown::Crash` goes down.
-pub(crate) type OnCrash = Arc<dyn Fn(String) + Send + Sync>;
+pub(crate) type CrashListener = Arc<dyn Fn(String) + Send + Sync>;
 
 /// Owns the resources of a test or of the whole process. Users see it through [`crate::Scope`].
 #[derive(Clone)]
@@ -46,41 +46,41 @@ pub struct Scope(pub(crate) Arc<ScopeState>);
 
 pub(crate) struct ScopeState {
     name: String,
-    pub(super) peers: Arc<Peers>,
+    pub(super) peers: Arc<ScopePeers>,
     pub(super) names: ScopedNames,
     pub(super) mailboxes: Arc<Mailboxes>,
-    barriers: Arc<Barriers>,
+    barriers: Arc<ScopeBarriers>,
     pub(super) transcript: Arc<Transcript>,
     /// Why the scope ended; set when it ends.
-    pub(super) ended: OnceLock<String>,
+    pub(super) end_reason: OnceLock<String>,
     /// Notifies the test when a linked peer goes down. `None` in the root scope, which belongs to
     /// no test.
-    pub(super) listener: Option<OnCrash>,
+    pub(super) crash_listener: Option<CrashListener>,
     incidents: Arc<Incidents>,
-    consumers: Arc<Consumers>,
+    error_consumers: Arc<ErrorConsumers>,
     /// The scopes of the enclosing groups. This scope may use their peers.
-    outer: Vec<Scope>,
-    lane: Lane,
-    pub(super) loans: Loans,
-    pub(super) teardown: Teardown,
-    time_off: TimeOff,
+    enclosing_scopes: Vec<Scope>,
+    activity_log: TestActivityLog,
+    pub(super) loans: ThreadLoans,
+    pub(super) teardown: TeardownTracker,
+    excluded_time: ExcludedTime,
     pub(super) test_options: OnceLock<StartOptions>,
-    cleanups: Cleanups,
+    cleanups: ScopeCleanups,
     network: ScopeNetwork,
-    records: records::ReportRecords,
-    explorations: explorations::Explorations,
+    records: report_records::ReportRecords,
+    explorations: explorations::ExplorationRecords,
     /// What the nemesis and the histories record. Its type belongs to `peer-faults`.
     trial: OnceLock<Arc<dyn std::any::Any + Send + Sync>>,
-    pub(super) resources: Arc<Resources>,
+    pub(super) resources: Arc<ScopeResources>,
 }
 
 impl Scope {
-    pub(crate) fn of_program() -> Self {
-        let mailboxes = Arc::clone(node::route::root());
+    pub(crate) fn new_root() -> Self {
+        let mailboxes = Arc::clone(node::route::root_mailboxes());
         // With no owner name given, the directory is named after the executable.
         let (transcript, resources) = (
-            Transcript::of_program(),
-            Resources::new(None, leader_of_run),
+            Transcript::for_program(),
+            ScopeResources::new(None, run_leader_pid),
         );
         let scope = Self::new(
             "this program".to_owned(),
@@ -90,19 +90,24 @@ impl Scope {
             resources,
             Vec::new(),
         );
-        scope.incidents().opened();
+        scope.incidents().open_to_tests();
         scope
     }
 
     /// Creates the scope of the test `name`. `outer` lists the scopes of the enclosing groups,
     /// outermost first. If `show` is given, it receives the output live; otherwise the scope only
     /// logs the output.
-    pub fn of_test(name: String, show: Option<Show>, listener: OnCrash, outer: Vec<Self>) -> Self {
-        let resources = Resources::new(Some(&name), leader_of_run);
+    pub fn for_test(
+        name: String,
+        show: Option<LiveOutputSink>,
+        listener: CrashListener,
+        outer: Vec<Self>,
+    ) -> Self {
+        let resources = ScopeResources::new(Some(&name), run_leader_pid);
         Self::new(
             name,
-            node::route::mailboxes(),
-            Transcript::of_test(show),
+            node::route::new_mailboxes(),
+            Transcript::for_test(show),
             Some(listener),
             resources,
             outer,
@@ -113,15 +118,17 @@ impl Scope {
         name: String,
         mailboxes: Arc<Mailboxes>,
         transcript: Transcript,
-        listener: Option<OnCrash>,
-        resources: Resources,
+        listener: Option<CrashListener>,
+        resources: ScopeResources,
         outer: Vec<Self>,
     ) -> Self {
-        let peers = Arc::<Peers>::default();
-        let barriers = Barriers::new(mailboxes.id(), listener.is_some(), Arc::clone(&peers));
-        let policy = outer.last().map_or_else(Policy::of_environment, |it| {
-            it.incidents().policy().inherited()
-        });
+        let peers = Arc::<ScopePeers>::default();
+        let barriers = ScopeBarriers::new(mailboxes.id(), listener.is_some(), Arc::clone(&peers));
+        let policy = outer
+            .last()
+            .map_or_else(IncidentPolicy::from_environment, |it| {
+                it.incidents().policy().inherited()
+            });
         Self(Arc::new(ScopeState {
             name,
             peers,
@@ -129,19 +136,19 @@ impl Scope {
             mailboxes,
             barriers,
             transcript: Arc::new(transcript),
-            ended: OnceLock::new(),
-            listener,
+            end_reason: OnceLock::new(),
+            crash_listener: listener,
             incidents: Arc::new(Incidents::new(policy)),
-            consumers: Arc::default(),
-            network: ScopeNetwork::inside(outer.last().map(Self::network)),
-            outer,
-            lane: Lane::default(),
-            loans: Loans::default(),
-            teardown: Teardown::default(),
-            time_off: TimeOff::default(),
+            error_consumers: Arc::default(),
+            network: ScopeNetwork::nested_in(outer.last().map(Self::network)),
+            enclosing_scopes: outer,
+            activity_log: TestActivityLog::default(),
+            loans: ThreadLoans::default(),
+            teardown: TeardownTracker::default(),
+            excluded_time: ExcludedTime::default(),
             test_options: OnceLock::new(),
-            cleanups: Cleanups::default(),
-            records: records::ReportRecords::new(),
+            cleanups: ScopeCleanups::default(),
+            records: report_records::ReportRecords::new(),
             explorations: Default::default(),
             trial: OnceLock::new(),
             resources: Arc::new(resources),
@@ -153,13 +160,17 @@ impl Scope {
     }
 
     /// The error text for a wait that the end of the scope fails.
-    pub(super) fn text_of_end(&self) -> String {
+    pub(super) fn ended_message(&self) -> String {
         format!("the scope of {} has ended", self.0.name)
     }
 
     /// Returns the path of the scope's test or group, including the crate name.
     pub(super) fn path(&self) -> String {
-        format!("{}::{}", name::of_program(&name::own_path()), self.0.name)
+        format!(
+            "{}::{}",
+            name::from_program_path(&name::own_executable_path()),
+            self.0.name
+        )
     }
 
     /// Returns the id of the scope, which is unique within this process.
@@ -168,23 +179,23 @@ impl Scope {
     }
 
     pub fn is_test(&self) -> bool {
-        self.0.listener.is_some()
+        self.0.crash_listener.is_some()
     }
 
-    pub fn start(&self, options: StartOptions, membership: Membership) -> Start {
-        if let Err(error) = self.check(Operation::Start) {
+    pub fn start(&self, options: StartOptions, membership: ScopeMembership) -> Start {
+        if let Err(error) = self.ensure_open(FailedOperation::Start) {
             return Start::failed(error);
         }
         let (start, peers) = (
             boot::start(options, Arc::new(self.clone()), membership),
             Arc::clone(&self.0.peers),
         );
-        stop_order::timed(start, move |peer, span| peers.record_start(peer, span))
+        stop_order::record_start_interval(start, move |peer, span| peers.record_start(peer, span))
     }
 
     /// Returns an error if the scope has ended, or if this process is a node that has not called
     /// `peer::node::enter`.
-    pub(super) fn check(&self, operation: impl Into<Operation>) -> Result<(), Error> {
+    pub(super) fn ensure_open(&self, operation: impl Into<FailedOperation>) -> Result<(), Error> {
         if node::has_not_entered() {
             // A test may start its own executable as a node through a wrapper command. Without this
             // check, that node would run the test again, and so on forever.
@@ -193,11 +204,11 @@ impl Scope {
                 "make `let _node = peer_node::enter();` the first line of this executable's `main`";
             return Err(Error::new(ErrorKind::NoScope, operation, what).hint(hint));
         }
-        match self.0.ended.get() {
+        match self.0.end_reason.get() {
             Some(why) => Err(Error::new(
                 ErrorKind::NoScope,
                 operation,
-                format!("{}: {why}", self.text_of_end()),
+                format!("{}: {why}", self.ended_message()),
             )),
             None => Ok(()),
         }
@@ -209,26 +220,29 @@ impl Scope {
 
     /// Returns the callback to run if the test network fails. In a test, the callback ends the
     /// test. Outside a test, it prints a note.
-    pub fn on_network_lost(&self) -> OnLost {
-        let (listener, transcript) = (self.0.listener.clone(), Arc::clone(&self.0.transcript));
+    pub fn network_loss_callback(&self) -> OnSwitchLost {
+        let (listener, transcript) = (
+            self.0.crash_listener.clone(),
+            Arc::clone(&self.0.transcript),
+        );
         Box::new(move |report| match listener {
             Some(listener) => listener(report),
-            None => transcript.note("", &report),
+            None => transcript.add_note("", &report),
         })
     }
 
-    pub fn barriers(&self) -> &Arc<Barriers> {
+    pub fn barriers(&self) -> &Arc<ScopeBarriers> {
         &self.0.barriers
     }
 
     /// Returns the scopes of the enclosing groups, outermost first.
-    pub fn outer(&self) -> &[Self] {
-        &self.0.outer
+    pub fn enclosing_scopes(&self) -> &[Self] {
+        &self.0.enclosing_scopes
     }
 
     /// Iterates over this scope and the scopes of the enclosing groups.
-    pub fn and_outer(&self) -> impl Iterator<Item = &Self> {
-        std::iter::once(self).chain(self.outer())
+    pub fn self_and_enclosing(&self) -> impl Iterator<Item = &Self> {
+        std::iter::once(self).chain(self.enclosing_scopes())
     }
 
     pub fn incidents(&self) -> &Arc<Incidents> {
@@ -237,7 +251,10 @@ impl Scope {
 
     /// Returns the record of the scope's nemesis and histories. The first call creates it with
     /// `new`.
-    pub fn trial<T: Send + Sync + 'static>(&self, new: impl FnOnce() -> Arc<T>) -> Arc<T> {
+    pub fn get_or_init_trial<T: Send + Sync + 'static>(
+        &self,
+        new: impl FnOnce() -> Arc<T>,
+    ) -> Arc<T> {
         Arc::clone(self.0.trial.get_or_init(|| new()))
             .downcast()
             .expect("all trials have the same type")
@@ -245,25 +262,25 @@ impl Scope {
 
     /// Returns the counter of the history operations and cleanup jobs that are in progress. While
     /// one of them runs, a peer's error may go to that operation or job and never reach the test.
-    pub fn consumers(&self) -> &Arc<Consumers> {
-        &self.0.consumers
+    pub fn error_consumers(&self) -> &Arc<ErrorConsumers> {
+        &self.0.error_consumers
     }
 
     /// The directory and the ports of the scope.
-    pub(super) fn resources(&self) -> &Resources {
+    pub(super) fn resources(&self) -> &ScopeResources {
         if !self.is_test() {
-            program::prepare(&self.0.resources, &self.0.transcript);
+            root_cleanup::prepare_resources(&self.0.resources, &self.0.transcript);
         }
         &self.0.resources
     }
 
-    pub fn time_off(&self) -> &TimeOff {
-        &self.0.time_off
+    pub fn excluded_time(&self) -> &ExcludedTime {
+        &self.0.excluded_time
     }
 
     /// Returns the record of the test's own output and of its `eventually` attempts.
-    pub fn lane(&self) -> &Lane {
-        &self.0.lane
+    pub fn activity_log(&self) -> &TestActivityLog {
+        &self.0.activity_log
     }
 }
 

@@ -9,29 +9,34 @@ use peer_node::diag::error::Error;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use super::end::conclusion::Occasion;
+use super::end::conclusion::ScopeEndReason;
 use super::handle::Scope;
 use crate::resources;
-use crate::state::handle::Adopter;
+use crate::state::handle::OwningScope;
 
 /// The scope ends when this value is dropped, and at the latest with its parent.
-pub struct Nested {
+pub struct NestedScope {
     scope: Scope,
     in_use: oneshot::Sender<()>,
     cleanup: JoinHandle<()>,
 }
 
-impl Nested {
+impl NestedScope {
     pub fn new(parent: &Scope) -> Result<Self, Error> {
         // An ending parent waits for this guard.
-        let starting = parent.starting();
-        parent.check("starting a check")?;
+        let starting = parent.track_start();
+        parent.ensure_open("starting a check")?;
         let directory = parent.make_dir(&random_name("check"))?;
-        let outer = parent.outer().iter().chain([parent]).cloned().collect();
+        let outer = parent
+            .enclosing_scopes()
+            .iter()
+            .chain([parent])
+            .cloned()
+            .collect();
         // The owner reads the crashes from the scope's incidents, so the listener has nothing to
         // do.
-        let scope = Scope::of_test(parent.name().to_owned(), None, Arc::new(drop), outer);
-        scope.resources().priv_dir.give(&directory);
+        let scope = Scope::for_test(parent.name().to_owned(), None, Arc::new(drop), outer);
+        scope.resources().priv_dir.assign_path(&directory);
         let ((in_use, released), ending, parent_ended) =
             (oneshot::channel(), scope.clone(), parent.until_ended());
         let cleanup = io_thread::spawn(async move {
@@ -41,7 +46,7 @@ impl Nested {
             }
             Scope::end(
                 &[&ending],
-                Occasion::DuringTest {
+                ScopeEndReason::DuringTest {
                     why: "its check ended",
                 },
             )

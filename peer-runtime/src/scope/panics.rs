@@ -6,16 +6,16 @@ use std::time::{Duration, Instant};
 
 use peer_base::text::truncate;
 use peer_base::util::mutex::Mutex;
-use peer_node::diag::panic::{Frames, Record, RemotePanic};
+use peer_node::diag::panic::{PanicFrames, PanicRecord, RemotePanic};
 use peer_report::facts::line::{Line, LineKind};
 
 use crate::util::bounded_log::BoundedLog;
 
 /// The maximum number of panics kept. Code that catches its panics can produce any number of them.
-const KEPT: usize = 256;
+const MAX_PANICS: usize = 256;
 
 #[derive(Clone, Debug)]
-struct Panicked {
+struct TestThreadPanic {
     number: usize,
     /// The time since the scope began.
     at: Duration,
@@ -24,47 +24,47 @@ struct Panicked {
     message: String,
     /// `file:line:column`.
     location: String,
-    frames: Frames,
+    frames: PanicFrames,
     /// Whether it was printed when it happened.
     is_printed: bool,
 }
 
 /// Holds the panics of a scope until they are reported.
-pub struct Panics {
-    since: Instant,
+pub struct TestPanics {
+    started_at: Instant,
     state: Mutex<PanicLog>,
 }
 
 struct PanicLog {
     count: usize,
-    kept: BoundedLog<Panicked>,
+    entries: BoundedLog<TestThreadPanic>,
     /// Set when the report is written. Later panics are printed.
     is_closed: bool,
-    skip: Option<String>,
-    remote: Option<RemotePanic>,
+    skip_reason: Option<String>,
+    rank_panic: Option<RemotePanic>,
 }
 
-impl Panics {
+impl TestPanics {
     pub(crate) fn new() -> Self {
         let state = PanicLog {
             count: 0,
-            kept: BoundedLog::new(KEPT),
+            entries: BoundedLog::new(MAX_PANICS),
             is_closed: false,
-            skip: None,
-            remote: None,
+            skip_reason: None,
+            rank_panic: None,
         };
         Self {
-            since: Instant::now(),
+            started_at: Instant::now(),
             state: Mutex::new(state),
         }
     }
 
     /// Records a panic. Returns false if the report has already been written.
-    pub(super) fn add(&self, record: &Record, is_printed: bool) -> bool {
+    pub(super) fn add(&self, record: &PanicRecord, is_printed: bool) -> bool {
         let thread = std::thread::current();
-        let mut panicked = Panicked {
+        let mut panicked = TestThreadPanic {
             number: 0,
-            at: self.since.elapsed(),
+            at: self.started_at.elapsed(),
             thread: thread.id(),
             thread_name: thread.name().unwrap_or("<unnamed>").to_owned(),
             message: record.message.clone(),
@@ -77,30 +77,33 @@ impl Panics {
             state.count += 1;
             panicked.number = state.count;
             // The limit is a number of panics rather than bytes, so each entry has size 1.
-            state.kept.push(panicked, 1);
+            state.entries.push(panicked, 1);
         }
         !state.is_closed
     }
 
     /// Records why the test is skipped, before the calling thread unwinds.
-    pub fn skip(&self, why: &str) {
-        self.state.lock().skip.get_or_insert_with(|| why.to_owned());
+    pub fn record_skip(&self, why: &str) {
+        self.state
+            .lock()
+            .skip_reason
+            .get_or_insert_with(|| why.to_owned());
     }
 
     /// Removes and returns the reason from the test's first `skip`. `skip` unwinds with a panic,
     /// and another thread may catch that panic, so the reason is also stored here.
-    pub fn take_skip(&self) -> Option<String> {
-        self.state.lock().skip.take()
+    pub fn take_skip_reason(&self) -> Option<String> {
+        self.state.lock().skip_reason.take()
     }
 
     /// Returns the number of the newest panic with this message, preferring panics of the calling
     /// thread.
-    pub fn find(&self, message: &str) -> Option<usize> {
+    pub fn find_by_message(&self, message: &str) -> Option<usize> {
         let own = std::thread::current().id();
         let state = self.state.lock();
         let newest = || {
             state
-                .kept
+                .entries
                 .iter()
                 .rev()
                 .filter(|panic| panic.message == message)
@@ -113,8 +116,8 @@ impl Panics {
 
     /// Removes the panic with this number, because it is reported as the test's failure. Returns
     /// its stack.
-    pub fn remove(&self, number: usize) -> Option<Frames> {
-        let kept = &mut self.state.lock().kept;
+    pub fn remove(&self, number: usize) -> Option<PanicFrames> {
+        let kept = &mut self.state.lock().entries;
         let frames = kept
             .iter()
             .find(|panic| panic.number == number)
@@ -124,21 +127,21 @@ impl Panics {
     }
 
     /// Keeps the panic of a rank, so that its backtrace is fetched before its node stops.
-    pub fn keep_remote(&self, panic: Option<RemotePanic>) {
-        self.state.lock().remote = panic;
+    pub fn set_rank_panic(&self, panic: Option<RemotePanic>) {
+        self.state.lock().rank_panic = panic;
     }
 
-    pub fn take_remote(&self) -> Option<RemotePanic> {
-        self.state.lock().remote.take()
+    pub fn take_rank_panic(&self) -> Option<RemotePanic> {
+        self.state.lock().rank_panic.take()
     }
 
     /// Removes the recorded panics, and returns as lines those that were not printed yet. After a
     /// call with `last` set, no further panics are recorded.
-    pub fn take(&self, last: bool) -> Vec<Line> {
+    pub fn take_lines(&self, last: bool) -> Vec<Line> {
         let (panics, dropped) = {
             let mut state = self.state.lock();
             state.is_closed |= last;
-            state.kept.take()
+            state.entries.take()
         };
         let mut lines = Vec::new();
         if let (1.., Some(oldest)) = (dropped, panics.first()) {
@@ -155,13 +158,13 @@ impl Panics {
             panics
                 .iter()
                 .filter(|panic| !panic.is_printed)
-                .flat_map(Panicked::lines),
+                .flat_map(TestThreadPanic::lines),
         );
         lines
     }
 }
 
-impl Panicked {
+impl TestThreadPanic {
     fn lines(&self) -> Vec<Line> {
         let Self {
             thread_name,
@@ -170,9 +173,9 @@ impl Panicked {
             ..
         } = self;
         let head = format!("thread '{thread_name}' panicked at {location}:");
-        let message = truncate::text(message);
+        let message = truncate::omit_middle(message);
         let message = message.lines().map(|line| format!("  {line}"));
-        let backtrace = self.frames.asked().unwrap_or_default();
+        let backtrace = self.frames.format_if_requested().unwrap_or_default();
         let backtrace = backtrace.lines().map(str::to_owned);
         let all = std::iter::once(head).chain(message).chain(backtrace);
         all.map(|text| Line {

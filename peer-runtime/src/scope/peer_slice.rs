@@ -12,7 +12,7 @@ use peer_node::protocol::registry::RemoteFn;
 use serde::Serialize;
 
 use super::eventually;
-use crate::calls::call_all::{CallAll, Calls, TryCallAll};
+use crate::calls::call_all::{CallAll, CallBatch, TryCallAll};
 use crate::control::peer::Peer;
 use crate::verdicts::lost_error::one_line;
 
@@ -44,7 +44,7 @@ use crate::verdicts::lost_error::one_line;
 pub trait PeerSlice: sealed::Peers {
     /// Does for these peers what [`Nodes::call_all`](crate::Nodes::call_all) does.
     fn call_all<F: RemoteFn<A, M>, A, M>(&self, _function: F, args: A) -> CallAll<F::Output> {
-        calls::<F, A, M>(&self.to_peers(), &args).with_one_result()
+        prepare_calls::<F, A, M>(&self.to_peers(), &args).into_call_all()
     }
 
     /// Does for these peers what [`Nodes::try_call_all`](crate::Nodes::try_call_all) does.
@@ -53,7 +53,7 @@ pub trait PeerSlice: sealed::Peers {
         _function: F,
         args: A,
     ) -> TryCallAll<F::Output> {
-        calls::<F, A, M>(&self.to_peers(), &args).with_each_result()
+        prepare_calls::<F, A, M>(&self.to_peers(), &args).into_try_call_all()
     }
 
     /// Calls `function` on all these peers until they give the same answer, and returns that
@@ -91,8 +91,8 @@ pub trait PeerSlice: sealed::Peers {
 
             let peers = &peers;
             let attempt = move || {
-                let answers = calls::<F, A, M>(peers, &args)
-                    .with_one_result()
+                let answers = prepare_calls::<F, A, M>(peers, &args)
+                    .into_call_all()
                     .timeout(UNLIMITED);
                 async move {
                     let result = match answers.await {
@@ -106,7 +106,7 @@ pub trait PeerSlice: sealed::Peers {
                     Ok((result,))
                 }
             };
-            let (result,) = eventually::poll("agree", limit, attempt, caller).await?;
+            let (result,) = eventually::poll_until_success("agree", limit, attempt, caller).await?;
             result
         }
     }
@@ -129,8 +129,8 @@ mod sealed {
     }
 }
 
-fn calls<F: RemoteFn<A, M>, A, M>(peers: &[Peer], args: &A) -> Calls<F::Output> {
-    Calls::new::<F, A, M>(
+fn prepare_calls<F: RemoteFn<A, M>, A, M>(peers: &[Peer], args: &A) -> CallBatch<F::Output> {
+    CallBatch::new::<F, A, M>(
         peers.iter().map(|peer| Arc::clone(&peer.handle)).collect(),
         args,
     )

@@ -7,20 +7,20 @@ use peer_base::util::{io_thread, sort};
 use peer_node::diag::error::Error;
 use tokio::sync::watch;
 
-use super::end::stop_order::Span;
+use super::end::stop_order::StartInterval;
 use crate::control::peer::Peer;
 use crate::hosts::HostLease;
-use crate::snapshot::Snapshot;
+use crate::snapshot::PeerSnapshot;
 use crate::state::incarnation::Incarnation;
-use crate::state::loan::Loan;
+use crate::state::thread_loan::ThreadLoan;
 
 /// The maximum number of down peers that are remembered for a report.
-const REMEMBERED: usize = 64;
+const MAX_DOWN_PEERS: usize = 64;
 
-pub(crate) struct Peers {
+pub(crate) struct ScopePeers {
     entries: Mutex<Vec<PeerEntry>>,
     /// How many starts and restarts are in progress.
-    starting: watch::Sender<usize>,
+    pending_starts: watch::Sender<usize>,
     has_ended: watch::Sender<bool>,
 }
 
@@ -30,18 +30,18 @@ struct PeerEntry {
     is_linked: bool,
     /// Whether the peer keeps running after the scope ends.
     survives: bool,
-    first_start: Span,
+    first_start: StartInterval,
 }
 
 impl PeerEntry {
     /// Whether code outside the scope has a handle to the peer.
     fn is_held(&self) -> bool {
-        self.peer.weak().strong_count() > 1
+        self.peer.downgrade().strong_count() > 1
     }
 
-    fn process(&self) -> Survivor {
-        Survivor {
-            current: self.peer.current(),
+    fn to_scoped_process(&self) -> ScopedProcess {
+        ScopedProcess {
+            incarnation: self.peer.current(),
             is_linked: self.is_linked,
             is_held: self.is_held(),
         }
@@ -49,35 +49,35 @@ impl PeerEntry {
 }
 
 /// The current process of a peer that survives its scope.
-pub(crate) struct Survivor {
-    pub(super) current: Arc<Incarnation>,
+pub(crate) struct ScopedProcess {
+    pub(super) incarnation: Arc<Incarnation>,
     pub(super) is_linked: bool,
     /// Whether code outside the scope has a handle to the peer.
     pub(super) is_held: bool,
 }
 
-impl Default for Peers {
+impl Default for ScopePeers {
     fn default() -> Self {
         Self {
             entries: Mutex::default(),
-            starting: watch::channel(0).0,
+            pending_starts: watch::channel(0).0,
             has_ended: watch::channel(false).0,
         }
     }
 }
 
-struct Starting(Arc<Peers>);
+struct PendingStartGuard(Arc<ScopePeers>);
 
-impl Drop for Starting {
+impl Drop for PendingStartGuard {
     fn drop(&mut self) {
-        self.0.starting.send_modify(|count| *count -= 1);
+        self.0.pending_starts.send_modify(|count| *count -= 1);
     }
 }
 
-impl Peers {
-    pub(super) fn starting(self: &Arc<Self>) -> impl Send + use<> {
-        self.starting.send_modify(|count| *count += 1);
-        Starting(Arc::clone(self))
+impl ScopePeers {
+    pub(super) fn track_start(self: &Arc<Self>) -> impl Send + use<> {
+        self.pending_starts.send_modify(|count| *count += 1);
+        PendingStartGuard(Arc::clone(self))
     }
 
     /// Adds a peer, unless `check` reports that the scope has ended. A peer that survives the scope
@@ -91,7 +91,7 @@ impl Peers {
         let mut entries = self.entries.lock();
         let known = entries
             .iter()
-            .find(|known| known.peer.handle.is(&peer.handle));
+            .find(|known| known.peer.handle.is_same_peer(&peer.handle));
         // Check while holding the lock, to avoid a race with the end of the scope. Either the
         // ending scope finds this peer, or this check sees that the scope has ended.
         if !known.is_some_and(|known| known.survives) {
@@ -100,13 +100,13 @@ impl Peers {
         if known.is_some() {
             return Ok(());
         }
-        let down = |entry: &PeerEntry| entry.peer.current().life.is_down();
-        if entries.iter().filter(|entry| down(entry)).count() > REMEMBERED
+        let down = |entry: &PeerEntry| entry.peer.current().lifecycle.is_down();
+        if entries.iter().filter(|entry| down(entry)).count() > MAX_DOWN_PEERS
             && let Some(oldest) = entries.iter().position(down)
         {
             let forgotten = entries.remove(oldest).peer;
             if let Some(lease) = forgotten.current().identity.host_lease() {
-                io_thread::spawn(lease.leave());
+                io_thread::spawn(lease.release());
             }
         }
         entries.push(PeerEntry {
@@ -118,12 +118,12 @@ impl Peers {
         Ok(())
     }
 
-    pub(super) fn record_start(&self, peer: &Peer, span: Span) {
+    pub(super) fn record_start(&self, peer: &Peer, span: StartInterval) {
         if let Some(entry) = self
             .entries
             .lock()
             .iter_mut()
-            .rfind(|entry| entry.peer.handle.is(&peer.handle))
+            .rfind(|entry| entry.peer.handle.is_same_peer(&peer.handle))
         {
             entry.first_start = span;
         }
@@ -139,25 +139,25 @@ impl Peers {
             if is_survivor {
                 std::future::pending().await
             } else {
-                io_thread::is_set(&mut has_ended).await
+                io_thread::wait_until_set(&mut has_ended).await
             }
         }
     }
 
     /// The peers that survive the scope.
-    pub(super) fn survivors(&self) -> Vec<Survivor> {
+    pub(super) fn survivors(&self) -> Vec<ScopedProcess> {
         self.entries
             .lock()
             .iter()
             .filter(|entry| entry.survives)
-            .map(PeerEntry::process)
+            .map(PeerEntry::to_scoped_process)
             .collect()
     }
 
     /// The nodes that can be called and are not down.
-    pub(super) fn nodes(&self) -> Vec<Arc<Incarnation>> {
+    pub(super) fn running_nodes(&self) -> Vec<Arc<Incarnation>> {
         let is_up = |peer: &Arc<Incarnation>| {
-            peer.identity.kind.dialect().is_some() && !peer.life.is_down()
+            peer.identity.kind.dialect().is_some() && !peer.lifecycle.is_down()
         };
         self.entries
             .lock()
@@ -169,11 +169,11 @@ impl Peers {
 }
 
 // Methods for ending a test's scope and for writing its report.
-impl Peers {
-    pub(super) async fn started(&self) {
+impl ScopePeers {
+    pub(super) async fn wait_for_pending_starts(&self) {
         // `wait_for` fails only if the sender is dropped, and `self` owns the sender.
         let _ = self
-            .starting
+            .pending_starts
             .subscribe()
             .wait_for(|count| *count == 0)
             .await;
@@ -181,7 +181,7 @@ impl Peers {
 
     /// Lets each linked peer outlive the scope if code outside the scope still has a handle to it.
     /// Returns those peers.
-    pub(super) fn spare_held(&self) -> Vec<Arc<Incarnation>> {
+    pub(super) fn keep_held_peers_alive(&self) -> Vec<Arc<Incarnation>> {
         let mut entries = self.entries.lock();
         let held = entries
             .iter_mut()
@@ -195,13 +195,13 @@ impl Peers {
 
     /// Lets each peer outlive the scope that a thread has started on loan, if that thread or a
     /// handle to the peer still exists. Returns the names of those peers.
-    pub(super) fn spare_loans(&self) -> Vec<(Arc<str>, Loan)> {
+    pub(super) fn keep_loaned_peers_alive(&self) -> Vec<(Arc<str>, ThreadLoan)> {
         let spare = |entry: &mut PeerEntry| {
             let identity = &entry.peer.current().identity;
             let loan = identity
                 .loan
                 .clone()
-                .filter(|loan| loan.has_thread() || entry.is_held())?;
+                .filter(|loan| loan.has_live_thread() || entry.is_held())?;
             entry.survives = true;
             Some((Arc::clone(&identity.name), loan))
         };
@@ -214,12 +214,12 @@ impl Peers {
     }
 
     /// The peers that are about to be stopped, and are not down.
-    pub(super) fn stopping(&self, with_survivors: bool) -> Vec<Arc<Incarnation>> {
-        self.running(|entry| with_survivors || !entry.survives)
+    pub(super) fn peers_to_stop(&self, with_survivors: bool) -> Vec<Arc<Incarnation>> {
+        self.running_where(|entry| with_survivors || !entry.survives)
     }
 
     /// The peers to which a handle exists outside the scope.
-    pub(super) fn held(&self) -> Vec<Peer> {
+    pub(super) fn held_peers(&self) -> Vec<Peer> {
         self.entries
             .lock()
             .iter()
@@ -228,8 +228,12 @@ impl Peers {
             .collect()
     }
 
-    pub(super) fn processes(&self) -> Vec<Survivor> {
-        self.entries.lock().iter().map(PeerEntry::process).collect()
+    pub(super) fn processes(&self) -> Vec<ScopedProcess> {
+        self.entries
+            .lock()
+            .iter()
+            .map(PeerEntry::to_scoped_process)
+            .collect()
     }
 
     /// Ends the scope by calling `close`. No peer can be added meanwhile.
@@ -240,7 +244,7 @@ impl Peers {
     }
 
     /// Returns the peers that end with the scope, or all peers, each with its first start.
-    pub(super) fn with_starts(&self, with_survivors: bool) -> Vec<(Peer, Span)> {
+    pub(super) fn with_start_intervals(&self, with_survivors: bool) -> Vec<(Peer, StartInterval)> {
         let entries = self.entries.lock();
         let ending = entries
             .iter()
@@ -251,20 +255,20 @@ impl Peers {
     }
 
     /// Drops the peers, except the survivors for which `keeps` returns true.
-    pub(crate) fn clear(&self, keeps: impl Fn(&Survivor) -> bool) {
+    pub(crate) fn retain_survivors(&self, keeps: impl Fn(&ScopedProcess) -> bool) {
         self.entries
             .lock()
-            .retain(|entry| entry.survives && keeps(&entry.process()));
+            .retain(|entry| entry.survives && keeps(&entry.to_scoped_process()));
     }
 
     /// Returns a snapshot of each peer: first the test's nodes by rank, then the other peers in
     /// start order.
-    pub(super) fn snapshots(&self) -> Vec<Snapshot> {
+    pub(super) fn snapshots(&self) -> Vec<PeerSnapshot> {
         let mut all: Vec<_> = self
             .entries
             .lock()
             .iter()
-            .map(|entry| Snapshot::of(&entry.peer.current()))
+            .map(|entry| PeerSnapshot::capture(&entry.peer.current()))
             .collect();
         // Labels differ only in their numbers, so sorting by length and then by text gives numeric
         // order.
@@ -294,31 +298,31 @@ impl Peers {
     }
 
     /// The linked peers that are not down.
-    pub(super) fn linked(&self) -> Vec<Arc<Incarnation>> {
-        self.running(|entry| entry.is_linked)
+    pub(super) fn running_linked(&self) -> Vec<Arc<Incarnation>> {
+        self.running_where(|entry| entry.is_linked)
     }
 
-    fn running(&self, is_wanted: impl Fn(&&PeerEntry) -> bool) -> Vec<Arc<Incarnation>> {
+    fn running_where(&self, is_wanted: impl Fn(&&PeerEntry) -> bool) -> Vec<Arc<Incarnation>> {
         let entries = self.entries.lock();
         entries
             .iter()
             .filter(is_wanted)
             .map(|entry| entry.peer.current())
-            .filter(|it| !it.life.is_down())
+            .filter(|it| !it.lifecycle.is_down())
             .collect()
     }
 
     /// Finds the linked peers, or all peers, that have already begun to exit by themselves. The
     /// peers are queried immediately; the future completes once the processes of the exiting peers
     /// are gone.
-    pub(super) fn ending(
+    pub(super) fn find_exiting(
         &self,
         with_survivors: bool,
     ) -> impl Future<Output = Vec<Arc<Incarnation>>> + Send + use<> {
-        let peers = self.running(|entry| entry.is_linked || with_survivors);
+        let peers = self.running_where(|entry| entry.is_linked || with_survivors);
         let asked: Vec<_> = peers
             .into_iter()
-            .map(|peer| (peer.life.confirm(), peer))
+            .map(|peer| (peer.lifecycle.confirm_running(), peer))
             .collect();
         async {
             let mut ending = Vec::new();

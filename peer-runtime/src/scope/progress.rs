@@ -6,23 +6,23 @@ use std::time::{Duration, Instant};
 
 use peer_base::text::secrets;
 use peer_base::util::mutex::Mutex;
-use peer_node::node::extension::NOTE;
+use peer_node::node::extension::CONSOLE_PREFIX;
 
 /// The time between two printed lines.
-const INTERVAL: Duration = Duration::from_secs(10);
+const PRINT_INTERVAL: Duration = Duration::from_secs(10);
 
-pub type Printer = dyn Fn(String) + Send + Sync;
+pub type ProgressPrinter = dyn Fn(String) + Send + Sync;
 
 #[derive(Default)]
-pub struct Progress {
+pub struct OperationProgress {
     /// The harness's way to print a line. A plain test has none.
-    printer: OnceLock<Weak<Printer>>,
+    printer: OnceLock<Weak<ProgressPrinter>>,
     /// The newest text, and when a line is next due.
     current: Mutex<Option<(String, Instant)>>,
 }
 
-impl Progress {
-    pub fn print_with(&self, printer: &Arc<Printer>) {
+impl OperationProgress {
+    pub fn set_printer(&self, printer: &Arc<ProgressPrinter>) {
         self.printer.get_or_init(|| Arc::downgrade(printer));
     }
 
@@ -35,11 +35,13 @@ impl Progress {
     pub fn update(&self, text: String) {
         let (now, mut current) = (Instant::now(), self.current.lock());
         if current.take_if(|(_, due)| *due <= now).is_some() {
-            self.announce(text.clone());
+            self.print_line(text.clone());
         }
         *current = Some((
             text,
-            current.as_ref().map_or(now + INTERVAL, |(_, due)| *due),
+            current
+                .as_ref()
+                .map_or(now + PRINT_INTERVAL, |(_, due)| *due),
         ));
     }
 
@@ -49,12 +51,14 @@ impl Progress {
     }
 
     /// Prints a line at once, even if the output of the test is captured.
-    pub fn announce(&self, text: String) {
+    pub fn print_line(&self, text: String) {
         let text = secrets::mask(&text).into_owned();
         match self.printer.get().and_then(Weak::upgrade) {
             Some(print) => print(text),
             // If standard error is closed, there is nowhere to show the line.
-            None => drop(std::io::stderr().write_all(format!("{NOTE}{text}\n").as_bytes())),
+            None => {
+                drop(std::io::stderr().write_all(format!("{CONSOLE_PREFIX}{text}\n").as_bytes()))
+            }
         }
     }
 }

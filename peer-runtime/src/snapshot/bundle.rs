@@ -6,36 +6,38 @@ use peer_base::diag::stacks::NodeStacks;
 use peer_base::util::sort;
 use peer_report::facts::timeline::{Activity, ActivityKind};
 
-use super::Snapshot;
-use super::footprint::Footprint;
+use super::PeerSnapshot;
+use super::file_search::FileSearchInfo;
 use crate::link::pending_calls::CallInFlight;
-use crate::state::timeline::Done;
+use crate::state::timeline::ActivityRecord;
 
-impl Snapshot {
+impl PeerSnapshot {
     /// Returns the peer's activities between `since` and the time of the snapshot, oldest first.
     pub fn activities(&self, since: Instant) -> Vec<Activity> {
-        let mut all = self.peer.history.all();
+        let mut all = self.peer.activities.all();
         // Drop the activities that finished after the snapshot. Those that were in flight are added
         // from `self.calls`.
-        all.retain(|activity| activity.since + activity.took <= self.at);
-        all.extend(
-            self.calls
-                .iter()
-                .map(|CallInFlight { name, time, .. }| Done {
-                    kind: ActivityKind::Call,
-                    name: name.shown(),
-                    since: self.at.checked_sub(*time).unwrap_or(self.at),
-                    took: *time,
-                    error: None,
-                }),
-        );
-        all.retain(|activity| activity.since + activity.took >= since);
-        sort::by_key(&mut all, |activity| activity.since);
-        let activity = |Done {
+        all.retain(|activity| activity.began_at + activity.duration <= self.taken_at);
+        all.extend(self.calls.iter().map(
+            |CallInFlight {
+                 name,
+                 elapsed: time,
+                 ..
+             }| ActivityRecord {
+                kind: ActivityKind::Call,
+                name: name.display_name(),
+                began_at: self.taken_at.checked_sub(*time).unwrap_or(self.taken_at),
+                duration: *time,
+                error: None,
+            },
+        ));
+        all.retain(|activity| activity.began_at + activity.duration >= since);
+        sort::by_key(&mut all, |activity| activity.began_at);
+        let activity = |ActivityRecord {
                             kind,
                             name,
-                            since: begun,
-                            took,
+                            began_at: begun,
+                            duration: took,
                             error,
                         }| Activity {
             kind,
@@ -49,11 +51,11 @@ impl Snapshot {
 
     /// Returns the threads and tasks that the peer had when it was killed because its stop hung.
     pub fn hung_stacks(&self) -> Option<NodeStacks> {
-        self.peer.crash_site.hung.get().cloned()
+        self.peer.crash_site.hung_stacks.get().cloned()
     }
 
     /// Returns the information that a bundle needs to find the peer's files.
-    pub fn footprint(&self) -> Footprint {
-        Footprint::of(&self.peer, self.state())
+    pub fn file_search_info(&self) -> FileSearchInfo {
+        FileSearchInfo::for_peer(&self.peer, self.state())
     }
 }

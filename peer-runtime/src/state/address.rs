@@ -8,13 +8,13 @@ use peer_node::diag::error::{Error, ErrorKind};
 
 use super::incarnation::Incarnation;
 use crate::hosts::HostConnection;
-use crate::options::resolved::Resolved;
-use crate::options::{Exec, ReadyCondition, Server, abstract_name, peer_ip};
+use crate::options::resolved::ResolvedOptions;
+use crate::options::{Exec, ReadyCondition, UrlHost, abstract_socket_name, peer_ip};
 
 pub(crate) fn ip(peer: &Incarnation) -> IpAddr {
     // The error can be ignored here, because an invalid address has already made the start of the
     // peer fail.
-    let chosen = peer_ip::of_peer(&peer.identity.options.given)
+    let chosen = peer_ip::from_options(&peer.identity.options.given)
         .ok()
         .flatten();
     chosen
@@ -23,7 +23,7 @@ pub(crate) fn ip(peer: &Incarnation) -> IpAddr {
 }
 
 /// Returns the host name of the peer, or `None` if the peer runs on this machine.
-pub(crate) fn other_host(peer: &Incarnation) -> Option<&str> {
+pub(crate) fn remote_host_name(peer: &Incarnation) -> Option<&str> {
     // A peer in a `network` has its own host name, so a different name does not mean a different
     // machine.
     let host = &peer
@@ -32,17 +32,17 @@ pub(crate) fn other_host(peer: &Incarnation) -> Option<&str> {
         .get()
         .filter(|_| peer.identity.options.endpoint().is_none())?
         .host;
-    (*host != name::short_host() && *host != name::full_host()).then_some(host)
+    (*host != name::short_host_name() && *host != name::full_host_name()).then_some(host)
 }
 
 /// Fails with an error for `operation` if the origin cannot access the peer's process, for example
 /// because it runs behind `ssh`.
-pub(crate) fn check_here(peer: &Incarnation, operation: &str) -> Result<(), Error> {
+pub(crate) fn check_process_accessible(peer: &Incarnation, operation: &str) -> Result<(), Error> {
     if peer.identity.options.on.is_some() {
         return Ok(()); // The relay on that host can reach the process.
     }
     let launcher = peer.identity.options.exec.as_ref().and_then(Exec::launcher);
-    let place = match (launcher, other_host(peer)) {
+    let place = match (launcher, remote_host_name(peer)) {
         (Some(launcher), _) => format!("behind `{launcher}`"),
         (None, Some(host)) => format!("on host `{host}`"),
         (None, None) => return Ok(()),
@@ -56,7 +56,8 @@ pub(crate) fn check_here(peer: &Incarnation, operation: &str) -> Result<(), Erro
 
 /// Returns the process id of the peer, if the peer runs on this machine.
 pub(crate) fn local_pid(peer: &Incarnation) -> Option<u32> {
-    (peer.process.is_here() && check_here(peer, "").is_ok()).then(|| peer.identity.os_pid())
+    (peer.process.is_local() && check_process_accessible(peer, "").is_ok())
+        .then(|| peer.identity.os_pid())
 }
 
 /// Returns a hint for the user if the peer's host has its own loopback interface, so that 127.0.0.1
@@ -83,8 +84,8 @@ pub(crate) fn loopback_hint(peer: &Incarnation) -> Option<String> {
 
 /// Returns the condition of the option `ready`. For a peer on another host or in a network,
 /// 127.0.0.1 in the condition is replaced with the peer's address.
-pub(crate) fn for_readiness(
-    options: &Resolved,
+pub(crate) fn resolve_ready_condition(
+    options: &ResolvedOptions,
     host: Option<&HostConnection>,
 ) -> Result<ReadyCondition, Error> {
     let ready = options.given.ready.clone().unwrap_or_default();
@@ -92,7 +93,7 @@ pub(crate) fn for_readiness(
         Error::option("ready", &ready, problem)
             .hint("use `Ready::Line`, or a `Ready::Probe`, which runs where the peer runs")
     };
-    let chosen = peer_ip::of_peer(&options.given).ok().flatten();
+    let chosen = peer_ip::from_options(&options.given).ok().flatten();
     // Returns the address of the peer, or `None` if the peer uses the network of this machine.
     let elsewhere = || match (options.endpoint(), host.map(HostConnection::host_address)) {
         (Some(endpoint), _) => Ok(Some(endpoint.ip())),
@@ -111,11 +112,11 @@ pub(crate) fn for_readiness(
             at.set_ip(elsewhere()?.unwrap_or(at.ip()))
         }
         ReadyCondition::Http(url, _) => {
-            match url.request.as_mut().map(|request| &mut request.server) {
-                Ok(server) if server.is_peer() => {
-                    *server = elsewhere()?.map_or_else(|| server.clone(), Server::Ip)
+            match url.request.as_mut().map(|request| &mut request.host) {
+                Ok(server) if server.means_peer_address() => {
+                    *server = elsewhere()?.map_or_else(|| server.clone(), UrlHost::Ip)
                 }
-                Ok(Server::Name(_)) if is_in_network => {
+                Ok(UrlHost::Name(_)) if is_in_network => {
                     return Err(Error::option(
                         "ready",
                         &ready,
@@ -130,7 +131,7 @@ pub(crate) fn for_readiness(
         ReadyCondition::Check(check) if check.needs_ip => {
             check.ip = elsewhere()?.or(chosen).unwrap_or_else(ip::own)
         }
-        ReadyCondition::Unix(path) if is_in_network && abstract_name(path).is_some() => {
+        ReadyCondition::Unix(path) if is_in_network && abstract_socket_name(path).is_some() => {
             return Err(refuse(
                 "the test cannot reach an abstract socket in a `network`",
             ));

@@ -5,14 +5,15 @@ use std::fmt;
 use std::time::Duration;
 
 use peer_base::diag::reason::Reason;
-use peer_base::util::timeouts::display;
-use peer_node::diag::error::{Error, ErrorKind, Operation};
+use peer_base::util::timeouts::format_duration;
+use peer_node::diag::error::{Error, ErrorKind, FailedOperation};
 
 use crate::hosts::failure::HostFailure;
-use crate::output::last_words::{Explanation, explained};
+use crate::output::exit_explanation::{ExitExplanation, format_exit};
 use crate::process::spawn_problem::SpawnProblem;
 
-const SLOW: &str = "on a slow machine, PEER_TIMETRAP_FACTOR=4 multiplies this time limit";
+const SLOW_MACHINE_HINT: &str =
+    "on a slow machine, PEER_TIMETRAP_FACTOR=4 multiplies this time limit";
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum BootFailure {
@@ -22,7 +23,7 @@ pub(crate) enum BootFailure {
     Down {
         phase: BootPhase,
         reason: Reason,
-        explanation: Option<Explanation>,
+        explanation: Option<ExitExplanation>,
         /// Whether [`Peer::kill`](crate::Peer::kill) ended the process.
         by_kill: bool,
         timeout: Duration,
@@ -34,15 +35,15 @@ pub(crate) enum BootFailure {
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum BootPhase {
-    /// The node had not sent its `Hello` message. `has_exec` is true if the option `exec` chose the
+    /// The node had not sent its `AwaitingHello` message. `has_exec` is true if the option `exec` chose the
     /// node's executable, and false if the node runs the origin's executable.
-    Hello { has_exec: bool },
+    AwaitingHello { has_exec: bool },
     /// The executable from the option `exec` printed an error about the argument `--peer-node`. An
     /// executable that can run as a node accepts that argument.
-    Refused,
-    /// The node had sent its `Hello` message, but not its `Started` message.
-    Entered { has_exec: bool },
-    Ready {
+    NodeFlagRejected,
+    /// The node had sent its `AwaitingHello` message, but not its `Started` message.
+    AwaitingStarted { has_exec: bool },
+    AwaitingReady {
         waited_for: String,
         /// The result of the last readiness check.
         last: Option<String>,
@@ -55,7 +56,7 @@ pub(crate) enum BootPhase {
     Erlang(String),
     /// An Erlang node had printed nothing, and had not yet connected to the origin through Erlang
     /// distribution.
-    Joining,
+    JoiningCluster,
 }
 
 impl BootFailure {
@@ -69,10 +70,10 @@ impl BootFailure {
         let hints = self
             .hint()
             .into_iter()
-            .chain(may_be_slow.then(|| SLOW.to_owned()));
+            .chain(may_be_slow.then(|| SLOW_MACHINE_HINT.to_owned()));
         let hint = hints.reduce(|first, second| format!("{first}\n  {second}"));
         hint.into_iter().fold(
-            Error::new(kind, Operation::Start, self.to_string()),
+            Error::new(kind, FailedOperation::Start, self.to_string()),
             Error::hint,
         )
     }
@@ -92,7 +93,7 @@ impl BootFailure {
             // This time-out is not transient: the executable did not call `enter`, and will not
             // call it on a retry either.
             Self::Down {
-                phase: BootPhase::Hello { has_exec: true },
+                phase: BootPhase::AwaitingHello { has_exec: true },
                 reason: Reason::BootTimeout,
                 ..
             } => false,
@@ -119,7 +120,7 @@ impl BootFailure {
         };
         let hint = match (phase, reason) {
             (
-                BootPhase::Ready {
+                BootPhase::AwaitingReady {
                     problem: Some(_),
                     advice,
                     ..
@@ -127,43 +128,48 @@ impl BootFailure {
                 _,
             ) => advice.as_ref()?,
             (_, Reason::Stopped) => return None,
-            (BootPhase::Ready { .. }, Reason::Exited(0)) => {
+            (BootPhase::AwaitingReady { .. }, Reason::Exited(0)) => {
                 "if the program turns itself into a daemon, configure it to stay in the foreground"
             }
             (
-                BootPhase::Ready {
+                BootPhase::AwaitingReady {
                     advice: Some(advice),
                     ..
                 },
                 Reason::BootTimeout,
             ) => advice,
-            (BootPhase::Ready { .. }, Reason::BootTimeout) => {
+            (BootPhase::AwaitingReady { .. }, Reason::BootTimeout) => {
                 "raise `wait_boot`, or correct `ready`"
             }
-            (BootPhase::Refused, _) | (_, Reason::NoNode) => {
+            (BootPhase::NodeFlagRejected, _) | (_, Reason::NoNode) => {
                 "for your own server, make `let _node = peer_node::enter();` the first line of its \
                  main, and set `ready`. If the executable is not yours, start it with `program`, \
                  not `exec`"
             }
-            (BootPhase::Entered { has_exec: true }, Reason::BootTimeout) => {
+            (BootPhase::AwaitingStarted { has_exec: true }, Reason::BootTimeout) => {
                 "the program's main must call `started()` on the value that `enter_booting()` \
                  returned"
             }
-            (BootPhase::Joining, Reason::Exited(1)) => {
+            (BootPhase::JoiningCluster, Reason::Exited(1)) => {
                 "Erlang exits without a message if it needs more than 5s to connect to the process \
                  that started it; if the machine is busy, set `weight` on tests that start several \
                  nodes, so that fewer tests run at once"
             }
             // Give this hint only after exit status 0 or a timeout. Any other exit status or a
             // signal means that the executable itself has failed.
-            (BootPhase::Hello { has_exec: true }, Reason::Exited(0) | Reason::BootTimeout) => {
+            (
+                BootPhase::AwaitingHello { has_exec: true },
+                Reason::Exited(0) | Reason::BootTimeout,
+            ) => {
                 "the executable did not call `peer_node::enter()`: make \
                  `let _node = peer_node::enter();` the first line of its main. If you cannot \
                  change the executable, start it with `program`, not `exec`"
             }
-            (BootPhase::Hello { has_exec: false } | BootPhase::Entered { has_exec: false }, _) => {
-                "set PEER_BOOT_DEBUG=1 to see every step of the boot"
-            }
+            (
+                BootPhase::AwaitingHello { has_exec: false }
+                | BootPhase::AwaitingStarted { has_exec: false },
+                _,
+            ) => "set PEER_BOOT_DEBUG=1 to see every step of the boot",
             _ => return None,
         };
         Some(hint.to_owned())
@@ -193,18 +199,18 @@ impl fmt::Display for BootFailure {
                 reason,
                 explanation,
                 by_kill,
-                display(*timeout),
+                format_duration(*timeout),
                 command_line,
                 outdated,
             ),
         };
         let (what, when) = match phase {
-            BootPhase::Ready { .. } => ("the program", "before it was ready"),
+            BootPhase::AwaitingReady { .. } => ("the program", "before it was ready"),
             _ => ("the node", "while booting"),
         };
         match (phase, reason) {
             (
-                BootPhase::Ready {
+                BootPhase::AwaitingReady {
                     problem: Some(problem),
                     ..
                 },
@@ -212,7 +218,7 @@ impl fmt::Display for BootFailure {
             ) => f.write_str(problem)?,
             (BootPhase::Erlang(problem), _) => f.write_str(problem)?,
             (
-                BootPhase::Ready {
+                BootPhase::AwaitingReady {
                     waited_for, last, ..
                 },
                 Reason::BootTimeout,
@@ -232,7 +238,7 @@ impl fmt::Display for BootFailure {
                 write!(
                     f,
                     "{what} ended {when}: {}",
-                    explained(reason, explanation.as_ref())
+                    format_exit(reason, explanation.as_ref())
                 )?;
             }
         }

@@ -7,41 +7,41 @@ use std::time::Instant;
 
 use peer_base::diag::reason::Reason;
 use peer_base::util::mutex::Mutex;
-use peer_node::node::extension::NOTE;
+use peer_node::node::extension::CONSOLE_PREFIX;
 use tokio::sync::Notify;
 
-use crate::output::excerpt::Excerpt;
-use crate::output::journal::{Journal, Loss, Source};
-use crate::output::last_words::LastWords;
+use crate::output::excerpt::JournalExcerpt;
+use crate::output::exit_explanation::ExitMessage;
+use crate::output::journal::{Journal, OutputLoss, OutputSource};
 use crate::output::line::Line;
 use crate::output::line_reader::LineReader;
-use crate::output::lines::Splitter;
-use crate::output::tail::{self, Tail};
-use crate::verdicts::announcements::Announcements;
+use crate::output::line_splitter::LineSplitter;
+use crate::output::tail::{self, OutputTail};
+use crate::verdicts::announcements::CrashAnnouncements;
 use crate::verdicts::incident::Incident;
-use crate::verdicts::owner::{Owner, PeerEvent};
+use crate::verdicts::owner::{PeerEvent, PeerOwner};
 
 /// Number of output lines that an error includes.
 const ERROR_LINES: usize = 10;
 
-pub(crate) struct Console {
+pub(crate) struct ProcessConsole {
     name: Arc<str>,
-    owner: Arc<dyn Owner>,
-    since: Instant,
+    owner: Arc<dyn PeerOwner>,
+    spawned_at: Instant,
     /// The stored output of all of the peer's processes. It is shared across restarts.
     journal: Arc<Mutex<Journal>>,
     /// Where the output of this process begins in the journal.
     start: u64,
     /// How many processes of the peer have begun, including this one.
-    number: u64,
+    process_number: u64,
     end: Mutex<OutputEnd>,
-    pub(crate) announcements: Mutex<Announcements>,
+    pub(crate) announcements: Mutex<CrashAnnouncements>,
     has_printed_crash: AtomicBool,
     /// Notified when more output arrives, and when the peer is down.
-    pub(crate) printed: Notify,
+    pub(crate) output_arrived: Notify,
     /// The reader for [`Peer::next_line`](crate::Peer::next_line). It remembers which lines have
     /// already been consumed.
-    pub(crate) taken: Arc<Mutex<LineReader>>,
+    pub(crate) next_line_reader: Arc<Mutex<LineReader>>,
 }
 
 /// The current end of a process's output.
@@ -49,73 +49,76 @@ struct OutputEnd {
     position: u64,
     /// Where the output begins that the owner has yet to receive. Readers stop there, so that the
     /// test's report and its incidents cover every line that the test has read.
-    withheld: Option<u64>,
+    undelivered_from: Option<u64>,
     /// Holds the lines that are still incomplete at `position`.
-    splitter: Splitter,
+    splitter: LineSplitter,
     /// Two recent positions of entries. The older one is at least a tail's length before the end,
     /// or at the start.
     marks: [u64; 2],
     /// The number of bytes behind the newer mark.
-    behind_mark: usize,
+    bytes_since_mark: usize,
 }
 
-impl Console {
+impl ProcessConsole {
     pub(crate) fn new(
         name: Arc<str>,
-        owner: Arc<dyn Owner>,
+        owner: Arc<dyn PeerOwner>,
         since: Instant,
         journal: Arc<Mutex<Journal>>,
-        announcements: Announcements,
+        announcements: CrashAnnouncements,
     ) -> Self {
         let (start, number) = journal.lock().begin_process();
         let end = Mutex::new(OutputEnd {
             position: start,
-            withheld: None,
-            splitter: Splitter::default(),
+            undelivered_from: None,
+            splitter: LineSplitter::default(),
             marks: [start; 2],
-            behind_mark: 0,
+            bytes_since_mark: 0,
         });
-        let taken = Arc::new(Mutex::new(LineReader::at(start, Splitter::default())));
+        let taken = Arc::new(Mutex::new(LineReader::starting_at(
+            start,
+            LineSplitter::default(),
+        )));
         let (announcements, has_printed_crash) =
             (Mutex::new(announcements), AtomicBool::new(false));
         Self {
             name,
             owner,
-            since,
+            spawned_at: since,
             journal,
             start,
-            number,
+            process_number: number,
             end,
             announcements,
             has_printed_crash,
-            printed: Notify::new(),
-            taken,
+            output_arrived: Notify::new(),
+            next_line_reader: taken,
         }
     }
 
-    pub(crate) fn print(&self, source: Source, bytes: &[u8]) {
+    pub(crate) fn print(&self, source: OutputSource, bytes: &[u8]) {
         if bytes.is_empty() {
             return;
         }
         let (stored, loss) = self.write(source, bytes);
         self.owner
-            .event(&self.name, PeerEvent::Console(bytes, stored));
-        self.find_crashes(source, bytes);
-        self.end.lock().withheld = None;
+            .on_event(&self.name, PeerEvent::Console(bytes, stored));
+        self.scan_for_crashes(source, bytes);
+        self.end.lock().undelivered_from = None;
         self.note_loss(loss);
-        self.printed.notify_waiters();
+        self.output_arrived.notify_waiters();
     }
 
     /// Handles the incomplete last lines. Call it when the output has ended.
     pub(crate) fn finish(&self) {
-        self.owner.event(&self.name, PeerEvent::ConsoleEnd);
-        [Source::Console, Source::Stderr]
+        self.owner.on_event(&self.name, PeerEvent::ConsoleEnd);
+        [OutputSource::Console, OutputSource::Stderr]
             .into_iter()
-            .for_each(|source| self.find_crashes(source, &[]));
+            .for_each(|source| self.scan_for_crashes(source, &[]));
     }
 
-    fn find_crashes(&self, source: Source, bytes: &[u8]) {
-        let Some(begun) = self.announcements.lock().read(source, bytes) else {
+    fn scan_for_crashes(&self, source: OutputSource, bytes: &[u8]) {
+        let Some(begun) = self.announcements.lock().scan_output(source, bytes) else {
             return;
         };
         // The report counts the replies after a panic. A reading at each of many panics would slow
@@ -129,28 +132,33 @@ impl Console {
         self.owner.incidents().notify();
     }
 
-    fn write(&self, source: Source, bytes: &[u8]) -> (Excerpt, Option<Loss>) {
-        let (time, mut end, mut journal) =
-            (self.since.elapsed(), self.end.lock(), self.journal.lock());
+    fn write(&self, source: OutputSource, bytes: &[u8]) -> (JournalExcerpt, Option<OutputLoss>) {
+        let (time, mut end, mut journal) = (
+            self.spawned_at.elapsed(),
+            self.end.lock(),
+            self.journal.lock(),
+        );
         // The entries of a process must be consecutive. The scope's transcript still gets what
         // comes later.
-        if journal.processes() != self.number {
-            return (Excerpt::apart(source, bytes), None);
+        if journal.process_count() != self.process_number {
+            return (JournalExcerpt::without_journal(source, bytes), None);
         }
         let start = end.position;
-        let (stored, loss) = Excerpt::append(&self.journal, &mut journal, source, time, bytes);
-        (end.position, end.behind_mark) = (journal.end(), end.behind_mark + bytes.len());
-        if end.behind_mark >= tail::KEPT {
-            (end.marks, end.behind_mark) = ([end.marks[1], end.position], 0);
+        let (stored, loss) =
+            JournalExcerpt::append(&self.journal, &mut journal, source, time, bytes);
+        (end.position, end.bytes_since_mark) =
+            (journal.end_position(), end.bytes_since_mark + bytes.len());
+        if end.bytes_since_mark >= tail::DEFAULT_TAIL_BYTES {
+            (end.marks, end.bytes_since_mark) = ([end.marks[1], end.position], 0);
         }
-        if source != Source::Note {
+        if source != OutputSource::Note {
             end.splitter.skip(source, time, bytes);
-            end.withheld = Some(start);
+            end.undelivered_from = Some(start);
         }
         (stored, loss)
     }
 
-    fn note_loss(&self, loss: Option<Loss>) {
+    fn note_loss(&self, loss: Option<OutputLoss>) {
         if let Some(loss) = loss {
             self.note(&format!("from now on, {loss}"));
         }
@@ -158,19 +166,19 @@ impl Console {
 
     /// Returns a reader that starts at the first line of this process.
     pub(crate) fn reader(&self) -> LineReader {
-        LineReader::at(self.start, Splitter::default())
+        LineReader::starting_at(self.start, LineSplitter::default())
     }
 
     /// Returns a reader that starts after the last complete line printed so far.
     pub(crate) fn reader_at_end(&self) -> LineReader {
         let end = self.end.lock();
-        LineReader::at(end.position, end.splitter.clone())
+        LineReader::starting_at(end.position, end.splitter.clone())
     }
 
     /// Returns the journal position at which the output of this process currently ends.
-    pub(crate) fn end(&self) -> u64 {
+    pub(crate) fn end_position(&self) -> u64 {
         let end = self.end.lock();
-        end.withheld.unwrap_or(end.position)
+        end.undelivered_from.unwrap_or(end.position)
     }
 
     pub(crate) fn journal(&self) -> &Mutex<Journal> {
@@ -178,48 +186,51 @@ impl Console {
     }
 
     /// Returns all lines of this process, including an incomplete last line.
-    pub(crate) fn lines(&self) -> Result<Vec<Line>, Loss> {
-        LineReader::all(&self.journal, &[self.start, self.end()])
+    pub(crate) fn lines(&self) -> Result<Vec<Line>, OutputLoss> {
+        LineReader::read_all(&self.journal, &[self.start, self.end_position()])
     }
 
     /// Returns all lines that the peer has printed, across all its restarts.
-    pub(crate) fn lines_of_all_processes(&self) -> Result<Vec<Line>, Loss> {
-        let end = self.end();
-        let bounds = self.journal.lock().bounds(end);
-        LineReader::all(&self.journal, &bounds)
+    pub(crate) fn lines_of_all_processes(&self) -> Result<Vec<Line>, OutputLoss> {
+        let end = self.end_position();
+        let bounds = self.journal.lock().process_bounds(end);
+        LineReader::read_all(&self.journal, &bounds)
     }
 
     /// Adds a note from the origin. Reports show the note among the peer's output lines.
     pub(crate) fn note(&self, text: &str) {
-        self.remark(text, PeerEvent::Note(text));
+        self.write_note(text, PeerEvent::Note(text));
     }
 
     /// Like [`note`](Self::note), for a fault that the test has injected.
-    pub(crate) fn fault(&self, text: &str) {
-        self.remark(text, PeerEvent::Fault(text));
+    pub(crate) fn note_fault(&self, text: &str) {
+        self.write_note(text, PeerEvent::Fault(text));
     }
 
-    fn remark(&self, text: &str, event: PeerEvent<'_>) {
-        let lines: String = text.lines().map(|line| format!("{NOTE}{line}\n")).collect();
-        self.note_loss(self.write(Source::Note, lines.as_bytes()).1);
-        self.owner.event(&self.name, event);
+    fn write_note(&self, text: &str, event: PeerEvent<'_>) {
+        let lines: String = text
+            .lines()
+            .map(|line| format!("{CONSOLE_PREFIX}{line}\n"))
+            .collect();
+        self.note_loss(self.write(OutputSource::Note, lines.as_bytes()).1);
+        self.owner.on_event(&self.name, event);
     }
 
     /// The newest output, with the origin's notes.
-    pub(crate) fn tail(&self) -> Tail {
-        self.newest(true)
+    pub(crate) fn tail(&self) -> OutputTail {
+        self.read_tail(true)
     }
 
-    pub(crate) fn newest(&self, with_notes: bool) -> Tail {
+    pub(crate) fn read_tail(&self, with_notes: bool) -> OutputTail {
         let (mut tail, mut range) = (
-            Tail::default(),
+            OutputTail::default(),
             Some(self.end.lock()).map_or(0..0, |it| it.marks[0]..it.position),
         );
         while !range.is_empty() {
             let read = self.journal.lock().read(range.clone());
             let Ok(records) = read else {
                 // Continue behind the part that is lost.
-                let behind = self.journal.lock().after_loss().0;
+                let behind = self.journal.lock().position_after_loss().0;
                 range.start = if behind > range.start {
                     behind
                 } else {
@@ -230,9 +241,9 @@ impl Console {
             for record in records.iter() {
                 range.start += record.size();
                 match record.source {
-                    Source::Note if with_notes => tail.push_line(record.bytes),
-                    Source::Note => {}
-                    Source::Console | Source::Stderr => tail.push(record.bytes),
+                    OutputSource::Note if with_notes => tail.push_line(record.bytes),
+                    OutputSource::Note => {}
+                    OutputSource::Console | OutputSource::Stderr => tail.push(record.bytes),
                 }
             }
         }
@@ -240,19 +251,19 @@ impl Console {
     }
 
     /// Finds a one-line explanation in the output of a process that went down for `reason`.
-    pub(super) fn last_words(&self, reason: &Reason) -> Option<LastWords> {
+    pub(super) fn last_words(&self, reason: &Reason) -> Option<ExitMessage> {
         let report = self
             .announcements
             .lock()
-            .explaining(reason)
+            .report_explaining(reason)
             .map(|(_, report)| report);
         report
-            .map(LastWords::of_report)
-            .or_else(|| LastWords::find(&self.newest(false).text(), reason))
+            .map(ExitMessage::from_printed_crash)
+            .or_else(|| ExitMessage::find(&self.read_tail(false).text(), reason))
     }
 
     /// Returns the last lines of output, for inclusion in an error.
     pub(crate) fn last_lines(&self) -> String {
-        self.tail().lines(ERROR_LINES)
+        self.tail().last_lines(ERROR_LINES)
     }
 }

@@ -12,9 +12,9 @@ use std::sync::atomic::AtomicBool;
 
 use peer_base::util::mutex::Mutex;
 use peer_node::api::codec::{CodecError, Encoding};
-use peer_node::api::mailbox::{Message, Target};
-use peer_node::distribution::{Member, Process, encoded};
-use peer_node::protocol::wire::message::{BootSpec, Connect};
+use peer_node::api::mailbox::{MailboxMessage, MessageTarget};
+use peer_node::distribution::{LocalNodeHandle, Process, encoded};
+use peer_node::protocol::wire::message::{BootSpec, ControlTransport};
 use peer_node::term::{self, Atom, NoneAsNil, Term};
 use serde::Serialize;
 use tokio::sync::Notify;
@@ -27,38 +27,38 @@ pub(crate) struct ErlangPeer {
     /// distributed.
     pub(crate) node: OnceLock<String>,
     /// The applications that the node's release starts during boot.
-    pub(crate) booted: Vec<Atom>,
+    pub(crate) boot_applications: Vec<Atom>,
     /// Whether Rust's `None` is encoded as the atom `nil`.
     pub(crate) is_none_nil: bool,
     /// Why the node could not start.
     pub(crate) problem: OnceLock<String>,
     /// The Erlang process in the origin that controls the node through Erlang distribution. It is
     /// stored here until the connection is attached.
-    pub(crate) control: Mutex<Option<(Member, Process)>>,
+    pub(crate) control: Mutex<Option<(LocalNodeHandle, Process)>>,
     /// The path to which the node writes its crash dump.
-    pub(crate) dump: Option<PathBuf>,
+    pub(crate) crash_dump_path: Option<PathBuf>,
 }
 
 impl ErlangPeer {
-    pub(crate) fn take_control(&self) -> Option<(Member, Process)> {
+    pub(crate) fn take_control(&self) -> Option<(LocalNodeHandle, Process)> {
         self.control.lock().take()
     }
 
     /// If a Rust node's control connection is Erlang distribution, adds the connection details to
     /// its boot specification.
-    pub(crate) fn complete(&self, spec: BootSpec) -> BootSpec {
+    pub(crate) fn complete_boot_spec(&self, spec: BootSpec) -> BootSpec {
         let Some((member, process)) = &*self.control.lock() else {
             return spec;
         };
         let origin = encoded::term(&Term::Pid(process.pid().clone()));
-        let connect = Connect::Distribution {
+        let connect = ControlTransport::Distribution {
             origin,
             cookie: member.cookie().to_owned(),
             epmd_port: member.epmd_port(),
         };
         // Set the host to `localhost`, so that `Peer::node` returns the node's name in the cluster.
         BootSpec {
-            connect,
+            transport: connect,
             host: Some("localhost".to_owned()),
             ..spec
         }
@@ -88,51 +88,51 @@ impl ErlangPeer {
     }
 
     /// Encodes a message as a term.
-    pub(crate) fn message(
+    pub(crate) fn encode_message(
         &self,
-        to: Target,
+        to: MessageTarget,
         content: &impl Serialize,
-    ) -> Result<Message, CodecError> {
+    ) -> Result<MailboxMessage, CodecError> {
         let to = match to {
-            Target::Name(name) => self.process(&name),
+            MessageTarget::Name(name) => self.registered_target(&name),
             to => to,
         };
         if self.is_none_nil {
-            Message::new(to, Encoding::Term, &NoneAsNil(content))
+            MailboxMessage::new(to, Encoding::Term, &NoneAsNil(content))
         } else {
-            Message::new(to, Encoding::Term, content)
+            MailboxMessage::new(to, Encoding::Term, content)
         }
     }
 
     /// Returns the target `{Name, Node}` for a registered process in the node. Erlang raises an
     /// error when sending to a bare name that is not registered, but never when sending to this
     /// tuple.
-    fn process(&self, name: &str) -> Target {
+    fn registered_target(&self, name: &str) -> MessageTarget {
         let node = self.node.get().map_or("nonode@nohost", String::as_str);
-        Target::Term(Term::Tuple(
+        MessageTarget::Term(Term::Tuple(
             [name, node]
                 .map(|name| Term::Atom(Atom::new(name.to_owned())))
                 .into(),
         ))
     }
 
-    pub(crate) fn feed(&self, bytes: &[u8]) {
-        self.io.feed(bytes);
+    pub(crate) fn write_input(&self, bytes: &[u8]) {
+        self.io.write_input(bytes);
     }
 
     pub(crate) fn end_input(&self) {
-        self.io.end();
+        self.io.end_input();
     }
 
     /// Returns the path of the node's crash dump, if that file exists.
-    pub(crate) fn dump(&self) -> Option<&Path> {
-        self.dump.as_deref().filter(|dump| dump.exists())
+    pub(crate) fn existing_crash_dump(&self) -> Option<&Path> {
+        self.crash_dump_path.as_deref().filter(|dump| dump.exists())
     }
 
     /// Returns the `Slogan` line of the node's crash dump, which says why the node crashed,
     /// together with the path of the dump.
-    pub(super) fn slogan(&self) -> Option<String> {
-        let path = self.dump.as_ref()?;
+    pub(super) fn crash_dump_slogan(&self) -> Option<String> {
+        let path = self.crash_dump_path.as_ref()?;
         let dump = std::fs::File::open(path).ok()?;
         let lines = io::BufRead::lines(io::BufReader::new(dump))
             .map_while(Result::ok)
@@ -152,9 +152,9 @@ impl ErlangPeer {
 #[derive(Debug, Default)]
 pub(crate) struct IoServer {
     /// Held while a request prints, so that all output stays in order.
-    pub(crate) printing: tokio::sync::Mutex<()>,
+    pub(crate) print_lock: tokio::sync::Mutex<()>,
     pub(crate) input: Mutex<FedInput>,
-    fed: Notify,
+    input_changed: Notify,
     /// Whether input is returned as binaries instead of character lists. Elixir asks for binaries.
     pub(crate) binary: AtomicBool,
 }
@@ -169,7 +169,7 @@ pub(crate) struct FedInput {
 }
 
 impl IoServer {
-    fn feed(&self, bytes: &[u8]) {
+    fn write_input(&self, bytes: &[u8]) {
         let mut input = self.input.lock();
         let all = [&input.partial[..], bytes].concat();
         let (text, partial) = match std::str::from_utf8(&all) {
@@ -178,12 +178,12 @@ impl IoServer {
         };
         input.text.extend(String::from_utf8_lossy(text).chars());
         input.partial = partial.to_vec();
-        self.fed.notify_waiters();
+        self.input_changed.notify_waiters();
     }
 
-    fn end(&self) {
+    fn end_input(&self) {
         self.input.lock().has_ended = true;
-        self.fed.notify_waiters();
+        self.input_changed.notify_waiters();
     }
 
     /// Waits until `take` extracts some text from the input. Returns `None` at the end of the
@@ -193,7 +193,7 @@ impl IoServer {
         mut take: impl FnMut(&mut VecDeque<char>) -> Option<String>,
     ) -> Option<String> {
         loop {
-            let fed = self.fed.notified();
+            let fed = self.input_changed.notified();
             {
                 let mut input = self.input.lock();
                 if let Some(text) = take(&mut input.text) {

@@ -15,34 +15,38 @@ use peer_node::diag::error::Error;
 use tokio::sync::Notify;
 
 use super::incarnation::Incarnation;
-use super::loan::Loan;
-use super::own_files::Copied;
+use super::own_files::CopyRecord;
 use super::scoped_names::ScopedNames;
+use super::thread_loan::ThreadLoan;
 use crate::faults::clock::ClockDevice;
-use crate::faults::device::Device;
+use crate::faults::disk::DiskDevice;
 use crate::hosts::location::HostLocation;
 use crate::options::StartOptions;
-use crate::options::kind::PeerKind;
-use crate::options::resolved::Resolved;
+use crate::options::peer_kind::PeerKind;
+use crate::options::resolved::ResolvedOptions;
 use crate::output::journal::Journal;
 use crate::process::client::SpawnRequest;
-use crate::resources::Resources;
-use crate::verdicts::leniency::Leniency;
-use crate::verdicts::owner::Owner;
+use crate::resources::ScopeResources;
+use crate::verdicts::fault_allowances::FaultAllowances;
+use crate::verdicts::owner::PeerOwner;
 
 /// An owner that keeps track of its peers, so that it can stop them.
-pub trait Adopter: Owner {
+pub trait OwningScope: PeerOwner {
     /// Marks a start as in progress until the returned guard is dropped.
-    fn starting(&self) -> Box<dyn Any + Send>;
+    fn track_start(&self) -> Box<dyn Any + Send>;
 
     /// Completes when the scope ends.
     fn until_ended(&self) -> Pin<Box<dyn Future<Output = ()> + Send>>;
 
     /// Assigns an endpoint to the peer if the scope has a network, and rejects options that do not
     /// work in a network.
-    fn place(&self, options: &mut StartOptions, label: Option<&Arc<str>>) -> Result<(), Error>;
+    fn assign_endpoint(
+        &self,
+        options: &mut StartOptions,
+        label: Option<&Arc<str>>,
+    ) -> Result<(), Error>;
 
-    fn owned(&self) -> Arc<Resources>;
+    fn owned_resources(&self) -> Arc<ScopeResources>;
 
     fn names(&self) -> &ScopedNames;
 
@@ -60,21 +64,21 @@ pub trait Adopter: Owner {
     fn make_short_dir(&self, name: &str) -> Result<PathBuf, Error>;
 
     /// Runs on the thread that asks for the end of `peer`, before that request is sent.
-    fn before_end(&self, peer: &Arc<Incarnation>);
+    fn before_end_request(&self, peer: &Arc<Incarnation>);
 
     /// Registers `peer` with this owner, unless it is already registered. Fails if the scope has
     /// ended.
-    fn adopt(&self, peer: &Arc<Handle>, linked: bool) -> Result<(), Error>;
+    fn adopt(&self, peer: &Arc<PeerHandle>, linked: bool) -> Result<(), Error>;
 }
 
 /// How a new peer belongs to its owner.
 #[derive(Default)]
-pub struct Membership {
+pub struct ScopeMembership {
     pub linked: bool,
     /// The name that the test's source code uses for the peer.
     pub label: Option<Arc<str>>,
     /// Set if the thread that starts the peer may be working for another test.
-    pub loan: Option<Loan>,
+    pub loan: Option<ThreadLoan>,
 }
 
 /// What is needed to start a peer, and to restart it.
@@ -87,19 +91,19 @@ pub(crate) struct LaunchSpec {
     /// The host on which the peer runs, or `None` for this machine.
     pub(crate) location: Option<HostLocation>,
     pub(crate) kind: PeerKind,
-    pub(crate) options: Arc<Resolved>,
+    pub(crate) options: Arc<ResolvedOptions>,
     pub(crate) request: Arc<SpawnRequest>,
     /// The origin's working directory when the peer was first started.
-    pub(crate) directory: Option<Arc<Path>>,
+    pub(crate) origin_dir: Option<Arc<Path>>,
     pub(crate) command_line: Arc<[OsString]>,
-    pub(crate) owner: Arc<dyn Adopter>,
+    pub(crate) owner: Arc<dyn OwningScope>,
     pub(crate) linked: bool,
-    pub(crate) loan: Option<Loan>,
-    pub(crate) disk: Option<Arc<dyn Device>>,
+    pub(crate) loan: Option<ThreadLoan>,
+    pub(crate) disk: Option<Arc<dyn DiskDevice>>,
     pub(crate) clock: Option<Arc<dyn ClockDevice>>,
-    pub(crate) copied: Arc<Mutex<Copied>>,
+    pub(crate) copied_files: Arc<Mutex<CopyRecord>>,
     pub(crate) journal: Arc<Mutex<Journal>>,
-    pub(crate) leniency: Leniency,
+    pub(crate) allowances: FaultAllowances,
 }
 
 impl LaunchSpec {
@@ -113,10 +117,10 @@ impl LaunchSpec {
 
     /// Returns the spawn request for a restart. It uses the original working directory, even if the
     /// origin has since changed directory.
-    pub(crate) fn request_again(&self) -> SpawnRequest {
+    pub(crate) fn restart_request(&self) -> SpawnRequest {
         let mut request = SpawnRequest::clone(&self.request);
         if request.current_dir.is_none() && self.options.on.is_none() {
-            request.current_dir = self.directory.as_deref().map(Path::to_owned);
+            request.current_dir = self.origin_dir.as_deref().map(Path::to_owned);
         }
         request
     }
@@ -129,12 +133,12 @@ pub type AfterRestart =
 /// An entry in a linked list of launch specifications, from oldest to newest. Old entries are never
 /// freed, because [`Peer::options`](crate::Peer::options) returns references that live as long as
 /// the handle.
-struct Revision {
+struct LaunchSpecRevision {
     launch_spec: LaunchSpec,
     next: OnceLock<Box<Self>>,
 }
 
-impl Revision {
+impl LaunchSpecRevision {
     fn newest(&self) -> &Self {
         std::iter::successors(Some(self), |revision| Some(revision.next.get()?))
             .last()
@@ -143,7 +147,7 @@ impl Revision {
 }
 
 /// Drops the list iteratively, because recursion would overflow the stack on a long list.
-impl Drop for Revision {
+impl Drop for LaunchSpecRevision {
     fn drop(&mut self) {
         while let Some(mut next) = self.next.take() {
             self.next = std::mem::take(&mut next.next);
@@ -152,8 +156,8 @@ impl Drop for Revision {
 }
 
 /// The state that all clones of a [`Peer`](crate::Peer) share.
-pub struct Handle {
-    first: Revision,
+pub struct PeerHandle {
+    first_revision: LaunchSpecRevision,
     current: Mutex<Arc<Incarnation>>,
     /// Notified when a restart has replaced `current`.
     pub(crate) replaced: Notify,
@@ -161,13 +165,13 @@ pub struct Handle {
     pub(crate) after_restart: OnceLock<AfterRestart>,
 }
 
-impl Handle {
+impl PeerHandle {
     /// The peer's label and its unique name within its scope.
     pub fn id(&self) -> &NodeId {
         &self.launch_spec().id
     }
 
-    pub fn is(&self, other: &Self) -> bool {
+    pub fn is_same_peer(&self, other: &Self) -> bool {
         std::ptr::eq(self, other)
     }
 
@@ -182,7 +186,7 @@ impl Handle {
     /// Ends the faults of the disk, and stops counting the reads of the clock, because the test has
     /// ended.
     pub(crate) fn before_final_stop(&self) {
-        if !self.current().life.is_down() {
+        if !self.current().lifecycle.is_down() {
             self.launch_spec()
                 .disk
                 .iter()
@@ -196,11 +200,11 @@ impl Handle {
 
     pub fn is_paused(&self) -> bool {
         let current = self.current();
-        current.pause.is_paused() && !current.life.is_down()
+        current.pause.is_paused() && !current.lifecycle.is_down()
     }
 
-    pub fn leniency(&self) -> &Leniency {
-        &self.launch_spec().leniency
+    pub fn allowances(&self) -> &FaultAllowances {
+        &self.launch_spec().allowances
     }
 
     /// Completes when a restart has spawned the next process after this call. That process may
@@ -211,18 +215,18 @@ impl Handle {
 
     /// Describes an injected fault among the peer's output lines.
     pub fn note_fault(&self, text: &str) {
-        self.current().console.fault(text);
+        self.current().console.note_fault(text);
     }
 
     /// Sets the callback that runs after each restart. Only the first call to this method has an
     /// effect.
-    pub fn after_restart(&self, prepare: AfterRestart) {
+    pub fn set_after_restart(&self, prepare: AfterRestart) {
         let _ = self.after_restart.set(prepare);
     }
 
     pub(crate) fn new(launch_spec: LaunchSpec, current: Arc<Incarnation>) -> Arc<Self> {
         Arc::new(Self {
-            first: Revision {
+            first_revision: LaunchSpecRevision {
                 launch_spec,
                 next: OnceLock::new(),
             },
@@ -235,13 +239,13 @@ impl Handle {
 
     /// Returns the newest launch specification, which the next restart uses.
     pub(crate) fn launch_spec(&self) -> &LaunchSpec {
-        &self.first.newest().launch_spec
+        &self.first_revision.newest().launch_spec
     }
 
-    /// Replaces the launch specification. Call it only while holding [`Restarting`].
-    pub(crate) fn revise(&self, launch_spec: LaunchSpec) {
-        self.first.newest().next.get_or_init(|| {
-            Box::new(Revision {
+    /// Replaces the launch specification. Call it only while holding [`RestartGuard`].
+    pub(crate) fn set_launch_spec(&self, launch_spec: LaunchSpec) {
+        self.first_revision.newest().next.get_or_init(|| {
+            Box::new(LaunchSpecRevision {
                 launch_spec,
                 next: OnceLock::new(),
             })
@@ -252,18 +256,18 @@ impl Handle {
         Arc::clone(&self.current.lock())
     }
 
-    pub(crate) fn replace(&self, current: Arc<Incarnation>) {
+    pub(crate) fn replace_incarnation(&self, current: Arc<Incarnation>) {
         let old = self.current();
-        current.history.inherit(
-            &old.history,
-            old.identity.since..current.identity.since,
+        current.activities.inherit(
+            &old.activities,
+            old.identity.spawned_at..current.identity.spawned_at,
             old.has_crashed(),
         );
         *self.current.lock() = current;
         self.replaced.notify_waiters();
     }
 
-    pub(crate) fn adopt(self: &Arc<Self>) -> Result<(), Error> {
+    pub(crate) fn register_with_owner(self: &Arc<Self>) -> Result<(), Error> {
         let LaunchSpec { owner, linked, .. } = self.launch_spec();
         owner.adopt(self, *linked)
     }
@@ -271,16 +275,16 @@ impl Handle {
 
 /// A guard that marks a restart or power loss of a peer as in progress. A peer has at most one such
 /// guard at a time.
-pub(crate) struct Restarting(Arc<Handle>);
+pub(crate) struct RestartGuard(Arc<PeerHandle>);
 
-impl Restarting {
+impl RestartGuard {
     /// Returns `None` if another restart is in progress.
-    pub(crate) fn new(handle: &Arc<Handle>) -> Option<Self> {
+    pub(crate) fn try_acquire(handle: &Arc<PeerHandle>) -> Option<Self> {
         (!handle.restarting.swap(true, Ordering::AcqRel)).then(|| Self(Arc::clone(handle)))
     }
 }
 
-impl Drop for Restarting {
+impl Drop for RestartGuard {
     fn drop(&mut self) {
         self.0.restarting.store(false, Ordering::Release);
     }

@@ -8,32 +8,32 @@ use std::time::{Duration, Instant};
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::setting;
-use peer_base::util::timeouts::HALT;
+use peer_base::util::timeouts::HALT_TIMEOUT;
 
-use super::loan::Loan;
 use super::nickname;
+use super::thread_loan::ThreadLoan;
 use crate::hosts::HostLease;
 use crate::options::Shutdown;
-use crate::options::kind::PeerKind;
-use crate::options::resolved::Resolved;
+use crate::options::peer_kind::PeerKind;
+use crate::options::resolved::ResolvedOptions;
 
 /// With `Shutdown::Close`, how long a node may take to exit after its connection is closed, before
 /// it is killed.
-const EXIT_AFTER_CLOSE: Duration = Duration::from_secs(5);
+const EXIT_AFTER_CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub struct Identity {
+pub struct PeerIdentity {
     /// The name of the peer, with its host if another peer of the scope has the same name.
     pub name: Arc<str>,
     /// The expression by which the test's source code refers to the peer, such as `nodes[1]`.
     pub(crate) label: Option<Arc<str>>,
     pub(crate) kind: PeerKind,
-    pub(crate) options: Arc<Resolved>,
-    pub(crate) loan: Option<Loan>,
+    pub(crate) options: Arc<ResolvedOptions>,
+    pub(crate) loan: Option<ThreadLoan>,
     pub(crate) command_line: Arc<[OsString]>,
     /// The path of the peer's own directory on the peer's host.
     pub(crate) directory: Option<OsString>,
     /// When the process was spawned.
-    pub since: Instant,
+    pub spawned_at: Instant,
     /// The full name. The origin guesses it until the node reports it.
     pub(crate) node: Mutex<String>,
     /// The process id. If the node is started through a command prefix, this is the id of the
@@ -41,7 +41,7 @@ pub struct Identity {
     pub(crate) os_pid: AtomicU32,
 }
 
-impl Identity {
+impl PeerIdentity {
     pub(crate) fn is_tool(&self) -> bool {
         self.kind == PeerKind::Tool
     }
@@ -54,7 +54,7 @@ impl Identity {
     }
 
     pub(crate) fn nickname(&self) -> String {
-        nickname::of(&self.name, &self.options.given)
+        nickname::for_peer(&self.name, &self.options.given)
     }
 
     pub(crate) fn node(&self) -> String {
@@ -68,14 +68,14 @@ impl Identity {
     /// Returns the `HostLease` through which the peer's host is cleaned up, or `None` if the peer
     /// runs on this machine.
     pub(crate) fn host_lease(&self) -> Option<HostLease> {
-        HostLease::of(&self.options)
+        HostLease::from_options(&self.options)
     }
 
     /// How long a stop may take before the process is killed.
-    pub(crate) fn grace(&self) -> Duration {
-        setting::extended(match self.options.given.shutdown {
-            Shutdown::Close => EXIT_AFTER_CLOSE,
-            Shutdown::Halt => HALT,
+    pub(crate) fn grace_period(&self) -> Duration {
+        setting::extend_limit(match self.options.given.shutdown {
+            Shutdown::Close => EXIT_AFTER_CLOSE_TIMEOUT,
+            Shutdown::Halt => HALT_TIMEOUT,
             // This limit is an assertion of the test.
             Shutdown::Graceful(within) => return within,
             Shutdown::HaltWithin(within) | Shutdown::Signal(_, within) => within,

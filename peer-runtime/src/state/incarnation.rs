@@ -1,8 +1,8 @@
 //! One process of a peer. A restart replaces it.
 //!
 //! A `Handle` represents the peer across its restarts, and refers to the current `Incarnation`. An
-//! incarnation groups the state of the process, mainly its `Identity`, `Link`, `Console` and
-//! `Life`.
+//! incarnation groups the state of the process, mainly its `PeerIdentity`, `ControlLink`, `ProcessConsole` and
+//! `LifecycleState`.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -11,42 +11,42 @@ use std::time::Instant;
 use peer_base::diag::reason::Reason;
 use peer_node::diag::error::{Error, ErrorKind};
 
-use super::console::Console;
+use super::console::ProcessConsole;
 use super::crash_site::CrashSite;
 use super::erlang_peer::ErlangPeer;
-use super::identity::Identity;
-use super::life::{Life, Status};
-use super::machine::Request;
-use super::pause::Pause;
+use super::identity::PeerIdentity;
+use super::lifecycle_state::{LifecycleState, LifecycleStatus};
+use super::machine::LifecycleRequest;
+use super::pause::PauseState;
 use super::peer_state::PeerState;
-use super::timeline::History;
-use crate::link::state::Link;
-use crate::output::last_words::{Explanation, explained};
-use crate::process::client::Process;
-use crate::verdicts::ending::{Cause, Ending};
+use super::timeline::ActivityLog;
+use crate::link::state::ControlLink;
+use crate::output::exit_explanation::{ExitExplanation, format_exit};
+use crate::process::client::SupervisedProcess;
+use crate::verdicts::ending::{ExitCause, ProcessEnding};
 use crate::verdicts::incidents::Incidents;
 use crate::verdicts::observation::Observation;
-use crate::verdicts::owner::{Owner, PeerEvent};
+use crate::verdicts::owner::{PeerEvent, PeerOwner};
 
 /// The state of one OS process of a peer, shared between the peer's handles and the control task.
 pub struct Incarnation {
-    pub identity: Identity,
-    pub life: Life,
-    pub link: Link,
-    pub(crate) process: Arc<Process>,
-    pub(crate) console: Console,
-    pub(crate) pause: Pause,
+    pub identity: PeerIdentity,
+    pub lifecycle: LifecycleState,
+    pub link: ControlLink,
+    pub(crate) process: Arc<SupervisedProcess>,
+    pub(crate) console: ProcessConsole,
+    pub(crate) pause: PauseState,
     /// If the peer has a disk: whether a fault is holding or delaying one of its syncs.
     pub(crate) is_sync_stalled: Option<Arc<AtomicBool>>,
-    pub(crate) history: History,
+    pub(crate) activities: ActivityLog,
     pub(crate) crash_site: CrashSite,
     pub(crate) erlang: ErlangPeer,
-    pub(crate) owner: Arc<dyn Owner>,
+    pub(crate) owner: Arc<dyn PeerOwner>,
 }
 
 impl Incarnation {
-    pub(crate) fn event(&self, event: PeerEvent<'_>) {
-        self.owner.event(&self.identity.name, event);
+    pub(crate) fn notify_owner(&self, event: PeerEvent<'_>) {
+        self.owner.on_event(&self.identity.name, event);
     }
 
     /// The incidents of the peer's scope.
@@ -56,17 +56,17 @@ impl Incarnation {
 
     /// Records that the test has received a panic of this process as an error, unless the error
     /// goes elsewhere.
-    pub fn panic_received(&self, location: &str) {
+    pub fn record_panic_received(&self, location: &str) {
         if self.owner.errors_reach_test() {
             self.incidents()
-                .panic_received(&self.identity.name, location);
+                .record_panic_received(&self.identity.name, location);
         }
     }
 
     /// Records that the origin requests the end of the process. A report that it prints from now on
     /// announces nothing.
     pub(crate) fn record_end_request(&self) {
-        self.life.end_requested_at.get_or_init(Instant::now);
+        self.lifecycle.end_requested_at.get_or_init(Instant::now);
         // A process that is exiting already does not react to the request.
         if !self.process.is_exiting() {
             self.console.announcements.lock().record_end_request();
@@ -77,35 +77,39 @@ impl Incarnation {
     /// `Observation::Error` is recorded only if the peer is down and the error reaches the test.
     pub(crate) fn observe(&self, observation: Observation) {
         if observation != Observation::Error
-            || self.life.is_down() && self.owner.errors_reach_test()
+            || self.lifecycle.is_down() && self.owner.errors_reach_test()
         {
-            self.life.observations.add(observation);
-            if self.life.unexpected_exit().is_some() {
-                self.event(PeerEvent::VerdictMayChange);
+            self.lifecycle.observations.add(observation);
+            if self.lifecycle.unexpected_exit().is_some() {
+                self.notify_owner(PeerEvent::VerdictMayChange);
             }
         }
     }
 
     /// Whether the process has ended by a crash, expected or not.
     pub(crate) fn has_crashed(&self) -> bool {
-        self.life
+        self.lifecycle
             .unexpected
             .get()
-            .is_some_and(|exit| exit.ending.cause() == Cause::Crash && !exit.is_result())
+            .is_some_and(|exit| exit.ending.cause() == ExitCause::Crash && !exit.is_tool_result())
     }
 
     /// Kills the process, and waits until it is gone. `operation` names the caller in the console
     /// note. Returns `false` if the process exited for another reason first.
     pub async fn kill(&self, operation: &str) -> bool {
-        self.observe(Observation::Attempt);
-        self.life.end_requested_at.get_or_init(Instant::now);
+        self.observe(Observation::EndAttempt);
+        self.lifecycle.end_requested_at.get_or_init(Instant::now);
         let was_running = !self.process.has_ended();
         if was_running {
-            self.console.fault(&format!("killed by `{operation}`"));
+            self.console.note_fault(&format!("killed by `{operation}`"));
         }
-        self.life.request(Request::Kill);
-        self.life.wait_gone().await;
-        let is_killed = self.life.ending.get().is_some_and(Ending::is_by_kill);
+        self.lifecycle.request(LifecycleRequest::Kill);
+        self.lifecycle.wait_gone().await;
+        let is_killed = self
+            .lifecycle
+            .ending
+            .get()
+            .is_some_and(ProcessEnding::is_by_kill);
         if was_running && !is_killed {
             self.console.note(&format!(
                 "`{operation}` came too late: the process had already begun to end"
@@ -116,11 +120,11 @@ impl Incarnation {
 
     /// Resumes the process if it is paused. This is the first step of stopping a peer, and of
     /// ending its scope.
-    pub(crate) async fn undo_pause(&self) {
-        let _turn = self.pause.turn.lock().await;
+    pub(crate) async fn resume_if_paused(&self) {
+        let _turn = self.pause.transition.lock().await;
         if self.pause.is_paused()
             && !self.process.has_ended()
-            && let Err(error) = self.pause.end(&self.process).await
+            && let Err(error) = self.pause.resume(&self.process).await
         {
             self.console.note(&format!("cannot resume it: {error}"));
         }
@@ -128,19 +132,22 @@ impl Incarnation {
 
     /// Returns a one-line explanation of why the peer went down for `reason`, based on its last
     /// output and its crash location.
-    pub(crate) fn explanation(&self, reason: &Reason) -> Option<Explanation> {
+    pub(crate) fn explanation(&self, reason: &Reason) -> Option<ExitExplanation> {
         if let Some(error) = self.process.keeper_error() {
-            return Some(Explanation::without_location(format!(
+            return Some(ExitExplanation::without_location(format!(
                 "the keeper failed: {error}"
             )));
         }
-        let slogan = self.erlang.slogan().map(Explanation::without_location);
+        let slogan = self
+            .erlang
+            .crash_dump_slogan()
+            .map(ExitExplanation::without_location);
         slogan.or_else(|| self.crash_site.explain(self.console.last_words(reason)))
     }
 
     /// The reason as text, with its explanation.
     pub(crate) fn explain(&self, reason: &Reason) -> String {
-        explained(reason, self.explanation(reason).as_ref())
+        format_exit(reason, self.explanation(reason).as_ref())
     }
 
     pub(crate) fn error(
@@ -163,29 +170,29 @@ impl Incarnation {
 
     /// Fails with an error for `operation` unless the peer is running.
     pub(crate) fn check_running(&self, operation: impl FnOnce() -> String) -> Result<(), Error> {
-        let (kind, what) = match self.life.status() {
-            Status {
+        let (kind, what) = match self.lifecycle.status() {
+            LifecycleStatus {
                 state: PeerState::Running,
                 is_stopping: false,
                 ..
             } => return Ok(()),
-            Status {
+            LifecycleStatus {
                 state: PeerState::Running,
                 ..
             } => (
                 ErrorKind::NoConnection(None),
                 "the node is stopping".to_owned(),
             ),
-            Status {
+            LifecycleStatus {
                 state: PeerState::Booting,
                 ..
             } => (
                 ErrorKind::NoConnection(None),
                 "the node is still booting; wait until it has started".to_owned(),
             ),
-            Status {
+            LifecycleStatus {
                 state: PeerState::Down(reason),
-                is_kept,
+                accepts_stop_when_down: is_kept,
                 ..
             } => {
                 let what = format!("the node is down: {}", self.explain(&reason));

@@ -1,6 +1,6 @@
 //! A state machine without I/O for the lifecycle of one peer process, from its spawn to its exit.
 //!
-//! The peer's control task feeds [`Event`]s to the machine and performs the [`Action`]s that the
+//! The peer's control task feeds [`LifecycleEvent`]s to the machine and performs the [`LifecycleAction`]s that the
 //! machine returns.
 //!
 //! A request, such as a stop or a kill, first waits in a queue. The machine records and delivers it
@@ -12,44 +12,44 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use peer_base::diag::reason::Reason;
-use peer_base::util::timeouts::KILLED;
+use peer_base::util::timeouts::SIGKILL_TIMEOUT;
 use peer_keeper::wire::{CheckDepth, Condition};
 
 use crate::options::Signal;
-use crate::verdicts::caveat::Escalation;
-use crate::verdicts::ending::{self, Ending, Requests, StopRequest};
+use crate::verdicts::ending::{self, DeliveredRequests, ProcessEnding, StopRequest};
+use crate::verdicts::pending_warning::StopEscalation;
 
 /// Delay between a stop request or SIGKILL and the first check of a process that has not exited
 /// yet.
-const FIRST_CHECK: Duration = Duration::from_millis(500);
+const FIRST_CHECK_DELAY: Duration = Duration::from_millis(500);
 
 /// Parameters of the state machine, derived from the peer's options and host.
 #[derive(Clone, Debug)]
-pub(crate) struct Rules {
+pub(crate) struct LifecycleConfig {
     /// Number of `Booted` events needed to complete the boot. One event comes when a node has
     /// started, and one when the `ready` condition holds. A peer needs either or both.
     pub(crate) boot_reports: u8,
     /// How long a stop may take.
-    pub(crate) grace: Duration,
+    pub(crate) grace_period: Duration,
     /// Whether a stop requested by the test counts as failed unless the process exits successfully
     /// within `grace`.
     pub(crate) is_graceful: bool,
     /// Whether the test has chosen how the process stops.
     pub(crate) has_shutdown: bool,
     /// The exits of a healthy process after a stop, besides status 0 and SIGTERM.
-    pub(crate) usual_stops: Vec<Reason>,
+    pub(crate) usual_stop_exits: Vec<Reason>,
     /// How long to wait, after the control connection is lost, for the exit status that explains
     /// the loss.
-    pub(crate) exit_after_link: Duration,
+    pub(crate) exit_after_disconnect: Duration,
     /// Whether the exit status may arrive much later than `exit_after_link`, even if the origin
     /// sees no sign of an exit.
     pub(crate) is_exit_slow: bool,
     /// The exit reason to assume if no exit is reported for a killed process.
-    pub(crate) unknown_end: Reason,
+    pub(crate) fallback_exit: Reason,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Request {
+pub(crate) enum LifecycleRequest {
     /// Stop the process as specified by the option `shutdown`, and report the given reason.
     Stop(Reason),
     /// Kill the process immediately with SIGKILL, and report the given reason. Used when the
@@ -61,19 +61,19 @@ pub(crate) enum Request {
     /// requests have been delivered and that the process is not exiting.
     Confirm,
     /// Kill the process because a normal stop has failed.
-    Escalate(Escalation),
+    Escalate(StopEscalation),
 }
 
 #[derive(Debug)]
-pub(crate) enum Event {
-    /// One of the [`Rules::boot_reports`] has arrived.
+pub(crate) enum LifecycleEvent {
+    /// One of the [`LifecycleConfig::boot_reports`] has arrived.
     Booted,
-    Requested(Request),
-    /// The result of [`Action::Examine`].
+    Requested(LifecycleRequest),
+    /// The result of [`LifecycleAction::Examine`].
     Examined(Condition),
-    /// The result of [`Action::AskToStop`]: whether the request could be sent.
-    Asked(bool),
-    /// The duration of an [`Action::Wait`] has elapsed.
+    /// The result of [`LifecycleAction::AskToStop`]: whether the request could be sent.
+    StopSent(bool),
+    /// The duration of an [`LifecycleAction::Wait`] has elapsed.
     Waited {
         is_suspended: bool,
         is_ending: bool,
@@ -85,11 +85,11 @@ pub(crate) enum Event {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Action {
+pub(crate) enum LifecycleAction {
     ReportStart,
     /// Check whether the process is exiting. If it seems to be, wait a while for the exit.
     Examine(CheckDepth),
-    /// Answer the oldest [`Request::Confirm`].
+    /// Answer the oldest [`LifecycleRequest::Confirm`].
     Confirm,
     Signal(Signal),
     /// Ask the process to stop. This cancels any running `Wait` timer.
@@ -98,7 +98,7 @@ pub(crate) enum Action {
     Wait(Duration),
     Kill,
     CloseLink,
-    ReportEscalation(Escalation),
+    ReportEscalation(StopEscalation),
     /// Report that the process has crashed but does not exit.
     ReportStuckCrash,
     /// Report that the process has not exited after SIGKILL.
@@ -106,13 +106,13 @@ pub(crate) enum Action {
     /// The last action. `is_orderly` is true if the process exited on its own, and therefore had
     /// time to stop its children.
     End {
-        ending: Ending,
+        ending: ProcessEnding,
         is_orderly: bool,
     },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Phase {
+enum LifecyclePhase {
     /// Booting or running.
     Up,
     /// The process has been asked to stop. In this phase and the next two, the machine waits for
@@ -134,75 +134,89 @@ enum Phase {
 
 #[derive(Debug)]
 pub(crate) struct StateMachine {
-    rules: Rules,
-    phase: Phase,
+    rules: LifecycleConfig,
+    phase: LifecyclePhase,
     /// The requests that have not been delivered yet. While the queue is not empty, an
-    /// `Action::Examine` is in progress for its first request.
-    queue: VecDeque<Request>,
-    delivered: Requests,
+    /// `LifecycleAction::Examine` is in progress for its first request.
+    queue: VecDeque<LifecycleRequest>,
+    delivered: DeliveredRequests,
 }
 
 impl StateMachine {
-    pub(crate) fn new(rules: Rules) -> Self {
+    pub(crate) fn new(rules: LifecycleConfig) -> Self {
         Self {
             rules,
-            phase: Phase::Up,
+            phase: LifecyclePhase::Up,
             queue: VecDeque::new(),
-            delivered: Requests::default(),
+            delivered: DeliveredRequests::default(),
         }
     }
 
-    pub(crate) fn handle(&mut self, event: Event) -> Vec<Action> {
+    pub(crate) fn handle(&mut self, event: LifecycleEvent) -> Vec<LifecycleAction> {
         match (event, &self.phase) {
             // The signs of an exit can overtake a report that came before them.
-            (Event::Booted, Phase::Disconnected { .. } | Phase::Ended) => {
+            (
+                LifecycleEvent::Booted,
+                LifecyclePhase::Disconnected { .. } | LifecyclePhase::Ended,
+            ) => {
                 self.rules.boot_reports = self.rules.boot_reports.saturating_sub(1);
                 Vec::new()
             }
-            (_, Phase::Ended) => Vec::new(),
-            (Event::Exited(exit), _) => self.exited(exit),
+            (_, LifecyclePhase::Ended) => Vec::new(),
+            (LifecycleEvent::Exited(exit), _) => self.on_exited(exit),
             (
-                Event::Waited {
+                LifecycleEvent::Waited {
                     is_suspended,
                     is_ending,
                 },
                 _,
-            ) => self.waited(is_suspended, is_ending),
-            (Event::Booted, Phase::Up) if self.rules.boot_reports > 0 => {
+            ) => self.on_waited(is_suspended, is_ending),
+            (LifecycleEvent::Booted, LifecyclePhase::Up) if self.rules.boot_reports > 0 => {
                 self.rules.boot_reports -= 1;
-                Vec::from_iter((self.rules.boot_reports == 0).then_some(Action::ReportStart))
+                Vec::from_iter(
+                    (self.rules.boot_reports == 0).then_some(LifecycleAction::ReportStart),
+                )
             }
             // Deliver `Abandon` immediately, because there is no time to examine the process first.
-            (Event::Requested(request @ Request::Abandon(_)), Phase::Up) => self.deliver(request),
-            (Event::Requested(Request::Abandon(_)), Phase::Stopping { .. }) => {
-                self.deliver(Request::Escalate(Escalation::ScopeDeadline))
+            (
+                LifecycleEvent::Requested(request @ LifecycleRequest::Abandon(_)),
+                LifecyclePhase::Up,
+            ) => self.deliver(request),
+            (
+                LifecycleEvent::Requested(LifecycleRequest::Abandon(_)),
+                LifecyclePhase::Stopping { .. },
+            ) => self.deliver(LifecycleRequest::Escalate(StopEscalation::ScopeDeadline)),
+            (
+                LifecycleEvent::Requested(LifecycleRequest::Abandon(_)),
+                LifecyclePhase::Disconnected { .. },
+            ) => self.kill(Some(Reason::ConnectionClosed)),
+            (
+                LifecycleEvent::Requested(request),
+                LifecyclePhase::Up | LifecyclePhase::Stopping { .. },
+            ) => self.enqueue(request),
+            (
+                LifecycleEvent::Examined(condition),
+                LifecyclePhase::Up | LifecyclePhase::Stopping { .. },
+            ) => self.on_examined(condition),
+            (LifecycleEvent::StopSent(true), LifecyclePhase::Stopping { .. }) => {
+                vec![LifecycleAction::Wait(
+                    FIRST_CHECK_DELAY.min(self.rules.grace_period),
+                )]
             }
-            (Event::Requested(Request::Abandon(_)), Phase::Disconnected { .. }) => {
-                self.kill(Some(Reason::ConnectionClosed))
-            }
-            (Event::Requested(request), Phase::Up | Phase::Stopping { .. }) => {
-                self.enqueue(request)
-            }
-            (Event::Examined(condition), Phase::Up | Phase::Stopping { .. }) => {
-                self.examined(condition)
-            }
-            (Event::Asked(true), Phase::Stopping { .. }) => {
-                vec![Action::Wait(FIRST_CHECK.min(self.rules.grace))]
-            }
-            (Event::Asked(false), Phase::Stopping { .. }) => {
+            (LifecycleEvent::StopSent(false), LifecyclePhase::Stopping { .. }) => {
                 self.delivered
                     .stop
                     .iter_mut()
                     .for_each(|stop| stop.must_succeed = false);
                 self.stop_by_kill()
             }
-            (Event::LinkLost, Phase::Up) => {
-                self.phase = Phase::Disconnected {
+            (LifecycleEvent::LinkLost, LifecyclePhase::Up) => {
+                self.phase = LifecyclePhase::Disconnected {
                     is_first_wait: true,
                 };
-                vec![Action::Wait(self.rules.exit_after_link)]
+                vec![LifecycleAction::Wait(self.rules.exit_after_disconnect)]
             }
-            (Event::Failed(reason), Phase::Up) => self.kill(Some(reason)),
+            (LifecycleEvent::Failed(reason), LifecyclePhase::Up) => self.kill(Some(reason)),
             // Ignore all other events: the process is already exiting, and the cause of its exit
             // can no longer change.
             _ => Vec::new(),
@@ -210,26 +224,28 @@ impl StateMachine {
     }
 
     /// Whether all reports of the boot have arrived, even if the last one came too late for
-    /// [`Action::ReportStart`].
+    /// [`LifecycleAction::ReportStart`].
     pub(crate) fn has_booted(&self) -> bool {
         self.rules.boot_reports == 0
     }
 
-    fn enqueue(&mut self, request: Request) -> Vec<Action> {
+    fn enqueue(&mut self, request: LifecycleRequest) -> Vec<LifecycleAction> {
         self.queue.push_back(request);
         Vec::from_iter(self.examine_next().filter(|_| self.queue.len() == 1))
     }
 
-    fn examine_next(&self) -> Option<Action> {
-        Some(Action::Examine(match self.queue.front()? {
+    fn examine_next(&self) -> Option<LifecycleAction> {
+        Some(LifecycleAction::Examine(match self.queue.front()? {
             // A healthy server keeps running after these signals, so use the check that disturbs it
             // least.
-            Request::Signal(Signal::Hup | Signal::Usr1 | Signal::Usr2) => CheckDepth::Gentle,
+            LifecycleRequest::Signal(Signal::Hup | Signal::Usr1 | Signal::Usr2) => {
+                CheckDepth::Gentle
+            }
             _ => CheckDepth::Thorough,
         }))
     }
 
-    fn examined(&mut self, condition: Condition) -> Vec<Action> {
+    fn on_examined(&mut self, condition: Condition) -> Vec<LifecycleAction> {
         let signal = match condition {
             Condition::Ending => None,
             Condition::InCrashHandler(signal) => Some(signal),
@@ -244,51 +260,53 @@ impl StateMachine {
                     .unwrap_or_default();
                 actions.extend(
                     self.examine_next()
-                        .filter(|_| !matches!(self.phase, Phase::Killing { .. })),
+                        .filter(|_| !matches!(self.phase, LifecyclePhase::Killing { .. })),
                 );
                 return actions;
             }
         };
-        [Action::ReportStuckCrash]
+        [LifecycleAction::ReportStuckCrash]
             .into_iter()
             .chain(self.kill(signal.map(Reason::Killed)))
             .collect()
     }
 
-    fn deliver(&mut self, request: Request) -> Vec<Action> {
+    fn deliver(&mut self, request: LifecycleRequest) -> Vec<LifecycleAction> {
         match request {
-            Request::Confirm => vec![Action::Confirm],
-            Request::Signal(signal) => {
+            LifecycleRequest::Confirm => vec![LifecycleAction::Confirm],
+            LifecycleRequest::Signal(signal) => {
                 if !self.delivered.signals.contains(&signal) {
                     self.delivered.signals.push(signal);
                 }
-                vec![Action::Signal(signal)]
+                vec![LifecycleAction::Signal(signal)]
             }
-            Request::Kill => {
+            LifecycleRequest::Kill => {
                 self.delivered.kill = true;
                 self.kill(None)
             }
             // Ask for a stop only after the boot is complete. A booting process is killed instead:
             // it has no work to finish, and may not read the request.
-            Request::Stop(why) if self.rules.boot_reports == 0 => {
+            LifecycleRequest::Stop(why) if self.rules.boot_reports == 0 => {
                 self.record_stop(
                     why.clone(),
                     self.rules.is_graceful && why == Reason::Stopped,
                 );
-                self.phase = Phase::Stopping {
+                self.phase = LifecyclePhase::Stopping {
                     is_first_wait: true,
                 };
-                vec![Action::AskToStop(why)]
+                vec![LifecycleAction::AskToStop(why)]
             }
-            Request::Stop(why) | Request::Abandon(why) => {
+            LifecycleRequest::Stop(why) | LifecycleRequest::Abandon(why) => {
                 self.record_stop(why, false);
                 self.stop_by_kill()
             }
-            Request::Escalate(why) => {
-                if let (Some(stop), Escalation::Overdue(grace)) = (&mut self.delivered.stop, why) {
-                    stop.exceeded = Some(grace);
+            LifecycleRequest::Escalate(why) => {
+                if let (Some(stop), StopEscalation::Overdue(grace)) =
+                    (&mut self.delivered.stop, why)
+                {
+                    stop.exceeded_limit = Some(grace);
                 }
-                [Action::ReportEscalation(why)]
+                [LifecycleAction::ReportEscalation(why)]
                     .into_iter()
                     .chain(self.stop_by_kill())
                     .collect()
@@ -297,109 +315,118 @@ impl StateMachine {
     }
 
     fn record_stop(&mut self, why: Reason, must_succeed: bool) {
-        let usual = self.rules.usual_stops.clone();
+        let usual = self.rules.usual_stop_exits.clone();
         self.delivered.stop = Some(StopRequest {
-            why,
+            reason: why,
             must_succeed,
-            usual,
+            usual_exits: usual,
             has_halted: false,
-            exceeded: None,
+            exceeded_limit: None,
         });
     }
 
-    fn stop_by_kill(&mut self) -> Vec<Action> {
+    fn stop_by_kill(&mut self) -> Vec<LifecycleAction> {
         self.delivered
             .stop
             .iter_mut()
-            .for_each(|stop| stop.usual.push(ending::KILLED));
+            .for_each(|stop| stop.usual_exits.push(ending::KILLED_BY_SIGKILL));
         self.kill(None)
     }
 
-    fn kill(&mut self, reason: Option<Reason>) -> Vec<Action> {
-        self.phase = Phase::Killing {
+    fn kill(&mut self, reason: Option<Reason>) -> Vec<LifecycleAction> {
+        self.phase = LifecyclePhase::Killing {
             reason,
             is_first_wait: true,
         };
-        vec![Action::Kill, Action::Wait(FIRST_CHECK)]
+        vec![
+            LifecycleAction::Kill,
+            LifecycleAction::Wait(FIRST_CHECK_DELAY),
+        ]
     }
 
-    fn waited(&mut self, is_suspended: bool, is_ending: bool) -> Vec<Action> {
+    fn on_waited(&mut self, is_suspended: bool, is_ending: bool) -> Vec<LifecycleAction> {
         let is_final_stop = self
             .delivered
             .stop
             .as_ref()
-            .is_some_and(|stop| stop.why == Reason::ScopeEnded);
+            .is_some_and(|stop| stop.reason == Reason::ScopeEnded);
         match &mut self.phase {
             // Kill a suspended process without further waiting, because nothing will resume it once
             // its test has ended.
-            Phase::Stopping {
+            LifecyclePhase::Stopping {
                 is_first_wait: true,
             } if is_suspended && is_final_stop => {
-                self.enqueue(Request::Escalate(Escalation::Suspended))
+                self.enqueue(LifecycleRequest::Escalate(StopEscalation::Suspended))
             }
-            Phase::Stopping {
+            LifecyclePhase::Stopping {
                 is_first_wait: first @ true,
             } => {
                 *first = false;
-                vec![Action::Wait(self.rules.grace.saturating_sub(FIRST_CHECK))]
+                vec![LifecycleAction::Wait(
+                    self.rules.grace_period.saturating_sub(FIRST_CHECK_DELAY),
+                )]
             }
             // The test has asked only that nothing survives it, so this kill is a part of its
             // request.
-            Phase::Stopping { .. } if is_final_stop && !self.rules.has_shutdown => {
-                self.enqueue(Request::Abandon(Reason::ScopeEnded))
+            LifecyclePhase::Stopping { .. } if is_final_stop && !self.rules.has_shutdown => {
+                self.enqueue(LifecycleRequest::Abandon(Reason::ScopeEnded))
             }
-            Phase::Stopping { .. } => {
-                self.enqueue(Request::Escalate(Escalation::Overdue(self.rules.grace)))
-            }
-            Phase::Disconnected {
+            LifecyclePhase::Stopping { .. } => self.enqueue(LifecycleRequest::Escalate(
+                StopEscalation::Overdue(self.rules.grace_period),
+            )),
+            LifecyclePhase::Disconnected {
                 is_first_wait: first @ true,
             } if is_ending || self.rules.is_exit_slow => {
                 *first = false;
-                vec![Action::Wait(KILLED)]
+                vec![LifecycleAction::Wait(SIGKILL_TIMEOUT)]
             }
-            Phase::Disconnected { .. } => self.kill(Some(Reason::ConnectionClosed)),
+            LifecyclePhase::Disconnected { .. } => self.kill(Some(Reason::ConnectionClosed)),
             // Close the control connection only now that SIGKILL has had time to act. If it were
             // closed earlier, the peer could see the end of its input and exit by itself. The close
             // is still useful now, because it can end a process that the signal could not kill.
-            Phase::Killing {
+            LifecyclePhase::Killing {
                 is_first_wait: first @ true,
                 ..
             } => {
                 *first = false;
-                vec![Action::CloseLink, Action::Wait(KILLED - FIRST_CHECK)]
+                vec![
+                    LifecycleAction::CloseLink,
+                    LifecycleAction::Wait(SIGKILL_TIMEOUT - FIRST_CHECK_DELAY),
+                ]
             }
-            Phase::Killing { .. } => [Action::ReportSurvivor]
+            LifecyclePhase::Killing { .. } => [LifecycleAction::ReportSurvivor]
                 .into_iter()
-                .chain(self.exited(self.rules.unknown_end.clone()))
+                .chain(self.on_exited(self.rules.fallback_exit.clone()))
                 .collect(),
-            Phase::Up | Phase::Ended => Vec::new(),
+            LifecyclePhase::Up | LifecyclePhase::Ended => Vec::new(),
         }
     }
 
-    fn exited(&mut self, exit: Reason) -> Vec<Action> {
+    fn on_exited(&mut self, exit: Reason) -> Vec<LifecycleAction> {
         // The process exited with status 0 while a stop request was still in the queue. Count that
         // stop as successful.
-        if let (Reason::Exited(0), Some(Request::Stop(why))) = (&exit, self.queue.front()) {
+        if let (Reason::Exited(0), Some(LifecycleRequest::Stop(why))) = (&exit, self.queue.front())
+        {
             self.record_stop(why.clone(), false);
         }
-        let (exit, is_orderly) = match std::mem::replace(&mut self.phase, Phase::Ended) {
-            Phase::Killing {
+        let (exit, is_orderly) = match std::mem::replace(&mut self.phase, LifecyclePhase::Ended) {
+            LifecyclePhase::Killing {
                 reason: Some(Reason::Killed(_)),
                 ..
-            } if exit != ending::KILLED => (exit, false),
-            Phase::Killing { reason, .. } => (reason.unwrap_or(exit), false),
+            } if exit != ending::KILLED_BY_SIGKILL => (exit, false),
+            LifecyclePhase::Killing { reason, .. } => (reason.unwrap_or(exit), false),
             _ => (exit.clone(), matches!(exit, Reason::Exited(_))),
         };
-        let ending = Ending {
+        let ending = ProcessEnding {
             exit,
             requests: std::mem::take(&mut self.delivered),
             is_announced: false,
         };
-        vec![Action::End { ending, is_orderly }]
+        vec![LifecycleAction::End { ending, is_orderly }]
     }
 }
 
 #[cfg(test)]
-mod silence;
-#[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod verdict_tests;

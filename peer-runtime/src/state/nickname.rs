@@ -5,21 +5,21 @@ use peer_base::util::name;
 use crate::options::StartOptions;
 
 /// Returns the part of the peer's name that its user has chosen, or else the name of its program.
-pub(crate) fn of(name: &str, options: &StartOptions) -> String {
+pub(crate) fn for_peer(name: &str, options: &StartOptions) -> String {
     name::chosen_part(name)
         .map(str::to_owned)
-        .or_else(|| program(options))
+        .or_else(|| program_name(options))
         .unwrap_or_else(|| "node".to_owned())
 }
 
 /// Returns the file name of the peer's program. A node that runs the origin's own executable has
 /// none.
-pub(crate) fn program(options: &StartOptions) -> Option<String> {
+pub(crate) fn program_name(options: &StartOptions) -> Option<String> {
     if options.erlang.is_some() {
         return Some("erl".to_owned());
     }
     // `exec` may be a prefix for that executable, such as `ssh`.
-    let own = name::own_path();
+    let own = name::own_executable_path();
     let exec = options
         .exec
         .as_ref()
@@ -33,7 +33,7 @@ pub(crate) fn program(options: &StartOptions) -> Option<String> {
 
 /// Returns a text that is equal for peers that run the same program. It includes the first argument
 /// that is no option, which may be a script or a subcommand.
-pub(crate) fn role(options: &StartOptions) -> String {
+pub(crate) fn program_key(options: &StartOptions) -> String {
     let words = options
         .program
         .iter()
@@ -50,7 +50,7 @@ pub(crate) fn role(options: &StartOptions) -> String {
     });
     format!(
         "{} {}",
-        program(options).unwrap_or_default(),
+        program_name(options).unwrap_or_default(),
         first.unwrap_or_default().replace(char::is_numeric, "")
     )
 }
@@ -67,15 +67,15 @@ mod tests {
         );
         let names = [&derived, "cache", &name::random_name("queue")];
         assert_eq!(
-            names.map(|name| of(name, &redis)),
+            names.map(|name| for_peer(name, &redis)),
             ["redis-server", "cache", "queue"]
         );
-        assert_eq!(of(&derived, &StartOptions::new()), "node");
+        assert_eq!(for_peer(&derived, &StartOptions::new()), "node");
     }
 
     #[test]
     fn scripts_are_different_programs_and_ports_are_not() {
-        let of = |args: [&str; 2]| role(&StartOptions::new().program("python3").args(args));
+        let of = |args: [&str; 2]| program_key(&StartOptions::new().program("python3").args(args));
         assert_ne!(of(["-u", "api.py"]), of(["-u", "worker.py"]));
         assert_eq!(of(["-p", "7001"]), of(["-p", "7002"]));
         assert_eq!(of(["--name", "alpha"]), of(["--name", "beta"]));

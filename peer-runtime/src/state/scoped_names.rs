@@ -13,15 +13,15 @@ use crate::hosts::location::HostLocation;
 
 /// Maps each peer name to the location and identity of every peer that has used the name.
 #[derive(Default)]
-pub struct ScopedNames(Mutex<HashMap<String, Vec<Located>>>);
+pub struct ScopedNames(Mutex<HashMap<String, Vec<LocatedNodeId>>>);
 
-type Located = (Option<HostLocation>, NodeId);
+type LocatedNodeId = (Option<HostLocation>, NodeId);
 
 impl ScopedNames {
     /// Returns the identity of a peer. The scoped name is `name`, or `name@host` if a peer on
     /// another host used `name` first. A later peer with the same name and location gets the same
     /// identity, and therefore the same directory.
-    pub(crate) fn of(
+    pub(crate) fn get_or_assign(
         &self,
         name: &str,
         location: Option<&HostLocation>,
@@ -36,7 +36,10 @@ impl ScopedNames {
         if !known.is_empty() {
             scoped = format!(
                 "{name}@{}",
-                location.map_or_else(peer_base::util::name::short_host, HostLocation::to_string)
+                location.map_or_else(
+                    peer_base::util::name::short_host_name,
+                    HostLocation::to_string
+                )
             );
         }
         while known.iter().any(|(_, other)| *other.name == scoped) {

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 /// Keeps the newest entries up to a number of bytes, and counts those that it dropped.
 #[derive(Debug)]
 pub(crate) struct BoundedLog<T> {
-    limit: usize,
+    max_bytes: usize,
     bytes: usize,
     /// Each entry with its size in bytes.
     entries: VecDeque<(T, usize)>,
@@ -15,7 +15,7 @@ pub(crate) struct BoundedLog<T> {
 impl<T> BoundedLog<T> {
     pub(crate) fn new(limit: usize) -> Self {
         Self {
-            limit,
+            max_bytes: limit,
             bytes: 0,
             entries: VecDeque::new(),
             dropped: 0,
@@ -26,7 +26,7 @@ impl<T> BoundedLog<T> {
     pub(crate) fn push(&mut self, entry: T, bytes: usize) {
         self.entries.push_back((entry, bytes));
         self.bytes = self.bytes.saturating_add(bytes);
-        while self.bytes > self.limit
+        while self.bytes > self.max_bytes
             && let Some((_, bytes)) = self.entries.pop_front()
         {
             self.bytes -= bytes;
@@ -57,7 +57,7 @@ impl<T> BoundedLog<T> {
     }
 
     pub(crate) fn take(&mut self) -> (Vec<T>, usize) {
-        let log = std::mem::replace(self, Self::new(self.limit));
+        let log = std::mem::replace(self, Self::new(self.max_bytes));
         (
             log.entries.into_iter().map(|(entry, _)| entry).collect(),
             log.dropped,

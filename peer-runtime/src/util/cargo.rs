@@ -15,12 +15,12 @@ mod selection;
 pub mod test_target;
 mod workspace;
 
-pub(crate) use bin_build::{BinBuild, Source, executable_in};
-pub(crate) use directories::Profile;
+pub(crate) use bin_build::{BinBuild, BinSource, parse_built_executable};
+pub(crate) use directories::ProfileDir;
 #[cfg(hosts)]
-pub(crate) use directories::is_built;
-pub use directories::{output_dir, workspace_root};
-pub use private_layout::has_name_of_test;
-pub(crate) use programs::{build_command, outdated, relocated};
-pub(crate) use query::workspace_binary;
-pub(crate) use runner::{Runner, without_additions};
+pub(crate) use directories::is_cargo_artifact;
+pub use directories::{target_dir, workspace_root};
+pub use private_layout::has_test_executable_name;
+pub(crate) use programs::{build_command, outdated_warning, relocated_path};
+pub(crate) use query::workspace_binary_name;
+pub(crate) use runner::{RunnerInvocation, without_cargo_variables};

@@ -40,31 +40,31 @@ pub(crate) struct CopiedFile {
     pub(crate) from: PathBuf,
     pub(crate) to: PathBuf,
     /// Whether to create the file if the peer's directory lacks it.
-    pub(crate) adds: bool,
+    pub(crate) creates_if_missing: bool,
     /// If the copy is a symbolic link, its target, which is relative and stays inside the peer's
     /// directory.
-    pub(crate) link: Option<PathBuf>,
+    pub(crate) link_target: Option<PathBuf>,
 }
 
 #[derive(Debug)]
-pub(crate) struct Listing {
+pub(crate) struct CopyListing {
     pub(crate) files: Vec<CopiedFile>,
     /// The symbolic links that cannot be copied.
-    pub(crate) left_out: Vec<PathBuf>,
+    pub(crate) skipped_links: Vec<PathBuf>,
 }
 
 /// Lists the files in `paths`, and recurses into directories. The error names the path that cannot
 /// be read.
-pub(crate) fn list(paths: &[PathBuf]) -> io::Result<Listing> {
+pub(crate) fn list(paths: &[PathBuf]) -> io::Result<CopyListing> {
     let (mut files, mut links) = (Vec::new(), Vec::new());
     for path in paths {
-        add(
+        collect_files(
             path,
             Path::new(path.file_name().unwrap_or_default()),
             &mut files,
             &mut links,
         )
-        .map_err(|error| with_path(path, &error))?;
+        .map_err(|error| error_with_path(path, &error))?;
     }
     let left_out = if links.is_empty() {
         Vec::new()
@@ -76,7 +76,10 @@ pub(crate) fn list(paths: &[PathBuf]) -> io::Result<Listing> {
     files.reverse();
     files.retain(|file| seen.insert(file.to.clone()));
     files.reverse();
-    Ok(Listing { files, left_out })
+    Ok(CopyListing {
+        files,
+        skipped_links: left_out,
+    })
 }
 
 /// Adds the links that can lead to the copy of their target, and returns the others.
@@ -101,13 +104,16 @@ fn add_links(
             .filter(|_| !taken.contains(&file.to))
         {
             None => left_out.push(file.from),
-            link => files.push(CopiedFile { link, ..file }),
+            link => files.push(CopiedFile {
+                link_target: link,
+                ..file
+            }),
         }
     }
     left_out
 }
 
-fn add(
+fn collect_files(
     from: &Path,
     to: &Path,
     files: &mut Vec<CopiedFile>,
@@ -122,8 +128,8 @@ fn add(
         files.push(CopiedFile {
             from: from.to_owned(),
             to: to.to_owned(),
-            adds: true,
-            link: None,
+            creates_if_missing: true,
+            link_target: None,
         });
         return Ok(());
     }
@@ -135,11 +141,11 @@ fn add(
             links.push(CopiedFile {
                 from,
                 to,
-                adds: true,
-                link: None,
+                creates_if_missing: true,
+                link_target: None,
             });
         } else {
-            add(&from, &to, files, links)?;
+            collect_files(&from, &to, files, links)?;
         }
     }
     Ok(())
@@ -147,7 +153,7 @@ fn add(
 
 /// The outcome of placing a file in a peer's directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Placed {
+pub(crate) enum CopyOutcome {
     /// The directory now has a file with the requested content.
     Equal,
     /// The directory has something else at this path, which was left unchanged.
@@ -180,68 +186,68 @@ pub(crate) fn copy_directories(paths: &[PathBuf], directory: &Path) -> io::Resul
         .filter(|path| path.is_dir())
         .try_for_each(|path| {
             copy(path, &directory.join(path.file_name().unwrap_or_default()))
-                .map_err(|error| with_path(path, &error))
+                .map_err(|error| error_with_path(path, &error))
         })
 }
 
 /// Copies the files into `directory`, and overwrites none.
-pub(crate) fn copy(files: &[CopiedFile], directory: &Path) -> io::Result<Vec<Placed>> {
+pub(crate) fn copy(files: &[CopiedFile], directory: &Path) -> io::Result<Vec<CopyOutcome>> {
     let copy = |CopiedFile {
                     from,
                     to,
-                    adds,
-                    link,
+                    creates_if_missing: adds,
+                    link_target: link,
                 }: &CopiedFile| {
         if let Some(target) = link {
-            let modes = adds.then_some(Modes {
+            let modes = adds.then_some(CreationModes {
                 file: 0o777,
                 directories: 0o777,
             });
-            return place_link(
+            return compare_or_create_link(
                 &mut target.as_os_str().as_encoded_bytes(),
                 &directory.join(to),
                 modes,
             );
         }
         let mut file = File::open(from)?;
-        let modes = Modes {
+        let modes = CreationModes {
             file: file.metadata()?.mode(),
             directories: 0o777,
         };
-        place(&mut file, &directory.join(to), adds.then_some(modes))
+        compare_or_create(&mut file, &directory.join(to), adds.then_some(modes))
     };
     files
         .iter()
-        .map(|file| copy(file).map_err(|error| with_path(&file.from, &error)))
+        .map(|file| copy(file).map_err(|error| error_with_path(&file.from, &error)))
         .collect()
 }
 
 /// The permissions of a new file, and of the new directories above it.
 #[derive(Clone, Copy)]
-pub(crate) struct Modes {
+pub(crate) struct CreationModes {
     pub(crate) file: u32,
     pub(crate) directories: u32,
 }
 
 /// Compares `content` with what is at `path`. If nothing is there, and `new` is set, creates the
 /// file.
-pub(crate) fn place(
+pub(crate) fn compare_or_create(
     content: &mut impl Read,
     path: &Path,
-    new: Option<Modes>,
-) -> io::Result<Placed> {
+    new: Option<CreationModes>,
+) -> io::Result<CopyOutcome> {
     let modes = match (
         fs::symlink_metadata(path).map_err(|error| (error.kind(), error)),
         new,
     ) {
         (Err((ErrorKind::NotFound, _)), Some(modes)) => modes,
-        (Err((ErrorKind::NotFound, _)), None) => return Ok(Placed::Missing),
+        (Err((ErrorKind::NotFound, _)), None) => return Ok(CopyOutcome::Missing),
         // Compare only regular files, because opening a fifo would block. A file that cannot be
         // read counts as different.
-        (Ok(_), _) if path.is_file() && is_equal(content, path).unwrap_or(false) => {
-            return Ok(Placed::Equal);
+        (Ok(_), _) if path.is_file() && has_same_content(content, path).unwrap_or(false) => {
+            return Ok(CopyOutcome::Equal);
         }
-        (Ok(_) | Err((ErrorKind::NotADirectory, _)), _) => return Ok(Placed::Different),
+        (Ok(_) | Err((ErrorKind::NotADirectory, _)), _) => return Ok(CopyOutcome::Different),
         (Err((_, error)), _) => return Err(error),
     };
     if let Some(parent) = path.parent() {
@@ -260,39 +266,39 @@ pub(crate) fn place(
     // Remove a partly written file, which the next start would otherwise keep. If the removal also
     // fails, report the write error, which is more informative.
     written
-        .map(|()| Placed::Equal)
+        .map(|()| CopyOutcome::Equal)
         .inspect_err(|_| drop(fs::remove_file(path)))
 }
 
-/// Like [`place`], for a symbolic link whose target is `content`.
-pub(crate) fn place_link(
+/// Like [`compare_or_create`], for a symbolic link whose target is `content`.
+pub(crate) fn compare_or_create_link(
     content: &mut impl Read,
     path: &Path,
-    new: Option<Modes>,
-) -> io::Result<Placed> {
+    new: Option<CreationModes>,
+) -> io::Result<CopyOutcome> {
     let mut target = Vec::new();
     content.read_to_end(&mut target)?;
     let target = PathBuf::from(OsString::from_vec(target));
     match fs::read_link(path).map_err(|error| (error.kind(), error)) {
-        Ok(found) if found == target => Ok(Placed::Equal),
+        Ok(found) if found == target => Ok(CopyOutcome::Equal),
         Ok(_) | Err((ErrorKind::InvalidInput | ErrorKind::NotADirectory, _)) => {
-            Ok(Placed::Different)
+            Ok(CopyOutcome::Different)
         }
         Err((ErrorKind::NotFound, _)) => {
             let Some((modes, parent)) = new.zip(path.parent()) else {
-                return Ok(Placed::Missing);
+                return Ok(CopyOutcome::Missing);
             };
             DirBuilder::new()
                 .recursive(true)
                 .mode(modes.directories)
                 .create(parent)?;
-            symlink(target, path).map(|()| Placed::Equal)
+            symlink(target, path).map(|()| CopyOutcome::Equal)
         }
         Err((_, error)) => Err(error),
     }
 }
 
-fn is_equal(content: &mut dyn Read, path: &Path) -> io::Result<bool> {
+fn has_same_content(content: &mut dyn Read, path: &Path) -> io::Result<bool> {
     let (mut one, mut other) = (BufReader::new(content), BufReader::new(File::open(path)?));
     loop {
         let (left, right) = (one.fill_buf()?, other.fill_buf()?);
@@ -306,7 +312,7 @@ fn is_equal(content: &mut dyn Read, path: &Path) -> io::Result<bool> {
 }
 
 /// Adds the path of a file to an error about it.
-pub(crate) fn with_path(path: &Path, error: &io::Error) -> io::Error {
+pub(crate) fn error_with_path(path: &Path, error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("`{}`: {error}", path.display()))
 }
 
@@ -322,9 +328,9 @@ mod tests {
         fs::write(path("data/rows"), "1").unwrap();
         fs::write(path("data/below/index"), "2").unwrap();
         symlink(&folder, path("data/loop")).unwrap();
-        let Listing {
+        let CopyListing {
             mut files,
-            left_out,
+            skipped_links: left_out,
         } = list(&[path("data"), path("data/rows")]).unwrap();
         assert_eq!(left_out, [path("data/loop")]);
         files.sort();

@@ -11,27 +11,30 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use peer_base::diag::reason::Reason;
-use peer_base::util::timeouts::LOOK_AT_CRASH;
+use peer_base::util::timeouts::CRASH_INSPECTION_TIMEOUT;
 
 use super::incident::PrintedCrash;
 use crate::options::Crashes;
-use crate::output::crashes::{Fate, Found, Kind, Reader, Report, Sign};
-use crate::output::journal::Source;
+use crate::output::crashes::{
+    CrashFatality, CrashScanEvent, CrashScanner, ExitIndicator, PrintedCrashKind,
+    PrintedCrashReport,
+};
+use crate::output::journal::OutputSource;
 
 /// How many distinct reports of one process can delay a request.
-const SITES: usize = 64;
+const MAX_SURVIVED_SITES: usize = 64;
 
 /// How long the reset of a server may take. PostgreSQL gives its children 5 s, and then kills them.
-pub(crate) const RESET: Duration = Duration::from_secs(15);
+pub(crate) const SERVER_RESET_TIMEOUT: Duration = Duration::from_secs(15);
 
-pub(crate) struct Announcements {
+pub(crate) struct CrashAnnouncements {
     node: Arc<str>,
     pid: u32,
     crashes: Option<Crashes>,
     /// The reader of each of the two output streams, with the report that it has found last.
-    streams: [(Reader, Option<Arc<PrintedCrash>>); 2],
+    streams: [(CrashScanner, Option<Arc<PrintedCrash>>); 2],
     /// Whether the origin has requested the end of the process.
-    is_asked: bool,
+    is_end_requested: bool,
     /// The first report, if it came before that request.
     first: Option<Arc<PrintedCrash>>,
     /// The newest report, and whether it came before that request.
@@ -39,18 +42,18 @@ pub(crate) struct Announcements {
     /// Whether the node began to halt before that request.
     has_halted: bool,
     /// The sites of the earlier reports. The process has survived those, so they announce nothing.
-    survived: HashSet<String>,
+    survived_sites: HashSet<String>,
     /// The last Rust panic with a new site.
     panic: Option<Arc<PrintedCrash>>,
     /// When the process last printed a line like the error of Rust's `main`.
-    error_line: Option<Instant>,
+    error_line_at: Option<Instant>,
     /// When the process last announced that it may end.
     may_end: Option<Instant>,
     /// When the server began a reset that it has not finished.
-    reset: Option<Instant>,
+    reset_began_at: Option<Instant>,
 }
 
-impl Announcements {
+impl CrashAnnouncements {
     pub(crate) fn new(node: Arc<str>, pid: u32, crashes: Option<Crashes>) -> Self {
         let (streams, is_asked, first, newest, has_halted, survived, panic, error_line, may_end) =
             Default::default();
@@ -59,86 +62,99 @@ impl Announcements {
             pid,
             crashes,
             streams,
-            is_asked,
+            is_end_requested: is_asked,
             first,
             newest,
             has_halted,
-            survived,
+            survived_sites: survived,
             panic,
-            error_line,
+            error_line_at: error_line,
             may_end,
-            reset: None,
+            reset_began_at: None,
         }
     }
 
     /// Reads more output, or the incomplete last line if `bytes` is empty. Returns the reports that
     /// have begun, or `None` if no report has begun or changed.
-    pub(crate) fn read(&mut self, source: Source, bytes: &[u8]) -> Option<Vec<Arc<PrintedCrash>>> {
+    pub(crate) fn scan_output(
+        &mut self,
+        source: OutputSource,
+        bytes: &[u8],
+    ) -> Option<Vec<Arc<PrintedCrash>>> {
         let (stream, mut all, mut begun) = (source as usize, Vec::new(), Vec::new());
         match bytes {
             [] => self.streams[stream].0.finish(&mut |found| all.push(found)),
             _ => self.streams[stream]
                 .0
-                .read(bytes, &mut |found| all.push(found)),
+                .scan(bytes, &mut |found| all.push(found)),
         }
         let has_found = !all.is_empty();
         for found in all {
             match (found, self.streams[stream].1.clone()) {
-                (Found::New(report), _) => {
-                    let printed = self.begin(report);
+                (CrashScanEvent::New(report), _) => {
+                    let printed = self.begin_report(report);
                     begun.push(Arc::clone(self.streams[stream].1.insert(printed)));
                 }
-                (Found::Revised(report), Some(printed)) => {
-                    self.note(&report, &printed);
+                (CrashScanEvent::Revised(report), Some(printed)) => {
+                    self.record_crash_signs(&report, &printed);
                     *printed.report.lock() = Some(report);
                 }
-                (Found::Withdrawn, Some(printed)) => *printed.report.lock() = None,
-                (Found::Sign(Sign::Error), _) => self.error_line = Some(Instant::now()),
-                (Found::Sign(Sign::ResetBegins), _) => self.reset = Some(Instant::now()),
-                (Found::Sign(Sign::ResetEnds), _) => self.reset = None,
+                (CrashScanEvent::Withdrawn, Some(printed)) => *printed.report.lock() = None,
+                (CrashScanEvent::Indicator(ExitIndicator::Error), _) => {
+                    self.error_line_at = Some(Instant::now())
+                }
+                (CrashScanEvent::Indicator(ExitIndicator::ResetBegins), _) => {
+                    self.reset_began_at = Some(Instant::now())
+                }
+                (CrashScanEvent::Indicator(ExitIndicator::ResetEnds), _) => {
+                    self.reset_began_at = None
+                }
                 (_, None) => {}
             }
         }
         has_found.then_some(begun)
     }
 
-    fn begin(&mut self, report: Report) -> Arc<PrintedCrash> {
+    fn begin_report(&mut self, report: PrintedCrashReport) -> Arc<PrintedCrash> {
         let printed = Arc::new(PrintedCrash::new(
             Arc::clone(&self.node),
             self.crashes,
             report.clone(),
         ));
-        if !self.is_asked {
+        if !self.is_end_requested {
             self.first.get_or_insert_with(|| Arc::clone(&printed));
         }
         if !report.is_follow_up() {
-            let previous = self.newest.replace((Arc::clone(&printed), !self.is_asked));
+            let previous = self
+                .newest
+                .replace((Arc::clone(&printed), !self.is_end_requested));
             let site = previous
                 .and_then(|(previous, _)| previous.report())
-                .map(|previous| previous.site());
-            self.survived
-                .extend(site.filter(|_| self.survived.len() < SITES));
+                .map(|previous| previous.dedup_key());
+            self.survived_sites
+                .extend(site.filter(|_| self.survived_sites.len() < MAX_SURVIVED_SITES));
         }
-        self.note(&report, &printed);
+        self.record_crash_signs(&report, &printed);
         printed
     }
 
-    fn note(&mut self, report: &Report, printed: &Arc<PrintedCrash>) {
+    fn record_crash_signs(&mut self, report: &PrintedCrashReport, printed: &Arc<PrintedCrash>) {
         // The site of a traceback is known only with its last line.
         let has_site = report.location.is_some() || !report.message.is_empty();
-        let is_new =
-            has_site && self.survived.len() < SITES && !self.survived.contains(&report.site());
-        if is_new && report.kind == Kind::Panic {
+        let is_new = has_site
+            && self.survived_sites.len() < MAX_SURVIVED_SITES
+            && !self.survived_sites.contains(&report.dedup_key());
+        if is_new && report.kind == PrintedCrashKind::Panic {
             self.panic = Some(Arc::clone(printed));
         }
-        if (is_new || report.is_follow_up()) && report.fate != Fate::Survives {
+        if (is_new || report.is_follow_up()) && report.fatality != CrashFatality::Survives {
             self.may_end = self.may_end.max(Some(printed.at));
         }
     }
 
     /// Records that the node has begun to call `exit`.
-    pub(crate) fn halt(&mut self) {
-        if !self.is_asked {
+    pub(crate) fn record_halt(&mut self) {
+        if !self.is_end_requested {
             (self.has_halted, self.may_end) = (true, Some(Instant::now()));
         }
     }
@@ -146,7 +162,7 @@ impl Announcements {
     /// Records that the origin requests the end of the process. What the process prints from now on
     /// may follow from that request.
     pub(crate) fn record_end_request(&mut self) {
-        self.is_asked = true;
+        self.is_end_requested = true;
     }
 
     /// Whether the process has recently announced that it may end.
@@ -156,7 +172,8 @@ impl Announcements {
 
     /// Whether the server has lost a child, and has yet to show whether it survives that.
     pub(crate) fn is_in_reset(&self) -> bool {
-        self.reset.is_some_and(|since| since.elapsed() < RESET)
+        self.reset_began_at
+            .is_some_and(|since| since.elapsed() < SERVER_RESET_TIMEOUT)
     }
 
     /// Whether a thread has recently panicked. Its hook may still be printing the backtrace, and
@@ -178,15 +195,23 @@ impl Announcements {
             .as_ref()
             .filter(|it| !is_accounted_for(it))
             .and_then(|it| it.report());
-        first.is_some_and(|report| matches!(report.kind, Kind::Panic | Kind::Exception))
+        first.is_some_and(|report| {
+            matches!(
+                report.kind,
+                PrintedCrashKind::Panic | PrintedCrashKind::Exception
+            )
+        })
     }
 
-    pub(crate) fn is_asked(&self) -> bool {
-        self.is_asked
+    pub(crate) fn is_end_requested(&self) -> bool {
+        self.is_end_requested
     }
 
     /// Returns the newest report, if a process that dies of it ends with `exit`.
-    pub(crate) fn explaining(&self, exit: &Reason) -> Option<(&Arc<PrintedCrash>, Report)> {
+    pub(crate) fn report_explaining(
+        &self,
+        exit: &Reason,
+    ) -> Option<(&Arc<PrintedCrash>, PrintedCrashReport)> {
         let (printed, _) = self
             .newest
             .as_ref()
@@ -195,40 +220,41 @@ impl Announcements {
             printed,
             printed
                 .report()
-                .filter(|report| report.explains(exit) || self.is_doomed_by(report))?,
+                .filter(|report| report.explains_exit(exit) || self.is_certainly_fatal(report))?,
         ))
     }
 
     /// Returns the report of the crash of which the process has just died with `exit`. It may have
     /// survived an older one.
-    pub(crate) fn fatal(&self, exit: &Reason) -> Option<&Arc<PrintedCrash>> {
-        let (printed, report) = self.explaining(exit)?;
-        (is_recent(Some(printed.at)) || self.is_doomed_by(&report)).then_some(printed)
+    pub(crate) fn fatal_report(&self, exit: &Reason) -> Option<&Arc<PrintedCrash>> {
+        let (printed, report) = self.report_explaining(exit)?;
+        (is_recent(Some(printed.at)) || self.is_certainly_fatal(&report)).then_some(printed)
     }
 
     /// Whether the process announced the end with `exit` before the origin requested one.
-    pub(crate) fn announce(&self, exit: &Reason) -> bool {
+    pub(crate) fn was_announced(&self, exit: &Reason) -> bool {
         let is_before_request = self
             .newest
             .as_ref()
             .is_some_and(|(_, is_before)| *is_before);
-        self.has_halted || is_before_request && self.fatal(exit).is_some()
+        self.has_halted || is_before_request && self.fatal_report(exit).is_some()
     }
 
     /// Whether a server has died without a report, but clearly of its own error. For a tool, or in
     /// a boot, such an error is a normal result.
     pub(crate) fn has_failed_unasked(&self, exit: &Reason) -> bool {
-        let has_error = is_recent(self.error_line) || self.is_in_reset();
-        !self.is_asked && (exit.shows_crash_signal() || *exit == Reason::Exited(1) && has_error)
+        let has_error = is_recent(self.error_line_at) || self.is_in_reset();
+        !self.is_end_requested
+            && (exit.shows_crash_signal() || *exit == Reason::Exited(1) && has_error)
     }
 
-    fn is_doomed_by(&self, report: &Report) -> bool {
-        report.fate == Fate::Ends(self.pid)
+    fn is_certainly_fatal(&self, report: &PrintedCrashReport) -> bool {
+        report.fatality == CrashFatality::Ends(self.pid)
     }
 }
 
 fn is_recent(time: Option<Instant>) -> bool {
-    time.is_some_and(|time| time.elapsed() < LOOK_AT_CRASH)
+    time.is_some_and(|time| time.elapsed() < CRASH_INSPECTION_TIMEOUT)
 }
 
 #[cfg(test)]
@@ -238,9 +264,9 @@ mod tests {
     const PANICKED: Reason = Reason::Exited(101);
     const MAIN: &str = "thread 'main' panicked at src/kv.rs:3:4:\nno quorum\n";
 
-    fn after(text: &str) -> Announcements {
-        let mut announcements = Announcements::new("kv".into(), 7, None);
-        announcements.read(Source::Console, text.as_bytes());
+    fn after(text: &str) -> CrashAnnouncements {
+        let mut announcements = CrashAnnouncements::new("kv".into(), 7, None);
+        announcements.scan_output(OutputSource::Console, text.as_bytes());
         announcements
     }
 
@@ -248,12 +274,12 @@ mod tests {
     fn only_a_report_before_the_request_announces_the_end() {
         let mut early = after(MAIN);
         early.record_end_request();
-        assert!(early.announce(&PANICKED) && !early.announce(&Reason::Killed(15)));
+        assert!(early.was_announced(&PANICKED) && !early.was_announced(&Reason::Killed(15)));
         let mut late = after("");
         late.record_end_request();
-        late.read(Source::Stderr, MAIN.as_bytes());
-        late.halt();
-        assert!(!late.announce(&PANICKED) && late.fatal(&PANICKED).is_some());
+        late.scan_output(OutputSource::Stderr, MAIN.as_bytes());
+        late.record_halt();
+        assert!(!late.was_announced(&PANICKED) && late.fatal_report(&PANICKED).is_some());
     }
 
     #[test]
@@ -276,7 +302,7 @@ mod tests {
 
     #[test]
     fn a_certain_death_is_announced_whatever_ends_the_process() {
-        let killed = |text| after(text).announce(&Reason::Killed(9));
+        let killed = |text| after(text).was_announced(&Reason::Killed(9));
         assert!(killed("==7==ERROR: AddressSanitizer: SEGV\n"));
         assert!(
             !killed("==8==ERROR: AddressSanitizer: SEGV\n"),
@@ -291,7 +317,7 @@ mod tests {
         (announcements.may_end, announcements.panic) = (None, None);
         assert_eq!(
             announcements
-                .read(Source::Console, MAIN.as_bytes())
+                .scan_output(OutputSource::Console, MAIN.as_bytes())
                 .unwrap()
                 .len(),
             1
@@ -302,16 +328,16 @@ mod tests {
     #[test]
     fn a_reset_is_no_incident_and_lasts_until_the_server_starts_again() {
         let mut announcements = after("");
-        let begun = announcements.read(
-            Source::Console,
+        let begun = announcements.scan_output(
+            OutputSource::Console,
             b"[7] LOG:  terminating any other active server processes\n",
         );
         assert!(
             begun.unwrap().is_empty() && announcements.is_in_reset() && !announcements.may_end()
         );
         assert!(announcements.has_failed_unasked(&Reason::Exited(1)));
-        announcements.read(
-            Source::Console,
+        announcements.scan_output(
+            OutputSource::Console,
             b"[7] LOG:  all server processes terminated; reinitializing\n",
         );
         assert!(!announcements.is_in_reset());
@@ -325,7 +351,7 @@ mod tests {
         assert!(announcements.may_end());
         assert_eq!(
             announcements
-                .explaining(&Reason::Killed(6))
+                .report_explaining(&Reason::Killed(6))
                 .unwrap()
                 .1
                 .message,

@@ -8,7 +8,7 @@ use peer_base::util::mutex::Mutex;
 use peer_report::facts::timeline::BandSpan;
 
 /// Describes what does not follow a clock. The list can grow after a fault has begun.
-pub type EscapeList = Arc<Mutex<Vec<String>>>;
+pub type ClockEscapeList = Arc<Mutex<Vec<String>>>;
 
 /// The period from the injection of a fault to its end. Clones refer to the same fault.
 #[derive(Clone, Debug)]
@@ -19,21 +19,21 @@ struct BandRecord {
     text: String,
     remark: OnceLock<String>,
     nodes: Vec<String>,
-    clocks: Vec<EscapeList>,
+    clocks: Vec<ClockEscapeList>,
     begun: Instant,
     ended: OnceLock<Instant>,
 }
 
 impl FaultBand {
-    pub(crate) fn begun(&self) -> Instant {
+    pub(crate) fn began_at(&self) -> Instant {
         self.0.begun
     }
 
-    pub(crate) fn is(&self, other: &Self) -> bool {
+    pub(crate) fn is_same_band(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
     }
 
-    pub(crate) fn is_only_of(&self, node: &str) -> bool {
+    pub(crate) fn affects_only(&self, node: &str) -> bool {
         self.0.nodes == [node]
     }
 
@@ -72,11 +72,15 @@ impl FaultBand {
 impl FaultBand {
     /// Begins a fault that affects the peers named in `nodes`, or all peers if `nodes` is empty.
     pub fn begin(text: impl Into<String>, nodes: Vec<String>) -> Self {
-        Self::of_clocks(text, nodes, Vec::new())
+        Self::begin_clock_change(text, nodes, Vec::new())
     }
 
     /// Begins a change of the clocks that have these lists.
-    pub fn of_clocks(text: impl Into<String>, nodes: Vec<String>, clocks: Vec<EscapeList>) -> Self {
+    pub fn begin_clock_change(
+        text: impl Into<String>,
+        nodes: Vec<String>,
+        clocks: Vec<ClockEscapeList>,
+    ) -> Self {
         let (remark, ended) = Default::default();
         Self(Arc::new(BandRecord {
             text: text.into(),
@@ -89,7 +93,7 @@ impl FaultBand {
     }
 
     /// Adds the circumstances of the fault, such as the role of its node, unless `remark` is empty.
-    pub fn remark(&self, remark: &str) {
+    pub fn set_detail(&self, remark: &str) {
         if !remark.is_empty() {
             self.0.remark.get_or_init(|| remark.to_owned());
         }

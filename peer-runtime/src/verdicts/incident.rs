@@ -12,20 +12,23 @@ use peer_base::util::mutex::Mutex;
 use peer_report::facts::leak::Leak;
 use serde::{Deserialize, Serialize};
 
-use super::caveat::Caveat;
 use super::lost_error::LostError;
+use super::pending_warning::PendingWarning;
 use super::unexpected_exit::UnexpectedExit;
-use super::verdict::{self, Concern, Context, DecidedBy, End, Facts, Judgement, Printed};
-use super::warning::{Policy, Warning};
+use super::verdict::{
+    self, DecidingTest, ExitFacts, IncidentFacts, IncidentJudgement, PrintedCrashFacts,
+    VerdictContext, WarningReason,
+};
+use super::warning::{IncidentPolicy, Warning};
 use crate::options::Crashes;
-use crate::output::crashes::{Kind, Report};
+use crate::output::crashes::{PrintedCrashKind, PrintedCrashReport};
 
 #[derive(Clone, Debug)]
 pub enum Incident {
     Exit(Arc<UnexpectedExit>),
     Printed(Arc<PrintedCrash>),
     /// The keeper saw that the descendant `name` of a peer died of a crash signal.
-    Child {
+    ChildCrash {
         node: String,
         name: String,
         reason: Reason,
@@ -33,38 +36,38 @@ pub enum Incident {
     },
     /// A peer of the node `node` crashed. The time `started` tells the processes of that node
     /// apart.
-    Inner {
+    NestedCrash {
         node: Arc<str>,
         started: Instant,
-        crash: InnerCrash,
+        crash: NestedPeerCrash,
         crashes: Option<Crashes>,
     },
     Leak(Leak),
     Lost(Arc<LostError>),
-    Caveat(Caveat),
+    PendingWarning(PendingWarning),
 }
 
 /// The unnoticed crash of a peer that a node has started, as that node reports it to its origin.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct InnerCrash {
+pub struct NestedPeerCrash {
     pub(crate) text: String,
     pub(crate) location: Option<Location>,
     /// The signal that has killed the peer, or else its exit status.
     pub(crate) status: (Option<i32>, i32),
 }
 
-impl InnerCrash {
+impl NestedPeerCrash {
     /// The mailbox to which a node sends the whole list, whenever that changes.
     pub(crate) const MAILBOX: &str = "peer:inner-crashes";
 
-    pub(crate) fn of(failure: &Judged) -> Option<Self> {
+    pub(crate) fn from_failure(failure: &JudgedIncident) -> Option<Self> {
         let status = match &failure.incident {
             Incident::Exit(exit) => match exit.ending.exit {
                 Reason::Killed(signal) => (Some(signal), 0),
                 Reason::Exited(status) => (None, status),
                 _ => (None, 1),
             },
-            Incident::Inner { crash, .. } => crash.status,
+            Incident::NestedCrash { crash, .. } => crash.status,
             _ => return None,
         };
         Some(Self {
@@ -77,7 +80,7 @@ impl InnerCrash {
 
 /// Which steps of the end of its scope came before an incident, and may have caused it.
 #[derive(Clone, Copy)]
-pub(crate) struct Follows {
+pub(crate) struct PrecedingEndSteps {
     pub(super) scope_end: bool,
     pub(super) teardown: bool,
     pub(super) broken_wait: bool,
@@ -92,7 +95,7 @@ pub struct PrintedCrash {
     /// The peer's own option `crashes`.
     crashes: Option<Crashes>,
     /// Later lines complete it, or show that it is no crash after all.
-    pub(crate) report: Mutex<Option<Report>>,
+    pub(crate) report: Mutex<Option<PrintedCrashReport>>,
     /// Whether the test received this panic as the error of a call.
     pub is_received: AtomicBool,
     /// Whether the process died of it.
@@ -100,7 +103,11 @@ pub struct PrintedCrash {
 }
 
 impl PrintedCrash {
-    pub(crate) fn new(node: Arc<str>, crashes: Option<Crashes>, report: Report) -> Self {
+    pub(crate) fn new(
+        node: Arc<str>,
+        crashes: Option<Crashes>,
+        report: PrintedCrashReport,
+    ) -> Self {
         let (is_received, is_fatal) = Default::default();
         Self {
             node,
@@ -112,24 +119,24 @@ impl PrintedCrash {
         }
     }
 
-    pub fn report(&self) -> Option<Report> {
+    pub fn report(&self) -> Option<PrintedCrashReport> {
         self.report.lock().clone()
     }
 
-    fn facts(&self, follows: Follows) -> Option<Printed> {
+    fn facts(&self, follows: PrecedingEndSteps) -> Option<PrintedCrashFacts> {
         let kind = self
             .report
             .lock()
             .as_ref()
             .filter(|report| !report.is_follow_up())?
             .kind;
-        Some(Printed {
-            kind: Warning::of_report(kind),
+        Some(PrintedCrashFacts {
+            kind: Warning::for_crash_report(kind),
             is_received: self.is_received.load(Ordering::Acquire),
             is_fatal: self.is_fatal.load(Ordering::Acquire),
             follows_broken_barrier: follows.scope_end,
             may_follow_broken_barrier: follows.broken_wait,
-            is_rust_panic: kind == Kind::Panic,
+            is_rust_panic: kind == PrintedCrashKind::Panic,
             crashes: self.crashes,
         })
     }
@@ -137,23 +144,30 @@ impl PrintedCrash {
 
 impl Incident {
     /// Gives the facts to [`verdict::judge`]. An incident that has been withdrawn has none.
-    pub(super) fn verdict(&self, follows: Follows, context: Context, policy: Policy) -> Judgement {
-        let judge = |facts: Facts<'_>| verdict::judge(facts, context, policy);
+    pub(super) fn judge(
+        &self,
+        follows: PrecedingEndSteps,
+        context: VerdictContext,
+        policy: IncidentPolicy,
+    ) -> IncidentJudgement {
+        let judge = |facts: IncidentFacts<'_>| verdict::judge(facts, context, policy);
         let facts = match self {
             Self::Exit(exit) => {
                 return exit.with_facts(Instant::now(), follows.scope_end, |end| {
-                    judge(Facts::End(End {
+                    judge(IncidentFacts::Exit(ExitFacts {
                         follows_teardown: follows.teardown,
                         ..end
                     }))
                 });
             }
-            Self::Printed(printed) => printed.facts(follows).map(Facts::Printed),
-            Self::Child { crashes, .. } => Some(Facts::Child { crashes: *crashes }),
-            Self::Inner {
+            Self::Printed(printed) => printed.facts(follows).map(IncidentFacts::Printed),
+            Self::ChildCrash { crashes, .. } => {
+                Some(IncidentFacts::ChildCrash { crashes: *crashes })
+            }
+            Self::NestedCrash {
                 crashes,
                 crash:
-                    InnerCrash {
+                    NestedPeerCrash {
                         status: (signal, status),
                         ..
                     },
@@ -163,25 +177,25 @@ impl Incident {
                     &signal.map_or(Reason::Exited(*status), Reason::Killed),
                     *crashes,
                 );
-                return judge(Facts::Inner {
+                return judge(IncidentFacts::NestedCrash {
                     crashes,
                     exit,
                     is_late: follows.scope_end,
                     follows_teardown: follows.teardown,
                 });
             }
-            Self::Lost(lost) => Some(Facts::Lost {
+            Self::Lost(lost) => Some(IncidentFacts::Lost {
                 kind: lost.kind,
                 receipt: lost.receipt(),
                 crashes: lost.crashes,
                 follows_broken_barrier: follows.scope_end || follows.broken_wait,
             }),
-            Self::Leak(_) => Some(Facts::Other(Concern::Other(Warning::Leak))),
-            Self::Caveat(caveat) => caveat
-                .standing()
-                .map(|doubt| Facts::Other(Concern::Other(Warning::of_doubt(doubt)))),
+            Self::Leak(_) => Some(IncidentFacts::Other(WarningReason::Other(Warning::Leak))),
+            Self::PendingWarning(caveat) => caveat.active_message().map(|doubt| {
+                IncidentFacts::Other(WarningReason::Other(Warning::for_message(doubt)))
+            }),
         };
-        facts.map_or(Judgement::Asked, judge)
+        facts.map_or(IncidentJudgement::Expected, judge)
     }
 
     /// The name of the peer, unless the incident is about a check of the test.
@@ -189,35 +203,35 @@ impl Incident {
         match self {
             Self::Exit(exit) => Some(&exit.node),
             Self::Printed(printed) => Some(&printed.node),
-            Self::Child { node, .. } | Self::Leak(Leak { node, .. }) => Some(node),
-            Self::Inner { node, .. } => Some(node),
+            Self::ChildCrash { node, .. } | Self::Leak(Leak { node, .. }) => Some(node),
+            Self::NestedCrash { node, .. } => Some(node),
             Self::Lost(lost) => lost.node.as_deref(),
-            Self::Caveat(caveat) => caveat.doubt().crashed_node(),
+            Self::PendingWarning(caveat) => caveat.message().crashed_node(),
         }
     }
 }
 
 /// An incident that is not silent.
 #[derive(Clone, Debug)]
-pub struct Judged {
+pub struct JudgedIncident {
     pub incident: Incident,
-    pub verdict: Judgement,
+    pub verdict: IncidentJudgement,
     /// Whether it happened in a check of an exploration.
     pub(crate) is_in_check: bool,
-    pub(crate) decided_by: Option<DecidedBy>,
-    pub dropped: Option<Dropped>,
+    pub(crate) decided_by: Option<DecidingTest>,
+    pub preceding_drop: Option<PrecedingDrop>,
 }
 
 /// What a test dropped just before a peer exited, which may be the reason for that exit.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Dropped {
+pub enum PrecedingDrop {
     /// The guard of this server.
     Server(Arc<str>),
     /// Its local variables, because it was returning.
     Variables,
 }
 
-impl fmt::Display for Dropped {
+impl fmt::Display for PrecedingDrop {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Server(node) => write!(
@@ -233,44 +247,44 @@ impl fmt::Display for Dropped {
     }
 }
 
-impl Judged {
+impl JudgedIncident {
     /// Where the node has panicked or crashed, if that is known.
     pub fn location(&self) -> Option<Location> {
         match &self.incident {
             Incident::Exit(exit) => exit.location().cloned(),
             Incident::Printed(printed) => Location::parse(&printed.report()?.location?),
-            Incident::Inner { crash, .. } => crash.location.clone(),
+            Incident::NestedCrash { crash, .. } => crash.location.clone(),
             _ => None,
         }
     }
 
     pub fn fails(&self) -> bool {
-        matches!(self.verdict, Judgement::Fails(_))
+        matches!(self.verdict, IncidentJudgement::Fails(_))
     }
 
-    pub(super) fn concern(&self) -> Option<Concern> {
+    pub(super) fn warning_reason(&self) -> Option<WarningReason> {
         match self.verdict {
-            Judgement::Warns(concern) => Some(concern),
-            Judgement::Fails(concern) => concern,
-            Judgement::Asked => None,
+            IncidentJudgement::Warns(concern) => Some(concern),
+            IncidentJudgement::Fails(concern) => concern,
+            IncidentJudgement::Expected => None,
         }
     }
 
     /// The kind of warning, or `None` for a failure that no test can allow.
-    pub fn kind(&self) -> Option<Warning> {
-        self.concern().map(Concern::kind)
+    pub fn warning_kind(&self) -> Option<Warning> {
+        self.warning_reason().map(WarningReason::kind)
     }
 }
 
 /// Formats the incident in one line.
-impl fmt::Display for Judged {
+impl fmt::Display for JudgedIncident {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.is_in_check {
             f.write_str("in a check of the exploration, ")?;
         }
         match &self.decided_by {
-            Some(DecidedBy::Strict(test)) => write!(f, "during the strict test `{test}`, ")?,
-            Some(DecidedBy::Excusing(test)) => write!(
+            Some(DecidingTest::Strict(test)) => write!(f, "during the strict test `{test}`, ")?,
+            Some(DecidingTest::Excusing(test)) => write!(
                 f,
                 "excused by `{test}` while other tests shared the server: "
             )?,
@@ -282,35 +296,38 @@ impl fmt::Display for Judged {
                 .report()
                 .iter()
                 .try_for_each(|it| write!(f, "`{}` {it}", printed.node))?,
-            Incident::Child {
+            Incident::ChildCrash {
                 node, name, reason, ..
             } => write!(f, "`{name}`, a child of `{node}`, was {reason}")?,
-            Incident::Inner { node, crash, .. } => {
+            Incident::NestedCrash { node, crash, .. } => {
                 write!(f, "among the peers of `{node}`, {}", crash.text)?
             }
             Incident::Leak(leak) => leak.fmt(f)?,
             Incident::Lost(lost) => lost.fmt(f)?,
-            Incident::Caveat(caveat) => caveat.doubt().fmt(f)?,
+            Incident::PendingWarning(caveat) => caveat.message().fmt(f)?,
         }
-        if let Some(dropped @ Dropped::Server(_)) = &self.dropped {
+        if let Some(dropped @ PrecedingDrop::Server(_)) = &self.preceding_drop {
             return write!(f, "; {dropped}");
         }
-        f.write_str(match self.concern() {
-            Some(Concern::UnreadExit) => "; the test neither requested nor read this exit",
-            Some(Concern::InFinalStop) => "; this happened after the test had ended",
-            Some(Concern::InTeardown) => {
+        f.write_str(match self.warning_reason() {
+            Some(WarningReason::UnreadExit) => "; the test neither requested nor read this exit",
+            Some(WarningReason::InFinalStop) => "; this happened after the test had ended",
+            Some(WarningReason::InTeardown) => {
                 "; the test had dropped another server, which may be the reason"
             }
-            Some(Concern::InFirstBoot) => "; the test learned only that the start had failed",
-            Some(Concern::Unlinked) => "; it is not linked to a test",
-            Some(Concern::SeenOnlyAsError) => {
+            Some(WarningReason::InFirstBoot) => "; the test learned only that the start had failed",
+            Some(WarningReason::Unlinked) => "; it is not linked to a test",
+            Some(WarningReason::SeenOnlyAsError) => {
                 "; the test learned of this exit only through a failed call or wait"
             }
-            Some(Concern::NotAsRequested) => "; the test tried to end it in another way",
-            Some(Concern::AfterBrokenBarrier) => {
+            Some(WarningReason::NotAsRequested) => "; the test tried to end it in another way",
+            Some(WarningReason::AfterBrokenBarrier) => {
                 "; its test had ended while it waited at a barrier"
             }
-            Some(Concern::UnusualStop | Concern::Tolerated | Concern::Other(_)) | None => "",
+            Some(
+                WarningReason::UnusualStop | WarningReason::Tolerated | WarningReason::Other(_),
+            )
+            | None => "",
         })
     }
 }

@@ -13,17 +13,20 @@ use peer_base::util::mutex::Mutex;
 use peer_node::diag::error::Error;
 use tokio::sync::watch;
 
-use super::caveat::{Caveat, Doubt};
-use super::incident::{Follows, Incident, InnerCrash, Judged, PrintedCrash};
+use super::incident::{Incident, JudgedIncident, NestedPeerCrash, PrecedingEndSteps, PrintedCrash};
 use super::lost_error::LostError;
+use super::pending_warning::{PendingWarning, WarningMessage};
 use super::teardown::ServerDrop;
 use super::unexpected_exit::UnexpectedExit;
-use super::verdict::{self, Bond, Concern, Context, Facts, Judgement, Sharer};
-use super::warning::{Policy, Warning};
+use super::verdict::{
+    self, IncidentFacts, IncidentJudgement, ScopeLinkage, SharingTest, VerdictContext,
+    WarningReason,
+};
+use super::warning::{IncidentPolicy, Warning};
 use crate::options::Crashes;
 
-pub(crate) use scope_end::Handover;
-use scope_end::ScopeEnd;
+pub(crate) use scope_end::OwnerHandover;
+use scope_end::ScopeEndSteps;
 
 mod scope_end;
 #[cfg(test)]
@@ -31,48 +34,48 @@ mod tests;
 
 /// How many of the oldest and of the newest warnings of one kind are kept. A server that catches
 /// its panics can cause any number of them.
-const KEPT: usize = 128;
+const RETENTION_LIMIT: usize = 128;
 
 pub struct Incidents {
-    list: Mutex<List>,
+    list: Mutex<IncidentList>,
     changed: watch::Sender<()>,
 }
 
-struct List {
-    entries: Vec<Entry>,
+struct IncidentList {
+    entries: Vec<IncidentEntry>,
     /// The number of entries at which those that no report needs are removed.
-    limit: usize,
-    policy: Policy,
-    end: ScopeEnd,
+    prune_threshold: usize,
+    policy: IncidentPolicy,
+    end: ScopeEndSteps,
     /// The node and the source location of each panic that the test received before its report
     /// arrived.
     early_receipts: VecDeque<(String, String)>,
     /// The peers whose last start has failed, newest first.
     failed_starts: VecDeque<String>,
     /// If set, the caveats about faults are here instead of in `entries`.
-    deferred: Option<Vec<Caveat>>,
+    deferred: Option<Vec<PendingWarning>>,
 }
 
-struct Entry {
+struct IncidentEntry {
     incident: Incident,
-    added: Instant,
+    added_at: Instant,
     /// The tests that could use the peer at that time. Each is added when it ends.
-    users: Vec<Sharer>,
+    users: Vec<SharingTest>,
     /// Whether this is the first report of its node since the end of the scope failed a wait of
     /// that node.
-    follows_wait: bool,
+    follows_broken_wait: bool,
     /// For a warning of one check of an exploration, what that check has found.
-    in_check: Option<Concern>,
+    check_warning: Option<WarningReason>,
     /// Whether the end of a scope has dealt with it.
     is_settled: bool,
 }
 
 impl Incidents {
-    pub fn new(policy: Policy) -> Self {
+    pub fn new(policy: IncidentPolicy) -> Self {
         let (entries, end, early_receipts, failed_starts) = Default::default();
-        let list = List {
+        let list = IncidentList {
             entries,
-            limit: 8 * KEPT,
+            prune_threshold: 8 * RETENTION_LIMIT,
             policy,
             end,
             early_receipts,
@@ -85,17 +88,17 @@ impl Incidents {
         }
     }
 
-    pub fn policy(&self) -> Policy {
+    pub fn policy(&self) -> IncidentPolicy {
         self.list.lock().policy
     }
 
-    pub fn add_policy(&self, policy: Policy) {
+    pub fn add_policy(&self, policy: IncidentPolicy) {
         let mut list = self.list.lock();
-        list.policy = list.policy.and(policy);
+        list.policy = list.policy.merge(policy);
     }
 
     /// Records that the owner of the scope has ended.
-    pub(crate) fn hand_over(&self, handover: Handover) {
+    pub(crate) fn record_handover(&self, handover: OwnerHandover) {
         self.list.lock().end.handover.get_or_insert(handover);
     }
 
@@ -105,7 +108,7 @@ impl Incidents {
         self.list
             .lock()
             .end
-            .last_stop
+            .last_stop_at
             .get_or_insert_with(Instant::now);
     }
 
@@ -114,25 +117,25 @@ impl Incidents {
     }
 
     /// Adds a warning of one check of an exploration, whose own scope has ended.
-    pub fn add_of_check(&self, warning: Judged) {
-        let concern = warning.concern();
+    pub fn add_check_warning(&self, warning: JudgedIncident) {
+        let concern = warning.warning_reason();
         self.insert(warning.incident, concern);
     }
 
     /// Records which crashes the process of `node` that `started` then has not noticed so far, and
     /// withdraws the others.
-    pub(crate) fn set_inner(
+    pub(crate) fn set_nested_crashes(
         &self,
         node: &Arc<str>,
         started: Instant,
         crashes: Option<Crashes>,
-        mut all: Vec<InnerCrash>,
+        mut all: Vec<NestedPeerCrash>,
     ) {
         self.list
             .lock()
             .entries
             .retain(|entry| match &entry.incident {
-                Incident::Inner {
+                Incident::NestedCrash {
                     node: of,
                     started: then,
                     crash,
@@ -145,7 +148,7 @@ impl Incidents {
                 _ => true,
             });
         all.into_iter().for_each(|crash| {
-            self.add(Incident::Inner {
+            self.add(Incident::NestedCrash {
                 node: Arc::clone(node),
                 started,
                 crash,
@@ -154,9 +157,9 @@ impl Incidents {
         });
     }
 
-    fn insert(&self, incident: Incident, in_check: Option<Concern>) {
+    fn insert(&self, incident: Incident, in_check: Option<WarningReason>) {
         let mut list = self.list.lock();
-        if let Some((deferred, caveat)) = list.deferred.as_mut().zip(about_fault(&incident)) {
+        if let Some((deferred, caveat)) = list.deferred.as_mut().zip(as_fault_warning(&incident)) {
             return deferred.push(caveat);
         }
         if let Incident::Printed(printed) = &incident
@@ -168,8 +171,8 @@ impl Incidents {
             list.early_receipts.remove(at);
             printed.is_received.store(true, Ordering::Release);
         }
-        if list.entries.len() >= list.limit {
-            list.shrink();
+        if list.entries.len() >= list.prune_threshold {
+            list.prune();
         }
         let follows_wait = match (&incident, incident.node()) {
             (Incident::Printed(_) | Incident::Lost(_), Some(node)) => {
@@ -177,12 +180,12 @@ impl Incidents {
             }
             _ => false,
         };
-        list.entries.push(Entry {
+        list.entries.push(IncidentEntry {
             incident,
-            added: Instant::now(),
+            added_at: Instant::now(),
             users: Vec::new(),
-            follows_wait,
-            in_check,
+            follows_broken_wait: follows_wait,
+            check_warning: in_check,
             is_settled: false,
         });
         drop(list);
@@ -194,25 +197,25 @@ impl Incidents {
         self.changed.send_replace(());
     }
 
-    pub fn raise(&self, doubt: Doubt) -> Caveat {
-        let caveat = Caveat::new(doubt);
-        self.add(Incident::Caveat(caveat.clone()));
+    pub fn raise_warning(&self, doubt: WarningMessage) -> PendingWarning {
+        let caveat = PendingWarning::new(doubt);
+        self.add(Incident::PendingWarning(caveat.clone()));
         caveat
     }
 
     /// Keeps all further caveats about faults out of this scope's verdict. The caller must judge
     /// them.
-    pub fn defer_fault_caveats(&self) {
+    pub fn defer_fault_warnings(&self) {
         self.list.lock().deferred.get_or_insert_default();
     }
 
     /// Returns the deferred caveats about faults, or else all of them. Some may be withdrawn.
-    pub fn fault_caveats(&self) -> Vec<Caveat> {
+    pub fn fault_warnings(&self) -> Vec<PendingWarning> {
         let list = self.list.lock();
         let all = || {
             list.entries
                 .iter()
-                .filter_map(|entry| about_fault(&entry.incident))
+                .filter_map(|entry| as_fault_warning(&entry.incident))
                 .collect()
         };
         list.deferred.clone().unwrap_or_else(all)
@@ -220,21 +223,21 @@ impl Incidents {
 
     /// Records that the test has received a panic as an error. The node has printed that panic
     /// exactly once.
-    pub(crate) fn panic_received(&self, node: &str, location: &str) {
+    pub(crate) fn record_panic_received(&self, node: &str, location: &str) {
         let mut list = self.list.lock();
         let is_it = |it: &&Arc<PrintedCrash>| {
             !it.is_received.load(Ordering::Acquire) && is_panic_at(it, node, location)
         };
-        if let Some(printed) = list.printed().rfind(is_it) {
+        if let Some(printed) = list.printed_crashes().rfind(is_it) {
             return printed.is_received.store(true, Ordering::Release);
         }
         list.early_receipts
             .push_front((node.to_owned(), location.to_owned()));
-        list.early_receipts.truncate(KEPT);
+        list.early_receipts.truncate(RETENTION_LIMIT);
     }
 
     /// Whether the test has received a panic at `location` that the node has not printed.
-    pub fn has_received(&self, node: &str, location: &str) -> bool {
+    pub fn has_unprinted_panic(&self, node: &str, location: &str) -> bool {
         self.list
             .lock()
             .early_receipts
@@ -243,17 +246,17 @@ impl Incidents {
     }
 
     /// Records the error of a start or a restart, if its peer failed to boot.
-    pub(crate) fn start_failed(&self, error: &Error) {
+    pub(crate) fn record_failed_start(&self, error: &Error) {
         if let Some(node) = error.node().filter(|_| error.is_boot_failed()) {
             let mut list = self.list.lock();
             list.failed_starts
                 .push_front(node.split('@').take(1).collect());
-            list.failed_starts.truncate(KEPT);
+            list.failed_starts.truncate(RETENTION_LIMIT);
         }
     }
 
     /// Records that another start of `node` has begun.
-    pub(crate) fn start_began(&self, node: &str) {
+    pub(crate) fn clear_failed_start(&self, node: &str) {
         self.list
             .lock()
             .failed_starts
@@ -275,7 +278,7 @@ impl Incidents {
     }
 
     /// Records that the scope began to stop its peers at `since`, except for the peers `others`.
-    pub(crate) fn stop(&self, since: Instant, others: Vec<Arc<str>>) {
+    pub(crate) fn record_stop(&self, since: Instant, others: Vec<Arc<str>>) {
         self.list.lock().end.stops.push((since, others));
     }
 
@@ -285,30 +288,30 @@ impl Incidents {
     }
 
     /// Records that a guard ends a server.
-    pub(crate) fn dropped(&self, server: &ServerDrop) {
-        self.list.lock().end.dropped(server);
+    pub(crate) fn record_server_drop(&self, server: &ServerDrop) {
+        self.list.lock().end.record_server_drop(server);
     }
 
     /// Records that code of the test has returned, after the `teardown` that began with this drop.
-    pub(crate) fn returned(&self, teardown: Option<ServerDrop>) {
+    pub(crate) fn record_test_return(&self, teardown: Option<ServerDrop>) {
         let end = &mut self.list.lock().end;
-        end.returned.get_or_insert_with(Instant::now);
+        end.returned_at.get_or_insert_with(Instant::now);
         end.teardowns
             .extend(teardown.map(|first| (first, Instant::now())));
     }
 
     /// Records that tests may use all peers of the scope from now on, as after the init hook of a
     /// group.
-    pub(crate) fn opened(&self) {
-        self.list.lock().end.is_open = true;
+    pub(crate) fn open_to_tests(&self) {
+        self.list.lock().end.is_open_to_tests = true;
     }
 
-    pub(crate) fn is_open(&self) -> bool {
-        self.list.lock().end.is_open
+    pub(crate) fn is_open_to_tests(&self) -> bool {
+        self.list.lock().end.is_open_to_tests
     }
 
     /// Records that `node` outlives the scope, so that no teardown excuses its crash.
-    pub(crate) fn spare(&self, node: &Arc<str>) {
+    pub(crate) fn exempt_from_teardown(&self, node: &Arc<str>) {
         self.list
             .lock()
             .end
@@ -318,8 +321,8 @@ impl Incidents {
     }
 
     /// Records that the end of the scope fails a wait of `node` at a barrier.
-    pub(crate) fn break_wait(&self, node: &str) {
-        self.list.lock().end.break_wait(node);
+    pub(crate) fn record_broken_wait(&self, node: &str) {
+        self.list.lock().end.record_broken_wait(node);
     }
 
     /// Whether `exit` takes the scope down at once.
@@ -329,10 +332,10 @@ impl Incidents {
 
     /// Adds a user to the incidents since `since`. `user` receives the peer of an incident, and its
     /// users so far.
-    pub(crate) fn share(
+    pub(crate) fn add_sharing_test(
         &self,
         since: Instant,
-        user: impl Fn(Option<&str>, &[Sharer]) -> Option<Sharer>,
+        user: impl Fn(Option<&str>, &[SharingTest]) -> Option<SharingTest>,
     ) {
         for entry in self
             .list
@@ -340,7 +343,7 @@ impl Incidents {
             .entries
             .iter_mut()
             .rev()
-            .take_while(|entry| entry.added >= since)
+            .take_while(|entry| entry.added_at >= since)
         {
             entry
                 .users
@@ -350,22 +353,31 @@ impl Incidents {
 
     /// Returns the incidents since `since` that are not silent, oldest first. `policy` applies
     /// beside the scope's own.
-    pub fn judged(&self, since: Instant, context: Context, policy: Policy) -> Vec<Judged> {
+    pub fn judge_since(
+        &self,
+        since: Instant,
+        context: VerdictContext,
+        policy: IncidentPolicy,
+    ) -> Vec<JudgedIncident> {
         let list = self.list.lock();
-        let during = &list.entries[list.entries.partition_point(|entry| entry.added < since)..];
+        let during = &list.entries[list.entries.partition_point(|entry| entry.added_at < since)..];
         during
             .iter()
-            .filter_map(|entry| list.judged(entry, context, policy))
+            .filter_map(|entry| list.judge_entry(entry, context, policy))
             .collect()
     }
 
     /// Returns the incidents that are not silent and that no earlier call has returned, except
     /// those for which `waits` is true. It omits the exits that have taken the scope down, which
     /// are reported at once.
-    pub fn settle(&self, context: Context, waits: impl Fn(&Judged) -> bool) -> Vec<Judged> {
+    pub fn settle(
+        &self,
+        context: VerdictContext,
+        waits: impl Fn(&JudgedIncident) -> bool,
+    ) -> Vec<JudgedIncident> {
         let (mut list, mut all) = (self.list.lock(), Vec::new());
         for at in 0..list.entries.len() {
-            let judged = list.open(&list.entries[at], context);
+            let judged = list.judge_if_unreported(&list.entries[at], context);
             // A user that is still running may not expect what the earlier users have excused.
             if judged
                 .as_ref()
@@ -381,27 +393,31 @@ impl Incidents {
     }
 
     /// Returns what [`settle`](Self::settle) would return now.
-    pub fn unsettled(&self) -> Vec<Judged> {
+    pub fn unsettled(&self) -> Vec<JudgedIncident> {
         let list = self.list.lock();
         list.entries
             .iter()
-            .filter_map(|entry| list.open(entry, Context::Test))
+            .filter_map(|entry| list.judge_if_unreported(entry, VerdictContext::Test))
             .collect()
     }
 
     /// Whether the scope would fail if it ended now.
     pub fn has_failure(&self) -> bool {
-        self.unsettled().iter().any(Judged::fails)
+        self.unsettled().iter().any(JudgedIncident::fails)
     }
 
     /// Returns the exits of linked peers that a failed test should consider, in the order in which
     /// they were reported.
-    pub fn exits(&self) -> Vec<Arc<UnexpectedExit>> {
-        let is_linked =
-            |exit: &UnexpectedExit| !matches!(exit.peer.bond, Bond::Starting | Bond::Unlinked);
-        let exit = |entry: &Entry| match &entry.incident {
+    pub fn linked_exits(&self) -> Vec<Arc<UnexpectedExit>> {
+        let is_linked = |exit: &UnexpectedExit| {
+            !matches!(
+                exit.peer.linkage,
+                ScopeLinkage::Starting | ScopeLinkage::Unlinked
+            )
+        };
+        let exit = |entry: &IncidentEntry| match &entry.incident {
             Incident::Exit(exit)
-                if is_linked(exit) && !exit.is_result() && entry.in_check.is_none() =>
+                if is_linked(exit) && !exit.is_tool_result() && entry.check_warning.is_none() =>
             {
                 Some(Arc::clone(exit))
             }
@@ -410,13 +426,13 @@ impl Incidents {
         self.list.lock().entries.iter().filter_map(exit).collect()
     }
 
-    pub fn printed(&self) -> Vec<Arc<PrintedCrash>> {
-        self.list.lock().printed().cloned().collect()
+    pub fn printed_crashes(&self) -> Vec<Arc<PrintedCrash>> {
+        self.list.lock().printed_crashes().cloned().collect()
     }
 
     pub fn lost_errors(&self) -> Vec<Arc<LostError>> {
-        let lost = |entry: &Entry| match &entry.incident {
-            Incident::Lost(lost) if entry.in_check.is_none() => Some(Arc::clone(lost)),
+        let lost = |entry: &IncidentEntry| match &entry.incident {
+            Incident::Lost(lost) if entry.check_warning.is_none() => Some(Arc::clone(lost)),
             _ => None,
         };
         self.list.lock().entries.iter().filter_map(lost).collect()
@@ -428,8 +444,8 @@ impl Incidents {
     }
 }
 
-impl List {
-    fn printed(&self) -> impl DoubleEndedIterator<Item = &Arc<PrintedCrash>> {
+impl IncidentList {
+    fn printed_crashes(&self) -> impl DoubleEndedIterator<Item = &Arc<PrintedCrash>> {
         self.entries
             .iter()
             .filter_map(|entry| match &entry.incident {
@@ -447,64 +463,80 @@ impl List {
     }
 
     /// Other tests have no say about the private peers of a test.
-    fn users<'a>(&self, entry: &'a Entry) -> &'a [Sharer] {
-        if self.end.is_shared(entry.incident.node(), entry.added) {
+    fn users<'a>(&self, entry: &'a IncidentEntry) -> &'a [SharingTest] {
+        if self.end.is_shared(entry.incident.node(), entry.added_at) {
             &entry.users
         } else {
             &[]
         }
     }
 
-    fn awaits_users(&self, entry: &Entry) -> bool {
-        let outlives = |handover: &Handover| handover.covers(entry.incident.node(), entry.added);
+    fn awaits_users(&self, entry: &IncidentEntry) -> bool {
+        let outlives =
+            |handover: &OwnerHandover| handover.covers(entry.incident.node(), entry.added_at);
         !entry.users.is_empty() && self.end.handover.as_ref().is_none_or(outlives)
     }
 
-    fn judged(&self, entry: &Entry, context: Context, policy: Policy) -> Option<Judged> {
-        let Entry {
-            incident, added, ..
+    fn judge_entry(
+        &self,
+        entry: &IncidentEntry,
+        context: VerdictContext,
+        policy: IncidentPolicy,
+    ) -> Option<JudgedIncident> {
+        let IncidentEntry {
+            incident,
+            added_at: added,
+            ..
         } = entry;
-        let follows = Follows {
+        let follows = PrecedingEndSteps {
             scope_end: self.end.explains(incident, *added),
             teardown: self.end.follows_teardown(incident, *added),
-            broken_wait: entry.follows_wait,
+            broken_wait: entry.follows_broken_wait,
         };
-        let judge = |policy| match entry.in_check {
-            Some(concern) => verdict::judge(Facts::Other(concern), context, policy),
-            None => incident.verdict(follows, context, policy),
+        let judge = |policy| match entry.check_warning {
+            Some(concern) => verdict::judge(IncidentFacts::Other(concern), context, policy),
+            None => incident.judge(follows, context, policy),
         };
         let owner = self
             .end
-            .policy(incident.node(), *added, self.policy)
-            .and(policy);
-        let (verdict, decided_by) = verdict::of_users(judge, owner, self.users(entry));
-        (verdict != Judgement::Asked).then(|| Judged {
+            .owner_policy(incident.node(), *added, self.policy)
+            .merge(policy);
+        let (verdict, decided_by) =
+            verdict::judge_for_sharing_tests(judge, owner, self.users(entry));
+        (verdict != IncidentJudgement::Expected).then(|| JudgedIncident {
             incident: entry.incident.clone(),
             verdict,
-            is_in_check: entry.in_check.is_some(),
+            is_in_check: entry.check_warning.is_some(),
             decided_by,
-            dropped: self.end.dropped_before(&entry.incident),
+            preceding_drop: self.end.dropped_before(&entry.incident),
         })
     }
 
-    fn open(&self, entry: &Entry, context: Context) -> Option<Judged> {
+    fn judge_if_unreported(
+        &self,
+        entry: &IncidentEntry,
+        context: VerdictContext,
+    ) -> Option<JudgedIncident> {
         let is_reported = entry.is_settled
             || matches!(&entry.incident, Incident::Exit(exit) if self.is_fatal(exit));
         if is_reported {
             None
         } else {
-            self.judged(entry, context, Policy::default())
+            self.judge_entry(entry, context, IncidentPolicy::default())
         }
     }
 
     /// Removes the silent entries that cannot explain a failure, and the middle of each long series
     /// of warnings.
-    fn shrink(&mut self) {
+    fn prune(&mut self) {
         let (now, mut counts, mut seen) = (Instant::now(), HashMap::new(), HashMap::new());
         let kinds: Vec<_> = self
             .entries
             .iter()
-            .map(|entry| self.open(entry, Context::Test).map(|it| it.kind()))
+            .map(|entry| {
+                self.judge_if_unreported(entry, VerdictContext::Test)
+                    .map(|it| it.warning_kind())
+            })
             .collect();
         kinds
             .iter()
@@ -518,22 +550,24 @@ impl List {
                 // verdict.
                 (_, Some(None | Some(Warning::History | Warning::Fault))) => true,
                 (Incident::Printed(_) | Incident::Lost(_), _) | (_, Some(_)) => {
-                    number <= KEPT || number + KEPT > counts[&kind]
+                    number <= RETENTION_LIMIT || number + RETENTION_LIMIT > counts[&kind]
                 }
-                (Incident::Exit(exit), None) => exit.may_explain(now) && !exit.is_result(),
+                (Incident::Exit(exit), None) => {
+                    exit.may_explain_failure_at(now) && !exit.is_tool_result()
+                }
                 (_, None) => false,
             }
         });
-        self.limit = self.limit.max(2 * self.entries.len());
+        self.prune_threshold = self.prune_threshold.max(2 * self.entries.len());
     }
 }
 
-fn about_fault(incident: &Incident) -> Option<Caveat> {
-    let Incident::Caveat(caveat) = incident else {
+fn as_fault_warning(incident: &Incident) -> Option<PendingWarning> {
+    let Incident::PendingWarning(caveat) = incident else {
         return None;
     };
     matches!(
-        Warning::of_doubt(caveat.doubt()),
+        Warning::for_message(caveat.message()),
         Warning::Fault | Warning::Clock
     )
     .then(|| caveat.clone())

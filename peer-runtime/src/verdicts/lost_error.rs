@@ -11,7 +11,7 @@ use peer_base::util::mutex::Mutex;
 use crate::options::Crashes;
 
 /// How many bytes of an error's text are kept.
-const MAX_TEXT: usize = 2_000;
+const MAX_TEXT_BYTES: usize = 2_000;
 
 #[derive(Debug)]
 pub struct LostError {
@@ -21,14 +21,14 @@ pub struct LostError {
     pub text: String,
     /// When the origin learned of the error.
     pub at: Instant,
-    pub kind: LostKind,
+    pub kind: LostErrorKind,
     /// The peer's own option `crashes`.
     pub(crate) crashes: Option<Crashes>,
-    pub(crate) receipt: Mutex<Receipt>,
+    pub(crate) receipt: Mutex<ErrorReceipt>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LostKind {
+pub enum LostErrorKind {
     Error,
     Panic,
     /// A panic that the error of `call_all` has only as one of several failures.
@@ -39,7 +39,7 @@ pub enum LostKind {
 
 /// Whether the code of the test has received an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Receipt {
+pub enum ErrorReceipt {
     Received,
     /// A spawned task has got the error, and nothing has read it. The test may have asked only
     /// `is_err`.
@@ -48,8 +48,8 @@ pub enum Receipt {
 }
 
 impl LostError {
-    pub(crate) fn new(kind: LostKind, text: &str) -> Self {
-        let receipt = Mutex::new(Receipt::Lost);
+    pub(crate) fn new(kind: LostErrorKind, text: &str) -> Self {
+        let receipt = Mutex::new(ErrorReceipt::Lost);
         Self {
             node: None,
             text: one_line(text),
@@ -60,7 +60,7 @@ impl LostError {
         }
     }
 
-    pub fn receipt(&self) -> Receipt {
+    pub fn receipt(&self) -> ErrorReceipt {
         *self.receipt.lock()
     }
 }
@@ -80,7 +80,7 @@ impl fmt::Display for LostError {
 
 /// Makes the text of an error fit into a warning or an entry of the timeline.
 pub(crate) fn one_line(text: &str) -> String {
-    let start = truncate::start(text, MAX_TEXT);
+    let start = truncate::prefix(text, MAX_TEXT_BYTES);
     let lines: Vec<&str> = start
         .lines()
         .map(str::trim)

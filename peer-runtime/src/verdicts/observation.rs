@@ -19,7 +19,7 @@ use peer_base::util::mutex::Mutex;
 
 mod polling;
 
-pub use polling::Consuming;
+pub use polling::ErrorConsumerGuard;
 
 /// Information about a process that the test's own code has received.
 ///
@@ -40,7 +40,7 @@ pub enum Observation {
     Error,
     /// The test tried to stop, kill, signal or restart the process, whether or not that request
     /// arrived in time.
-    Attempt,
+    EndAttempt,
 }
 
 /// The test's observations about one peer process, each with the time of its first occurrence.
@@ -68,7 +68,7 @@ impl Observations {
 
 /// The kind of code that is polling the current future.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Poller {
+pub enum PollingCode {
     /// The body of a test or of an init hook.
     Body,
     /// This library's code that records a history or runs the nemesis.
@@ -78,13 +78,13 @@ pub enum Poller {
 }
 
 thread_local! {
-    static POLLER: Cell<Poller> = const { Cell::new(Poller::Unknown) };
+    static POLLING_CODE: Cell<PollingCode> = const { Cell::new(PollingCode::Unknown) };
 }
 
 /// Counts the operations in progress that consume errors instead of passing them to the test. These
 /// are the history operations and the cleanups of one scope.
 #[derive(Debug, Default)]
-pub struct Consumers {
+pub struct ErrorConsumers {
     all: AtomicUsize,
     /// The number of operations in progress that the test body began directly, with
     /// `Client::invoke`.
@@ -93,11 +93,11 @@ pub struct Consumers {
 
 /// Whether the test's own code will see an error that is returned to the current caller. Returns
 /// `false` if that is uncertain.
-pub(crate) fn is_for_test(consumers: &Consumers) -> bool {
-    match POLLER.get() {
-        Poller::Library => false,
-        Poller::Body => consumers.of_body.load(Ordering::Acquire) == 0,
-        Poller::Unknown => consumers.all.load(Ordering::Acquire) == 0,
+pub(crate) fn error_reaches_test(consumers: &ErrorConsumers) -> bool {
+    match POLLING_CODE.get() {
+        PollingCode::Library => false,
+        PollingCode::Body => consumers.of_body.load(Ordering::Acquire) == 0,
+        PollingCode::Unknown => consumers.all.load(Ordering::Acquire) == 0,
     }
 }
 
@@ -110,19 +110,23 @@ mod tests {
 
     /// Whether an error reaches the test's own code, for each of three receivers of the error: the
     /// test body, a history, and a spawned task.
-    fn reaches(consumers: &Consumers) -> [bool; 3] {
-        [Poller::Body, Poller::Library, Poller::Unknown]
-            .map(|by| block_on(by.runs(async { is_for_test(consumers) })))
+    fn reaches(consumers: &ErrorConsumers) -> [bool; 3] {
+        [
+            PollingCode::Body,
+            PollingCode::Library,
+            PollingCode::Unknown,
+        ]
+        .map(|by| block_on(by.run(async { error_reaches_test(consumers) })))
     }
 
     #[test]
     fn an_open_operation_consumes_the_errors_of_the_code_that_may_work_for_it() {
-        let consumers = Arc::<Consumers>::default();
+        let consumers = Arc::<ErrorConsumers>::default();
         assert_eq!(reaches(&consumers), [true, false, true]);
-        let in_background = block_on(Poller::Library.runs(async { consumers.begin() }));
+        let in_background = block_on(PollingCode::Library.run(async { consumers.begin() }));
         assert_eq!(reaches(&consumers), [true, false, false]);
         drop(in_background);
-        let by_hand = block_on(Poller::Body.runs(async { consumers.begin() }));
+        let by_hand = block_on(PollingCode::Body.run(async { consumers.begin() }));
         assert_eq!(reaches(&consumers), [false; 3]);
         drop(by_hand);
         assert_eq!(reaches(&consumers), [true, false, true]);

@@ -7,25 +7,25 @@ use std::sync::Arc;
 
 use peer_base::diag::reason::Reason;
 use peer_node::api::barrier::BarrierGate;
-use peer_node::api::mailbox::{DeliveryProblem, Message};
+use peer_node::api::mailbox::{DeliveryProblem, MailboxMessage};
 
-use super::caveat::Caveat;
 use super::fault_band::FaultBand;
 use super::incidents::Incidents;
 use super::lost_error::LostError;
 use super::observation::Observations;
-use crate::output::excerpt::Excerpt;
+use super::pending_warning::PendingWarning;
+use crate::output::excerpt::JournalExcerpt;
 
 /// Receives events about peers. In a node, it receives events about the node itself.
-pub trait PeerEvents: Send + Sync {
-    fn event(&self, name: &str, event: PeerEvent<'_>);
+pub trait PeerEventSink: Send + Sync {
+    fn on_event(&self, name: &str, event: PeerEvent<'_>);
 }
 
 pub enum PeerEvent<'a> {
     /// The peer is about to start, and has this label.
     Labelled(&'a Arc<str>),
     /// The peer printed these bytes, which its journal has stored.
-    Console(&'a [u8], Excerpt),
+    Console(&'a [u8], JournalExcerpt),
     /// The peer's output has ended.
     ConsoleEnd,
     /// A note to add to the peer's console.
@@ -35,13 +35,13 @@ pub enum PeerEvent<'a> {
     /// No code of the test has received this error of the peer, which is an incident already.
     Lost(&'a LostError),
     /// The test has injected a fault that lasts for a period of time, such as a partition.
-    Band(&'a FaultBand),
+    FaultBand(&'a FaultBand),
     /// The peer is linked with `PeerDown::Crash`, and exited unexpectedly. The text describes the
     /// exit.
     Crashed(String),
     /// A warning that the test may check less than it seems to, for example because an injected
     /// fault had no effect. The warning is printed even if the test passes.
-    Caveat(Caveat),
+    PendingWarning(PendingWarning),
     /// The end of the peer has been observed, or the peer has reported on the crashes of its own
     /// peers.
     VerdictMayChange,
@@ -56,11 +56,11 @@ pub enum PeerEvent<'a> {
     },
 }
 
-pub trait Owner: PeerEvents + BarrierGate {
+pub trait PeerOwner: PeerEventSink + BarrierGate {
     fn incidents(&self) -> &Incidents;
 
     /// Delivers a message that a peer has sent.
-    fn deliver(&self, message: Message) -> Result<(), DeliveryProblem>;
+    fn deliver(&self, message: MailboxMessage) -> Result<(), DeliveryProblem>;
 
     fn has_ended(&self) -> bool;
 

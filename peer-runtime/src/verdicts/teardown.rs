@@ -12,13 +12,13 @@ use peer_base::util::mutex::Mutex;
 
 /// The longest pause between two drops of a teardown, and between its last drop and the end of the
 /// test.
-pub(crate) const GAP: Duration = Duration::from_secs(1);
+pub(crate) const MAX_TEARDOWN_GAP: Duration = Duration::from_secs(1);
 
 /// How long a series waits for a dropped peer to go down. The peer may have ignored a signal.
-const LONGEST_STOP: Duration = Duration::from_secs(30);
+const DROPPED_PEER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The harness's record of the peers before a drop.
-pub type View = Arc<dyn Any + Send + Sync>;
+pub type PreDropView = Arc<dyn Any + Send + Sync>;
 
 /// The first drop of a series that ended a server.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,61 +37,68 @@ impl ServerDrop {
 }
 
 #[derive(Clone, Default)]
-pub(crate) struct Series {
+pub(crate) struct DropSeries {
     pub(crate) server: Option<ServerDrop>,
-    pub(crate) view: Option<View>,
+    pub(crate) view: Option<PreDropView>,
 }
 
 #[derive(Default)]
-pub(crate) struct Teardown(Mutex<TeardownState>);
+pub(crate) struct TeardownTracker(Mutex<TeardownState>);
 
 #[derive(Default)]
 struct TeardownState {
-    series: Series,
+    series: DropSeries,
     /// The peers that the series is waiting for.
-    ending: Vec<String>,
+    stopping_peers: Vec<String>,
     /// When the series last made progress.
-    last: Option<Instant>,
+    last_progress_at: Option<Instant>,
     /// When the test last panicked, or converted an error to a `Failure`.
     failed_at: Option<Instant>,
     /// The view of the series with which the test returned.
-    final_view: Option<View>,
+    final_view: Option<PreDropView>,
 }
 
-impl Teardown {
+impl TeardownTracker {
     /// Returns the series that is going on at `now`.
-    pub(crate) fn series(&self, now: Instant) -> Series {
+    pub(crate) fn current_series(&self, now: Instant) -> DropSeries {
         let state = self.0.lock();
-        let pause = if state.ending.is_empty() {
-            GAP
+        let pause = if state.stopping_peers.is_empty() {
+            MAX_TEARDOWN_GAP
         } else {
-            LONGEST_STOP
+            DROPPED_PEER_TIMEOUT
         };
-        let goes_on = state.last.is_some_and(|last| now < last + pause);
+        let goes_on = state
+            .last_progress_at
+            .is_some_and(|last| now < last + pause);
         if goes_on {
             state.series.clone()
         } else {
-            Series::default()
+            DropSeries::default()
         }
     }
 
     /// Records a drop. `ending` is the name of its peer, if that is still running.
-    pub(crate) fn add(&self, series: Series, ending: Option<&str>, now: Instant) {
+    pub(crate) fn record_drop(&self, series: DropSeries, ending: Option<&str>, now: Instant) {
         let mut state = self.0.lock();
-        (state.series, state.last) = (series, Some(now));
-        state.ending.extend(ending.map(str::to_owned));
+        (state.series, state.last_progress_at) = (series, Some(now));
+        state.stopping_peers.extend(ending.map(str::to_owned));
     }
 
-    pub(crate) fn peer_is_down(&self, name: &str, now: Instant) {
+    pub(crate) fn record_peer_down(&self, name: &str, now: Instant) {
         let mut state = self.0.lock();
-        if state.ending.extract_if(.., |ending| ending == name).count() > 0 {
-            state.last = Some(now);
+        if state
+            .stopping_peers
+            .extract_if(.., |ending| ending == name)
+            .count()
+            > 0
+        {
+            state.last_progress_at = Some(now);
         }
     }
 
     /// Ends the series, because it was no teardown.
-    pub(crate) fn take(&self, now: Instant) -> Series {
-        let series = self.series(now);
+    pub(crate) fn take_series(&self, now: Instant) -> DropSeries {
+        let series = self.current_series(now);
         let mut state = self.0.lock();
         *state = TeardownState {
             failed_at: state.failed_at,
@@ -103,7 +110,7 @@ impl Teardown {
 
     /// Ends the series because the test has returned. Returns its first drop of a server.
     pub(crate) fn finish(&self, now: Instant) -> Option<ServerDrop> {
-        let Series { server, view } = self.take(now);
+        let DropSeries { server, view } = self.take_series(now);
         let mut state = self.0.lock();
         state.final_view = view.or(state.final_view.take());
         server
@@ -111,17 +118,20 @@ impl Teardown {
 
     /// Takes the view of the series with which the test has returned, or else returns that of the
     /// series at `now`.
-    pub(crate) fn take_view(&self, now: Instant) -> Option<View> {
+    pub(crate) fn take_view(&self, now: Instant) -> Option<PreDropView> {
         let returned = self.0.lock().final_view.take();
-        returned.or_else(|| self.series(now).view)
+        returned.or_else(|| self.current_series(now).view)
     }
 
-    pub(crate) fn test_fails(&self, now: Instant) {
+    pub(crate) fn record_test_failure(&self, now: Instant) {
         self.0.lock().failed_at = Some(now);
     }
 
     pub(crate) fn is_failing(&self, now: Instant) -> bool {
-        self.0.lock().failed_at.is_some_and(|at| now < at + GAP)
+        self.0
+            .lock()
+            .failed_at
+            .is_some_and(|at| now < at + MAX_TEARDOWN_GAP)
     }
 }
 
@@ -129,26 +139,36 @@ impl Teardown {
 mod tests {
     use super::*;
 
-    fn after_drop(at: Instant) -> Teardown {
-        let teardown = Teardown::default();
+    fn after_drop(at: Instant) -> TeardownTracker {
+        let teardown = TeardownTracker::default();
         let server = Some(ServerDrop {
             node: "leader".into(),
             at,
             exempt: Vec::new(),
         });
-        teardown.add(Series { server, view: None }, Some("leader"), at);
+        teardown.record_drop(DropSeries { server, view: None }, Some("leader"), at);
         teardown
     }
 
     #[test]
     fn a_series_lasts_while_its_peer_stops_and_briefly_afterwards() {
-        let (start, slow) = (Instant::now(), 10 * GAP);
+        let (start, slow) = (Instant::now(), 10 * MAX_TEARDOWN_GAP);
         let teardown = after_drop(start);
-        assert!(teardown.series(start + slow).server.is_some());
-        teardown.peer_is_down("leader", start + slow);
-        teardown.peer_is_down("follower", start + 2 * slow);
-        assert!(teardown.series(start + slow + GAP / 2).server.is_some());
-        assert!(teardown.series(start + slow + GAP).server.is_none());
+        assert!(teardown.current_series(start + slow).server.is_some());
+        teardown.record_peer_down("leader", start + slow);
+        teardown.record_peer_down("follower", start + 2 * slow);
+        assert!(
+            teardown
+                .current_series(start + slow + MAX_TEARDOWN_GAP / 2)
+                .server
+                .is_some()
+        );
+        assert!(
+            teardown
+                .current_series(start + slow + MAX_TEARDOWN_GAP)
+                .server
+                .is_none()
+        );
     }
 
     #[test]
@@ -156,7 +176,7 @@ mod tests {
         let start = Instant::now();
         assert!(
             after_drop(start)
-                .series(start + LONGEST_STOP)
+                .current_series(start + DROPPED_PEER_TIMEOUT)
                 .server
                 .is_none()
         );
@@ -166,6 +186,9 @@ mod tests {
     fn a_series_is_taken_once() {
         let now = Instant::now();
         let teardown = after_drop(now);
-        assert!(teardown.take(now).server.is_some() && teardown.take(now).server.is_none());
+        assert!(
+            teardown.take_series(now).server.is_some()
+                && teardown.take_series(now).server.is_none()
+        );
     }
 }

@@ -4,12 +4,15 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::ending::{Cause, Ending};
+use super::ending::{ExitCause, ProcessEnding};
 use super::observation::{Observation, Observations};
-use super::verdict::{self, Bond, Context, End, Facts, Judgement, Traits};
-use super::warning::Policy;
+use super::verdict::{
+    self, ExitFacts, IncidentFacts, IncidentJudgement, PeerVerdictOptions, ScopeLinkage,
+    VerdictContext,
+};
+use super::warning::IncidentPolicy;
 use crate::options::Crashes;
-use crate::output::last_words::{Explanation, explained};
+use crate::output::exit_explanation::{ExitExplanation, format_exit};
 
 /// A peer exit that the test did not request, or that did not happen in the way that the test
 /// requested.
@@ -17,11 +20,11 @@ use crate::output::last_words::{Explanation, explained};
 pub struct UnexpectedExit {
     /// The name of the peer.
     pub node: String,
-    pub ending: Ending,
-    pub(crate) explanation: Option<Explanation>,
+    pub ending: ProcessEnding,
+    pub(crate) explanation: Option<ExitExplanation>,
     /// When the process began to exit.
     pub at: Instant,
-    pub(crate) peer: Traits,
+    pub(crate) peer: PeerVerdictOptions,
     pub observations: Arc<Observations>,
 }
 
@@ -31,12 +34,12 @@ impl UnexpectedExit {
         &self,
         time: Instant,
         is_late: bool,
-        decide: impl FnOnce(End<'_>) -> T,
+        decide: impl FnOnce(ExitFacts<'_>) -> T,
     ) -> T {
-        decide(End {
+        decide(ExitFacts {
             ending: &self.ending,
             peer: self.peer,
-            is_late,
+            follows_scope_end: is_late,
             follows_teardown: false,
             observed: &self.observations.until(time),
         })
@@ -44,30 +47,30 @@ impl UnexpectedExit {
 
     /// The verdict at `time`, if the peer were linked and no policy were set. It shows what the
     /// test knew by then.
-    pub(crate) fn plain_verdict(&self, time: Instant) -> Judgement {
-        let peer = Traits {
-            bond: Bond::Linked,
+    pub(crate) fn default_verdict_at(&self, time: Instant) -> IncidentJudgement {
+        let peer = PeerVerdictOptions {
+            linkage: ScopeLinkage::Linked,
             crashes: None,
             ..self.peer
         };
         self.with_facts(time, false, |end| {
             verdict::judge(
-                Facts::End(End { peer, ..end }),
-                Context::Test,
-                Policy::default(),
+                IncidentFacts::Exit(ExitFacts { peer, ..end }),
+                VerdictContext::Test,
+                IncidentPolicy::default(),
             )
         })
     }
 
     /// Whether this is a crash of which the test knows nothing.
-    pub fn is_unknown_crash(&self) -> bool {
-        self.plain_verdict(Instant::now()) == Judgement::Fails(None)
+    pub fn is_unobserved_crash(&self) -> bool {
+        self.default_verdict_at(Instant::now()) == IncidentJudgement::Fails(None)
     }
 
     /// Whether this is the exit of a tool that has simply finished, or whose output the test reads.
-    pub(crate) fn is_result(&self) -> bool {
+    pub(crate) fn is_tool_result(&self) -> bool {
         self.peer.is_tool && !self.is_crash()
-            || self.with_facts(Instant::now(), false, |end| end.is_result())
+            || self.with_facts(Instant::now(), false, |end| end.is_tool_result())
     }
 
     /// The source location of the fatal panic or crash.
@@ -76,7 +79,7 @@ impl UnexpectedExit {
     }
 
     pub fn is_crash(&self) -> bool {
-        self.ending.cause() != Cause::Finished
+        self.ending.cause() != ExitCause::Finished
     }
 
     /// Whether the peer's own option `crashes` says to ignore its exits.
@@ -85,7 +88,10 @@ impl UnexpectedExit {
     }
 
     pub fn was_stopping(&self) -> bool {
-        matches!(self.ending.cause(), Cause::FailedStop | Cause::UnusualStop)
+        matches!(
+            self.ending.cause(),
+            ExitCause::FailedStop | ExitCause::UnusualStop
+        )
     }
 
     /// Whether the peer was killed because its stop took too long.
@@ -96,11 +102,11 @@ impl UnexpectedExit {
                 .requests
                 .stop
                 .as_ref()
-                .is_some_and(|stop| stop.exceeded.is_some())
+                .is_some_and(|stop| stop.exceeded_limit.is_some())
     }
 
     /// Describes the exit in one line, without the node name: `went down: exit status 3`.
-    pub fn what_happened(&self) -> String {
+    pub fn describe(&self) -> String {
         let what = if self.was_stopping() {
             "did not stop gracefully"
         } else {
@@ -108,20 +114,20 @@ impl UnexpectedExit {
         };
         format!(
             "{what}: {}",
-            explained(&self.ending.exit, self.explanation.as_ref())
+            format_exit(&self.ending.exit, self.explanation.as_ref())
         )
     }
 
     /// Whether this exit can explain a test failure at `time`. It can if the peer had exited by
     /// then and the test had not noticed.
-    pub fn may_explain(&self, time: Instant) -> bool {
+    pub fn may_explain_failure_at(&self, time: Instant) -> bool {
         let is_unknown = match self.is_crash() {
-            true => self.plain_verdict(time) == Judgement::Fails(None),
+            true => self.default_verdict_at(time) == IncidentJudgement::Fails(None),
             false => self
                 .observations
                 .until(time)
                 .iter()
-                .all(|it| matches!(it, Observation::Output | Observation::Attempt)),
+                .all(|it| matches!(it, Observation::Output | Observation::EndAttempt)),
         };
         self.at <= time && is_unknown
     }
@@ -130,6 +136,6 @@ impl UnexpectedExit {
 /// Formats the exit in one line.
 impl fmt::Display for UnexpectedExit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "`{}` {}", self.node, self.what_happened())
+        write!(f, "`{}` {}", self.node, self.describe())
     }
 }

@@ -6,31 +6,31 @@
 //!
 //! The facts are how the process ended, the test's requests and observations, how the peer is
 //! linked, and the policy. The nemesis and an exploration use the same function, each with its own
-//! `Context`.
+//! `VerdictContext`.
 
 use std::sync::Arc;
 
 use peer_base::diag::reason::Reason;
 
-use super::ending::{Cause, Ending};
-use super::lost_error::{LostKind, Receipt};
+use super::ending::{ExitCause, ProcessEnding};
+use super::lost_error::{ErrorReceipt, LostErrorKind};
 use super::observation::Observation;
-use super::warning::{Policy, Warning};
+use super::warning::{IncidentPolicy, Warning};
 use crate::options::Crashes;
 
 /// All facts about one incident.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Facts<'a> {
-    End(End<'a>),
+pub(crate) enum IncidentFacts<'a> {
+    Exit(ExitFacts<'a>),
     /// A process printed the report of a panic, an exception or a crash.
-    Printed(Printed),
+    Printed(PrintedCrashFacts),
     /// A descendant of a peer crashed. `crashes` is the peer's own option.
-    Child {
+    ChildCrash {
         crashes: Option<Crashes>,
     },
     /// A peer that a node had started crashed, and that node did not notice. `crashes` is the
     /// option of that node.
-    Inner {
+    NestedCrash {
         crashes: Option<Crashes>,
         exit: &'a Reason,
         is_late: bool,
@@ -38,23 +38,23 @@ pub(crate) enum Facts<'a> {
     },
     /// An error that may not have reached the test. `crashes` is the peer's own option.
     Lost {
-        kind: LostKind,
-        receipt: Receipt,
+        kind: LostErrorKind,
+        receipt: ErrorReceipt,
         crashes: Option<Crashes>,
         /// Whether the end of the scope had failed a wait of this node at a barrier.
         follows_broken_barrier: bool,
     },
     /// Any other incident, which is a warning.
-    Other(Concern),
+    Other(WarningReason),
 }
 
 /// The facts about the end of a process.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct End<'a> {
-    pub(crate) ending: &'a Ending,
-    pub(crate) peer: Traits,
+pub(crate) struct ExitFacts<'a> {
+    pub(crate) ending: &'a ProcessEnding,
+    pub(crate) peer: PeerVerdictOptions,
     /// Whether the process began to exit after its scope had started to end.
-    pub(crate) is_late: bool,
+    pub(crate) follows_scope_end: bool,
     /// Whether the process began to exit after a guard had ended another server, as the test
     /// returned.
     pub(crate) follows_teardown: bool,
@@ -64,8 +64,8 @@ pub(crate) struct End<'a> {
 
 /// What the options and the phase of a peer contribute to the verdict on its end.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Traits {
-    pub(crate) bond: Bond,
+pub(crate) struct PeerVerdictOptions {
+    pub(crate) linkage: ScopeLinkage,
     /// Whether the peer is a tool, which means that it has the option `program` but not `ready`.
     /// The exit status of a tool is a result for the test to read.
     pub(crate) is_tool: bool,
@@ -75,19 +75,19 @@ pub(crate) struct Traits {
 
 /// How the end of a peer reaches its scope.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Bond {
+pub(crate) enum ScopeLinkage {
     /// The peer was in its first boot, so its start returns an error.
     Starting,
     Unlinked,
     /// Linked, but with a value of OTP's option `peer_down` that lets the scope go on.
-    Loose,
+    Tolerant,
     Linked,
     /// Linked with `PeerDown::Crash`: the end of the peer takes its scope down at once.
     Fatal,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Printed {
+pub(crate) struct PrintedCrashFacts {
     pub(crate) kind: Warning,
     /// Whether the test received this panic as the error of a call.
     pub(crate) is_received: bool,
@@ -105,7 +105,7 @@ pub(crate) struct Printed {
 
 /// What was running when the incident happened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Context {
+pub enum VerdictContext {
     Test,
     /// A test that has skipped, or a run that has failed. Its checks may have been cut short.
     Unfinished,
@@ -116,18 +116,18 @@ pub enum Context {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Judgement {
+pub enum IncidentJudgement {
     /// The test has requested, read or allowed the incident.
-    Asked,
-    Warns(Concern),
+    Expected,
+    Warns(WarningReason),
     /// The incident fails the test. If it does so only because the policy forbids a warning, this
     /// holds that warning.
-    Fails(Option<Concern>),
+    Fails(Option<WarningReason>),
 }
 
 /// Why an incident is a warning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Concern {
+pub enum WarningReason {
     UnreadExit,
     UnusualStop,
     /// All peers stop at the end of a scope, so one may fail just because another one has gone.
@@ -148,7 +148,7 @@ pub enum Concern {
     Other(Warning),
 }
 
-impl Concern {
+impl WarningReason {
     pub(crate) fn kind(self) -> Warning {
         match self {
             Self::UnreadExit => Warning::Exit,
@@ -166,234 +166,274 @@ impl Concern {
 
 /// A test that could use a peer which it does not own, at the time of an incident.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Sharer {
+pub(crate) struct SharingTest {
     /// It may be empty if the policy is the default.
     pub(crate) test: Arc<str>,
-    pub(crate) policy: Policy,
+    pub(crate) policy: IncidentPolicy,
 }
 
 /// The user that has decided the verdict on an incident of a shared peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum DecidedBy {
+pub(crate) enum DecidingTest {
     Strict(Arc<str>),
     /// This test expects the warning, but other users do not.
     Excusing(Arc<str>),
 }
 
 /// Whether the end of a process must be recorded and judged.
-pub(crate) fn is_incident(ending: &Ending) -> bool {
-    ending.cause() != Cause::Requested
+pub(crate) fn is_incident(ending: &ProcessEnding) -> bool {
+    ending.cause() != ExitCause::Requested
 }
 
 /// Combines the verdicts of all `users` on one incident. Nothing shows which of them has caused it,
 /// so it is silent only if the `owner` or every user expects it.
-pub(crate) fn of_users(
-    judge: impl Fn(Policy) -> Judgement,
-    owner: Policy,
-    users: &[Sharer],
-) -> (Judgement, Option<DecidedBy>) {
+pub(crate) fn judge_for_sharing_tests(
+    judge: impl Fn(IncidentPolicy) -> IncidentJudgement,
+    owner: IncidentPolicy,
+    users: &[SharingTest],
+) -> (IncidentJudgement, Option<DecidingTest>) {
     let verdicts: Vec<_> = users
         .iter()
-        .map(|user| (judge(owner.and(user.policy)), user))
+        .map(|user| (judge(owner.merge(user.policy)), user))
         .collect();
     let excusing = verdicts
         .iter()
-        .find(|(verdict, _)| *verdict == Judgement::Asked);
+        .find(|(verdict, _)| *verdict == IncidentJudgement::Expected);
     let failing = verdicts
         .iter()
-        .find(|(verdict, _)| matches!(verdict, Judgement::Fails(_)));
+        .find(|(verdict, _)| matches!(verdict, IncidentJudgement::Fails(_)));
     let worst = failing.or_else(|| {
         verdicts
             .iter()
-            .find(|(verdict, _)| *verdict != Judgement::Asked)
+            .find(|(verdict, _)| *verdict != IncidentJudgement::Expected)
     });
     match (worst, excusing) {
         (None, None) => (judge(owner), None),
-        (None, Some(_)) => (Judgement::Asked, None),
+        (None, Some(_)) => (IncidentJudgement::Expected, None),
         (
-            Some((Judgement::Warns(concern) | Judgement::Fails(Some(concern)), _)),
+            Some((IncidentJudgement::Warns(concern) | IncidentJudgement::Fails(Some(concern)), _)),
             Some((_, user)),
         ) => (
-            Judgement::Warns(*concern),
-            Some(DecidedBy::Excusing(Arc::clone(&user.test))),
+            IncidentJudgement::Warns(*concern),
+            Some(DecidingTest::Excusing(Arc::clone(&user.test))),
         ),
-        (Some((verdict @ Judgement::Fails(Some(_)), user)), None) if user.policy.is_strict => {
-            (*verdict, Some(DecidedBy::Strict(Arc::clone(&user.test))))
+        (Some((verdict @ IncidentJudgement::Fails(Some(_)), user)), None)
+            if user.policy.is_strict =>
+        {
+            (*verdict, Some(DecidingTest::Strict(Arc::clone(&user.test))))
         }
         (Some((verdict, _)), _) => (*verdict, None),
     }
 }
 
-pub(crate) fn judge(facts: Facts<'_>, context: Context, policy: Policy) -> Judgement {
+pub(crate) fn judge(
+    facts: IncidentFacts<'_>,
+    context: VerdictContext,
+    policy: IncidentPolicy,
+) -> IncidentJudgement {
     let verdict = match facts {
-        Facts::End(end) => {
+        IncidentFacts::Exit(end) => {
             // A teardown is guessed from symbols and pauses, on which no strict verdict may depend.
-            let end = End {
+            let end = ExitFacts {
                 follows_teardown: end.follows_teardown && !policy.is_strict,
                 ..end
             };
-            of_end(end, context, end.peer.crashes.unwrap_or(policy.crashes))
+            judge_exit(end, context, end.peer.crashes.unwrap_or(policy.crashes))
         }
         // The node may be about to read the crash, so only the end of the test decides.
-        Facts::Inner { .. } if context == Context::Nemesis => Judgement::Asked,
-        Facts::Inner {
+        IncidentFacts::NestedCrash { .. } if context == VerdictContext::Nemesis => {
+            IncidentJudgement::Expected
+        }
+        IncidentFacts::NestedCrash {
             crashes,
             exit,
             is_late,
             follows_teardown,
         } => match crashes.unwrap_or(policy.crashes) {
-            Crashes::Fail if is_late && !exit.is_trap() => Judgement::Warns(Concern::InFinalStop),
+            Crashes::Fail if is_late && !exit.is_trap() => {
+                IncidentJudgement::Warns(WarningReason::InFinalStop)
+            }
             Crashes::Fail
                 if follows_teardown && !policy.is_strict && !exit.shows_crash_signal() =>
             {
-                Judgement::Warns(Concern::InTeardown)
+                IncidentJudgement::Warns(WarningReason::InTeardown)
             }
             Crashes::Fail => FAILS,
-            Crashes::Report => Judgement::Warns(Concern::Tolerated),
-            Crashes::Ignore => Judgement::Asked,
+            Crashes::Report => IncidentJudgement::Warns(WarningReason::Tolerated),
+            Crashes::Ignore => IncidentJudgement::Expected,
         },
-        Facts::Printed(printed) => {
-            of_printed(printed, context, printed.crashes.unwrap_or(policy.crashes))
+        IncidentFacts::Printed(printed) => {
+            judge_printed_crash(printed, context, printed.crashes.unwrap_or(policy.crashes))
         }
-        Facts::Child { crashes } if crashes.unwrap_or(policy.crashes) == Crashes::Ignore => {
-            Judgement::Asked
+        IncidentFacts::ChildCrash { crashes }
+            if crashes.unwrap_or(policy.crashes) == Crashes::Ignore =>
+        {
+            IncidentJudgement::Expected
         }
-        Facts::Child { .. } => Judgement::Warns(Concern::Other(Warning::Child)),
-        Facts::Lost {
+        IncidentFacts::ChildCrash { .. } => {
+            IncidentJudgement::Warns(WarningReason::Other(Warning::Child))
+        }
+        IncidentFacts::Lost {
             kind,
-            receipt: Receipt::Lost,
+            receipt: ErrorReceipt::Lost,
             crashes,
             follows_broken_barrier: false,
-        } => of_lost(kind, crashes.unwrap_or(policy.crashes)),
-        Facts::Lost { .. } => Judgement::Asked,
-        Facts::Other(concern) => Judgement::Warns(concern),
+        } => judge_lost_error(kind, crashes.unwrap_or(policy.crashes)),
+        IncidentFacts::Lost { .. } => IncidentJudgement::Expected,
+        IncidentFacts::Other(concern) => IncidentJudgement::Warns(concern),
     };
-    let Judgement::Warns(concern) = verdict else {
+    let IncidentJudgement::Warns(concern) = verdict else {
         return verdict;
     };
     match concern.kind() {
-        Warning::Leak if policy.forbids_leaks => Judgement::Fails(Some(concern)),
-        kind if policy.allows(kind) || context == Context::Unfinished && kind.is_about_pass() => {
-            Judgement::Asked
+        Warning::Leak if policy.forbids_leaks => IncidentJudgement::Fails(Some(concern)),
+        kind if policy.allows(kind)
+            || context == VerdictContext::Unfinished && kind.is_about_pass() =>
+        {
+            IncidentJudgement::Expected
         }
-        _ if policy.is_strict && concern != Concern::AfterBrokenBarrier => {
-            Judgement::Fails(Some(concern))
+        _ if policy.is_strict && concern != WarningReason::AfterBrokenBarrier => {
+            IncidentJudgement::Fails(Some(concern))
         }
         _ => verdict,
     }
 }
 
-const FAILS: Judgement = Judgement::Fails(None);
+const FAILS: IncidentJudgement = IncidentJudgement::Fails(None);
 
 /// The first matching rule wins.
-fn of_end(end: End<'_>, context: Context, crashes: Crashes) -> Judgement {
-    let (cause, unread) = (end.ending.cause(), end.if_unread());
+fn judge_exit(end: ExitFacts<'_>, context: VerdictContext, crashes: Crashes) -> IncidentJudgement {
+    let (cause, unread) = (end.ending.cause(), end.verdict_if_unread());
     match (end.reading(), unread) {
-        _ if context == Context::Nemesis && cause == Cause::Crash => FAILS,
+        _ if context == VerdictContext::Nemesis && cause == ExitCause::Crash => FAILS,
         _ if end.takes_scope_down() => FAILS,
         // A check may read an exit status and judge it itself, as for a repair tool. Nothing
         // excuses death by a signal.
-        (Some(_), FAILS) if context == Context::Recovery && end.ending.exit.is_own_status() => {
-            Judgement::Asked
+        (Some(_), FAILS)
+            if context == VerdictContext::Recovery && end.ending.exit.is_own_status() =>
+        {
+            IncidentJudgement::Expected
         }
-        (_, FAILS) if context == Context::Recovery => FAILS,
-        (Some(Reading::Expected), _) => Judgement::Asked,
-        _ if crashes == Crashes::Ignore => Judgement::Asked,
-        (Some(Reading::AfterOwnAttempt), _) => Judgement::Warns(Concern::NotAsRequested),
-        (_, FAILS) if cause == Cause::Crash && end.has(Observation::Error) => {
-            Judgement::Warns(Concern::SeenOnlyAsError)
+        (_, FAILS) if context == VerdictContext::Recovery => FAILS,
+        (Some(ExitReading::Expected), _) => IncidentJudgement::Expected,
+        _ if crashes == Crashes::Ignore => IncidentJudgement::Expected,
+        (Some(ExitReading::AfterOwnAttempt), _) => {
+            IncidentJudgement::Warns(WarningReason::NotAsRequested)
         }
-        (_, FAILS) if crashes == Crashes::Report => Judgement::Warns(Concern::Tolerated),
-        (_, FAILS) if end.peer.bond == Bond::Loose && end.peer.crashes.is_none() => {
-            Judgement::Warns(Concern::Tolerated)
+        (_, FAILS) if cause == ExitCause::Crash && end.has_observed(Observation::Error) => {
+            IncidentJudgement::Warns(WarningReason::SeenOnlyAsError)
+        }
+        (_, FAILS) if crashes == Crashes::Report => {
+            IncidentJudgement::Warns(WarningReason::Tolerated)
+        }
+        (_, FAILS) if end.peer.linkage == ScopeLinkage::Tolerant && end.peer.crashes.is_none() => {
+            IncidentJudgement::Warns(WarningReason::Tolerated)
         }
         (None, unread) => unread,
     }
 }
 
-fn of_printed(printed: Printed, context: Context, crashes: Crashes) -> Judgement {
+fn judge_printed_crash(
+    printed: PrintedCrashFacts,
+    context: VerdictContext,
+    crashes: Crashes,
+) -> IncidentJudgement {
     match printed.kind {
         // No test expects a memory error by expecting an exit.
-        Warning::Sanitizer => Judgement::Warns(Concern::Other(Warning::Sanitizer)),
+        Warning::Sanitizer => IncidentJudgement::Warns(WarningReason::Other(Warning::Sanitizer)),
         // The test itself has caused this panic, by ending without arriving at the barrier.
-        _ if printed.is_rust_panic && printed.follows_broken_barrier => Judgement::Asked,
-        _ if context == Context::Recovery && printed.is_rust_panic => FAILS,
+        _ if printed.is_rust_panic && printed.follows_broken_barrier => IncidentJudgement::Expected,
+        _ if context == VerdictContext::Recovery && printed.is_rust_panic => FAILS,
         _ if printed.is_received || printed.is_fatal || crashes == Crashes::Ignore => {
-            Judgement::Asked
+            IncidentJudgement::Expected
         }
         _ if printed.is_rust_panic && printed.may_follow_broken_barrier => {
-            Judgement::Warns(Concern::AfterBrokenBarrier)
+            IncidentJudgement::Warns(WarningReason::AfterBrokenBarrier)
         }
-        kind => Judgement::Warns(Concern::Other(kind)),
+        kind => IncidentJudgement::Warns(WarningReason::Other(kind)),
     }
 }
 
-fn of_lost(kind: LostKind, crashes: Crashes) -> Judgement {
+fn judge_lost_error(kind: LostErrorKind, crashes: Crashes) -> IncidentJudgement {
     match kind {
-        LostKind::Panic | LostKind::ListedPanic | LostKind::NodeDown
+        LostErrorKind::Panic | LostErrorKind::ListedPanic | LostErrorKind::NodeDown
             if crashes == Crashes::Ignore =>
         {
-            Judgement::Asked
+            IncidentJudgement::Expected
         }
-        LostKind::Panic | LostKind::ListedPanic => Judgement::Warns(Concern::Other(Warning::Panic)),
-        LostKind::Error | LostKind::NodeDown => Judgement::Warns(Concern::Other(Warning::Lost)),
+        LostErrorKind::Panic | LostErrorKind::ListedPanic => {
+            IncidentJudgement::Warns(WarningReason::Other(Warning::Panic))
+        }
+        LostErrorKind::Error | LostErrorKind::NodeDown => {
+            IncidentJudgement::Warns(WarningReason::Other(Warning::Lost))
+        }
     }
 }
 
 /// How the test has read the end of a process.
 #[derive(Clone, Copy)]
-enum Reading {
+enum ExitReading {
     Expected,
     /// The test had tried to end the process, so it expected the effect of that attempt, and not a
     /// crash.
     AfterOwnAttempt,
 }
 
-impl End<'_> {
+impl ExitFacts<'_> {
     /// The verdict if the test has not read the end, and has set no policy. The first matching rule
     /// wins.
-    fn if_unread(&self) -> Judgement {
+    fn verdict_if_unread(&self) -> IncidentJudgement {
         let (
-            Ending {
+            ProcessEnding {
                 exit, is_announced, ..
             },
-            Traits { bond, is_tool, .. },
+            PeerVerdictOptions {
+                linkage: bond,
+                is_tool,
+                ..
+            },
         ) = (self.ending, self.peer);
         match self.ending.cause() {
-            Cause::Requested => Judgement::Asked,
-            Cause::Finished if is_tool || self.is_late || self.follows_teardown => Judgement::Asked,
+            ExitCause::Requested => IncidentJudgement::Expected,
+            ExitCause::Finished if is_tool || self.follows_scope_end || self.follows_teardown => {
+                IncidentJudgement::Expected
+            }
             // The error of the start has told the test. A test may expect that error, but hardly a
             // crash behind it.
-            _ if bond == Bond::Starting => {
+            _ if bond == ScopeLinkage::Starting => {
                 match *is_announced
                     || matches!(exit, Reason::Killed(_))
                     || exit.shows_crash_signal()
                 {
-                    true => Judgement::Warns(Concern::InFirstBoot),
-                    false => Judgement::Asked,
+                    true => IncidentJudgement::Warns(WarningReason::InFirstBoot),
+                    false => IncidentJudgement::Expected,
                 }
             }
-            Cause::Finished => Judgement::Warns(Concern::UnreadExit),
-            Cause::UnusualStop => Judgement::Warns(Concern::UnusualStop),
-            _ if self.may_follow_final_stop() => Judgement::Warns(Concern::InFinalStop),
-            _ if self.follows_teardown && !exit.shows_crash_signal() => {
-                Judgement::Warns(Concern::InTeardown)
+            ExitCause::Finished => IncidentJudgement::Warns(WarningReason::UnreadExit),
+            ExitCause::UnusualStop => IncidentJudgement::Warns(WarningReason::UnusualStop),
+            _ if self.may_follow_final_stop() => {
+                IncidentJudgement::Warns(WarningReason::InFinalStop)
             }
-            _ if self.is_result() => Judgement::Warns(Concern::UnreadExit),
-            _ if bond == Bond::Unlinked => Judgement::Warns(Concern::Unlinked),
-            Cause::Crash | Cause::FailedStop => FAILS,
+            _ if self.follows_teardown && !exit.shows_crash_signal() => {
+                IncidentJudgement::Warns(WarningReason::InTeardown)
+            }
+            _ if self.is_tool_result() => IncidentJudgement::Warns(WarningReason::UnreadExit),
+            _ if bond == ScopeLinkage::Unlinked => {
+                IncidentJudgement::Warns(WarningReason::Unlinked)
+            }
+            ExitCause::Crash | ExitCause::FailedStop => FAILS,
         }
     }
 
-    fn reading(&self) -> Option<Reading> {
+    fn reading(&self) -> Option<ExitReading> {
         let (cause, attempt) = (
             self.ending.cause(),
             self.observed
                 .iter()
-                .position(|it| *it == Observation::Attempt),
+                .position(|it| *it == Observation::EndAttempt),
         );
         // After a stop, the reason says only that the peer was stopped.
-        let shows_exit = matches!(cause, Cause::Crash | Cause::Finished);
+        let shows_exit = matches!(cause, ExitCause::Crash | ExitCause::Finished);
         let mut readings =
             self.observed
                 .iter()
@@ -401,7 +441,7 @@ impl End<'_> {
                 .filter(|(_, observation)| match observation {
                     Observation::ExitStatus => true,
                     Observation::Reason | Observation::State => shows_exit,
-                    Observation::Output | Observation::Error | Observation::Attempt => false,
+                    Observation::Output | Observation::Error | Observation::EndAttempt => false,
                 });
         // Code that restarts whatever is down also reads the state first, and expects no crash
         // signal.
@@ -414,14 +454,14 @@ impl End<'_> {
             attempt => attempt.is_none_or(|attempt| at < attempt),
         };
         readings.clone().next()?;
-        Some(if cause != Cause::Crash || readings.any(is_expected) {
-            Reading::Expected
+        Some(if cause != ExitCause::Crash || readings.any(is_expected) {
+            ExitReading::Expected
         } else {
-            Reading::AfterOwnAttempt
+            ExitReading::AfterOwnAttempt
         })
     }
 
-    fn has(&self, observation: Observation) -> bool {
+    fn has_observed(&self, observation: Observation) -> bool {
         self.observed.contains(&observation)
     }
 
@@ -432,23 +472,26 @@ impl End<'_> {
             .requests
             .stop
             .as_ref()
-            .is_some_and(|stop| stop.why == Reason::ScopeEnded);
-        (self.is_late || is_in_final_stop)
+            .is_some_and(|stop| stop.reason == Reason::ScopeEnded);
+        (self.follows_scope_end || is_in_final_stop)
             && !self.ending.exit.is_trap()
             && !self.ending.is_announced
     }
 
     /// Whether this is the exit status of a tool whose output the test reads.
-    pub(crate) fn is_result(&self) -> bool {
-        let Ending {
+    pub(crate) fn is_tool_result(&self) -> bool {
+        let ProcessEnding {
             exit, is_announced, ..
         } = self.ending;
-        self.peer.is_tool && self.has(Observation::Output) && exit.is_own_status() && !is_announced
+        self.peer.is_tool
+            && self.has_observed(Observation::Output)
+            && exit.is_own_status()
+            && !is_announced
     }
 
     pub(crate) fn takes_scope_down(&self) -> bool {
-        let is_unasked = matches!(self.ending.cause(), Cause::Crash | Cause::Finished);
-        self.peer.bond == Bond::Fatal && is_unasked && !self.may_follow_final_stop()
+        let is_unasked = matches!(self.ending.cause(), ExitCause::Crash | ExitCause::Finished);
+        self.peer.linkage == ScopeLinkage::Fatal && is_unasked && !self.may_follow_final_stop()
     }
 }
 

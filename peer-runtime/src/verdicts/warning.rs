@@ -5,9 +5,9 @@ use std::fmt;
 use peer_base::util::setting;
 use serde::{Deserialize, Serialize};
 
-use super::caveat::Doubt;
+use super::pending_warning::WarningMessage;
 use crate::options::Crashes;
-use crate::output::crashes::Kind;
+use crate::output::crashes::PrintedCrashKind;
 
 /// A kind of warning: a line such as `warning (panic): ..` that a passing test prints. In strict
 /// mode, a warning fails its test.
@@ -128,32 +128,32 @@ pub enum Warning {
 }
 
 impl Warning {
-    pub(crate) fn of_report(kind: Kind) -> Self {
+    pub(crate) fn for_crash_report(kind: PrintedCrashKind) -> Self {
         match kind {
-            Kind::Panic | Kind::Exception => Self::Panic,
-            Kind::Sanitizer => Self::Sanitizer,
+            PrintedCrashKind::Panic | PrintedCrashKind::Exception => Self::Panic,
+            PrintedCrashKind::Sanitizer => Self::Sanitizer,
             // The peer has survived the abort, so one of its children has printed the message.
-            Kind::Abort | Kind::Child => Self::Child,
+            PrintedCrashKind::Abort | PrintedCrashKind::Child => Self::Child,
         }
     }
 
     #[doc(hidden)]
-    pub fn of_doubt(doubt: &Doubt) -> Self {
-        use Doubt::*;
+    pub fn for_message(doubt: &WarningMessage) -> Self {
+        use WarningMessage::*;
         match doubt {
-            LeftLate { .. } => Self::Exit,
+            LateExit { .. } => Self::Exit,
             Killed { .. } => Self::Stop,
             NotInspected { .. } => Self::Inspection,
             UnclearAnswer { .. } => Self::Answer,
             UncheckedHistory { .. }
             | InHistory(_)
             | SilentClient { .. }
-            | Trickle { .. }
+            | PoorRecovery { .. }
             | NotRestarted(_) => Self::History,
             FaultNotRun(_)
             | FaultIdle(_)
             | TriggerNotFired(_)
-            | LaneAlone(_)
+            | LaneNeverOverlapped(_)
             | OverlapMissed { .. } => Self::Fault,
             RoleNotFound(_) | PowerLossLeftOut(_) | NoTraffic(_) | Overload { .. } => Self::Fault,
             NoSync { .. } | NoWrite(_) | NoFile(_) | NoTear(_) | NothingSynced => Self::Fault,
@@ -206,7 +206,7 @@ impl fmt::Display for Warning {
 
 /// What a test or a group has decided about its incidents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Policy {
+pub struct IncidentPolicy {
     /// Applies to the peers that have no option `crashes` of their own.
     #[serde(with = "CrashesOnWire")]
     pub crashes: Crashes,
@@ -226,7 +226,7 @@ enum CrashesOnWire {
     Ignore,
 }
 
-impl Default for Policy {
+impl Default for IncidentPolicy {
     fn default() -> Self {
         Self {
             crashes: Crashes::Fail,
@@ -237,8 +237,8 @@ impl Default for Policy {
     }
 }
 
-impl Policy {
-    pub(crate) fn of_environment() -> Self {
+impl IncidentPolicy {
+    pub(crate) fn from_environment() -> Self {
         Self {
             is_strict: setting::is_on("PEER_STRICT"),
             ..Self::default()
@@ -271,7 +271,7 @@ impl Policy {
     }
 
     /// Combines two policies. What either one has set applies.
-    pub fn and(self, other: Self) -> Self {
+    pub fn merge(self, other: Self) -> Self {
         Self {
             crashes: if other.crashes == Crashes::Fail {
                 self.crashes

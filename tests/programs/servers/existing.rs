@@ -185,7 +185,7 @@ async fn no_password_of_a_server_reaches_a_bundle() -> peer::Result {
         let bytes = std::fs::read(&file)?;
         for password in ["QzXj", &own] {
             assert_eq!(
-                peer_base::os::find(&bytes, password.as_bytes()),
+                peer_base::os::find_bytes(&bytes, password.as_bytes()),
                 None,
                 "{}",
                 file.display()

@@ -15,7 +15,7 @@ pub fn parse(backtrace: &str, root: &str) -> Vec<StackFrame> {
         match (line.strip_prefix("at "), frames.last_mut()) {
             (Some(location), Some(frame)) => {
                 if let Some(location) = Location::parse(location.trim_start_matches("./")) {
-                    *frame = StackFrame::at(frame.function.clone(), location, root);
+                    *frame = StackFrame::with_location(frame.function.clone(), location, root);
                 }
             }
             _ => {
@@ -23,7 +23,7 @@ pub fn parse(backtrace: &str, root: &str) -> Vec<StackFrame> {
                     .split_once(": ")
                     .map_or(line, |(_, function)| function)
                     .to_owned();
-                frames.push(StackFrame::of_library(function));
+                frames.push(StackFrame::in_library(function));
             }
         }
     }
@@ -32,7 +32,7 @@ pub fn parse(backtrace: &str, root: &str) -> Vec<StackFrame> {
 
 /// The source location of the innermost user frame in a printed backtrace, ignoring the frames of
 /// any panic hook.
-pub fn users_location(backtrace: &str, root: &str) -> Option<Location> {
+pub fn user_location(backtrace: &str, root: &str) -> Option<Location> {
     let frames = parse(backtrace, root);
     let hook = frames
         .iter()
@@ -41,14 +41,14 @@ pub fn users_location(backtrace: &str, root: &str) -> Option<Location> {
     frames
         .into_iter()
         .skip(hook)
-        .find(StackFrame::is_of_user)?
+        .find(StackFrame::is_user_code)?
         .location
 }
 
 /// Returns the complete backtrace if `whole` is set. Otherwise returns only the code that panicked:
 /// it omits the frames that handle the panic, and the outer frames through which this library or a
 /// runtime called that code.
-pub fn text(backtrace: &str, whole: bool) -> String {
+pub fn format_for_report(backtrace: &str, whole: bool) -> String {
     let mut frames: Vec<Vec<&str>> = Vec::new();
     for line in backtrace.lines() {
         let starts = line
@@ -79,7 +79,7 @@ pub fn text(backtrace: &str, whole: bool) -> String {
     if whole {
         return backtrace.trim_end().to_owned();
     }
-    let ends = [libtest::BEGIN_BACKTRACE, tokio::TASK];
+    let ends = [libtest::BEGIN_BACKTRACE, tokio::TASK_MODULE];
     let after = &frames[last + 1..];
     // Skip the leading library frames, such as those of a panic in `unwrap`.
     let first = after
@@ -99,7 +99,7 @@ fn is_library(frame: &str) -> bool {
         .split_once(": ")
         .map_or(frame, |(_, name)| name)
         .trim_start_matches('<');
-    ["core::", "std::", "alloc::", tokio::ROOT]
+    ["core::", "std::", "alloc::", tokio::PATH_PREFIX]
         .iter()
         .any(|library| name.starts_with(library))
 }
@@ -115,10 +115,10 @@ mod tests {
                          3: suite::divide\n             at ./suite.rs:3:4\n   4: <unknown>\n   \
                          5: peer_runtime::node::call\n   6: std::panicking::catch_unwind\n";
         assert_eq!(
-            text(backtrace, false),
+            format_for_report(backtrace, false),
             "   3: suite::divide\n             at ./suite.rs:3:4"
         );
-        assert_eq!(text(backtrace, true), backtrace.trim_end());
+        assert_eq!(format_for_report(backtrace, true), backtrace.trim_end());
     }
 
     #[test]
@@ -129,7 +129,7 @@ mod tests {
                          5: core::iter::map\n   6: tokio::runtime::task::core::poll\n   \
                          7: std::thread::spawn\n";
         assert_eq!(
-            text(backtrace, false),
+            format_for_report(backtrace, false),
             "   4: kv::apply\n   5: core::iter::map"
         );
     }
@@ -139,7 +139,10 @@ mod tests {
         let stripped = "   0: <unknown>\n   1: <unknown>\n   2: start_thread\n             \
                         at ./nptl/pthread_create.c:442:8\n   3: __clone3\n";
         assert_eq!(
-            [text(stripped, false), text(stripped, true)],
+            [
+                format_for_report(stripped, false),
+                format_for_report(stripped, true)
+            ],
             [NO_SYMBOLS; 2]
         );
     }

@@ -15,16 +15,16 @@ pub struct CrashReport {
     pub details: String,
     pub is_overflow: bool,
     /// The source location that `place` mentions. An older relay does not send this field.
-    #[serde(deserialize_with = "unless_absent")]
+    #[serde(deserialize_with = "default_if_absent")]
     pub location: Option<Location>,
     /// The source locations of the stack in `details`. An older relay does not send this field.
-    #[serde(deserialize_with = "unless_absent")]
+    #[serde(deserialize_with = "default_if_absent")]
     pub frames: Vec<Location>,
 }
 
 impl CrashReport {
     /// The report for a crash whose stack was copied, but not symbolized in time.
-    pub fn overdue() -> Self {
+    pub fn symbolization_timed_out() -> Self {
         let place = "at an unknown line (reading the debug information took too long)".to_owned();
         Self {
             place: Some(place),
@@ -34,7 +34,7 @@ impl CrashReport {
 }
 
 #[expect(clippy::unnecessary_wraps, reason = "serde requires this signature")]
-fn unless_absent<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
+fn default_if_absent<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
     deserializer: D,
 ) -> Result<T, D::Error> {
     Ok(T::deserialize(deserializer).unwrap_or_default())

@@ -7,31 +7,31 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::diag::node_id::NodeId;
-use crate::diag::trace::Trace;
+use crate::diag::trace::UserTrace;
 
 /// All evidence of a hang that was found in the threads, tasks and connections of the nodes.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Hang {
+pub struct HangEvidence {
     /// The nodes that a signal has stopped.
     pub stopped: Vec<NodeId>,
     /// The wait cycles, which are possible deadlocks.
-    pub cycles: Vec<Cycle>,
+    pub cycles: Vec<WaitCycle>,
     /// Wait chains whose first thread or task is spinning, or is blocking its async runtime.
-    pub stalls: Vec<Chain>,
+    pub stalls: Vec<WaitChain>,
     /// The unanswered requests, with the most likely cause of the failure first.
-    pub requests: Vec<Request>,
+    pub requests: Vec<UnansweredRequest>,
     /// The remote calls that have not returned. Each entry has the path of the called function and
     /// its wait chain.
-    pub calls: Vec<(String, Chain)>,
+    pub calls: Vec<(String, WaitChain)>,
     /// Wait chains whose first thread or task is in a suspicious wait. In a healthy server, such a
     /// wait is normally brief.
-    pub suspects: Vec<Chain>,
+    pub suspects: Vec<WaitChain>,
     /// The kinds of thread or task that seem to be missing on a node, because the other nodes have
     /// more of them.
-    pub missing: Vec<Missing>,
+    pub missing: Vec<MissingParties>,
 }
 
-impl Hang {
+impl HangEvidence {
     /// Appends the evidence about other nodes.
     pub fn extend(&mut self, other: Self) {
         self.stopped.extend(other.stopped);
@@ -46,14 +46,14 @@ impl Hang {
 
 /// A wait cycle: threads and tasks that each wait for the next.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Cycle {
+pub struct WaitCycle {
     /// The threads and tasks in the cycle.
-    pub members: Vec<Party>,
+    pub members: Vec<WaitParty>,
     /// Other threads and tasks that wait for a lock in the cycle. They matter because a writer
     /// queued on an `RwLock` blocks the lock's readers.
-    pub waiters: Vec<Party>,
+    pub waiters: Vec<WaitParty>,
     /// An event that could still end a member's wait, if there is one.
-    pub way_out: Option<WayOut>,
+    pub way_out: Option<CycleEscape>,
     /// Whether an unanswered request or call is waiting for this cycle.
     pub holds_up_request: bool,
     /// `None` if the cycle still exists. Otherwise the cycle was found only in earlier snapshots of
@@ -64,7 +64,7 @@ pub struct Cycle {
 /// An event that could end one of the waits in a cycle. A cycle with such an event is not
 /// necessarily a deadlock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum WayOut {
+pub enum CycleEscape {
     /// The wait has a timeout.
     Timer,
     /// The wait could be ended by another `select!` branch, another task in a `JoinSet`, or a
@@ -74,7 +74,7 @@ pub enum WayOut {
 
 /// A request on a TCP connection that a node has not answered.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Request {
+pub struct UnansweredRequest {
     /// The node that has not answered.
     pub node: NodeId,
     /// The node's port.
@@ -89,7 +89,7 @@ pub struct Request {
     /// Whether the answer is known to have arrived after that time.
     pub is_answered: bool,
     /// The wait chain that holds up the answer.
-    pub chain: Chain,
+    pub chain: WaitChain,
     /// `None` if the chain still exists. Otherwise the chain was found only in earlier snapshots of
     /// the nodes' heaps, and this is the time between those snapshots and the failure.
     pub age: Option<Duration>,
@@ -97,16 +97,16 @@ pub struct Request {
 
 /// A wait chain: a sequence of threads and tasks in which each waits for the next.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Chain {
+pub struct WaitChain {
     /// The threads and tasks of the chain, called its parties. Each party waits for the next.
-    pub parties: Vec<Party>,
+    pub parties: Vec<WaitParty>,
     /// What the last party is waiting for.
-    pub end: End,
+    pub end: ChainEnd,
 }
 
 /// What the last thread or task in a chain is waiting for, as far as that is known.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum End {
+pub enum ChainEnd {
     /// Nothing more is known.
     #[default]
     Unknown,
@@ -127,17 +127,17 @@ pub enum End {
     /// its local and its remote address.
     Socket([SocketAddr; 2]),
     /// The last party waits on a connection to a child process of a node.
-    Child(Child),
+    Child(ServingChild),
     /// The last party waits for a semaphore, and no thread or task was found to hold a permit.
     NoPermit,
     /// The last party waits for a lock whose holder was not found. These threads, in no particular
     /// order, have the lock's address on their stacks.
-    AnyOf(Vec<Party>),
+    AnyOf(Vec<WaitParty>),
 }
 
 /// A child process of a node that serves a connection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Child {
+pub struct ServingChild {
     pub node: NodeId,
     /// What the title of the process says.
     pub title: String,
@@ -150,24 +150,24 @@ pub struct Child {
 
 /// A thread or a task in a chain or a cycle.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Party {
+pub struct WaitParty {
     /// The node in which the thread or task runs.
     pub node: NodeId,
     /// Whether the party is a thread. Otherwise it is an async task.
     pub is_thread: bool,
     /// Where the party is in the user's code.
-    pub trace: Trace,
+    pub trace: UserTrace,
     /// What the party was observed to do.
-    pub state: Activity,
+    pub state: PartyActivity,
     /// For a thread that spins, how long it was seen to compute without a wait.
     pub computed: Option<Duration>,
     /// How the previous party in the chain depends on this party.
-    pub link: Option<Link>,
+    pub link: Option<ChainLink>,
 }
 
 /// What a thread or task was observed to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Activity {
+pub enum PartyActivity {
     /// The party uses the processor without making progress.
     Spins,
     /// The party blocks a thread of an async runtime, so that the thread cannot run other tasks.
@@ -183,7 +183,7 @@ pub enum Activity {
 
 /// How the previous party in a chain depends on this party.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Link {
+pub enum ChainLink {
     /// This party holds the resource that the previous party waits for.
     Holds(WaitKind),
     /// This party may hold the resource: the only evidence is an address on its stack.
@@ -236,30 +236,30 @@ impl WaitKind {
 /// A kind of thread or task that seems to be missing on one node. All other nodes that run the same
 /// executable have more threads or tasks of this kind.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Missing {
+pub struct MissingParties {
     /// The node that has fewer of these threads or tasks.
     pub node: NodeId,
     /// The count on this node, and the count on each of the other nodes.
     pub counts: [usize; 2],
     /// An example of the missing thread or task, taken from another node.
-    pub example: Party,
+    pub example: WaitParty,
 }
 
-impl Party {
+impl WaitParty {
     /// Returns `thread` or `task`.
     pub fn kind(&self) -> &'static str {
         if self.is_thread { "thread" } else { "task" }
     }
 
     /// Returns whether both parties are on the same node and have the same trace.
-    pub fn is_alike(&self, other: &Self) -> bool {
+    pub fn has_same_node_and_trace(&self, other: &Self) -> bool {
         self.node == other.node && self.trace == other.trace
     }
 }
 
-impl Activity {
+impl PartyActivity {
     /// Describes the state as a verb phrase that completes "a task that ...".
-    pub fn words(self) -> &'static str {
+    pub fn verb_phrase(self) -> &'static str {
         match self {
             Self::Spins => "spins",
             Self::BlocksRuntime => "blocks its async runtime",

@@ -2,9 +2,9 @@
 //!
 //! Any release of a library may change a private name. So each module also lists public names that
 //! imply the private ones. If an executable has the public name without the private one, the report
-//! says that the library is [`Unrecognised`].
+//! says that the library is [`UnrecognisedItem`].
 //!
-//! A name with a `*` is a pattern for [`matches()`]. It stands for a public item that is defined in
+//! A name with a `*` is a pattern for [`matches_pattern()`]. It stands for a public item that is defined in
 //! a private module. A name that begins with a digit is a part of a mangled symbol.
 
 pub mod h2;
@@ -14,4 +14,6 @@ pub mod libtest;
 mod recognition;
 pub mod tokio;
 
-pub use recognition::{Containment, Loss, Outer, Unrecognised, matches};
+pub use recognition::{
+    EvidenceLoss, OuterTypes, TypeContainment, UnrecognisedItem, matches_pattern,
+};

@@ -24,7 +24,7 @@ impl NodeId {
     }
 
     /// The label, or else the name.
-    pub fn shown(&self) -> &str {
+    pub fn display_name(&self) -> &str {
         self.label.as_ref().unwrap_or(&self.name)
     }
 }
@@ -49,6 +49,6 @@ impl<'de> Deserialize<'de> for NodeId {
 /// Formats the label, or else the name, in backquotes.
 impl fmt::Display for NodeId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "`{}`", self.shown())
+        write!(f, "`{}`", self.display_name())
     }
 }

@@ -30,7 +30,7 @@ const CRATES: &[(&str, &[&str])] = &[
 ];
 
 /// Whether `rest`, a path within the crate `name`, is in a module of this library.
-fn is_own(name: &str, rest: &str) -> bool {
+fn is_own_module(name: &str, rest: &str) -> bool {
     let module = rest.split([':', '/', '.']).next().unwrap_or_default();
     CRATES
         .iter()
@@ -40,7 +40,7 @@ fn is_own(name: &str, rest: &str) -> bool {
 /// Whether a source file belongs to this library.
 pub(crate) fn is_own_file(path: &str) -> bool {
     path.rsplit_once("/src/").is_some_and(|(folder, rest)| {
-        is_own(
+        is_own_module(
             &folder
                 .rsplit('/')
                 .next()
@@ -55,7 +55,7 @@ pub(crate) fn is_own_file(path: &str) -> bool {
 /// matches the whole crate.
 pub fn starts_with(path: &str, module: &str) -> bool {
     path.split_once("::")
-        .is_some_and(|(name, rest)| is_own(name, rest) && rest.starts_with(module))
+        .is_some_and(|(name, rest)| is_own_module(name, rest) && rest.starts_with(module))
 }
 
 /// Like [`starts_with`], but at any position, such as in a generic argument or in

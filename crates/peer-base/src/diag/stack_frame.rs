@@ -8,7 +8,7 @@ use super::location::Location;
 use super::own_code;
 
 /// Crates that never count as user code, wherever their sources are.
-const LIBRARIES: [&str; 11] = [
+const LIBRARY_CRATES: [&str; 11] = [
     "std",
     "core",
     "alloc",
@@ -23,12 +23,12 @@ const LIBRARIES: [&str; 11] = [
 ];
 
 /// The folder into which cargo clones git dependencies.
-const CHECKOUTS: &str = "/git/checkouts/";
+const GIT_CHECKOUTS: &str = "/git/checkouts/";
 
 /// Path fragments that identify the standard library, tokio, and crates that cargo downloads. Only
 /// paths outside the user's workspace are checked, because the workspace may have folders with the
 /// same names.
-const FOLDERS_OUTSIDE: [&str; 7] = [
+const LIBRARY_FOLDERS: [&str; 7] = [
     "/library/std/",
     "/library/core/",
     "/library/alloc/",
@@ -50,7 +50,7 @@ pub struct StackFrame {
 
 impl StackFrame {
     /// The frame's lines in a listing of a stack.
-    pub fn listed(&self) -> String {
+    pub fn format_for_listing(&self) -> String {
         let at = self
             .location
             .as_ref()
@@ -60,9 +60,9 @@ impl StackFrame {
 
     /// Creates a frame with a source location. `root` is the directory in which the executable's
     /// `main` was compiled. It may be empty.
-    pub fn at(function: String, mut location: Location, root: &str) -> Self {
-        let is_users = is_users_file(&location.file, root);
-        if let Some(relative) = below(&location.file, root).filter(|_| is_users) {
+    pub fn with_location(function: String, mut location: Location, root: &str) -> Self {
+        let is_users = is_user_file(&location.file, root);
+        if let Some(relative) = strip_root(&location.file, root).filter(|_| is_users) {
             location.file = relative.to_owned();
         }
         Self {
@@ -74,7 +74,7 @@ impl StackFrame {
 
     /// Creates a frame for an executable without line tables. The function's crate decides whether
     /// the frame is user code.
-    pub fn named(function: String, is_dependency: impl Fn(&str) -> bool) -> Self {
+    pub fn without_location(function: String, is_dependency: impl Fn(&str) -> bool) -> Self {
         let path = function
             .trim_start_matches(['<', '&'])
             .trim_start_matches("mut ");
@@ -83,7 +83,7 @@ impl StackFrame {
             .split_once("::")
             .and_then(|(first, _)| first.rsplit([' ', '[', '(']).next());
         let is_user = name.is_some_and(|name| {
-            !LIBRARIES.contains(&name)
+            !LIBRARY_CRATES.contains(&name)
                 && !path
                     .find(name)
                     .is_some_and(|at| own_code::starts_with(&path[at..], ""))
@@ -97,7 +97,7 @@ impl StackFrame {
     }
 
     /// Creates a frame that is not user code.
-    pub fn of_library(function: String) -> Self {
+    pub fn in_library(function: String) -> Self {
         Self {
             function,
             location: None,
@@ -105,7 +105,7 @@ impl StackFrame {
         }
     }
 
-    pub fn is_of_user(&self) -> bool {
+    pub fn is_user_code(&self) -> bool {
         self.is_user
     }
 
@@ -135,13 +135,15 @@ fn is_generated(function: &str) -> bool {
 
 /// Whether `file` is user code: a Rust source file that is not downloaded, vendored or generated.
 /// The package in `root` counts as user code even if cargo downloaded it.
-pub fn is_users_file(file: &str, root: &str) -> bool {
+pub fn is_user_file(file: &str, root: &str) -> bool {
     let path = format!(
         "/{}",
-        below(file, root).unwrap_or(file).trim_start_matches('/')
+        strip_root(file, root)
+            .unwrap_or(file)
+            .trim_start_matches('/')
     );
     let is_outside =
-        below(file, root).is_none() && (file.starts_with('/') || file.starts_with("library/"));
+        strip_root(file, root).is_none() && (file.starts_with('/') || file.starts_with("library/"));
     let is_vendored = || {
         let mut folders = Path::new(file)
             .ancestors()
@@ -152,12 +154,12 @@ pub fn is_users_file(file: &str, root: &str) -> bool {
     };
     path.ends_with(".rs")
         && !path.starts_with("/rustc/")
-        && !path.contains(CHECKOUTS)
+        && !path.contains(GIT_CHECKOUTS)
         && !own_code::is_own_file(&path)
         && !path
             .match_indices("/src/")
-            .any(|(at, _)| released_package(&path[..at]).is_some())
-        && !FOLDERS_OUTSIDE
+            .any(|(at, _)| versioned_package_name(&path[..at]).is_some())
+        && !LIBRARY_FOLDERS
             .iter()
             .any(|folder| is_outside && path.contains(folder))
         && !is_in_out_dir(&path)
@@ -181,7 +183,7 @@ fn is_in_out_dir(path: &str) -> bool {
 
 /// Extracts the package name from a versioned folder such as `deps/tokio-1.38.0`. This part of a
 /// path survives `--remap-path-prefix`.
-pub fn released_package(folder: &str) -> Option<&str> {
+pub fn versioned_package_name(folder: &str) -> Option<&str> {
     let folder = folder.rsplit('/').next()?;
     let is_version = |text: &str| {
         text.splitn(3, '.')
@@ -195,7 +197,7 @@ pub fn released_package(folder: &str) -> Option<&str> {
         .map(|(at, _)| &folder[..at])
 }
 
-fn below<'a>(path: &'a str, root: &str) -> Option<&'a str> {
+fn strip_root<'a>(path: &'a str, root: &str) -> Option<&'a str> {
     path.strip_prefix(root)
         .filter(|_| !root.is_empty())?
         .strip_prefix('/')
@@ -221,7 +223,7 @@ mod tests {
             "/cache/build/debug/build/my-kv-1f/out/kv.rs",
             "/kv/native/hash.c",
         ] {
-            assert!(!is_users_file(file, "/kv"), "{file}");
+            assert!(!is_user_file(file, "/kv"), "{file}");
         }
         for file in [
             "/kv/src/vendor/mod.rs",
@@ -234,7 +236,7 @@ mod tests {
             "/common/src/lib.rs",
             "tests/kv.rs",
         ] {
-            assert!(is_users_file(file, "/kv"), "{file}");
+            assert!(is_user_file(file, "/kv"), "{file}");
         }
     }
 
@@ -246,9 +248,9 @@ mod tests {
             line: 170,
             column: Some(24),
         };
-        let frame = StackFrame::at("mini_redis::db::Db::set".to_owned(), location, root);
+        let frame = StackFrame::with_location("mini_redis::db::Db::set".to_owned(), location, root);
         assert_eq!(
-            (frame.is_of_user(), frame.location),
+            (frame.is_user_code(), frame.location),
             (true, Location::parse("src/db.rs:170:24"))
         );
     }
@@ -258,7 +260,7 @@ mod tests {
         let root = std::env::temp_dir().join(format!("peer-vendored-{}", std::process::id()));
         std::fs::create_dir_all(root.join("third/axum")).unwrap();
         let is_users = || {
-            is_users_file(
+            is_user_file(
                 root.join("third/axum/src/lib.rs").to_str().unwrap(),
                 root.to_str().unwrap(),
             )

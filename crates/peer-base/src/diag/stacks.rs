@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use serde::Serialize;
 
-use crate::diag::libraries::Unrecognised;
+use crate::diag::libraries::UnrecognisedItem;
 use crate::diag::node_id::NodeId;
 use crate::diag::stack_frame::StackFrame;
 
@@ -14,14 +14,14 @@ pub struct NodeStacks {
     /// The name of the node.
     pub node: String,
     /// The groups of threads and tasks, with suspects first.
-    pub stacks: Vec<Stack>,
+    pub stacks: Vec<StackGroup>,
     /// Whether the node is a Rust program. If it is not, nothing is known about what its threads
     /// do.
     pub is_rust: bool,
     /// Notes on which information could not be collected, and why.
     pub notes: Vec<String>,
     /// The private names of libraries that the node's executable lacks.
-    pub unrecognised: Vec<Unrecognised>,
+    pub unrecognised: Vec<UnrecognisedItem>,
     /// A note on the age of the task data, if the tasks were read from an earlier heap copy.
     pub copied: Option<String>,
 }
@@ -41,7 +41,7 @@ impl NodeStacks {
 
 /// Threads or tasks that have the same frames.
 #[derive(Clone, Debug, Serialize)]
-pub struct Stack {
+pub struct StackGroup {
     /// `thread` or `task`.
     pub kind: &'static str,
     /// How many threads or tasks have these frames.
@@ -55,7 +55,7 @@ pub struct Stack {
 
 /// The remote functions that a node may be running for its origin.
 #[derive(Debug)]
-pub struct Functions {
+pub struct RemoteFunctionPaths {
     /// The paths of all remote functions.
     pub remote: Vec<String>,
     /// The node name and function path of each call that has not returned.
@@ -64,7 +64,7 @@ pub struct Functions {
 
 /// The observed state of a TCP connection from this process to a node.
 #[derive(Clone, Debug)]
-pub struct Connection {
+pub struct ObservedConnection {
     /// The node at the other end of the connection.
     pub node: NodeId,
     /// The node's port.

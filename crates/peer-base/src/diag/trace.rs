@@ -6,7 +6,7 @@ use crate::diag::location::Location;
 
 /// The stack frames of a thread or task that belong to user code.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Trace {
+pub struct UserTrace {
     /// The short name of the function that the innermost user frame called, such as `Mutex::lock`.
     pub callee: Option<String>,
     /// The user frames, innermost first.
@@ -20,7 +20,7 @@ pub struct UserFrame {
     pub location: Option<Location>,
 }
 
-impl Trace {
+impl UserTrace {
     /// Returns the source location of the innermost frame.
     pub fn location(&self) -> Option<&Location> {
         self.frames.first()?.location.as_ref()
@@ -28,7 +28,7 @@ impl Trace {
 
     /// Formats the innermost user frame and the function that it called:
     /// ``at src/kv.rs:7:5 in `Mutex::lock` ``.
-    pub fn place(&self) -> String {
+    pub fn format_location(&self) -> String {
         let at = match self.frames.first() {
             Some(UserFrame {
                 location: Some(location),
@@ -42,18 +42,15 @@ impl Trace {
             .fold(at, |at, callee| format!("{at} in `{callee}`"))
     }
 
-    /// Like [`place`](Self::place), with a further line for each caller.
-    pub fn path(&self) -> String {
-        self.frames
-            .iter()
-            .skip(1)
-            .fold(
-                self.place(),
-                |text, UserFrame { function, location }| match location {
-                    Some(location) if function.is_empty() => format!("{text}\n  from {location}"),
-                    Some(location) => format!("{text}\n  from {location} (`{function}`)"),
-                    None => format!("{text}\n  from `{function}`"),
-                },
-            )
+    /// Like [`format_location`](Self::place), with a further line for each caller.
+    pub fn format_with_callers(&self) -> String {
+        self.frames.iter().skip(1).fold(
+            self.format_location(),
+            |text, UserFrame { function, location }| match location {
+                Some(location) if function.is_empty() => format!("{text}\n  from {location}"),
+                Some(location) => format!("{text}\n  from {location} (`{function}`)"),
+                None => format!("{text}\n  from `{function}`"),
+            },
+        )
     }
 }

@@ -11,7 +11,7 @@ use serde::de::{Error, Visitor};
 
 /// Returns the bytes of `items`, the argument of a serializer's `collect_seq`, if it is a
 /// `&Vec<u8>` or a `&[u8]`.
-pub fn bytes<I>(items: &I) -> Option<&[u8]> {
+pub fn as_bytes<I>(items: &I) -> Option<&[u8]> {
     let (id, items) = (typeid::of::<I>(), ptr::from_ref(items));
     if id == TypeId::of::<&Vec<u8>>() {
         // SAFETY: the type ids show that `I` is `&Vec<u8>` with some lifetime. That lifetime
@@ -77,9 +77,9 @@ mod tests {
 
     #[test]
     fn only_a_byte_vector_is_recognised() {
-        assert_eq!(bytes(&&vec![1_u8]), Some(&[1][..]));
-        assert_eq!(bytes(&b"a".as_slice()), Some(&b"a"[..]));
-        assert_eq!(bytes(&&vec![1_i8]), None);
+        assert_eq!(as_bytes(&&vec![1_u8]), Some(&[1][..]));
+        assert_eq!(as_bytes(&b"a".as_slice()), Some(&b"a"[..]));
+        assert_eq!(as_bytes(&&vec![1_i8]), None);
         assert_eq!(Vec::<u8>::deserialize(Probe).unwrap(), b"abc");
         assert_eq!(
             Vec::<i8>::deserialize(Probe).unwrap_err().to_string(),

@@ -5,27 +5,27 @@ use std::any::TypeId;
 use std::ptr;
 
 /// Returns whether `value` is `Ok(true)`, if it is a `Result<bool, E>` that holds `Ok`.
-pub fn ok_bool<T, E: 'static>(value: &T) -> Option<bool> {
+pub fn as_ok_bool<T, E: 'static>(value: &T) -> Option<bool> {
     // SAFETY: the type ids show that `T` is `Result<bool, E>`, apart from the lifetimes in `E`.
     // Lifetimes do not affect the layout, and the error is never read.
-    let result = is::<T, Result<bool, E>>()
+    let result = is_same_type::<T, Result<bool, E>>()
         .then(|| unsafe { &*ptr::from_ref(value).cast::<Result<bool, E>>() })?;
     result.as_ref().ok().copied()
 }
 
 /// Returns `value` if it is a `bool`, or its content if it is an `Option<bool>`.
-pub fn bool<T>(value: &T) -> Option<bool> {
+pub fn as_bool<T>(value: &T) -> Option<bool> {
     let value = ptr::from_ref(value);
     // SAFETY: neither type has lifetimes, so the equal ids prove that the types are the same.
     unsafe {
         match () {
-            () if is::<T, bool>() => Some(*value.cast::<bool>()),
-            () if is::<T, Option<bool>>() => *value.cast::<Option<bool>>(),
+            () if is_same_type::<T, bool>() => Some(*value.cast::<bool>()),
+            () if is_same_type::<T, Option<bool>>() => *value.cast::<Option<bool>>(),
             () => None,
         }
     }
 }
 
-fn is<T, U: 'static>() -> bool {
+fn is_same_type<T, U: 'static>() -> bool {
     typeid::of::<T>() == TypeId::of::<U>()
 }

@@ -1,27 +1,28 @@
 //! The back end for Linux with the GNU C library.
 
 mod crash;
-mod last_words;
+mod crash_output;
 mod main_thread;
 mod offset_table;
 mod own_process;
 mod own_stack;
-mod snapshot;
+mod register_snapshot;
 mod spawned_threads;
 mod wakeups;
 
-pub use crash::catch_crashes;
+pub use crash::install_crash_handlers;
 pub use crash::{CRASH_SIGNALS, has_exit_site};
 pub use crash::{
-    announce_crashes, crash_is_seen, expect_exit, has_unseen_crash, watch_this_thread,
+    announce_crashes, awaits_inspection_or_disarm, expect_exit, install_signal_stack,
+    mark_crash_inspected,
 };
-pub use last_words::save_last_words;
-pub use main_thread::MainThread;
+pub use crash_output::save_output_on_crash;
+pub use main_thread::MainThreadSnapshot;
 pub use own_process::{
-    allow_debugger, at_exit_with, dies_with_parent, input_of_origin, set_process_name,
+    allow_debugger, at_exit_with_status, dies_with_parent, origin_stdin_path, set_process_name,
     set_session_priority, terminal_variable,
 };
-pub use own_stack::{copy_own_stack, copy_process, copy_stack, thread_id};
-pub use snapshot::Snapshot;
-pub use spawned_threads::{on_spawn, report_stack_overflow};
-pub use wakeups::{Arrivals, Wakeups, acknowledge};
+pub use own_stack::{copy_other_stacks, copy_own_stack, copy_stack, thread_id};
+pub use register_snapshot::RegisterSnapshot;
+pub use spawned_threads::{on_thread_spawn, report_stack_overflow};
+pub use wakeups::{StreamReadiness, Wakeups, send_tcp_ack_now};

@@ -17,10 +17,10 @@ use std::io::{self, Read};
 use std::os::fd::RawFd;
 use std::path::{Path, PathBuf};
 
-pub use fields::Fields;
-pub use maps::{Mapping, mappings};
+pub use fields::ProcFields;
+pub use maps::{MapsEntry, mappings};
 pub use run_state::RunState;
-pub use stat::Stat;
+pub use stat::ProcStat;
 pub use tcp::{TcpRow, TcpState};
 
 /// The path of the running executable.
@@ -28,7 +28,7 @@ pub const OWN_EXECUTABLE: &str = "/proc/self/exe";
 
 /// The directory of a process or of a thread.
 #[derive(Clone, Copy, Debug)]
-pub enum Proc {
+pub enum ProcDir {
     Own,
     /// The calling thread.
     OwnThread,
@@ -40,10 +40,10 @@ pub enum Proc {
     Task(u32, u32),
 }
 
-impl Proc {
+impl ProcDir {
     /// Selects a process that may be this one. In a pid namespace, `/proc` may know this process by
     /// another number.
-    pub fn of(pid: u32) -> Self {
+    pub fn for_pid(pid: u32) -> Self {
         if pid == std::process::id() {
             Self::Own
         } else {
@@ -73,43 +73,43 @@ impl Proc {
         File::open(self.path(name))
     }
 
-    pub fn text(self, name: &str) -> io::Result<String> {
-        text(&self.path(name))
+    pub fn read_text(self, name: &str) -> io::Result<String> {
+        read_text(&self.path(name))
     }
 
     /// Reads a file of NUL-terminated strings: `cmdline` or `environ`.
-    pub fn strings(self, name: &str) -> io::Result<Vec<Vec<u8>>> {
-        let bytes = bytes(&self.path(name))?;
+    pub fn read_strings(self, name: &str) -> io::Result<Vec<Vec<u8>>> {
+        let bytes = read_bytes(&self.path(name))?;
         Ok(bytes
             .split_inclusive(|byte| *byte == 0)
             .map(|it| it.strip_suffix(b"\0").unwrap_or(it).to_vec())
             .collect())
     }
 
-    pub fn stat(self) -> io::Result<Stat> {
-        self.text("stat").map(Stat::new)
+    pub fn stat(self) -> io::Result<ProcStat> {
+        self.read_text("stat").map(ProcStat::new)
     }
 
-    pub fn status(self) -> io::Result<Fields> {
-        self.text("status").map(Fields)
+    pub fn status(self) -> io::Result<ProcFields> {
+        self.read_text("status").map(ProcFields)
     }
 
     /// Reads the resource limits. The first number of each is the soft limit.
-    pub fn limits(self) -> io::Result<Fields> {
-        self.text("limits").map(Fields)
+    pub fn limits(self) -> io::Result<ProcFields> {
+        self.read_text("limits").map(ProcFields)
     }
 
     /// Reads the text that [`mappings`] parses.
     pub fn maps(self) -> io::Result<String> {
-        self.text("maps")
+        self.read_text("maps")
     }
 
     /// Opens the memory as a file, in which offsets are addresses.
-    pub fn memory(self) -> io::Result<File> {
+    pub fn open_memory(self) -> io::Result<File> {
         self.open("mem")
     }
 
-    pub fn executable(self) -> io::Result<File> {
+    pub fn open_executable(self) -> io::Result<File> {
         self.open("exe")
     }
 
@@ -134,37 +134,38 @@ impl Proc {
 
     pub fn tcp_table_of_family(self, is_ipv4: bool) -> Vec<TcpRow> {
         // A kernel without IPv6 lacks the second table.
-        let table = self.text(if is_ipv4 { "net/tcp" } else { "net/tcp6" });
+        let table = self.read_text(if is_ipv4 { "net/tcp" } else { "net/tcp6" });
         table
             .unwrap_or_default()
             .lines()
-            .filter_map(tcp::row)
+            .filter_map(tcp::parse_row)
             .collect()
     }
 
     /// Lists the TCP connections of the network namespace that were closed in the last minute, each
     /// with a time after which it was closed.
-    pub fn closed_connections(self) -> Vec<tcp::Closed> {
-        let closed = |name| tcp::closed(|| File::open(self.path(name)), std::time::Instant::now);
+    pub fn closed_connections(self) -> Vec<tcp::ClosedConnection> {
+        let closed =
+            |name| tcp::closed_connections(|| File::open(self.path(name)), std::time::Instant::now);
         ["net/tcp", "net/tcp6"].map(closed).concat()
     }
 
     /// Lists the UDP sockets of the network namespace.
     pub fn udp_table(self) -> Vec<TcpRow> {
-        let tables = ["net/udp", "net/udp6"].map(|name| self.text(name).unwrap_or_default());
-        tables.concat().lines().filter_map(tcp::row).collect()
+        let tables = ["net/udp", "net/udp6"].map(|name| self.read_text(name).unwrap_or_default());
+        tables.concat().lines().filter_map(tcp::parse_row).collect()
     }
 
     /// Lists the thread ids. A process that is gone has none.
     pub fn threads(self) -> impl Iterator<Item = u32> {
-        numbers_in(&self.path("task")).into_iter()
+        numeric_entries(&self.path("task")).into_iter()
     }
 
     /// Lists the children that this one thread has started or adopted. Some kernels do not list
     /// children.
     pub fn children(self) -> io::Result<Vec<u32>> {
         Ok(self
-            .text("children")?
+            .read_text("children")?
             .split_ascii_whitespace()
             .filter_map(|pid| pid.parse().ok())
             .collect())
@@ -172,24 +173,24 @@ impl Proc {
 
     /// Lists the open descriptors. A process that is gone or belongs to another user has none.
     pub fn descriptors(self) -> impl Iterator<Item = RawFd> {
-        numbers_in(&self.path("fd"))
+        numeric_entries(&self.path("fd"))
             .into_iter()
             .map(u32::cast_signed)
     }
 
     /// Returns the link to the file of a descriptor. It can be opened even after the file is
     /// deleted.
-    pub fn descriptor(self, fd: RawFd) -> PathBuf {
+    pub fn descriptor_path(self, fd: RawFd) -> PathBuf {
         self.path(&format!("fd/{fd}"))
     }
 
-    pub fn descriptor_info(self, fd: RawFd) -> io::Result<Fields> {
-        self.text(&format!("fdinfo/{fd}")).map(Fields)
+    pub fn descriptor_info(self, fd: RawFd) -> io::Result<ProcFields> {
+        self.read_text(&format!("fdinfo/{fd}")).map(ProcFields)
     }
 
     /// Returns the inode number of the socket that `fd` refers to.
-    pub fn socket(self, fd: RawFd) -> Option<u64> {
-        fs::read_link(self.descriptor(fd))
+    pub fn socket_inode(self, fd: RawFd) -> Option<u64> {
+        fs::read_link(self.descriptor_path(fd))
             .ok()?
             .to_str()?
             .strip_prefix("socket:[")?
@@ -202,35 +203,35 @@ impl Proc {
     /// inode.
     pub fn sockets(self) -> Vec<(RawFd, u64)> {
         self.descriptors()
-            .filter_map(|fd| Some((fd, self.socket(fd)?)))
+            .filter_map(|fd| Some((fd, self.socket_inode(fd)?)))
             .collect()
     }
 }
 
 pub fn pids() -> Vec<u32> {
-    numbers_in(Path::new("/proc"))
+    numeric_entries(Path::new("/proc"))
 }
 
 /// Reads counters of the whole machine: `stat`, `vmstat` or `meminfo`. A file that cannot be read
 /// has no fields.
-pub fn counters(name: &str) -> Fields {
-    Fields(text(format!("/proc/{name}").as_ref()).unwrap_or_default())
+pub fn counters(name: &str) -> ProcFields {
+    ProcFields(read_text(format!("/proc/{name}").as_ref()).unwrap_or_default())
 }
 
 /// Reads the table of System V shared memory. A process outside this pid namespace has the pid 0
 /// there.
 pub fn shared_memory() -> io::Result<String> {
-    text(Path::new("/proc/sysvipc/shm"))
+    read_text(Path::new("/proc/sysvipc/shm"))
 }
 
 /// Reads the table of System V semaphore sets.
 pub fn semaphores() -> io::Result<String> {
-    text(Path::new("/proc/sysvipc/sem"))
+    read_text(Path::new("/proc/sysvipc/sem"))
 }
 
 /// Reads a kernel parameter, such as `kernel/core_pattern`.
 pub fn sysctl(name: &str) -> io::Result<String> {
-    Ok(text(format!("/proc/sys/{name}").as_ref())?
+    Ok(read_text(format!("/proc/sys/{name}").as_ref())?
         .trim_end()
         .to_owned())
 }
@@ -239,7 +240,7 @@ pub fn set_sysctl(name: &str, value: &str) -> io::Result<()> {
     fs::write(format!("/proc/sys/{name}"), value)
 }
 
-fn bytes(path: &Path) -> io::Result<Vec<u8>> {
+fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
     // The files report no size, so `fs::read` would need several small reads. `take` saves the
     // request for the size.
     let mut bytes = Vec::with_capacity(4 << 10);
@@ -247,12 +248,12 @@ fn bytes(path: &Path) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-fn text(path: &Path) -> io::Result<String> {
-    Ok(String::from_utf8(bytes(path)?)
+fn read_text(path: &Path) -> io::Result<String> {
+    Ok(String::from_utf8(read_bytes(path)?)
         .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned()))
 }
 
-fn numbers_in(directory: &Path) -> Vec<u32> {
+fn numeric_entries(directory: &Path) -> Vec<u32> {
     let Ok(entries) = fs::read_dir(directory) else {
         return Vec::new();
     };
@@ -270,15 +271,15 @@ mod tests {
         let read = || {
             rustix::thread::set_name(c"\xff) Z\nState: Z").unwrap();
             let (stat, status) = (
-                Proc::OwnThread.stat().unwrap(),
-                Proc::OwnThread.status().unwrap(),
+                ProcDir::OwnThread.stat().unwrap(),
+                ProcDir::OwnThread.status().unwrap(),
             );
             assert_eq!(
                 [stat.state(), status.state()],
                 [Some(RunState::Runnable); 2]
             );
             assert_eq!(
-                stat.number(Stat::PARENT),
+                stat.number(ProcStat::PARENT),
                 Some(std::os::unix::process::parent_id().into())
             );
         };

@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 /// The seccomp filter of a peer lets a system call run if these are the high 32 bits of its first
 /// argument.
-pub const UNINTERCEPTED: u32 = u32::from_be_bytes(*b"peer");
+pub const SECCOMP_BYPASS_MARK: u32 = u32::from_be_bytes(*b"peer");
 
 /// Reads the machine's wall clock. Use it for a time that a report compares with those of other
 /// processes.
@@ -12,7 +12,7 @@ pub fn true_time() -> SystemTime {
     #[cfg(all(linux_backend, target_arch = "x86_64"))]
     {
         // The kernel ignores the high bits of a clock id.
-        let clock = u64::from(UNINTERCEPTED) << 32 | libc::CLOCK_REALTIME as u64;
+        let clock = u64::from(SECCOMP_BYPASS_MARK) << 32 | libc::CLOCK_REALTIME as u64;
         let mut now = libc::timespec {
             tv_sec: 0,
             tv_nsec: 0,

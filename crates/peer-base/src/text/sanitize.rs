@@ -9,7 +9,7 @@ use std::borrow::Cow;
 
 use super::secrets;
 
-const BEGIN: &str = "\u{1b}[";
+const CONTROL_SEQUENCE_START: &str = "\u{1b}[";
 const RESET: &str = "\u{1b}[0m";
 
 /// Masks secrets, escapes control characters and removes colors.
@@ -51,7 +51,7 @@ pub fn masked(text: &str) -> Cow<'_, str> {
 
 /// In a GitHub Actions job, inserts a space into anything that the runner would interpret as a
 /// workflow command: `##[` anywhere, and `::` at the start of a line, even after white space.
-pub fn for_job(text: &str) -> Cow<'_, str> {
+pub fn escape_workflow_commands(text: &str) -> Cow<'_, str> {
     if !crate::util::setting::is_on("GITHUB_ACTIONS") {
         return Cow::Borrowed(text);
     }
@@ -128,7 +128,7 @@ fn is_unsafe(c: char) -> bool {
 
 /// Splits off a leading color sequence (`ESC [ 1 ; 31 m`).
 fn split_color(text: &str) -> Option<(&str, &str)> {
-    let rest = text.strip_prefix(BEGIN)?;
+    let rest = text.strip_prefix(CONTROL_SEQUENCE_START)?;
     let end = rest.find(|c: char| !(c.is_ascii_digit() || c == ';' || c == ':'))?;
     let rest = rest[end..].strip_prefix('m')?;
     Some(text.split_at(text.len() - rest.len()))

@@ -4,7 +4,7 @@
 //! that a test reads the real ones. Text is masked when it is written, and before any change that
 //! would leave a part of a secret unrecognizable.
 
-mod given;
+mod passwords;
 mod set;
 mod spelling;
 #[cfg(test)]
@@ -21,13 +21,13 @@ pub use self::set::{Secret, Secrets};
 use crate::util::mutex::Mutex;
 
 /// How many bytes on each side of a cut must be searched to find a secret that spans the cut.
-pub const CONTEXT: usize = 4 << 10;
+pub const CUT_CONTEXT_BYTES: usize = 4 << 10;
 
 static KNOWN: LazyLock<Mutex<Arc<Secrets>>> =
     LazyLock::new(|| Mutex::new(Arc::new(Secrets::from_iter(in_environment()))));
 
 fn in_environment() -> impl Iterator<Item = Secret> {
-    std::env::vars_os().flat_map(|(name, value)| given::in_variable(&name, &value))
+    std::env::vars_os().flat_map(|(name, value)| passwords::in_variable(&name, &value))
 }
 
 /// Returns the secrets that this process knows now.
@@ -52,12 +52,12 @@ pub fn add_from_environment() {
 
 /// Adds the passwords in a variable of a peer.
 pub fn add_from_variable(name: &OsStr, value: &OsStr) {
-    add(given::in_variable(name, value));
+    add(passwords::in_variable(name, value));
 }
 
 /// Adds the passwords in the arguments of a peer.
 pub fn add_from_arguments(arguments: &[impl AsRef<OsStr>]) {
-    add(given::in_arguments(arguments));
+    add(passwords::in_arguments(arguments));
 }
 
 /// Replaces the known secrets, and the password of any URL, with `***`. The result is borrowed only
@@ -68,9 +68,9 @@ pub fn mask(text: &str) -> Cow<'_, str> {
 
 /// Returns the secret that a cut of `bytes` at the offset `at` would split, or separate from the
 /// adjacent character by which it is recognized.
-pub(super) fn at_cut(bytes: &[u8], at: usize) -> Option<Range<usize>> {
-    let start = at.saturating_sub(CONTEXT);
-    let nearby = bytes.get(start..bytes.len().min(at + CONTEXT))?;
+pub(super) fn find_at_cut(bytes: &[u8], at: usize) -> Option<Range<usize>> {
+    let start = at.saturating_sub(CUT_CONTEXT_BYTES);
+    let nearby = bytes.get(start..bytes.len().min(at + CUT_CONTEXT_BYTES))?;
     known()
         .find(nearby)
         .into_iter()

@@ -10,7 +10,7 @@ pub const LIMIT: usize = 64 * 1024;
 
 /// Returns the text unchanged if it has at most [`LIMIT`] bytes. Otherwise returns its beginning
 /// and its end, with a note that says how many bytes were omitted.
-pub fn text(text: &str) -> Cow<'_, str> {
+pub fn omit_middle(text: &str) -> Cow<'_, str> {
     if text.len() <= LIMIT {
         return Cow::Borrowed(text);
     }
@@ -18,7 +18,7 @@ pub fn text(text: &str) -> Cow<'_, str> {
     if text.len() <= LIMIT {
         return text;
     }
-    let head = start(&text, LIMIT / 2);
+    let head = prefix(&text, LIMIT / 2);
     let tail = (text.len() - LIMIT / 2..)
         .find(|at| text.is_char_boundary(*at))
         .unwrap_or(text.len());
@@ -31,27 +31,27 @@ pub fn text(text: &str) -> Cow<'_, str> {
 
 /// Returns the longest prefix of `text` that has at most `longest` bytes and ends at a character
 /// boundary outside of any secret.
-pub fn start(text: &str, longest: usize) -> &str {
+pub fn prefix(text: &str, longest: usize) -> &str {
     if text.len() <= longest {
         return text;
     }
-    let longest = bytes(text.as_bytes(), longest).len();
+    let longest = byte_prefix(text.as_bytes(), longest).len();
     // From Rust 1.91 on, `str::floor_char_boundary` can replace this search.
     let end = (0..=longest).rev().find(|at| text.is_char_boundary(*at));
     &text[..end.unwrap_or_default()]
 }
 
 /// Like [`start`], for text that may not be valid UTF-8. The cut may split a character.
-pub fn bytes(text: &[u8], longest: usize) -> &[u8] {
+pub fn byte_prefix(text: &[u8], longest: usize) -> &[u8] {
     if text.len() <= longest {
         return text;
     }
-    &text[..secrets::at_cut(text, longest).map_or(longest, |secret| secret.start)]
+    &text[..secrets::find_at_cut(text, longest).map_or(longest, |secret| secret.start)]
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{LIMIT, text as truncate};
+    use super::{LIMIT, omit_middle as truncate};
 
     #[test]
     fn a_long_text_keeps_both_ends_and_counts_the_rest() {

@@ -13,18 +13,18 @@ use super::mutex::Mutex;
 use super::threads;
 
 /// The size from which a buffer counts as large. Smaller buffers are not pooled.
-pub const LARGE: usize = 64 << 10;
+pub const LARGE_SIZE: usize = 64 << 10;
 /// The maximum total capacity of the pooled buffers, in bytes.
-const POOLED: usize = 64 << 20;
+const MAX_POOLED_BYTES: usize = 64 << 20;
 /// A reused buffer may be at most this many times larger than needed, since a message may hold on
 /// to it for a long time.
-const OVERSIZE: usize = 32;
+const MAX_OVERSIZE_FACTOR: usize = 32;
 /// The pool is freed after it has been unused for this long.
-const IDLE: Duration = Duration::from_millis(250);
+const IDLE_TIMEOUT: Duration = Duration::from_millis(250);
 
-static POOL: Mutex<Pool> = Mutex::new(Pool::EMPTY);
+static POOL: Mutex<BufferPool> = Mutex::new(BufferPool::EMPTY);
 
-struct Pool {
+struct BufferPool {
     /// Empty buffers, the smallest first.
     buffers: Vec<Vec<u8>>,
     was_used: bool,
@@ -32,7 +32,7 @@ struct Pool {
     is_watched: bool,
 }
 
-impl Pool {
+impl BufferPool {
     const EMPTY: Self = Self {
         buffers: Vec::new(),
         was_used: false,
@@ -42,7 +42,7 @@ impl Pool {
     /// Removes the largest suitable buffer from the pool. Larger is better, since the message may
     /// keep growing.
     fn take(&mut self, needed: usize) -> Option<Vec<u8>> {
-        let fitting = needed..=needed.saturating_mul(OVERSIZE);
+        let fitting = needed..=needed.saturating_mul(MAX_OVERSIZE_FACTOR);
         let index = self
             .buffers
             .iter()
@@ -52,7 +52,9 @@ impl Pool {
 
     fn add(&mut self, mut buffer: Vec<u8>) {
         self.was_used = true;
-        if self.buffers.iter().map(Vec::capacity).sum::<usize>() + buffer.capacity() <= POOLED {
+        if self.buffers.iter().map(Vec::capacity).sum::<usize>() + buffer.capacity()
+            <= MAX_POOLED_BYTES
+        {
             buffer.clear();
             let index = self
                 .buffers
@@ -66,13 +68,13 @@ impl Pool {
 /// move to a pooled buffer when one fits.
 pub fn reserve(buffer: &mut Vec<u8>, more: usize) {
     let needed = buffer.len() + more;
-    if needed <= buffer.capacity() || needed < LARGE {
+    if needed <= buffer.capacity() || needed < LARGE_SIZE {
         return;
     }
     let Some(mut larger) = POOL.lock().take(needed) else {
         // Add a margin, so that the buffer can later be reused for the same payload with a longer
         // header.
-        return buffer.reserve(more + LARGE);
+        return buffer.reserve(more + LARGE_SIZE);
     };
     larger.extend_from_slice(buffer);
     recycle(std::mem::replace(buffer, larger));
@@ -94,7 +96,7 @@ pub fn grow(buffer: &mut Vec<u8>, length: usize) {
 }
 
 pub fn copy(bytes: &[u8]) -> Vec<u8> {
-    if bytes.len() < LARGE {
+    if bytes.len() < LARGE_SIZE {
         return bytes.to_vec();
     }
     let mut buffer = Vec::new();
@@ -104,7 +106,7 @@ pub fn copy(bytes: &[u8]) -> Vec<u8> {
 
 /// Empties a long-lived buffer, and recycles its allocation if that is large.
 pub fn clear(buffer: &mut Vec<u8>) {
-    if buffer.capacity() > LARGE {
+    if buffer.capacity() > LARGE_SIZE {
         recycle(std::mem::take(buffer));
     }
     buffer.clear();
@@ -112,7 +114,7 @@ pub fn clear(buffer: &mut Vec<u8>) {
 
 /// Drops a buffer, or keeps it for reuse if it is large.
 pub fn recycle(buffer: Vec<u8>) {
-    if buffer.capacity() <= LARGE {
+    if buffer.capacity() <= LARGE_SIZE {
         return;
     }
     let mut pool = POOL.lock();
@@ -126,12 +128,12 @@ fn free_when_idle() {
     loop {
         let mut pool = POOL.lock();
         if !std::mem::take(&mut pool.was_used) {
-            *pool = Pool::EMPTY;
+            *pool = BufferPool::EMPTY;
             return;
         }
         drop(pool);
         // A spurious wake-up is harmless: it only frees the buffers sooner.
-        std::thread::park_timeout(IDLE);
+        std::thread::park_timeout(IDLE_TIMEOUT);
     }
 }
 
@@ -141,19 +143,19 @@ mod tests {
 
     #[test]
     fn a_buffer_is_reused_empty_and_only_where_it_fits() {
-        let (mut pool, buffer) = (Pool::EMPTY, vec![7; 4 << 20]);
+        let (mut pool, buffer) = (BufferPool::EMPTY, vec![7; 4 << 20]);
         let address = buffer.as_ptr();
         pool.add(buffer);
         assert_eq!(pool.take(5 << 20), None);
-        assert_eq!(pool.take(LARGE), None);
+        assert_eq!(pool.take(LARGE_SIZE), None);
         let reused = pool.take(1 << 20).unwrap();
         assert_eq!((reused.as_ptr(), reused.len()), (address, 0));
     }
 
     #[test]
     fn the_pool_is_bounded() {
-        let mut pool = Pool::EMPTY;
-        (0..9).for_each(|_| pool.add(Vec::with_capacity(POOLED / 4)));
+        let mut pool = BufferPool::EMPTY;
+        (0..9).for_each(|_| pool.add(Vec::with_capacity(MAX_POOLED_BYTES / 4)));
         assert_eq!(pool.buffers.len(), 4);
     }
 }

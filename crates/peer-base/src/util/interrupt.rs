@@ -14,7 +14,7 @@ use crate::util::timeouts::Deadline;
 
 /// The limit of [`within`] after an interrupt. It is half of the grace period, and counts from the
 /// start of the wait.
-const HURRIED: Duration = Duration::from_secs(5);
+const LIMIT_AFTER_INTERRUPT: Duration = Duration::from_secs(5);
 
 static INTERRUPTED: LazyLock<watch::Sender<bool>> = LazyLock::new(|| watch::channel(false).0);
 
@@ -27,22 +27,29 @@ pub fn has_happened() -> bool {
 }
 
 /// Waits for `future`, with a `limit` that would not fit into the grace period of an interrupt. An
-/// interrupt before or during the wait lowers the limit to `HURRIED`.
+/// interrupt before or during the wait lowers the limit to `LIMIT_AFTER_INTERRUPT`.
 pub async fn within<F: Future>(limit: Duration, future: F) -> Option<F::Output> {
     io_thread::within(
         Deadline::after(limit),
-        hurried(INTERRUPTED.subscribe(), Deadline::after(HURRIED), future),
+        within_if_interrupted(
+            INTERRUPTED.subscribe(),
+            Deadline::after(LIMIT_AFTER_INTERRUPT),
+            future,
+        ),
     )
     .await?
 }
 
 /// Waits for `future`, with a `deadline` that applies only once `interrupted` is set.
-async fn hurried<F: Future>(
+async fn within_if_interrupted<F: Future>(
     mut interrupted: watch::Receiver<bool>,
     deadline: Deadline,
     future: F,
 ) -> Option<F::Output> {
-    let (mut future, mut interrupt) = (pin!(future), pin!(io_thread::is_set(&mut interrupted)));
+    let (mut future, mut interrupt) = (
+        pin!(future),
+        pin!(io_thread::wait_until_set(&mut interrupted)),
+    );
     let before_interrupt = poll_fn(|cx| match future.as_mut().poll(cx) {
         Poll::Ready(value) => Poll::Ready(Some(value)),
         Poll::Pending => interrupt.as_mut().poll(cx).map(|()| None),
@@ -66,11 +73,11 @@ mod tests {
                 interrupt.send_replace(is_interrupted);
                 // A wait whose deadline has passed ends after a few rounds of the I/O thread.
                 for _ in 0..100 {
-                    io_thread::arrived().await;
+                    io_thread::read_pending_input().await;
                 }
             };
             io_thread::handle()
-                .block_on(io_thread::run(hurried(
+                .block_on(io_thread::run(within_if_interrupted(
                     interrupted,
                     Deadline::after(limit),
                     work,

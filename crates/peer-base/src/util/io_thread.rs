@@ -33,9 +33,12 @@ pub fn handle() -> &'static Handle {
                 panic!("peer: the I/O thread cannot start: {error}; raise `ulimit -n`")
             });
         let handle = runtime.handle().clone();
-        threads::spawn(NAME, move || runtime.block_on(timeouts::keep_clock())).unwrap_or_else(
-            |error| panic!("peer: the I/O thread cannot start: {error}; raise `ulimit -u`"),
-        );
+        threads::spawn(NAME, move || {
+            runtime.block_on(timeouts::run_deadline_clock())
+        })
+        .unwrap_or_else(|error| {
+            panic!("peer: the I/O thread cannot start: {error}; raise `ulimit -u`")
+        });
         handle
     })
 }
@@ -48,14 +51,14 @@ pub fn spawn(task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> 
 
 fn spawn_boxed(task: Pin<Box<dyn Future<Output = ()> + Send>>) -> JoinHandle<()> {
     let (mut task, mut spawned) = (Some(tokio_context::wakeable(task)), None);
-    tokio_context::with(&mut || spawned = task.take().map(|task| handle().spawn(task)));
+    tokio_context::run_in_context(&mut || spawned = task.take().map(|task| handle().spawn(task)));
     spawned.expect("the closure has run once")
 }
 
 /// Cancels a task of the I/O thread.
 #[expect(clippy::disallowed_methods, reason = "this is its replacement")]
 pub fn abort(task: &AbortHandle) {
-    tokio_context::with(&mut || task.abort());
+    tokio_context::run_in_context(&mut || task.abort());
 }
 
 /// Runs `task` on the I/O thread. The task continues if the returned future is dropped. The result
@@ -73,7 +76,7 @@ pub fn run<T: Send + 'static>(
 }
 
 /// Waits until all input that has arrived so far has been read. Call it on the I/O thread.
-pub async fn arrived() {
+pub async fn read_pending_input() {
     // The first yield wakes the reading tasks, and the second one lets them read.
     tokio::task::yield_now().await;
     tokio::task::yield_now().await;
@@ -81,16 +84,18 @@ pub async fn arrived() {
 
 /// Completes when `flag` is true or its sender is dropped. Use this instead of calling `wait_for`
 /// directly, which would compile a copy of `wait_for` for each closure.
-pub async fn is_set(flag: &mut watch::Receiver<bool>) {
+pub async fn wait_until_set(flag: &mut watch::Receiver<bool>) {
     // The error is ignored: `wait_for` fails only if the sender was dropped.
     let _ = flag.wait_for(|flag| *flag).await;
 }
 
 /// Futures that run concurrently.
-pub type Pending<T> = Vec<Pin<Box<dyn Future<Output = T> + Send>>>;
+pub type PendingFutures<T> = Vec<Pin<Box<dyn Future<Output = T> + Send>>>;
 
 /// Waits until one of `pending` completes, and removes it. Returns `None` if `pending` is empty.
-pub async fn next<F: Future + ?Sized>(pending: &mut Vec<Pin<Box<F>>>) -> Option<F::Output> {
+pub async fn next_completed<F: Future + ?Sized>(
+    pending: &mut Vec<Pin<Box<F>>>,
+) -> Option<F::Output> {
     std::future::poll_fn(|cx| {
         for (index, future) in pending.iter_mut().enumerate() {
             if let Poll::Ready(value) = future.as_mut().poll(cx) {
@@ -109,7 +114,7 @@ pub async fn next<F: Future + ?Sized>(pending: &mut Vec<Pin<Box<F>>>) -> Option<
 
 /// Waits for `future` until `deadline`, on any executor.
 pub async fn within<F: Future>(deadline: Deadline, future: F) -> Option<F::Output> {
-    let mut passed = pin!(deadline.reached());
+    let mut passed = pin!(deadline.wait_without_yield());
     let mut future = pin!(future);
     let ended = std::future::poll_fn(|cx: &mut Context<'_>| {
         if let Poll::Ready(value) = future.as_mut().poll(cx) {
@@ -119,7 +124,7 @@ pub async fn within<F: Future>(deadline: Deadline, future: F) -> Option<F::Outpu
             return Poll::Pending;
         }
         let (waker, mut polled) = (cx.waker(), Poll::Pending);
-        tokio_context::with(&mut || {
+        tokio_context::run_in_context(&mut || {
             let _timer = handle().enter();
             polled = passed.as_mut().poll(&mut Context::from_waker(waker));
         });
@@ -130,7 +135,7 @@ pub async fn within<F: Future>(deadline: Deadline, future: F) -> Option<F::Outpu
     }
     // The deadline has passed, but data that arrived before it still counts. Let the I/O thread
     // read that data, and then poll the future once more.
-    run(arrived()).await;
+    run(read_pending_input()).await;
     std::future::poll_fn(|cx| match future.as_mut().poll(cx) {
         Poll::Ready(value) => Poll::Ready(Some(value)),
         Poll::Pending => Poll::Ready(None),

@@ -8,18 +8,18 @@ use std::sync::{LazyLock, MutexGuard, OnceLock};
 use crate::util::mutex::Mutex;
 
 /// The longest name that the option `name` accepts, in bytes.
-pub const LONGEST: usize = 255;
+pub const MAX_NAME_LENGTH: usize = 255;
 /// The longest name that `ct_peer!` makes, in bytes.
-const LONGEST_DERIVED: usize = 64;
+const MAX_DERIVED_LENGTH: usize = 64;
 /// The number of bytes reserved for the unique suffix of a name that `ct_peer!` makes. The suffix
 /// has a counter below 100,000 and a process id, each after a hyphen.
-const UNIQUE: usize = "-99999-4194304".len();
+const UNIQUE_SUFFIX_LENGTH: usize = "-99999-4194304".len();
 
 /// The prefixes of the names that this process has generated.
-static PREFIXES: LazyLock<Mutex<HashMap<String, Prefix>>> = LazyLock::new(Mutex::default);
+static PREFIXES: LazyLock<Mutex<HashMap<String, PrefixUsage>>> = LazyLock::new(Mutex::default);
 
-struct Prefix {
-    names: u64,
+struct PrefixUsage {
+    name_count: u64,
     is_chosen: bool,
 }
 
@@ -34,9 +34,10 @@ struct Prefix {
 /// assert!(peer::random_name(None).starts_with("peer-"));
 /// ```
 pub fn random_name<'a>(prefix: impl Into<Option<&'a str>>) -> String {
-    prefix
-        .into()
-        .map_or_else(|| numbered("peer", false), |prefix| numbered(prefix, true))
+    prefix.into().map_or_else(
+        || with_unique_suffix("peer", false),
+        |prefix| with_unique_suffix(prefix, true),
+    )
 }
 
 /// Returns the part of a node name that the user has chosen: the whole name, or the prefix of a
@@ -53,7 +54,7 @@ pub fn chosen_part(name: &str) -> Option<&str> {
 
 /// Returns the name of a program, without the hash that Cargo appends to the names of test
 /// executables.
-pub fn of_program(path: &Path) -> String {
+pub fn from_program_path(path: &Path) -> String {
     let name = path.file_stem().unwrap_or_default().to_string_lossy();
     let is_hash =
         |hash: &str| hash.len() == 16 && hash.bytes().all(|byte| byte.is_ascii_hexdigit());
@@ -65,14 +66,14 @@ pub fn of_program(path: &Path) -> String {
 
 /// Appends a counter and the process id to `prefix`. The counter is the number of names that this
 /// process has made with this prefix.
-fn numbered(prefix: &str, is_chosen: bool) -> String {
+fn with_unique_suffix(prefix: &str, is_chosen: bool) -> String {
     let mut prefixes = PREFIXES.lock();
-    let known = prefixes.entry(prefix.to_owned()).or_insert(Prefix {
-        names: 0,
+    let known = prefixes.entry(prefix.to_owned()).or_insert(PrefixUsage {
+        name_count: 0,
         is_chosen,
     });
-    known.names += 1;
-    format!("{prefix}-{}-{}", known.names, std::process::id())
+    known.name_count += 1;
+    format!("{prefix}-{}-{}", known.name_count, std::process::id())
 }
 
 /// Derives a peer name from a function, as Erlang's Common Test does. The name consists of the
@@ -86,14 +87,17 @@ pub fn from_function(path: &str) -> String {
         .unwrap_or(path)
         .split("::")
         .filter(|part| !part.is_empty() && *part != "_" && !part.starts_with('{'))
-        .map(|part| part.chars().filter(|c| is_of_word(*c)).collect())
+        .map(|part| part.chars().filter(|c| is_name_character(*c)).collect())
         .collect();
-    numbered(&limited(parts.join("-"), LONGEST_DERIVED - UNIQUE), false)
+    with_unique_suffix(
+        &truncated(parts.join("-"), MAX_DERIVED_LENGTH - UNIQUE_SUFFIX_LENGTH),
+        false,
+    )
 }
 
 /// Whether this character is kept in a name that is derived from a function. Letters of all scripts
 /// are kept.
-pub(crate) fn is_of_word(c: char) -> bool {
+pub(crate) fn is_name_character(c: char) -> bool {
     c.is_alphanumeric() || matches!(c, '_' | '-')
 }
 
@@ -103,12 +107,12 @@ pub fn for_file(path: &str, longest: usize) -> String {
     let name: String = path
         .replace("::", "-")
         .chars()
-        .filter(|c| is_of_word(*c))
+        .filter(|c| is_name_character(*c))
         .collect();
-    limited(name, longest)
+    truncated(name, longest)
 }
 
-fn limited(mut name: String, longest: usize) -> String {
+fn truncated(mut name: String, longest: usize) -> String {
     while name.len() > longest {
         name.pop();
     }
@@ -116,10 +120,10 @@ fn limited(mut name: String, longest: usize) -> String {
 }
 
 /// Checks a value of the option `name`, and returns the reason if it is invalid.
-pub fn problem(name: &str) -> Option<&'static str> {
+pub fn invalid_reason(name: &str) -> Option<&'static str> {
     if name.is_empty() {
         Some("it is empty")
-    } else if name.len() > LONGEST {
+    } else if name.len() > MAX_NAME_LENGTH {
         Some("it is longer than 255 bytes")
     } else if name.contains('@') {
         Some("it contains `@`; set the part after the `@` with the option `host`")
@@ -133,7 +137,7 @@ pub fn problem(name: &str) -> Option<&'static str> {
 }
 
 /// The name of this machine, with its domain if it has one.
-pub fn full_host() -> String {
+pub fn full_host_name() -> String {
     // Use `uname` instead of reading a file, which would need a free descriptor.
     let kernel = rustix::system::uname();
     let name = kernel.nodename().to_string_lossy();
@@ -144,8 +148,8 @@ pub fn full_host() -> String {
     }
 }
 
-pub fn short_host() -> String {
-    let host = full_host();
+pub fn short_host_name() -> String {
+    let host = full_host_name();
     host.split('.')
         .next()
         .filter(|label| !label.is_empty())
@@ -154,30 +158,30 @@ pub fn short_host() -> String {
 }
 
 /// The full name that an origin gave this process.
-static GIVEN: OnceLock<String> = OnceLock::new();
+static NODE_NAME: OnceLock<String> = OnceLock::new();
 
-pub fn give(name: &str) {
+pub fn set_node_name(name: &str) {
     // `set` cannot fail, because a process becomes a node only once.
-    let _ = GIVEN.set(name.to_owned());
+    let _ = NODE_NAME.set(name.to_owned());
 }
 
 /// Returns the full name of this process: its node name if it is a node, and otherwise
 /// `<package>-<ospid>@<host>`.
-pub fn own() -> String {
-    GIVEN
+pub fn own_full_name() -> String {
+    NODE_NAME
         .get()
         .cloned()
-        .unwrap_or_else(|| format!("{}@{}", origin_name(), short_host()))
+        .unwrap_or_else(|| format!("{}@{}", origin_name(), short_host_name()))
 }
 
 /// Returns the part of [`own`] before the `@`.
-pub fn own_name() -> String {
-    let own = own();
+pub fn own_short_name() -> String {
+    let own = own_full_name();
     own.split_once('@')
         .map_or(own.clone(), |(name, _)| name.to_owned())
 }
 
-pub fn own_path() -> PathBuf {
+pub fn own_executable_path() -> PathBuf {
     let path = std::env::current_exe()
         .unwrap_or_else(|_| std::env::args_os().next().unwrap_or_default().into());
     // The kernel appends " (deleted)" to the path once the executable has been replaced.
@@ -195,7 +199,7 @@ fn origin_name() -> String {
         Some(exe.file_stem()?.to_string_lossy().into_owned())
     });
     let package = package
-        .filter(|name| problem(name).is_none())
+        .filter(|name| invalid_reason(name).is_none())
         .unwrap_or_else(|| "origin".to_owned());
     format!("{package}-{}", std::process::id())
 }
@@ -203,7 +207,7 @@ fn origin_name() -> String {
 /// Reserves a peer's name, so that no other thread of this process can use it. The keeper process
 /// separately prevents other processes from using the name.
 #[derive(Debug)]
-pub struct Reservation {
+pub struct NameReservation {
     name: String,
 }
 
@@ -212,7 +216,7 @@ fn reserved() -> MutexGuard<'static, HashSet<String>> {
     RESERVED.get_or_init(Mutex::default).lock()
 }
 
-impl Reservation {
+impl NameReservation {
     pub fn take(name: &str) -> io::Result<Self> {
         if !reserved().insert(name.to_owned()) {
             return Err(io::ErrorKind::AddrInUse.into());
@@ -223,14 +227,14 @@ impl Reservation {
     }
 }
 
-impl Drop for Reservation {
+impl Drop for NameReservation {
     fn drop(&mut self) {
         reserved().remove(&self.name);
     }
 }
 
 /// Whether the error means that this process or the whole system has run out of file descriptors.
-pub fn is_short(error: &io::Error) -> bool {
+pub fn is_out_of_descriptors(error: &io::Error) -> bool {
     let code = error
         .raw_os_error()
         .map(rustix::io::Errno::from_raw_os_error);
@@ -244,7 +248,7 @@ pub fn is_short(error: &io::Error) -> bool {
 /// is shortened to a prefix plus its FNV-1a hash, which is the same in all builds.
 pub fn socket_name(name: &str) -> Vec<u8> {
     let mut socket = b"peer-node/".to_vec();
-    if name.len() <= LONGEST_DERIVED {
+    if name.len() <= MAX_DERIVED_LENGTH {
         socket.extend_from_slice(name.as_bytes());
     } else {
         let hash = name.bytes().fold(
@@ -253,7 +257,7 @@ pub fn socket_name(name: &str) -> Vec<u8> {
                 (hash ^ u128::from(byte)).wrapping_mul(0x0000_0000_0100_0000_0000_0000_0000_013b)
             },
         );
-        socket.extend_from_slice(&name.as_bytes()[..LONGEST_DERIVED]);
+        socket.extend_from_slice(&name.as_bytes()[..MAX_DERIVED_LENGTH]);
         socket.extend_from_slice(format!("{hash:032x}").as_bytes());
     }
     socket
@@ -274,7 +278,7 @@ mod tests {
         ] {
             let name = from_function(path);
             assert!(
-                name.starts_with(prefix) && problem(&name).is_none(),
+                name.starts_with(prefix) && invalid_reason(&name).is_none(),
                 "{name}"
             );
         }
@@ -288,13 +292,13 @@ mod tests {
     #[test]
     fn a_name_is_held_once_and_can_be_taken_again() {
         for name in [random_name("held"), "x".repeat(255)] {
-            let reserved = Reservation::take(&name).unwrap();
+            let reserved = NameReservation::take(&name).unwrap();
             assert_eq!(
-                Reservation::take(&name).unwrap_err().kind(),
+                NameReservation::take(&name).unwrap_err().kind(),
                 io::ErrorKind::AddrInUse
             );
             drop(reserved);
-            Reservation::take(&name).unwrap();
+            NameReservation::take(&name).unwrap();
 
             let socket = socket_name(&name);
             assert!(socket.len() <= 107);

@@ -1,7 +1,7 @@
 //! The one parser for the values of environment variables and flags.
 //!
 //! Letter case and surrounding white space are ignored, and an empty variable counts as unset. A
-//! parser's error describes the valid values, and [`variable`] adds the variable's name.
+//! parser's error describes the valid values, and [`parse_variable`] adds the variable's name.
 
 use std::fmt::{self, Display};
 use std::ops::RangeInclusive;
@@ -9,11 +9,11 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
 
-use crate::util::variables::{self, KNOWN};
+use crate::util::variables::{self, KNOWN_VARIABLES};
 
 /// The values that a parser accepts. The text completes "set it to".
 #[derive(Debug, PartialEq, Eq)]
-pub enum Expected {
+pub enum ExpectedSetting {
     Switch,
     Number { least: String, most: String },
     Factor,
@@ -22,7 +22,7 @@ pub enum Expected {
     IpAddress,
 }
 
-impl Display for Expected {
+impl Display for ExpectedSetting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Switch => f.write_str("1, true, yes or on, or to 0, false, no or off"),
@@ -35,7 +35,7 @@ impl Display for Expected {
     }
 }
 
-impl std::error::Error for Expected {}
+impl std::error::Error for ExpectedSetting {}
 
 /// A variable whose value its parser has refused.
 #[derive(Clone, Debug)]
@@ -58,15 +58,15 @@ impl Display for InvalidVariable {
 impl std::error::Error for InvalidVariable {}
 
 /// The trimmed value of a variable, unless it is unset or empty.
-pub fn text(name: &str) -> Option<String> {
+pub fn read_text(name: &str) -> Option<String> {
     Some(std::env::var_os(name)?.to_string_lossy().trim().to_owned())
         .filter(|text| !text.is_empty())
 }
 
 /// Returns the file that a variable names. If the variable names a directory, returns the file
 /// `default` in it.
-pub fn file(name: &str, default: &str) -> Option<PathBuf> {
-    let typed = text(name)?;
+pub fn read_file_path(name: &str, default: &str) -> Option<PathBuf> {
+    let typed = read_text(name)?;
     // Cargo runs a test in its package directory, but the user typed the path in the shell's
     // directory. So try the path relative to `PWD` first.
     let of_shell = std::env::var_os("PWD").map(|directory| Path::new(&directory).join(&typed));
@@ -83,27 +83,27 @@ pub fn file(name: &str, default: &str) -> Option<PathBuf> {
 /// Returns the seed that `PEER_SEED` sets, which then counts as used.
 pub fn seed() -> Result<Option<u64>, InvalidVariable> {
     variables::mark_used("PEER_SEED");
-    variable("PEER_SEED", |text| number(text, 0..=u64::MAX))
+    parse_variable("PEER_SEED", |text| parse_number(text, 0..=u64::MAX))
 }
 
 /// Multiplies a time limit by `PEER_TIMETRAP_FACTOR`.
-pub fn scaled(limit: Duration) -> Result<Duration, InvalidVariable> {
-    let factor = variable("PEER_TIMETRAP_FACTOR", factor)?.unwrap_or(1.0);
+pub fn scale_limit(limit: Duration) -> Result<Duration, InvalidVariable> {
+    let factor = parse_variable("PEER_TIMETRAP_FACTOR", parse_factor)?.unwrap_or(1.0);
     Ok(Duration::try_from_secs_f64(limit.as_secs_f64() * factor).unwrap_or(Duration::MAX))
 }
 
-/// Like [`scaled`], for the limit of a boot or a stop. A factor below 1 must not make a healthy
+/// Like [`scale_limit`], for the limit of a boot or a stop. A factor below 1 must not make a healthy
 /// peer miss that.
-pub fn extended(limit: Duration) -> Duration {
-    scaled(limit).unwrap_or(limit).max(limit)
+pub fn extend_limit(limit: Duration) -> Duration {
+    scale_limit(limit).unwrap_or(limit).max(limit)
 }
 
 /// Parses a variable. The error of `parse` describes the valid values.
-pub fn variable<T, E: Display>(
+pub fn parse_variable<T, E: Display>(
     name: &str,
     parse: impl FnOnce(&str) -> Result<T, E>,
 ) -> Result<Option<T>, InvalidVariable> {
-    let Some(value) = text(name) else {
+    let Some(value) = read_text(name) else {
         return Ok(None);
     };
     parse(&value).map(Some).map_err(|valid| InvalidVariable {
@@ -116,81 +116,84 @@ pub fn variable<T, E: Display>(
 /// Whether a variable is set to any value that does not mean "off". [`invalid_switches`] reports
 /// misspelled values of this crate's own switches.
 pub fn is_on(name: &str) -> bool {
-    text(name).is_some_and(|text| !is_off(&text))
+    read_text(name).is_some_and(|text| !is_off(&text))
 }
 
 pub fn is_off(text: &str) -> bool {
-    switch(text) == Ok(false)
+    parse_switch(text) == Ok(false)
 }
 
 /// Returns an error message for each switch whose value means neither on nor off.
 pub fn invalid_switches() -> impl Iterator<Item = String> {
-    KNOWN
+    KNOWN_VARIABLES
         .iter()
         .filter(|known| known.is_switch)
-        .filter_map(|known| Some(variable(known.name, switch).err()?.to_string()))
+        .filter_map(|known| Some(parse_variable(known.name, parse_switch).err()?.to_string()))
 }
 
-pub fn switch(text: &str) -> Result<bool, Expected> {
+pub fn parse_switch(text: &str) -> Result<bool, ExpectedSetting> {
     match &*text.trim().to_lowercase() {
         "1" | "true" | "yes" | "on" => Ok(true),
         "0" | "false" | "no" | "off" => Ok(false),
-        _ => Err(Expected::Switch),
+        _ => Err(ExpectedSetting::Switch),
     }
 }
 
-pub fn number<N: FromStr + PartialOrd + Display>(
+pub fn parse_number<N: FromStr + PartialOrd + Display>(
     text: &str,
     range: RangeInclusive<N>,
-) -> Result<N, Expected> {
+) -> Result<N, ExpectedSetting> {
     let number = text
         .trim()
         .parse()
         .ok()
         .filter(|number| range.contains(number));
-    number.ok_or_else(|| Expected::Number {
+    number.ok_or_else(|| ExpectedSetting::Number {
         least: range.start().to_string(),
         most: range.end().to_string(),
     })
 }
 
-pub fn factor(text: &str) -> Result<f64, Expected> {
+pub fn parse_factor(text: &str) -> Result<f64, ExpectedSetting> {
     let factor = text
         .trim()
         .parse()
         .ok()
         .filter(|factor: &f64| factor.is_finite() && *factor > 0.0);
-    factor.ok_or(Expected::Factor)
+    factor.ok_or(ExpectedSetting::Factor)
 }
 
-pub fn one_of<T: Copy>(text: &str, choices: &[(&'static str, T)]) -> Result<T, Expected> {
+pub fn parse_one_of<T: Copy>(
+    text: &str,
+    choices: &[(&'static str, T)],
+) -> Result<T, ExpectedSetting> {
     let chosen = choices
         .iter()
         .find(|(name, _)| name.eq_ignore_ascii_case(text.trim()));
     chosen
         .map(|(_, value)| *value)
-        .ok_or_else(|| Expected::OneOf(choices.iter().map(|(name, _)| *name).collect()))
+        .ok_or_else(|| ExpectedSetting::OneOf(choices.iter().map(|(name, _)| *name).collect()))
 }
 
 /// Parses a time limit. A plain number means seconds, and `off` means `Duration::MAX`. The macros
 /// accept the same values.
-pub fn duration(text: &str) -> Result<Duration, Expected> {
+pub fn parse_duration(text: &str) -> Result<Duration, ExpectedSetting> {
     if is_off(text) {
         return Ok(Duration::MAX);
     }
     let duration = match text.trim().parse() {
         Ok(seconds) => Duration::try_from_secs_f64(seconds).ok(),
         // Convert to lower case first, since humantime reads an upper-case `M` as months.
-        Err(_) => time_with_units(&text.to_lowercase()),
+        Err(_) => parse_time_with_units(&text.to_lowercase()),
     };
     duration
         .filter(|duration| !duration.is_zero())
-        .ok_or(Expected::Time)
+        .ok_or(ExpectedSetting::Time)
 }
 
 /// Parses a time such as `1m 30s`. It adds the terms itself, because humantime can panic if their
 /// sum overflows.
-pub fn time_with_units(text: &str) -> Option<Duration> {
+pub fn parse_time_with_units(text: &str) -> Option<Duration> {
     let terms = text
         .trim_end()
         .as_bytes()
@@ -208,18 +211,18 @@ mod tests {
         assert!(
             ["0", "False", " NO ", "off"]
                 .iter()
-                .all(|text| switch(text) == Ok(false))
+                .all(|text| parse_switch(text) == Ok(false))
         );
         assert!(
             ["1", "TRUE", "yes\r", "On"]
                 .iter()
-                .all(|text| switch(text) == Ok(true))
+                .all(|text| parse_switch(text) == Ok(true))
         );
         assert_eq!(
-            [" 1.5", "2.0", "4"].map(factor),
+            [" 1.5", "2.0", "4"].map(parse_factor),
             [Ok(1.5), Ok(2.0), Ok(4.0)]
         );
-        assert_eq!(one_of(" JSON", &[("terse", 1), ("json", 2)]), Ok(2));
+        assert_eq!(parse_one_of(" JSON", &[("terse", 1), ("json", 2)]), Ok(2));
         for text in [
             "90",
             "90 s",
@@ -229,9 +232,9 @@ mod tests {
             "90000ms",
             " 90 seconds ",
         ] {
-            assert_eq!(duration(text), Ok(Duration::from_secs(90)), "{text}");
+            assert_eq!(parse_duration(text), Ok(Duration::from_secs(90)), "{text}");
         }
-        assert_eq!(duration("OFF"), Ok(Duration::MAX));
+        assert_eq!(parse_duration("OFF"), Ok(Duration::MAX));
     }
 
     #[test]
@@ -248,12 +251,14 @@ mod tests {
             "18446744073709551615s 1000ms",
         ] {
             assert!(
-                switch(text).is_err() && factor(text).is_err() && duration(text).is_err(),
+                parse_switch(text).is_err()
+                    && parse_factor(text).is_err()
+                    && parse_duration(text).is_err(),
                 "{text}"
             );
         }
         assert_eq!(
-            number("9", 1..=8).unwrap_err().to_string(),
+            parse_number("9", 1..=8).unwrap_err().to_string(),
             "a whole number from 1 to 8"
         );
     }

@@ -10,10 +10,10 @@ use std::thread::{self, Builder, Thread};
 
 /// The stack size of a thread that executes remote calls. It equals the usual stack size of a main
 /// thread.
-pub const CALL_STACK: usize = 8 << 20;
+pub const CALL_STACK_SIZE: usize = 8 << 20;
 
 /// The code that a new thread runs before its own closure.
-pub type Prologue = Box<dyn FnOnce() + Send>;
+pub type ThreadPrologue = Box<dyn FnOnce() + Send>;
 
 thread_local! {
     static SPAWNS_OWN: Cell<bool> = const { Cell::new(false) };
@@ -25,7 +25,7 @@ pub fn is_spawning_own() -> bool {
     SPAWNS_OWN.get()
 }
 
-fn own<T>(spawn: impl FnOnce() -> T) -> T {
+fn spawn_as_own<T>(spawn: impl FnOnce() -> T) -> T {
     SPAWNS_OWN.set(true);
     let spawned = spawn();
     SPAWNS_OWN.set(false);
@@ -36,17 +36,17 @@ fn own<T>(spawn: impl FnOnce() -> T) -> T {
 /// compiled once per closure type.
 pub fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<()> {
     let run: Box<dyn FnOnce() + Send> = Box::new(run);
-    own(|| Builder::new().name(name.to_owned()).spawn(run)).map(drop)
+    spawn_as_own(|| Builder::new().name(name.to_owned()).spawn(run)).map(drop)
 }
 
 /// Runs `run` on a new thread, and waits for its result. Use it when the current thread is
 /// panicking or its thread-locals are destroyed. Returns `None` if no thread can be started, or if
 /// `run` panics.
-pub fn run_apart<T: Send + 'static>(
+pub fn run_on_new_thread<T: Send + 'static>(
     name: &str,
     run: impl FnOnce() -> T + Send + 'static,
 ) -> Option<T> {
-    own(|| Builder::new().name(name.to_owned()).spawn(run))
+    spawn_as_own(|| Builder::new().name(name.to_owned()).spawn(run))
         .ok()?
         .join()
         .ok()
@@ -57,7 +57,7 @@ pub fn spawn_for_calls(name: &str, run: impl FnOnce() + Send + 'static) -> io::R
     let run: Box<dyn FnOnce() + Send> = Box::new(run);
     Builder::new()
         .name(name.to_owned())
-        .stack_size(CALL_STACK)
+        .stack_size(CALL_STACK_SIZE)
         .spawn(run)
         .map(drop)
 }
@@ -65,7 +65,7 @@ pub fn spawn_for_calls(name: &str, run: impl FnOnce() + Send + 'static) -> io::R
 /// Blocks the calling thread until `future` completes. Unlike tokio's `block_on`, this also works
 /// on a thread that belongs to a runtime.
 pub fn block_on<T>(future: impl Future<Output = T>) -> T {
-    let waker = Waker::from(Arc::new(Unpark(thread::current())));
+    let waker = Waker::from(Arc::new(UnparkWaker(thread::current())));
     let mut future = pin!(future);
     loop {
         match future.as_mut().poll(&mut Context::from_waker(&waker)) {
@@ -75,9 +75,9 @@ pub fn block_on<T>(future: impl Future<Output = T>) -> T {
     }
 }
 
-struct Unpark(Thread);
+struct UnparkWaker(Thread);
 
-impl Wake for Unpark {
+impl Wake for UnparkWaker {
     fn wake(self: Arc<Self>) {
         self.0.unpark();
     }

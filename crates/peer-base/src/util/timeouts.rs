@@ -24,84 +24,85 @@ use crate::util::setting;
 pub const UNLIMITED: Duration = Duration::MAX;
 
 /// How long a peer may take from its start until it reports `started`.
-pub const BOOT: Duration = Duration::from_secs(15);
+pub const BOOT_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a remote call may take, from the first poll of its future until the reply arrives. This
 /// is also the time-out for receiving a message from a mailbox.
-pub const CALL: Duration = Duration::from_secs(5);
+pub const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a participant waits at a barrier for all others to arrive. This is shorter than the
 /// time limit of a whole test (`TIMETRAP`), since the barrier's error is more informative.
-pub const BARRIER: Duration = Duration::from_secs(30);
+pub const BARRIER_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long resolving the symbols of a backtrace may take, for a panic, a crash or a hang. The
 /// first backtrace of a process needs up to a second, and far longer on a busy machine.
-pub const BACKTRACE: Duration = Duration::from_secs(30);
+pub const BACKTRACE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long `Shutdown::Halt` waits for the process to exit before killing it.
-pub const HALT: Duration = Duration::from_secs(5);
+pub const HALT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a server may take to exit after its control connection has closed. A server may close
 /// all its descriptors, as a daemon does, and fail only later. This delay lets the origin see the
-/// exit status of such a failure. It must be shorter than [`CALL`].
-pub const EXIT_AFTER_SERVER_LINK: Duration = Duration::from_secs(3);
+/// exit status of such a failure. It must be shorter than [`CALL_TIMEOUT`].
+pub const SERVER_EXIT_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the I/O thread may take to read the pending input after a test has failed. Reading
 /// normally takes far less time.
-pub const READ: Duration = Duration::from_secs(1);
+pub const PENDING_INPUT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a process may take to exit after SIGKILL.
-pub const KILLED: Duration = Duration::from_secs(5);
+pub const SIGKILL_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the keeper may take to answer a request. An answer normally takes far less time.
-pub const KEEPER_ANSWER: Duration = Duration::from_secs(15);
+pub const KEEPER_ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 /// The total time for all cleanup after an interrupt. Each cleanup step gets half of the remaining
 /// time.
 pub const INTERRUPT_GRACE: Duration = Duration::from_secs(10);
 /// The tolerance for comparing a file's modification time with the recorded start time of a
 /// process.
-pub const FILE_TIME: Duration = Duration::from_millis(100);
+pub const FILE_TIME_TOLERANCE: Duration = Duration::from_millis(100);
 /// How long the harness waits for a blocked test thread after an interrupt. This is also the
 /// minimum time limit of each cleanup step.
-pub const BLOCKED_INTERRUPTED: Duration = Duration::from_millis(500);
+pub const MIN_INTERRUPT_GRACE: Duration = Duration::from_millis(500);
 /// Returns the time limit for a cleanup step that starts now. `at` is the time of the interrupt, on
 /// the clock of [`now`].
 pub fn interrupt_grace(at: Instant) -> Duration {
-    whole_tenths(INTERRUPT_GRACE.saturating_sub(now() - at) / 2).max(BLOCKED_INTERRUPTED)
+    round_down_to_tenths(INTERRUPT_GRACE.saturating_sub(now() - at) / 2).max(MIN_INTERRUPT_GRACE)
 }
 /// Rounds a duration down to tenths of a second, as reports show it.
-pub fn whole_tenths(duration: Duration) -> Duration {
+pub fn round_down_to_tenths(duration: Duration) -> Duration {
     const TENTH: Duration = Duration::from_millis(100);
     TENTH
         .saturating_mul(u32::try_from(duration.as_millis() / TENTH.as_millis()).unwrap_or(u32::MAX))
 }
 /// The delay between the orderly exit of a process and the moment when the keeper kills its idle
 /// descendants.
-pub const LEAVE: Duration = Duration::from_millis(100);
+pub const DESCENDANT_GRACE: Duration = Duration::from_millis(100);
 /// The polling interval for conditions that have no notification. It is used in the keeper, and in
 /// a node that waits for its `main`.
-pub const LOOK_AGAIN: Duration = Duration::from_millis(5);
+pub const CONDITION_POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// How long an origin may spend asking the nodes of a failed test what they were doing.
-pub const QUESTIONS: Duration = Duration::from_secs(5);
+pub const NODE_QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a test may take to report the source location at which it is waiting.
-pub const PLACE: Duration = Duration::from_secs(2);
+pub const WAIT_LOCATION_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a crashing node waits for its origin to inspect it.
-pub const LOOK_AT_CRASH: Duration = Duration::from_secs(5);
+pub const CRASH_INSPECTION_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a suspect thread or task is watched for progress.
-pub const PROGRESS: Duration = Duration::from_millis(200);
+pub const PROGRESS_WINDOW: Duration = Duration::from_millis(200);
 /// How long the threads of a node may take to stop so that their stacks can be captured.
-pub const STOPPED: Duration = Duration::from_millis(500);
+pub const THREAD_STOP_TIMEOUT: Duration = Duration::from_millis(500);
 /// The delay before checking again on processes that still run after SIGSTOP. It applies only if
 /// the previous check found no new process.
-pub const STOP_POLL: Duration = Duration::from_millis(1);
+pub const STOP_POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// How long a paused peer and all its descendants may take to stop after SIGSTOP.
-pub const PAUSED: Duration = Duration::from_secs(5);
+pub const PAUSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the descendants of a process may take to exit after the process itself has exited. The
-/// keeper itself stops waiting for them earlier, after [`KILLED`].
-pub const GONE: Duration = Duration::from_secs(10);
+/// keeper itself stops waiting for them earlier, after [`SIGKILL_TIMEOUT`].
+pub const DESCENDANTS_EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long an origin or a relay may take to report that an exited process is gone. Both wait for
 /// the descendants of the process, and symbolize the stack of a crash.
-pub const EXIT_REPORT: Duration = GONE.saturating_add(BACKTRACE);
+pub const EXIT_REPORT_TIMEOUT: Duration =
+    DESCENDANTS_EXIT_TIMEOUT.saturating_add(BACKTRACE_TIMEOUT);
 /// The time-out for one attempt to connect to a peer's TCP port.
-pub const ANSWER: Duration = Duration::from_secs(1);
+pub const PORT_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The delay before `accept` is retried after it has failed on a TCP listener.
-pub const ACCEPT_AGAIN: Duration = Duration::from_millis(10);
+pub const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(10);
 /// How long a halting node may take to send all its queued messages.
-pub const LAST_WORDS: Duration = Duration::from_secs(2);
+pub const HALT_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long EPMD, the Erlang port mapper, may take to answer a request.
-pub const EPMD: Duration = Duration::from_secs(5);
+pub const EPMD_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a node may stay silent on an Erlang distribution connection before it counts as down.
 /// The actual limit varies by up to 25%. This is OTP's `net_ticktime`.
 const TICKTIME: Duration = Duration::from_secs(60);
@@ -114,74 +115,74 @@ const HEARTBEAT: Duration = Duration::from_secs(5);
 const HEARTBEAT_DEBUGGED: Duration = Duration::from_secs(24 * 60 * 60);
 /// The environment variable that sets `HEARTBEAT`, in milliseconds. Only the tests of this project
 /// use it.
-const HEARTBEAT_MS: &str = "PEER_INTERNAL_HEARTBEAT_MS";
+const HEARTBEAT_VARIABLE: &str = "PEER_INTERNAL_HEARTBEAT_MS";
 /// How many heartbeats may be missed before the link counts as lost.
-pub const HEARTBEATS_MISSED: u32 = 3;
+pub const MAX_MISSED_HEARTBEATS: u32 = 3;
 /// The running times at which the harness prints its first three notices that a test is still
 /// running.
-pub(crate) const LONG_TEST: [Duration; 3] = [
+pub(crate) const LONG_TEST_NOTICES: [Duration; 3] = [
     Duration::from_secs(10),
     Duration::from_secs(30),
     Duration::from_secs(60),
 ];
-/// The interval between further notices, after the last one in `LONG_TEST`.
-pub(crate) const LONG_TEST_EACH: Duration = Duration::from_secs(60);
+/// The interval between further notices, after the last one in `LONG_TEST_NOTICES`.
+pub(crate) const LONG_TEST_NOTICE_INTERVAL: Duration = Duration::from_secs(60);
 /// Returns the running time at which the next notice about a long test is due. `reports` is the
-/// number of notices so far. The schedule is `LONG_TEST`, and then one notice every
-/// `LONG_TEST_EACH`.
-pub fn long(reports: u32) -> Duration {
-    let [first, second, third] = LONG_TEST;
+/// number of notices so far. The schedule is `LONG_TEST_NOTICES`, and then one notice every
+/// `LONG_TEST_NOTICE_INTERVAL`.
+pub fn next_long_test_notice(reports: u32) -> Duration {
+    let [first, second, third] = LONG_TEST_NOTICES;
     match reports {
         0 => first,
         1 => second,
-        more => third.saturating_add(LONG_TEST_EACH.saturating_mul(more - 2)),
+        more => third.saturating_add(LONG_TEST_NOTICE_INTERVAL.saturating_mul(more - 2)),
     }
 }
 /// The minimum time for which a bundle (the saved files of a failed test) is kept. This applies
 /// even if more than ten runs are stored, since the bundle's run may still be in progress.
-pub const BUNDLES_KEPT: Duration = Duration::from_secs(60 * 60);
+pub const MIN_BUNDLE_RETENTION: Duration = Duration::from_secs(60 * 60);
 
 /// How often the I/O thread reads the deadline clock.
 const TICK: Duration = Duration::from_millis(250);
 /// The longest expected gap between two readings of the deadline clock, even on a busy machine. A
 /// longer gap means that this process was stopped.
-const BETWEEN_LOOKS: Duration = Duration::from_secs(1);
+const MAX_READING_GAP: Duration = Duration::from_secs(1);
 
 /// The deadline clock, against which all deadlines are measured. It does not advance while this
 /// process is suspended, for example by Ctrl-Z or a debugger.
 #[derive(Debug)]
-struct Clock {
+struct DeadlineClock {
     /// When the clock was last read. `None` in a process without an I/O thread, where this clock
     /// equals the machine's clock.
-    looked: Option<Instant>,
-    stood_still: Duration,
+    last_read: Option<Instant>,
+    suspended_time: Duration,
 }
 
-static CLOCK: Mutex<Clock> = Mutex::new(Clock {
-    looked: None,
-    stood_still: Duration::ZERO,
+static CLOCK: Mutex<DeadlineClock> = Mutex::new(DeadlineClock {
+    last_read: None,
+    suspended_time: Duration::ZERO,
 });
 
 /// Returns the current time on the deadline clock.
 pub fn now() -> Instant {
     let mut clock = CLOCK.lock();
     let now = Instant::now();
-    if let Some(looked) = clock.looked {
+    if let Some(looked) = clock.last_read {
         let since = now.saturating_duration_since(looked);
-        if since > BETWEEN_LOOKS {
+        if since > MAX_READING_GAP {
             // The process was suspended, so leave the gap out of the clock, except for one `TICK`.
             // Counting that tick lets deadlines pass eventually, even if the process rarely gets
             // processor time.
-            clock.stood_still += since - TICK;
+            clock.suspended_time += since - TICK;
         }
-        clock.looked = Some(now);
+        clock.last_read = Some(now);
     }
-    now - clock.stood_still
+    now - clock.suspended_time
 }
 
 /// Reads the deadline clock regularly, for as long as the I/O thread runs.
-pub(crate) async fn keep_clock() {
-    CLOCK.lock().looked = Some(Instant::now());
+pub(crate) async fn run_deadline_clock() {
+    CLOCK.lock().last_read = Some(Instant::now());
     let mut ticks = tokio::time::interval(TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -207,8 +208,8 @@ impl Deadline {
 
     /// Returns the deadline for a time limit that a test can configure. The deadline never passes
     /// if `PEER_DEBUG` selects a node for debugging.
-    pub fn of_user(limit: Duration) -> Self {
-        Self::after(if debugged().is_some() {
+    pub fn after_unless_debugging(limit: Duration) -> Self {
+        Self::after(if debugged_node().is_some() {
             UNLIMITED
         } else {
             limit
@@ -224,62 +225,62 @@ impl Deadline {
     }
 
     /// The remaining time; [`UNLIMITED`] if there is no deadline.
-    pub fn left(self) -> Duration {
+    pub fn remaining(self) -> Duration {
         self.0
             .map_or(UNLIMITED, |at| at.saturating_duration_since(now()))
     }
 
     /// Completes when the deadline has passed; needs the I/O thread's timer.
-    pub async fn passed(self) {
-        self.reached().await;
+    pub async fn wait(self) {
+        self.wait_without_yield().await;
         // Yield, so that data that has already arrived is read first. When this process resumes
         // after a suspension, the runtime notices the expired timer one iteration before it notices
         // such data.
         tokio::task::yield_now().await;
     }
 
-    /// Like [`passed`](Self::passed), without the yield. Only the caller's runtime ends a yield,
+    /// Like [`wait`](Self::passed), without the yield. Only the caller's runtime ends a yield,
     /// and `block_on` may be blocking that runtime.
-    pub(crate) async fn reached(self) {
-        while !self.left().is_zero() {
+    pub(crate) async fn wait_without_yield(self) {
+        while !self.remaining().is_zero() {
             // It always times out.
-            let _ = tokio::time::timeout(self.left(), std::future::pending::<()>()).await;
+            let _ = tokio::time::timeout(self.remaining(), std::future::pending::<()>()).await;
         }
     }
 }
 
 /// A duration in seconds, with one decimal: `12.3s`.
-pub fn tenths(duration: Duration) -> String {
+pub fn format_tenths(duration: Duration) -> String {
     format!("{:.1}s", duration.as_secs_f64())
 }
 
 /// Returns the value of `PEER_DEBUG`. The value selects the node to debug, by a substring of the
-/// node's name. While the variable is set, the deadlines of [`Deadline::of_user`] never pass.
-pub fn debugged() -> Option<&'static str> {
+/// node's name. While the variable is set, the deadlines of [`Deadline::after_unless_debugging`] never pass.
+pub fn debugged_node() -> Option<&'static str> {
     static DEBUGGED: LazyLock<Option<String>> =
-        LazyLock::new(|| setting::text("PEER_DEBUG").filter(|part| !setting::is_off(part)));
+        LazyLock::new(|| setting::read_text("PEER_DEBUG").filter(|part| !setting::is_off(part)));
     DEBUGGED.as_deref()
 }
 
-/// Returns [`KEEPER_ANSWER`], extended by `PEER_TIMETRAP_FACTOR`.
-pub fn keeper_answer() -> Duration {
-    setting::extended(KEEPER_ANSWER)
+/// Returns [`KEEPER_ANSWER_TIMEOUT`], extended by `PEER_TIMETRAP_FACTOR`.
+pub fn keeper_answer_timeout() -> Duration {
+    setting::extend_limit(KEEPER_ANSWER_TIMEOUT)
 }
 
 /// Returns the time between two heartbeats. This is `HEARTBEAT`, unless a test overrides it or
 /// `PEER_DEBUG` is set.
-pub fn heartbeat() -> Duration {
-    if debugged().is_some() {
+pub fn heartbeat_interval() -> Duration {
+    if debugged_node().is_some() {
         HEARTBEAT_DEBUGGED
     } else {
-        beat()
+        heartbeat_send_interval()
     }
 }
 
 /// Returns the default `net_ticktime`. This is `TICKTIME`, or a much longer time if `PEER_DEBUG` is
 /// set, since a debugger may then pause a node.
 pub fn ticktime() -> Duration {
-    if debugged().is_some() {
+    if debugged_node().is_some() {
         HEARTBEAT_DEBUGGED
     } else {
         TICKTIME
@@ -288,8 +289,8 @@ pub fn ticktime() -> Duration {
 
 /// Returns the heartbeat interval, ignoring `PEER_DEBUG`. It is used by an end of a connection that
 /// sends heartbeats but does not wait for any.
-pub fn beat() -> Duration {
-    let asked = std::env::var(HEARTBEAT_MS)
+pub fn heartbeat_send_interval() -> Duration {
+    let asked = std::env::var(HEARTBEAT_VARIABLE)
         .ok()
         .and_then(|text| text.parse().ok());
     asked
@@ -298,7 +299,7 @@ pub fn beat() -> Duration {
 }
 
 /// Formats a duration for display: `5s`, `250ms`, `unlimited`.
-pub fn display(duration: Duration) -> String {
+pub fn format_duration(duration: Duration) -> String {
     if duration == UNLIMITED {
         "unlimited".to_owned()
     } else {

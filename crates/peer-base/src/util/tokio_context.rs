@@ -14,7 +14,7 @@ use tokio::runtime::Handle;
 
 /// Calls `act` once, on a thread that still has tokio's thread-local, and waits for it. That is the
 /// calling thread if possible, and otherwise a new thread.
-pub(super) fn with(act: &mut (dyn FnMut() + Send)) {
+pub(super) fn run_in_context(act: &mut (dyn FnMut() + Send)) {
     let is_destroyed = Handle::try_current().is_err_and(|error| error.is_thread_local_destroyed());
     // If no thread can be started, use the calling thread, which newer versions of tokio accept.
     if !is_destroyed || on_new_thread(act).is_err() {
@@ -55,6 +55,6 @@ impl Wake for TaskWaker {
     }
 
     fn wake_by_ref(self: &Arc<Self>) {
-        with(&mut || self.0.wake_by_ref());
+        run_in_context(&mut || self.0.wake_by_ref());
     }
 }

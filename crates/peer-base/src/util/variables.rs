@@ -7,45 +7,45 @@ use crate::util::mutex::Mutex;
 
 /// What a variable needs in order to have an effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Need {
+pub enum Prerequisite {
     /// A feature of the crate `peer`.
     Feature(&'static str),
     /// Another variable.
-    Other(&'static str),
+    Variable(&'static str),
     /// A test that does this. The code that does it calls [`mark_used`].
     Test(&'static str),
 }
 
 #[derive(Debug)]
-pub struct Variable {
+pub struct KnownVariable {
     pub name: &'static str,
     /// Whether it is either on or off.
     pub is_switch: bool,
-    pub needs: &'static [Need],
+    pub needs: &'static [Prerequisite],
 }
 
-const fn switch(name: &'static str, needs: &'static [Need]) -> Variable {
-    Variable {
+const fn switch(name: &'static str, needs: &'static [Prerequisite]) -> KnownVariable {
+    KnownVariable {
         name,
         is_switch: true,
         needs,
     }
 }
 
-const fn value(name: &'static str, needs: &'static [Need]) -> Variable {
-    Variable {
+const fn value(name: &'static str, needs: &'static [Prerequisite]) -> KnownVariable {
+    KnownVariable {
         name,
         is_switch: false,
         needs,
     }
 }
 
-const FAULTS: Need = Need::Feature("faults");
-const HARNESS: Need = Need::Feature("harness");
-const SERVERS: Need = Need::Feature("servers");
-const NEMESIS: Need = Need::Test("runs a nemesis");
+const FAULTS: Prerequisite = Prerequisite::Feature("faults");
+const HARNESS: Prerequisite = Prerequisite::Feature("harness");
+const SERVERS: Prerequisite = Prerequisite::Feature("servers");
+const NEMESIS: Prerequisite = Prerequisite::Test("runs a nemesis");
 
-pub const KNOWN: &[Variable] = &[
+pub const KNOWN_VARIABLES: &[KnownVariable] = &[
     switch("PEER_BOOT_DEBUG", &[]),
     value("PEER_BUILD_PORTABLE", &[]),
     value("PEER_CAMPAIGN", &[FAULTS, NEMESIS]),
@@ -53,12 +53,12 @@ pub const KNOWN: &[Variable] = &[
         "PEER_CRASH_STATE",
         &[
             FAULTS,
-            Need::Test("reaches the exploration that saved the state"),
+            Prerequisite::Test("reaches the exploration that saved the state"),
         ],
     ),
     value(
         "PEER_DEBUG",
-        &[Need::Test(
+        &[Prerequisite::Test(
             "starts a node whose name contains it (time limits are lifted anyway)",
         )],
     ),
@@ -66,8 +66,11 @@ pub const KNOWN: &[Variable] = &[
     value("PEER_DUMP_DIR", &[HARNESS]),
     switch("PEER_FAIL_ON_SKIP", &[]),
     switch("PEER_FULL_REPORT", &[]),
-    switch("PEER_GUIDE", &[FAULTS, Need::Other("PEER_CAMPAIGN")]),
-    value("PEER_HOST_TIMEOUT", &[Need::Feature("hosts")]),
+    switch(
+        "PEER_GUIDE",
+        &[FAULTS, Prerequisite::Variable("PEER_CAMPAIGN")],
+    ),
+    value("PEER_HOST_TIMEOUT", &[Prerequisite::Feature("hosts")]),
     value("PEER_IP", &[]),
     value("PEER_JOBS", &[]),
     switch("PEER_KEEP_DIRS", &[]),
@@ -76,20 +79,30 @@ pub const KNOWN: &[Variable] = &[
     switch("PEER_OTP", &[]),
     value(
         "PEER_PLACEMENT",
-        &[Need::Test("starts a node that is free to run on any host")],
+        &[Prerequisite::Test(
+            "starts a node that is free to run on any host",
+        )],
     ),
-    value("PEER_PLACEMENT_ARGS", &[Need::Other("PEER_PLACEMENT")]),
+    value(
+        "PEER_PLACEMENT_ARGS",
+        &[Prerequisite::Variable("PEER_PLACEMENT")],
+    ),
     value("PEER_POSTGRES_BIN", &[SERVERS]),
     value("PEER_POSTGRES_URL", &[SERVERS]),
     value("PEER_REDIS_BIN", &[SERVERS]),
     value("PEER_REDIS_URL", &[SERVERS]),
     value(
         "PEER_SEED",
-        &[Need::Test("is shuffled, or has random faults or clients")],
+        &[Prerequisite::Test(
+            "is shuffled, or has random faults or clients",
+        )],
     ),
     value(
         "PEER_SHRINK",
-        &[FAULTS, Need::Test("has `#[peer_test]` and runs a nemesis")],
+        &[
+            FAULTS,
+            Prerequisite::Test("has `#[peer_test]` and runs a nemesis"),
+        ],
     ),
     switch("PEER_STRICT", &[]),
     value("PEER_TIMETRAP_FACTOR", &[]),
@@ -101,7 +114,7 @@ static USED: Mutex<Vec<&str>> = Mutex::new(Vec::new());
 /// Called at the first use of each variable, so that the other processes of the run learn of it.
 pub static ON_USE: OnceLock<fn(&str)> = OnceLock::new();
 
-/// Records that a test has met the [`Need::Test`] of this variable.
+/// Records that a test has met the [`Prerequisite::Test`] of this variable.
 pub fn mark_used(name: &'static str) {
     let mut used = USED.lock();
     if !used.contains(&name) {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use peer_base::os::processes;
-use peer_base::os::procfs::{Proc, Stat};
+use peer_base::os::procfs::{ProcDir, ProcStat};
 
 use super::waits::Wait;
 use crate::formula::SECOND;
@@ -63,7 +63,7 @@ impl Members {
     /// Returns the thread that has the number `id` in the pid namespace of `caller`, or `caller` if
     /// there is none.
     pub(crate) fn named_by(&mut self, caller: u32, id: u32) -> u32 {
-        let ids = |tid| Some(Proc::Id(tid).status().ok()?.get("NSpid")?.to_owned());
+        let ids = |tid| Some(ProcDir::Id(tid).status().ok()?.get("NSpid")?.to_owned());
         let Some(depth @ 1..) = ids(caller).map(|ids| ids.matches('\t').count()) else {
             return id;
         };
@@ -82,11 +82,11 @@ impl Members {
         let (mut all, mut found) = (Processes::new(), HashSet::new());
         self.threads.retain(|tid, thread| {
             let is_new = !found.contains(tid) && thread.is_alive(*tid);
-            let mut pids = Vec::from_iter(is_new.then(|| processes::of_thread(*tid)));
+            let mut pids = Vec::from_iter(is_new.then(|| processes::pid_of_thread(*tid)));
             while let Some(pid) = pids.pop() {
-                for tid in Proc::Id(pid).threads().filter(|tid| found.insert(*tid)) {
+                for tid in ProcDir::Id(pid).threads().filter(|tid| found.insert(*tid)) {
                     all.entry(pid).or_default().push(tid);
-                    pids.extend(Proc::Task(pid, tid).children().unwrap_or_default());
+                    pids.extend(ProcDir::Task(pid, tid).children().unwrap_or_default());
                 }
             }
             is_new || found.contains(tid)
@@ -97,9 +97,9 @@ impl Members {
 
 impl Thread {
     fn is_alive(&self, tid: u32) -> bool {
-        match Proc::Task(tid, tid).stat() {
+        match ProcDir::Task(tid, tid).stat() {
             Ok(stat) => stat
-                .number(Stat::START_TIME)
+                .number(ProcStat::START_TIME)
                 .is_some_and(|ticks| ticks as i64 <= self.seen / (SECOND / 100)),
             Err(error) => !matches!(error.raw_os_error(), Some(libc::ENOENT | libc::ESRCH)),
         }
@@ -108,7 +108,7 @@ impl Thread {
 
 /// Returns the system call in which a thread sleeps or is stopped, if that is known.
 pub(crate) fn blocked_call(tid: u32) -> Option<(i64, [u64; 6])> {
-    let text = Proc::Task(tid, tid).text("syscall").ok()?;
+    let text = ProcDir::Task(tid, tid).read_text("syscall").ok()?;
     let mut words = text.split(" 0x");
     let number = words.next()?.parse().ok()?;
     let args: Vec<_> = words

@@ -5,7 +5,7 @@ use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use peer_base::os::procfs::Proc;
+use peer_base::os::procfs::ProcDir;
 use peer_inspect::copy_descriptor;
 
 use super::edits::Cancel;
@@ -33,11 +33,11 @@ pub(crate) enum Kind {
 
 pub(crate) fn find(processes: &Processes, wanted: Kind, errands: &Errands) -> Vec<OpenTimer> {
     let open = |pid, fd| {
-        std::fs::read_link(Proc::Id(pid).descriptor(fd))
+        std::fs::read_link(ProcDir::Id(pid).descriptor_path(fd))
             .ok()
             .filter(|it| it.as_os_str() == "anon_inode:[timerfd]")?;
-        let info = Proc::Id(pid).descriptor_info(fd).ok()?;
-        let flags = info.number_in(8, "settime flags")? as i32;
+        let info = ProcDir::Id(pid).descriptor_info(fd).ok()?;
+        let flags = info.number_with_radix(8, "settime flags")? as i32;
         let kind = match timers::has_wall_clock(&info) && flags & libc::TFD_TIMER_ABSTIME != 0 {
             true if flags & libc::TFD_TIMER_CANCEL_ON_SET != 0 => Kind::Cancellable,
             true => Kind::Wall,
@@ -63,7 +63,7 @@ pub(crate) fn find(processes: &Processes, wanted: Kind, errands: &Errands) -> Ve
     processes
         .keys()
         .flat_map(|&pid| {
-            Proc::Id(pid)
+            ProcDir::Id(pid)
                 .descriptors()
                 .filter_map(move |fd| open(pid, fd))
         })
@@ -78,7 +78,7 @@ pub(crate) fn shorten(timers: &[OpenTimer], by: i64) {
         .map(|timer| &timer.file)
         .filter(|file| time::timer_left(file) > 0);
     let stop = |file: &OwnedFd| {
-        let unread = Proc::Own
+        let unread = ProcDir::Own
             .descriptor_info(file.as_raw_fd())
             .ok()?
             .number("ticks")?;

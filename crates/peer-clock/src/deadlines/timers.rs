@@ -9,7 +9,7 @@ use std::io;
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 
 use peer_base::os::processes;
-use peer_base::os::procfs::{Fields, Proc};
+use peer_base::os::procfs::{ProcDir, ProcFields};
 use peer_inspect::{copy_descriptor, started};
 
 use crate::formula::{Formula, SECOND};
@@ -32,7 +32,7 @@ struct Timer {
 
 /// Whether a call of `timerfd_settime` may be about a timer of the wall clock.
 pub(crate) fn may_be_wall(caller: &Caller) -> bool {
-    match Proc::Id(caller.call.tid).descriptor_info(caller.call.args[0] as RawFd) {
+    match ProcDir::Id(caller.call.tid).descriptor_info(caller.call.args[0] as RawFd) {
         Ok(info) => has_wall_clock(&info),
         Err(error) => error.kind() != io::ErrorKind::NotFound,
     }
@@ -137,7 +137,7 @@ impl Timer {
     /// Whether the file still has this setting. The program may have closed it, given it a relative
     /// time, or set it through another descriptor.
     fn is_in(&self, file: &OwnedFd) -> bool {
-        let info = Proc::Own
+        let info = ProcDir::Own
             .descriptor_info(file.as_raw_fd())
             .unwrap_or_default();
         let (before, left, after) = (time::monotonic(), time::timer_left(file), time::monotonic());
@@ -145,7 +145,7 @@ impl Timer {
     }
 }
 
-pub(crate) fn has_wall_clock(info: &Fields) -> bool {
+pub(crate) fn has_wall_clock(info: &ProcFields) -> bool {
     info.number("clockid")
         .is_some_and(|clock| is_wall(clock as i32))
 }

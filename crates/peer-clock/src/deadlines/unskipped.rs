@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::io;
 
-use peer_base::os::procfs::Proc;
+use peer_base::os::procfs::ProcDir;
 use peer_inspect::copy_descriptor;
 use rustix::net::sockopt::{Timeout, socket_timeout};
 
@@ -91,8 +91,8 @@ pub(crate) fn report_waits(processes: &Processes, errands: &Errands) {
                 ),
             );
         }
-        if Proc::Id(pid)
-            .memory()
+        if ProcDir::Id(pid)
+            .open_memory()
             .is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied)
         {
             errands.refused(pid, escapes::closed_wait(false));

@@ -4,7 +4,7 @@
 use std::sync::LazyLock;
 
 use libc::*;
-use peer_base::os::procfs::Proc;
+use peer_base::os::procfs::ProcDir;
 use peer_base::util::threads;
 use peer_seccomp::{Filter, Notification, Rule};
 
@@ -30,7 +30,7 @@ static HAS_FAST_CLOCK: LazyLock<bool> = LazyLock::new(|| {
             .is_ok()
             && time::monotonic() > 0
     };
-    threads::run_apart("peer-clock", probe).unwrap_or_default()
+    threads::run_on_new_thread("peer-clock", probe).unwrap_or_default()
 });
 
 pub(crate) enum Request {
@@ -182,7 +182,7 @@ fn interrupts(caller: &Caller) -> bool {
 /// wall clock.
 fn clock_of_timer(tid: u32, timer: i32) -> i32 {
     let (timers, heading) = (
-        Proc::Id(tid).text("timers").unwrap_or_default(),
+        ProcDir::Id(tid).read_text("timers").unwrap_or_default(),
         format!("ID: {timer}"),
     );
     let mut lines = timers.lines().skip_while(|line| *line != heading);

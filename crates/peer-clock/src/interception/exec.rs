@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use object::FileKind;
 use peer_base::os::processes;
-use peer_base::os::procfs::{self, Proc};
+use peer_base::os::procfs::{self, ProcDir};
 use peer_base::util::mutex::Mutex;
 use peer_inspect::{Execution, NewProgram};
 use peer_seccomp::{Answer, Notification};
@@ -104,7 +104,8 @@ impl Drop for Exec {
 
 /// Returns an error with the reason if the program keeps the true clock.
 fn give_clock(program: &mut NewProgram) -> Result<(), String> {
-    let [own, its] = [Proc::Own, Proc::Id(program.pid())].map(|it| it.text("timens_offsets").ok());
+    let [own, its] =
+        [ProcDir::Own, ProcDir::Id(program.pid())].map(|it| it.read_text("timens_offsets").ok());
     if its.is_some() && its != own {
         return Err("it is in a time namespace; start it without one".to_owned());
     }
@@ -128,13 +129,13 @@ fn give_clock(program: &mut NewProgram) -> Result<(), String> {
 }
 
 fn read_vdso(pid: u32) -> io::Result<(u64, Vec<u8>)> {
-    let maps = Proc::Id(pid).maps()?;
+    let maps = ProcDir::Id(pid).maps()?;
     let vdso = procfs::mappings(&maps)
-        .find(procfs::Mapping::is_vdso)
+        .find(procfs::MapsEntry::is_vdso)
         .ok_or(io::ErrorKind::NotFound)?;
     let mut image = vec![0; (vdso.end - vdso.start) as usize];
-    Proc::Id(pid)
-        .memory()?
+    ProcDir::Id(pid)
+        .open_memory()?
         .read_exact_at(&mut image, vdso.start)?;
     Ok((vdso.start, image))
 }

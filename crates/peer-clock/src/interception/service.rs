@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use peer_base::os::processes;
 use peer_base::util::mutex::Mutex;
-use peer_base::util::timeouts::debugged;
+use peer_base::util::timeouts::debugged_node;
 use peer_inspect::RESTART_ALWAYS;
 use peer_seccomp::{Answer, Listener, Notification, Rule, Service};
 use tokio::sync::oneshot;
@@ -104,7 +104,7 @@ impl Server {
                 return Ok(None);
             }
             // The guard would keep the user's debugger away.
-            Request::InterruptingHandler if debugged().is_none() => {
+            Request::InterruptingHandler if debugged_node().is_none() => {
                 let errand = errand();
                 peer_inspect::guard(tid, move || drop(errand));
                 return Ok(None);
@@ -114,7 +114,7 @@ impl Server {
                     errand(),
                     target.map_or(tid, |id| state.members.named_by(tid, id)),
                 );
-                peer_inspect::make_way(processes::of_thread(target), tid, move |restarts| {
+                peer_inspect::make_way(processes::pid_of_thread(target), tid, move |restarts| {
                     errand.answer(if restarts {
                         Answer::Value(RESTART_ALWAYS)
                     } else {

@@ -24,7 +24,7 @@ impl Caller {
     }
 
     pub(crate) fn pid(&self) -> u32 {
-        processes::of_thread(self.call.tid)
+        processes::pid_of_thread(self.call.tid)
     }
 
     pub(crate) fn read_word(&self, address: u64) -> io::Result<u32> {

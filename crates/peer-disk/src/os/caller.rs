@@ -12,13 +12,13 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
-use peer_base::os::procfs::{self, Fields, Mapping, Proc};
+use peer_base::os::procfs::{self, MapsEntry, ProcDir, ProcFields};
 use rustix::fs::OFlags;
 
 use super::inode::Inode;
 
 /// A thread whose system call is suspended, represented by its directory in `/proc`.
-pub(super) struct Caller(Proc);
+pub(super) struct Caller(ProcDir);
 
 pub(super) struct OpenFile {
     pub(super) inode: Inode,
@@ -35,7 +35,7 @@ pub(super) struct Creator {
 
 impl Caller {
     pub(super) fn new(tid: u32) -> Self {
-        Self(Proc::Id(tid))
+        Self(ProcDir::Id(tid))
     }
 
     /// Runs `inspect`. If permission is denied, runs it again as the user of the suspended thread.
@@ -57,7 +57,7 @@ impl Caller {
     /// The regular file or directory that `fd` is open on.
     pub(super) fn file(&self, fd: u64) -> io::Result<Option<OpenFile>> {
         let fd = fd as i32;
-        let inode = Inode::resolve(&self.0.descriptor(fd), OFlags::empty())?;
+        let inode = Inode::resolve(&self.0.descriptor_path(fd), OFlags::empty())?;
         let Some(inode) = inode.filter(|inode| inode.kind.is_file() || inode.kind.is_dir()) else {
             return Ok(None);
         };
@@ -79,7 +79,11 @@ impl Caller {
     /// Reads up to `length` bytes of the caller's memory, and stops at the first unmapped address.
     fn memory(&self, address: u64, length: usize) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; length];
-        let read = self.0.memory()?.read_at(&mut bytes, address).unwrap_or(0);
+        let read = self
+            .0
+            .open_memory()?
+            .read_at(&mut bytes, address)
+            .unwrap_or(0);
         bytes.truncate(read);
         Ok(bytes)
     }
@@ -111,8 +115,8 @@ impl Caller {
         };
         let path = Path::new(OsStr::from_bytes(&bytes[..end]));
         let starts = [
-            (Proc::Own.path(""), "."),
-            (Proc::OwnThread.path(""), "."),
+            (ProcDir::Own.path(""), "."),
+            (ProcDir::OwnThread.path(""), "."),
             ("/dev/fd".into(), "fd"),
             ("/".into(), "root"),
         ];
@@ -130,7 +134,7 @@ impl Caller {
 
     /// The inode numbers of the shared mappings that overlap `range`.
     pub(super) fn mapped(&self, range: Range<u64>) -> io::Result<Vec<u64>> {
-        let overlaps = |it: &Mapping<'_>| {
+        let overlaps = |it: &MapsEntry<'_>| {
             it.permissions.ends_with('s') && it.start < range.end && range.start < it.end
         };
         Ok(procfs::mappings(&self.0.maps()?)
@@ -151,7 +155,7 @@ impl Caller {
 }
 
 /// The last number of a field. Of the user ids and the group ids, that is the one for file access.
-fn field(fields: &Fields, name: &str, radix: u32) -> io::Result<u64> {
+fn field(fields: &ProcFields, name: &str, radix: u32) -> io::Result<u64> {
     let digits = fields
         .get(name)
         .and_then(|value| value.split_whitespace().last());

@@ -5,7 +5,7 @@ use std::ffi::c_long;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 
-use peer_base::os::procfs::Proc;
+use peer_base::os::procfs::ProcDir;
 use peer_seccomp::{Notification, Rule};
 use rustix::fs::{OFlags, SeekFrom};
 use rustix::io::Errno;
@@ -162,7 +162,7 @@ pub(crate) fn synced_length(
     }: &Notification,
 ) -> Option<(InodeId, u64)> {
     call.filter(|call| matches!(*call, libc::SYS_fsync | libc::SYS_fdatasync))?;
-    let file = std::fs::metadata(Proc::Id(*tid).descriptor(args[0] as i32)).ok()?;
+    let file = std::fs::metadata(ProcDir::Id(*tid).descriptor_path(args[0] as i32)).ok()?;
     Some((InodeId::of(&file), file.len()))
 }
 

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use peer_base::os::open_files;
-use peer_base::os::procfs::Proc;
+use peer_base::os::procfs::ProcDir;
 use rustix::fs::{Advice, AtFlags, CWD, Mode, OFlags, RawDir, XattrFlags};
 use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
@@ -228,7 +228,7 @@ impl Inode {
 }
 
 pub(super) fn link_of(fd: &impl AsRawFd) -> PathBuf {
-    Proc::Own.descriptor(fd.as_raw_fd())
+    ProcDir::Own.descriptor_path(fd.as_raw_fd())
 }
 
 /// Moves a descriptor to a high number. Raises the soft limit on open files if necessary.

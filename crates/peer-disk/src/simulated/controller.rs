@@ -16,7 +16,7 @@ use rustix::io::Errno;
 use tokio::sync::oneshot;
 
 use super::capture;
-use super::faults::{Faults, Remark};
+use super::faults::{Faults, SimulationLimit};
 use super::followers::Followers;
 use super::image::Image;
 use super::journal::Ticket;
@@ -203,7 +203,7 @@ impl Controller {
         if drops_pages && self.image.contents.misses_rewrites() {
             let text = "a dropped page stays dropped even if the node overwrites it with the same \
                         bytes: the simulated disk sees such a write only on ext4 with Linux 6.5";
-            self.faults.remark(Remark::Rewrites, text);
+            self.faults.note_limit_once(SimulationLimit::Rewrites, text);
         }
         for sync in syncs {
             self.pending.answer(&sync.call, Answer::Error(Errno::IO));
@@ -300,8 +300,8 @@ impl Controller {
                 })
             }
             Effect::SetUpRing => {
-                self.faults.remark(
-                    Remark::Ring,
+                self.faults.note_limit_once(
+                    SimulationLimit::Ring,
                     "io_uring is refused (ENOSYS): the simulated disk could not see \
                     syncs that are made through io_uring",
                 );
@@ -328,7 +328,8 @@ impl Controller {
                         "syncs {outside:?} outside its directory, where no disk fault applies"
                     );
                     self.synced_outside.get_or_insert(outside);
-                    self.faults.remark(Remark::SyncOutside, &text);
+                    self.faults
+                        .note_limit_once(SimulationLimit::SyncOutside, &text);
                 }
                 Ok(path)
             }
@@ -418,14 +419,15 @@ impl Controller {
                 "writes {path:?} synchronously: the file cannot lose data, and `O_SYNC` bypasses \
                  sync faults"
             );
-            self.faults.remark(Remark::WriteThrough, &text);
+            self.faults
+                .note_limit_once(SimulationLimit::WriteThrough, &text);
             self.image.exempt.insert(path);
         }
     }
 
     pub(super) fn fail(&mut self, error: io::Error) {
-        self.faults.remark(
-            Remark::LostTrack,
+        self.faults.note_limit_once(
+            SimulationLimit::LostTrack,
             &format!("the simulated disk cannot track the node's syncs: {error}"),
         );
         self.problem.get_or_insert(error);

@@ -12,7 +12,7 @@ use crate::event::{Event, Observer};
 
 /// A limitation of the disk simulation. Each kind is noted at most once on the peer's console.
 #[derive(PartialEq, Eq, Hash)]
-pub(super) enum Remark {
+pub(super) enum SimulationLimit {
     LostTrack,
     Rewrites,
     Ring,
@@ -40,7 +40,7 @@ pub(super) struct Faults {
     sync: Option<SyncFault>,
     /// The seed with which power losses are torn.
     tear: Option<u64>,
-    remarked: HashSet<Remark>,
+    noted_limits: HashSet<SimulationLimit>,
 }
 
 impl Faults {
@@ -50,7 +50,7 @@ impl Faults {
             switches: Arc::default(),
             sync: None,
             tear: None,
-            remarked: HashSet::new(),
+            noted_limits: HashSet::new(),
         }
     }
 
@@ -138,8 +138,8 @@ impl Faults {
         self.switches.is_off.store(false, Ordering::Release);
     }
 
-    pub(super) fn remark(&mut self, remark: Remark, text: &str) {
-        if self.remarked.insert(remark) {
+    pub(super) fn note_limit_once(&mut self, remark: SimulationLimit, text: &str) {
+        if self.noted_limits.insert(remark) {
             self.report(Event::Note(text.to_owned()));
         }
     }

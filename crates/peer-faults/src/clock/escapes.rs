@@ -3,22 +3,22 @@
 use std::sync::Arc;
 
 use peer_clock::{Escape, Event};
-use peer_runtime::verdicts::caveat::{Caveat, Doubt};
-use peer_runtime::verdicts::fault_band::EscapeList;
-use peer_runtime::verdicts::owner::{Owner, PeerEvent};
+use peer_runtime::verdicts::fault_band::ClockEscapeList;
+use peer_runtime::verdicts::owner::{PeerEvent, PeerOwner};
+use peer_runtime::verdicts::pending_warning::{PendingWarning, WarningMessage};
 
 pub(super) struct Escapes {
     node: String,
-    owner: Arc<dyn Owner>,
+    owner: Arc<dyn PeerOwner>,
     /// Describes the first process that did not get the clock.
     missed: Option<String>,
     /// Whether an operation has failed because of that process.
     is_reported: bool,
     /// The doubts that are harmless so far, each with the change that makes it count.
-    deferred: Vec<(Change, Doubt)>,
+    deferred: Vec<(Change, WarningMessage)>,
     /// The widest change that the test has asked for.
     pub(super) change: Option<Change>,
-    pub(super) raised: EscapeList,
+    pub(super) raised: ClockEscapeList,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,7 +28,7 @@ pub(super) enum Change {
 }
 
 impl Escapes {
-    pub(super) fn new(node: String, owner: Arc<dyn Owner>) -> Self {
+    pub(super) fn new(node: String, owner: Arc<dyn PeerOwner>) -> Self {
         let (missed, is_reported, deferred, change, raised) = Default::default();
         Self {
             node,
@@ -50,7 +50,10 @@ impl Escapes {
                     .missed
                     .insert(format!("{process} did not get the node's clock: {why}"))
                     .clone();
-                (Change::ClockDevice, Doubt::ClockMissed { node, what })
+                (
+                    Change::ClockDevice,
+                    WarningMessage::ClockMissed { node, what },
+                )
             }
             Event::Unfollowed {
                 program,
@@ -68,7 +71,7 @@ impl Escapes {
                 };
                 (
                     change,
-                    Doubt::ClockNotFollowed {
+                    WarningMessage::ClockNotFollowed {
                         node,
                         program,
                         call: what,
@@ -104,9 +107,11 @@ impl Escapes {
         {
             self.raised.lock().push(doubt.to_string());
             self.owner
-                .event(&self.node, PeerEvent::Note(&doubt.to_string()));
-            self.owner
-                .event(&self.node, PeerEvent::Caveat(Caveat::new(doubt)));
+                .on_event(&self.node, PeerEvent::Note(&doubt.to_string()));
+            self.owner.on_event(
+                &self.node,
+                PeerEvent::PendingWarning(PendingWarning::new(doubt)),
+            );
         }
     }
 }

@@ -10,7 +10,7 @@ use peer_node::diag::error::{Error, ErrorKind};
 use peer_node::diag::failure::{Failure, Result};
 use peer_runtime::control::peer::Peer;
 use peer_runtime::scope::{self, Scope};
-use peer_runtime::verdicts::caveat::Doubt;
+use peer_runtime::verdicts::pending_warning::WarningMessage;
 use rand::Rng;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
@@ -285,11 +285,13 @@ impl Exploration {
         settings.seed = setting::seed()
             .map_err(|error| error.to_string())?
             .unwrap_or(settings.seed);
-        let jobs = setting::variable("PEER_JOBS", |text| setting::number(text, 1..=usize::MAX))
-            .map_err(|error| error.to_string())?;
+        let jobs = setting::parse_variable("PEER_JOBS", |text| {
+            setting::parse_number(text, 1..=usize::MAX)
+        })
+        .map_err(|error| error.to_string())?;
         settings.parallel = settings.parallel.min(jobs.unwrap_or(usize::MAX));
-        let timeout = setting::scaled(check_timeout).map_err(|error| error.to_string())?;
-        let ordinal = test.count_exploration();
+        let timeout = setting::scale_limit(check_timeout).map_err(|error| error.to_string())?;
+        let ordinal = test.next_exploration_index();
         let replayed = SavedState::requested(test.name())?.filter(|saved| saved.ordinal == ordinal);
         if replayed.is_some() {
             variables::mark_used(saved::VARIABLE);
@@ -320,7 +322,9 @@ impl Run {
     async fn explore(&self, session: Session<'_>, check: Check<'_>) -> Result<Coverage, Error> {
         let (recording, log) = session.finish().await?;
         if log.is_empty() {
-            self.test.incidents().raise(Doubt::NothingAcknowledged);
+            self.test
+                .incidents()
+                .raise_warning(WarningMessage::NothingAcknowledged);
         }
         let (checker, mut hidden) = self.checker(check)?;
         let coverage = Search {

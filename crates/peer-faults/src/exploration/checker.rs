@@ -19,13 +19,13 @@ use peer_disk::crash::DiskState;
 use peer_node::diag::error::{Error, ErrorKind};
 use peer_node::diag::failure::Result;
 use peer_node::diag::panic;
-use peer_runtime::control::surroundings::move_to_annex;
-use peer_runtime::scope::{Nested, Scope};
-use peer_runtime::state::handle::Adopter;
-use peer_runtime::verdicts::incident::{Incident, Judged};
+use peer_runtime::control::peer_dirs::move_to_scope_temp_dir;
+use peer_runtime::scope::{NestedScope, Scope};
+use peer_runtime::state::handle::OwningScope;
+use peer_runtime::verdicts::incident::{Incident, JudgedIncident};
 use peer_runtime::verdicts::observation::Observation;
-use peer_runtime::verdicts::verdict::{Context, Judgement};
-use peer_runtime::verdicts::warning::{Policy, Warning};
+use peer_runtime::verdicts::verdict::{IncidentJudgement, VerdictContext};
+use peer_runtime::verdicts::warning::{IncidentPolicy, Warning};
 
 use super::finding::{Finding, error, io_error};
 use super::original::Original;
@@ -62,7 +62,7 @@ impl Checker<'_> {
     /// Checks a state in a nested scope, whose peers and output stay out of the test's report.
     pub(super) async fn apart(&self, disk: DiskState, log: &[u8]) -> Result<Checked, Error> {
         let since = Instant::now();
-        let nested = Nested::new(&self.test)?;
+        let nested = NestedScope::new(&self.test)?;
         let (scope, checked) = (
             nested.scope().clone(),
             self.run(nested.scope(), disk, log).await,
@@ -81,22 +81,23 @@ impl Checker<'_> {
 
     /// Gives the test the warnings of each kind from the first check that has any.
     fn pass_on(&self, check: &Scope, since: Instant) {
-        let mut warnings = check
-            .incidents()
-            .judged(since, Context::Test, Policy::default());
+        let mut warnings =
+            check
+                .incidents()
+                .judge_since(since, VerdictContext::Test, IncidentPolicy::default());
         // No finding covers the crash of a peer that the node has started.
         warnings.retain(|it| {
-            matches!(it.incident, Incident::Inner { .. })
+            matches!(it.incident, Incident::NestedCrash { .. })
                 || it
-                    .kind()
+                    .warning_kind()
                     .is_some_and(|kind| !self.passed_on.borrow().contains(&kind))
         });
         self.passed_on
             .borrow_mut()
-            .extend(warnings.iter().filter_map(Judged::kind));
+            .extend(warnings.iter().filter_map(JudgedIncident::warning_kind));
         warnings
             .into_iter()
-            .for_each(|warning| self.test.incidents().add_of_check(warning));
+            .for_each(|warning| self.test.incidents().add_check_warning(warning));
     }
 
     /// Checks a state in the test's own scope. The test's report then has the output, the stacks
@@ -108,7 +109,7 @@ impl Checker<'_> {
     async fn run(&self, scope: &Scope, disk: DiskState, log: &[u8]) -> Result<Checked, Error> {
         let name = random_name("recovery");
         if self.original.is_in_annex() {
-            move_to_annex(&name, scope.owned()).await?;
+            move_to_scope_temp_dir(&name, scope.owned_resources()).await?;
         }
         let directory = scope.make_short_dir(&name)?;
         write(scope, disk, directory.clone()).await?;
@@ -123,11 +124,15 @@ impl Checker<'_> {
         let check =
             (self.check)(Arc::clone(&site), log).map_err(|why| error(ErrorKind::Codec, why))?;
         let since = Instant::now();
-        let ended = io_thread::within(Deadline::of_user(self.timeout), caught(scope, check)).await;
-        scope.finish_crashes().await;
-        io_thread::run(io_thread::arrived()).await;
+        let ended = io_thread::within(
+            Deadline::after_unless_debugging(self.timeout),
+            caught(scope, check),
+        )
+        .await;
+        scope.wait_for_pending_crashes().await;
+        io_thread::run(io_thread::read_pending_input()).await;
         let failures = failures(scope, since);
-        let is_panic = |it: &&Judged| matches!(it.incident, Incident::Printed(_));
+        let is_panic = |it: &&JudgedIncident| matches!(it.incident, Incident::Printed(_));
         let panic = || {
             failures
                 .iter()
@@ -158,7 +163,7 @@ impl Checker<'_> {
 /// Writes a state into an empty directory of `scope`, without blocking the other checks.
 pub(super) async fn write(scope: &Scope, disk: DiskState, directory: PathBuf) -> Result<(), Error> {
     // An ending scope waits for this guard before it removes its directory.
-    let starting = scope.starting();
+    let starting = scope.track_start();
     let written = io_thread::handle()
         .spawn_blocking(move || (disk.write(&directory), drop(starting)).0)
         .await;
@@ -182,29 +187,30 @@ async fn caught(scope: &Scope, check: impl Future<Output = Result>) -> Result<()
 }
 
 fn panicked(payload: Box<dyn Any + Send>) -> Finding {
-    if payload.is::<panic::Skip>() {
+    if payload.is::<panic::SkipPayload>() {
         resume_unwind(payload);
     }
     let message = panic::message(&*payload);
     Finding::CheckPanicked {
-        location: panic::when_and_where(&message).map(|(_, location)| location),
+        location: panic::mark_caught_and_locate(&message).map(|(_, location)| location),
         message,
     }
 }
 
 /// Returns the incidents that fail a check.
-fn failures(scope: &Scope, since: Instant) -> Vec<Judged> {
-    let all = scope
-        .incidents()
-        .judged(since, Context::Recovery, Policy::default());
+fn failures(scope: &Scope, since: Instant) -> Vec<JudgedIncident> {
+    let all =
+        scope
+            .incidents()
+            .judge_since(since, VerdictContext::Recovery, IncidentPolicy::default());
     all.into_iter()
-        .filter(|it| it.verdict == Judgement::Fails(None))
+        .filter(|it| it.verdict == IncidentJudgement::Fails(None))
         .collect()
 }
 
 /// Returns the first crash among `failures`. The test receives that crash as the error of the
 /// exploration.
-fn crash(failures: &[Judged]) -> Option<Finding> {
+fn crash(failures: &[JudgedIncident]) -> Option<Finding> {
     let exits = failures.iter().filter_map(|it| {
         if let Incident::Exit(exit) = &it.incident {
             Some(exit)

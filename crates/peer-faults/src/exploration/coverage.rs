@@ -72,7 +72,7 @@ impl fmt::Display for Coverage {
         write!(
             f,
             "checked {states} of {syncs} in {}, and skipped {}",
-            timeouts::tenths(self.took),
+            timeouts::format_tenths(self.took),
             self.skipped()
         )?;
         if self.ran < self.planned {

@@ -9,7 +9,7 @@ use peer_disk::crash::{Account, Loss, Recording, SyncCall};
 use peer_node::diag::error::{Error, ErrorKind};
 use peer_node::diag::failure::Failure;
 use peer_report::facts::disk::words::count;
-use peer_runtime::verdicts::incident::Judged;
+use peer_runtime::verdicts::incident::JudgedIncident;
 use peer_runtime::verdicts::unexpected_exit::UnexpectedExit;
 
 use super::acks;
@@ -38,7 +38,7 @@ pub(super) enum Finding {
     },
     Hung(Duration),
     Crashed(Arc<UnexpectedExit>),
-    NodePanicked(Judged),
+    NodePanicked(JudgedIncident),
 }
 
 impl Finding {
@@ -103,7 +103,7 @@ impl fmt::Display for Finding {
                 write!(
                     f,
                     "the check did not end within its `check_timeout` of {}",
-                    timeouts::display(*limit)
+                    timeouts::format_duration(*limit)
                 )
             }
             Self::Crashed(exit) => exit.fmt(f),

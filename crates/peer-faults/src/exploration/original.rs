@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fs, io};
 
 use peer_base::util::name::random_name;
-use peer_runtime::options::{StartOptions, is_server, mentions};
-use peer_runtime::resources::is_annex;
+use peer_runtime::options::{StartOptions, is_server, mentions_directory};
+use peer_runtime::resources::is_scope_temp_dir;
 
 pub(super) struct Original {
     options: StartOptions,
@@ -34,8 +34,8 @@ impl Original {
         let directory = given.canonicalize()?;
         let is_exclusive = is_serial
             || is_server(options)
-            || mentions(options, given)
-            || mentions(options, &directory);
+            || mentions_directory(options, given)
+            || mentions_directory(options, &directory);
         // The crash state has the files already, unless the workload has deleted them.
         let options = options.clone().files(Vec::<PathBuf>::new());
         Ok(Self {
@@ -57,7 +57,7 @@ impl Original {
     /// Whether the directory was moved for another user, who must also be able to reach each crash
     /// state.
     pub(super) fn is_in_annex(&self) -> bool {
-        self.directory.parent().is_some_and(is_annex)
+        self.directory.parent().is_some_and(is_scope_temp_dir)
     }
 
     pub(super) fn is_serial(&self) -> bool {

@@ -10,8 +10,8 @@ use peer_node::diag::error::{Error, ErrorKind};
 use peer_report::facts::disk::words::RANGE_SYNC;
 use peer_runtime::control::peer::Peer;
 use peer_runtime::scope::{self, Scope};
-use peer_runtime::verdicts::caveat::Doubt;
 use peer_runtime::verdicts::observation::Observation;
+use peer_runtime::verdicts::pending_warning::WarningMessage;
 
 use super::finding::{error, io_error};
 use super::strays::Strays;
@@ -55,9 +55,9 @@ impl<'a> Session<'a> {
         let current = self.node.handle.current();
         current.kill(OPERATION).await;
         if let Some(exit) = current
-            .life
+            .lifecycle
             .unexpected_exit()
-            .filter(|it| it.is_unknown_crash())
+            .filter(|it| it.is_unobserved_crash())
         {
             exit.observations.add(Observation::Error);
             return Err(error(
@@ -78,7 +78,9 @@ impl<'a> Session<'a> {
                 .hint(why_no_sync(&recording)));
         }
         if let Some(path) = Strays::list(self.test, &self.log).first_changed(&self.strays) {
-            self.test.incidents().raise(Doubt::StrayFile(path));
+            self.test
+                .incidents()
+                .raise_warning(WarningMessage::StrayFile(path));
         }
         Ok((
             recording,

@@ -64,7 +64,7 @@ impl SavedState {
 
     /// Reads the state that the environment asks the test `test` to replay.
     pub(super) fn requested(test: &str) -> Result<Option<Self>, String> {
-        let Some(path) = setting::file(VARIABLE, FILE) else {
+        let Some(path) = setting::read_file_path(VARIABLE, FILE) else {
             return Ok(None);
         };
         let saved = read(&path)

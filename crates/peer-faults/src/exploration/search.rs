@@ -9,9 +9,9 @@ use peer_base::util::timeouts::{self, Deadline};
 use peer_disk::crash::{DiskState, Loss, Recording};
 use peer_node::diag::error::{Error, ErrorKind};
 use peer_runtime::resources;
-use peer_runtime::scope::Replayable;
-use peer_runtime::state::handle::Adopter;
-use peer_runtime::verdicts::caveat::Doubt;
+use peer_runtime::scope::ReplayAttachment;
+use peer_runtime::state::handle::OwningScope;
+use peer_runtime::verdicts::pending_warning::WarningMessage;
 
 use super::checker::{self, Checked, Checker, Running};
 use super::coverage::Coverage;
@@ -83,11 +83,11 @@ impl Search<'_> {
             )),
             None => {
                 if coverage.skipped() > 0 {
-                    let doubt = Doubt::StatesSkipped {
+                    let doubt = WarningMessage::StatesSkipped {
                         states: coverage.skipped(),
                         whole_syncs: syncs - coverage.reached,
                     };
-                    self.checker.test.incidents().raise(doubt);
+                    self.checker.test.incidents().raise_warning(doubt);
                 }
                 Ok(coverage)
             }
@@ -96,7 +96,10 @@ impl Search<'_> {
 
     /// Returns the first state of the plan that fails within the budget.
     async fn find(&self, plan: &StatePlan, coverage: &mut Coverage) -> Result<Option<Bad>, Error> {
-        let (began, deadline) = (timeouts::now(), Deadline::of_user(self.settings.budget));
+        let (began, deadline) = (
+            timeouts::now(),
+            Deadline::after_unless_debugging(self.settings.budget),
+        );
         let (mut states, mut running, mut failed) = (
             plan.states.iter().enumerate(),
             Vec::<Running<'_, _>>::new(),
@@ -112,7 +115,7 @@ impl Search<'_> {
             } else {
                 self.settings.parallel
             };
-            let room = if failed.is_empty() && !deadline.left().is_zero() {
+            let room = if failed.is_empty() && !deadline.remaining().is_zero() {
                 width.saturating_sub(running.len())
             } else {
                 0
@@ -123,7 +126,9 @@ impl Search<'_> {
                     (index, point, self.check(point, &losses).await, losses)
                 }));
             }
-            let Some((index, point, checked, losses)) = io_thread::next(&mut running).await else {
+            let Some((index, point, checked, losses)) =
+                io_thread::next_completed(&mut running).await
+            else {
                 break;
             };
             match checked? {
@@ -169,14 +174,15 @@ impl Search<'_> {
         let progress = self.checker.test.progress();
         // Save the state now, in case the test's time limit ends the shrinking.
         self.save(point, &losses)?;
-        progress.announce(format!(
+        progress.print_line(format!(
             "{}, and one fails; shrinking it",
             coverage.progress()
         ));
-        let deadline = Deadline::of_user(LEAST_SHRINKING.max(self.settings.budget / 2));
+        let deadline =
+            Deadline::after_unless_debugging(LEAST_SHRINKING.max(self.settings.budget / 2));
         let mut remarks = Vec::new();
         let fails = async |candidate: &[Loss]| {
-            if deadline.left().is_zero() {
+            if deadline.remaining().is_zero() {
                 return None;
             }
             progress.update("shrinking the crash state that fails".to_owned());
@@ -267,7 +273,7 @@ impl Search<'_> {
             bytes = encode(&saved)?;
         }
         test.attach(saved::FILE, bytes);
-        test.set_replayable(Replayable {
+        test.set_replay_attachment(ReplayAttachment {
             variable: saved::VARIABLE,
             file: saved::FILE,
             seed: self.settings.seed,

@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use peer_node::diag::error::{Error, ErrorKind, Operation};
+use peer_node::diag::error::{Error, ErrorKind, FailedOperation};
 use peer_runtime::control::boot::Start;
 use peer_runtime::options::StartOptions;
 use peer_runtime::scope::Scope;
-use peer_runtime::state::handle::Membership;
+use peer_runtime::state::handle::ScopeMembership;
 
 use super::original::Original;
 
@@ -71,7 +71,7 @@ impl<T> CrashState<T> {
             Ok(options) => self.start_with(options),
             Err(error) => {
                 let what = format!("cannot link the node's directory to the crash state: {error}");
-                Start::failed(Error::new(ErrorKind::Io, Operation::Start, what))
+                Start::failed(Error::new(ErrorKind::Io, FailedOperation::Start, what))
             }
         }
     }
@@ -83,7 +83,7 @@ impl<T> CrashState<T> {
     pub fn start_with(&self, options: impl Into<StartOptions>) -> Start {
         let mut options = options.into().name(&self.site.name).disk(true);
         options.network.get_or_insert(None);
-        let membership = Membership {
+        let membership = ScopeMembership {
             linked: true,
             label: Some("recovery".into()),
             loan: None,

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use peer_runtime::scope::Scope;
-use peer_runtime::state::handle::Adopter;
+use peer_runtime::state::handle::OwningScope;
 
 /// The modification time and the length of each file in the test's directory that belongs to no
 /// peer.
@@ -18,7 +18,7 @@ impl Strays {
     /// Leaves out what cannot be read, because only a caveat depends on the result.
     pub(super) fn list(test: &Scope, log: &Path) -> Self {
         let peers = test
-            .peers()
+            .peer_snapshots()
             .into_iter()
             .filter_map(|peer| test.planned_dir(peer.name()));
         let known: HashSet<_> = peers.chain([log.to_owned()]).collect();

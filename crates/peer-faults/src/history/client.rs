@@ -10,7 +10,7 @@ use peer_base::text::truncate;
 use peer_base::util::io_thread;
 use peer_base::util::timeouts::{self, Deadline};
 use peer_history::{Checker, Outcome};
-use peer_runtime::verdicts::observation::{Consuming, Poller};
+use peer_runtime::verdicts::observation::{ErrorConsumerGuard, PollingCode};
 
 use super::keys;
 use super::log::SharedLog;
@@ -163,7 +163,7 @@ impl<C: Checker> Client<C> {
         output: impl FnOnce(&T) -> C::Output,
     ) -> Option<T> {
         let send = async { (self.invoke(key, input), self.reply(request).await) };
-        let (invocation, reply) = Poller::Library.runs(send).await;
+        let (invocation, reply) = PollingCode::Library.run(send).await;
         match reply {
             Ok(Ok(reply)) => {
                 self.0.aborts_in_a_row.store(0, Ordering::Relaxed);
@@ -184,9 +184,10 @@ impl<C: Checker> Client<C> {
                     why,
                 } => invocation.unknown(why),
             },
-            Err(waited) => {
-                invocation.unknown(format_args!("no reply after {}", timeouts::display(waited)))
-            }
+            Err(waited) => invocation.unknown(format_args!(
+                "no reply after {}",
+                timeouts::format_duration(waited)
+            )),
         }
         None
     }
@@ -200,7 +201,9 @@ impl<C: Checker> Client<C> {
             let time = patience
                 .as_ref()
                 .map_or(timeout, |(left, _)| timeout.min(*left));
-            if let Some(reply) = io_thread::within(Deadline::of_user(time), &mut request).await {
+            if let Some(reply) =
+                io_thread::within(Deadline::after_unless_debugging(time), &mut request).await
+            {
                 return Ok(reply);
             }
             drop(patience);
@@ -252,7 +255,7 @@ pub struct Invocation<C: Checker> {
     index: usize,
     /// Records that the request's errors go to the history and not to the test. The test never sees
     /// these errors, so they do not count as the test having noticed a crash.
-    _consuming: Option<Consuming>,
+    _consuming: Option<ErrorConsumerGuard>,
 }
 
 impl<C: Checker> Invocation<C> {
@@ -276,7 +279,7 @@ impl<C: Checker> Invocation<C> {
     }
 
     fn error(self, outcome: fn(String) -> Outcome<C::Output>, why: &str, needs_pause: bool) {
-        let why = truncate::start(why.lines().next().unwrap_or_default(), ERROR_BYTES);
+        let why = truncate::prefix(why.lines().next().unwrap_or_default(), ERROR_BYTES);
         self.client
             .0
             .had_error

@@ -8,7 +8,7 @@ use peer_base::util::timeouts::{self, Deadline};
 use peer_history::{Checker, Op};
 use peer_node::diag::error::{Error, ErrorKind};
 use peer_node::diag::failure::{Failure, Result};
-use peer_runtime::verdicts::observation::Poller;
+use peer_runtime::verdicts::observation::PollingCode;
 
 use super::client::Client;
 use super::handle::History;
@@ -104,8 +104,8 @@ impl<C: Checker> History<C> {
                 .map_err(timed_out)
         };
         async move {
-            Poller::Library
-                .runs(phase)
+            PollingCode::Library
+                .run(phase)
                 .await
                 .map_err(|error| Failure::from(error).located(caller))
         }
@@ -155,7 +155,7 @@ impl<C: Checker> History<C> {
         for (rank, state) in states.iter_mut().enumerate() {
             clients.push(Box::pin(self.read_all(rank, keys, state, read)));
         }
-        while let Some(result) = io_thread::next(&mut clients).await {
+        while let Some(result) = io_thread::next_completed(&mut clients).await {
             problems.extend(result.err());
         }
         problems.sort();
@@ -218,7 +218,7 @@ impl<C: Checker> History<C> {
                     rank,
                     format!(
                         "could not read the key {key:?} within {}; {why}",
-                        timeouts::display(limit)
+                        timeouts::format_duration(limit)
                     ),
                 ));
             }

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use peer_base::util::mutex::Mutex;
 use peer_history::{Checked, Checker, Limits, Op, Operation, Outcome};
 use peer_node::diag::error::Error;
-use peer_runtime::verdicts::caveat::{Caveat, Doubt};
 use peer_runtime::verdicts::incidents::Incidents;
-use peer_runtime::verdicts::observation::Consumers;
+use peer_runtime::verdicts::observation::ErrorConsumers;
+use peer_runtime::verdicts::pending_warning::{PendingWarning, WarningMessage};
 
 use super::choices::Choices;
 
@@ -33,7 +33,7 @@ pub(crate) struct Manner {
 /// The scope that a history belongs to.
 pub(crate) struct HistoryOwner {
     pub(crate) since: Instant,
-    pub(crate) consumers: Arc<Consumers>,
+    pub(crate) consumers: Arc<ErrorConsumers>,
     pub(crate) incidents: Arc<Incidents>,
     /// Returns the seed for the random choices of this history's clients.
     pub(crate) seed: Box<dyn Fn() -> u64 + Send>,
@@ -77,11 +77,11 @@ pub(super) struct OperationLog<C: Checker> {
 #[derive(Default)]
 struct Warnings {
     /// Present while some operations have not been checked.
-    unchecked: Option<Caveat>,
+    unchecked: Option<PendingWarning>,
     /// The doubts of the last check.
-    of_check: Vec<Caveat>,
+    of_check: Vec<PendingWarning>,
     /// The clients that have not recovered, by rank.
-    silent: HashMap<usize, Caveat>,
+    silent: HashMap<usize, PendingWarning>,
 }
 
 pub(super) type SharedLog<C> = Arc<Mutex<OperationLog<C>>>;
@@ -121,10 +121,10 @@ impl<C: Checker> OperationLog<C> {
         self.latest
     }
 
-    fn raise(&self, doubt: Doubt) -> Option<Caveat> {
+    fn raise(&self, doubt: WarningMessage) -> Option<PendingWarning> {
         self.owner
             .as_ref()
-            .map(|owner| owner.incidents.raise(doubt))
+            .map(|owner| owner.incidents.raise_warning(doubt))
     }
 
     /// Records the start of an operation, and returns the operation's index.
@@ -136,7 +136,7 @@ impl<C: Checker> OperationLog<C> {
         is_final: bool,
     ) -> usize {
         if self.warnings.unchecked.is_none() {
-            self.warnings.unchecked = self.raise(Doubt::UncheckedHistory {
+            self.warnings.unchecked = self.raise(WarningMessage::UncheckedHistory {
                 was_checked_before: self.checked.is_some(),
             });
         }
@@ -157,7 +157,7 @@ impl<C: Checker> OperationLog<C> {
             self.warnings
                 .silent
                 .remove(&operation.client)
-                .inspect(Caveat::withdraw);
+                .inspect(PendingWarning::withdraw);
         }
     }
 
@@ -186,15 +186,21 @@ impl<C: Checker> OperationLog<C> {
     /// Withdraws the warning about unchecked operations, because a check is about to cover all
     /// operations so far.
     pub(super) fn begin_check(&mut self) {
-        self.warnings.unchecked.take().inspect(Caveat::withdraw);
+        self.warnings
+            .unchecked
+            .take()
+            .inspect(PendingWarning::withdraw);
     }
 
     pub(super) fn end_check(&mut self, checked: Checked) {
-        self.warnings.of_check.iter().for_each(Caveat::withdraw);
-        let doubts = checked
-            .doubts
+        self.warnings
+            .of_check
             .iter()
-            .map(|doubt| Doubt::InHistory(doubt.to_string()));
+            .for_each(PendingWarning::withdraw);
+        let doubts = checked
+            .coverage_gaps
+            .iter()
+            .map(|doubt| WarningMessage::InHistory(doubt.to_string()));
         self.warnings.of_check = doubts.filter_map(|doubt| self.raise(doubt)).collect();
         self.checked = Some(checked);
     }
@@ -220,7 +226,7 @@ impl<C: Checker> OperationLog<C> {
                 .operations
                 .iter()
                 .rfind(|operation| operation.client == client && operation.is_error());
-            let doubt = Doubt::SilentClient {
+            let doubt = WarningMessage::SilentClient {
                 client,
                 what: what.to_owned(),
                 last: last.map(peer_history::in_full::<C>),
@@ -228,7 +234,7 @@ impl<C: Checker> OperationLog<C> {
             let replaced = self
                 .raise(doubt)
                 .and_then(|caveat| self.warnings.silent.insert(client, caveat));
-            replaced.inspect(Caveat::withdraw);
+            replaced.inspect(PendingWarning::withdraw);
         }
     }
 }

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use peer_base::diag::span::Period;
+use peer_base::diag::history_evidence::WorkloadPeriod;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::Deadline;
 use peer_base::util::{io_thread, setting, threads};
@@ -52,7 +52,7 @@ pub(crate) trait Recording: Send + Sync {
     fn saved(&self) -> io::Result<Vec<u8>>;
     /// Formats all operations, one per line.
     fn listing(&self) -> String;
-    fn periods(&self) -> Vec<Period>;
+    fn periods(&self) -> Vec<WorkloadPeriod>;
 }
 
 /// Checks the history of a run that has failed, and returns the explanation if it is invalid. The
@@ -92,7 +92,7 @@ pub(super) fn check<C: Checker>(
 /// Applies `PEER_TIMETRAP_FACTOR` to a time limit.
 pub(super) fn scaled(limit: Duration) -> Duration {
     // The harness reports an invalid value.
-    setting::scaled(limit).unwrap_or(limit)
+    setting::scale_limit(limit).unwrap_or(limit)
 }
 
 impl<C: Checker> Recording for Mutex<OperationLog<C>> {
@@ -205,7 +205,7 @@ impl<C: Checker> Recording for Mutex<OperationLog<C>> {
         log.operations.iter().map(line).collect()
     }
 
-    fn periods(&self) -> Vec<Period> {
+    fn periods(&self) -> Vec<WorkloadPeriod> {
         let log = self.lock();
         peer_history::periods(&log.operations, log.offset)
     }

@@ -11,7 +11,7 @@ use peer_base::util::io_thread;
 use peer_base::util::timeouts::Deadline;
 use peer_history::Checker;
 use peer_node::diag::failure::Result;
-use peer_runtime::verdicts::observation::Poller;
+use peer_runtime::verdicts::observation::PollingCode;
 
 use super::client::Client;
 use super::handle::History;
@@ -149,9 +149,9 @@ impl<C: Checker> History<C> {
             Poll::Pending
         });
         // An error that a round receives never reaches the test, so it must not count as the test
-        // having noticed a crash. `Poller::Library` marks the clients as polled by this library,
+        // having noticed a crash. `PollingCode::Library` marks the clients as polled by this library,
         // not by the test's body.
-        Poller::Library.runs(poll_all).await
+        PollingCode::Library.run(poll_all).await
     }
 
     async fn pause(&self, client: &Client<C>) {

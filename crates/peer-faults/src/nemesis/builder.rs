@@ -13,8 +13,8 @@ use peer_node::diag::failure::{Failure, Result};
 use peer_runtime::control::peer::Peer;
 use peer_runtime::options::look::Look;
 use peer_runtime::scope;
-use peer_runtime::verdicts::observation::Poller;
-use peer_runtime::verdicts::warning::{Policy, Warning};
+use peer_runtime::verdicts::observation::PollingCode;
+use peer_runtime::verdicts::warning::{IncidentPolicy, Warning};
 
 use super::bad_fault::BadFault;
 use super::custom::Customs;
@@ -179,7 +179,7 @@ impl<'a> Nemesis<'a> {
             lasting: None,
             gaps: None,
             progress: PROGRESS,
-            recovery: setting::extended(RECOVERY),
+            recovery: setting::extend_limit(RECOVERY),
             seed: None,
             schedule: None,
         }
@@ -369,7 +369,7 @@ impl<'a> Nemesis<'a> {
                 .prepare(duration)
                 .map_err(|why| failure(error(ErrorKind::BadOption, why)))?;
             let mut playing =
-                pin!(Poller::Library.runs(player.play(player.trial.plan.get_or_init(|| plan))));
+                pin!(PollingCode::Library.run(player.play(player.trial.plan.get_or_init(|| plan))));
             let result = tokio::select! {
                 // Poll the workload first, so that its clients start before the player checks their
                 // progress.
@@ -387,7 +387,7 @@ impl<'a> Nemesis<'a> {
                 .summary()
                 .filter(|_| result.is_ok() && !player.trial.is_attempt)
             {
-                player.cluster.scope.progress().announce(summary);
+                player.cluster.scope.progress().print_line(summary);
             }
             result
         }
@@ -412,11 +412,11 @@ impl<'a> Nemesis<'a> {
         }
         let customs = Customs::of(self.listed().filter_map(Fault::definition))
             .map_err(|why| why.to_string())?;
-        let own = scope.handles();
+        let own = scope.peer_handles();
         let owns_nodes = self
             .nodes
             .iter()
-            .all(|node| own.iter().any(|own| own.handle.is(&node.handle)));
+            .all(|node| own.iter().any(|own| own.handle.is_same_peer(&node.handle)));
         let incidents = scope.incidents().clone();
         let cluster = Cluster {
             nodes: self.nodes.clone(),
@@ -446,18 +446,18 @@ impl<'a> Nemesis<'a> {
         } else if !player.trial.is_attempt && setting::is_on("PEER_CAMPAIGN") {
             let why = "PEER_CAMPAIGN runs this nemesis only once, because it is not in the body of \
                        a `#[peer_test]`";
-            player.cluster.scope.progress().announce(why.to_owned());
+            player.cluster.scope.progress().print_line(why.to_owned());
         }
         let incidents = player.cluster.scope.incidents();
         if player.trial.round().is_some() {
-            incidents.defer_fault_caveats();
+            incidents.defer_fault_warnings();
         } else if plan.seed.is_some_and(|seed| Drawing::of(seed).is_varied()) {
-            incidents.add_policy(Policy::default().allowing(&[Warning::Fault]));
+            incidents.add_policy(IncidentPolicy::default().allowing(&[Warning::Fault]));
         }
         left_out
             .into_iter()
             .filter(|_| plan.is_drawn)
-            .for_each(|doubt| _ = incidents.raise(doubt));
+            .for_each(|doubt| _ = incidents.raise_warning(doubt));
         Ok((player, plan))
     }
 
@@ -561,7 +561,7 @@ impl<'a> Nemesis<'a> {
         // Only a variation with too many short faults can fail.
         let (schedule, wanted) = varied.unwrap_or((schedule, usual));
         let room = trial.timetrap.map_or(wanted, |limit| {
-            (limit / 2).saturating_sub(player.cluster.scope.since().elapsed())
+            (limit / 2).saturating_sub(player.cluster.scope.started_at().elapsed())
         });
         let (time_limit, seed) = (wanted.min(room).max(usual), guide.is_none().then_some(seed));
         Ok(Plan {

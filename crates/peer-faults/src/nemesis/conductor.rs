@@ -128,7 +128,7 @@ impl Conductor<'_, '_> {
     }
 
     fn is_late(&self) -> bool {
-        self.curfew.left().is_zero()
+        self.curfew.remaining().is_zero()
     }
 
     fn cue(&self, index: usize, start: Start) {
@@ -402,16 +402,18 @@ impl Aimed {
 
     /// Returns the roles of the nodes that the fault hits.
     pub(super) fn roles(&self) -> impl Iterator<Item = &(String, Peer)> {
-        self.holders
-            .iter()
-            .filter(|(_, holder)| self.hit.iter().any(|node| node.handle.is(&holder.handle)))
+        self.holders.iter().filter(|(_, holder)| {
+            self.hit
+                .iter()
+                .any(|node| node.handle.is_same_peer(&holder.handle))
+        })
     }
 
     /// Names the roles that the fault hits, and its event on the node `source`.
     pub(super) fn remark(&self, step: &Step, source: Option<(&Peer, &Event)>) -> String {
         let roles = self.roles().map(|(role, node)| match self.hit.len() {
             1 => role.clone(),
-            _ => format!("{} is {role}", node.handle.id().shown()),
+            _ => format!("{} is {role}", node.handle.id().display_name()),
         });
         let event = source.map(|(source, event)| {
             let verb = match event {
@@ -422,7 +424,7 @@ impl Aimed {
             let who = if step.target == Target::Source {
                 "it"
             } else {
-                source.handle.id().shown()
+                source.handle.id().display_name()
             };
             format!("after {who} {verb}{event}")
         });

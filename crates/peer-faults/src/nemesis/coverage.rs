@@ -3,8 +3,8 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use peer_runtime::verdicts::caveat::{Caveat, Doubt};
 use peer_runtime::verdicts::incidents::Incidents;
+use peer_runtime::verdicts::pending_warning::{PendingWarning, WarningMessage};
 
 use super::schedule::{Step, listed};
 
@@ -13,14 +13,14 @@ pub(super) struct FaultCoverage<'a> {
     steps: &'a [Step],
     is_drawn: bool,
     /// For each step, the caveat that it never ran.
-    not_run: Vec<Caveat>,
+    not_run: Vec<PendingWarning>,
     /// The caveats that replace those once a fault has begun, until it has an effect.
-    idle: RefCell<HashMap<(String, Option<usize>), Caveat>>,
+    idle: RefCell<HashMap<(String, Option<usize>), PendingWarning>>,
     /// For each step, the caveat that its lane never overlapped another, if it has a lane.
-    alone: Vec<Option<Caveat>>,
+    alone: Vec<Option<PendingWarning>>,
     /// For each step of a schedule file that has taken effect, the caveat that it missed its
     /// overlap in every pass.
-    missed: RefCell<HashMap<usize, Option<Caveat>>>,
+    missed: RefCell<HashMap<usize, Option<PendingWarning>>>,
 }
 
 impl<'a> FaultCoverage<'a> {
@@ -34,8 +34,8 @@ impl<'a> FaultCoverage<'a> {
         lanes: &[Option<usize>],
     ) -> Self {
         let raise = |step: &Step, fault| match step.trigger {
-            Some(_) => incidents.raise(Doubt::TriggerNotFired(fault)),
-            None => incidents.raise(Doubt::FaultNotRun(fault)),
+            Some(_) => incidents.raise_warning(WarningMessage::TriggerNotFired(fault)),
+            None => incidents.raise_warning(WarningMessage::FaultNotRun(fault)),
         };
         let mut shared = HashMap::new();
         let caveat_of = |step: &Step| match is_drawn {
@@ -54,7 +54,12 @@ impl<'a> FaultCoverage<'a> {
         {
             faults.entry(lane).or_default().insert(step.fault());
         }
-        let raise = |(lane, faults)| (lane, incidents.raise(Doubt::LaneAlone(listed(faults))));
+        let raise = |(lane, faults)| {
+            (
+                lane,
+                incidents.raise_warning(WarningMessage::LaneNeverOverlapped(listed(faults))),
+            )
+        };
         let of_lane: BTreeMap<_, _> = faults.into_iter().map(raise).collect();
         let alone = lanes
             .iter()
@@ -72,11 +77,13 @@ impl<'a> FaultCoverage<'a> {
     }
 
     pub(super) fn began(&self, step: usize) {
-        if self.not_run[step].standing().is_some() {
+        if self.not_run[step].active_message().is_some() {
             let key = self.key(step);
-            self.idle
-                .borrow_mut()
-                .insert(key.clone(), self.incidents.raise(Doubt::FaultIdle(key.0)));
+            self.idle.borrow_mut().insert(
+                key.clone(),
+                self.incidents
+                    .raise_warning(WarningMessage::FaultIdle(key.0)),
+            );
             self.not_run[step].withdraw();
         }
     }
@@ -104,23 +111,23 @@ impl<'a> FaultCoverage<'a> {
             [step, *other]
                 .iter()
                 .filter_map(|step| self.alone.get(*step)?.as_ref())
-                .for_each(Caveat::withdraw);
+                .for_each(PendingWarning::withdraw);
         }
         let mut missed = self.missed.borrow_mut();
         if self.is_drawn || planned.is_subset(actual) {
             missed
                 .insert(step, None)
                 .flatten()
-                .inspect(Caveat::withdraw);
+                .inspect(PendingWarning::withdraw);
         } else {
             let during = listed(planned.difference(actual).map(|other| &self.steps[*other]));
-            let doubt = Doubt::OverlapMissed {
+            let doubt = WarningMessage::OverlapMissed {
                 fault: self.steps[step].to_string(),
                 during,
             };
             missed
                 .entry(step)
-                .or_insert_with(|| Some(self.incidents.raise(doubt)));
+                .or_insert_with(|| Some(self.incidents.raise_warning(doubt)));
         }
     }
 }

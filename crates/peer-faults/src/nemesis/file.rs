@@ -22,7 +22,7 @@ const MOST_TIMES: u32 = 1_000;
 /// Why a schedule is refused. Every message begins with a line number.
 #[derive(Debug, PartialEq, thiserror::Error)]
 pub(crate) enum ParseError {
-    #[error("line {number}, `{}`: {why}", truncate::start(.text, QUOTED))]
+    #[error("line {number}, `{}`: {why}", truncate::prefix(.text, QUOTED))]
     Line {
         number: usize,
         text: String,
@@ -40,7 +40,7 @@ pub(crate) enum Mistake {
     Rule(&'static str),
     #[error("{rule}; it is missing")]
     Missing { rule: String },
-    #[error("{rule}, not `{}`", truncate::start(.text, QUOTED))]
+    #[error("{rule}, not `{}`", truncate::prefix(.text, QUOTED))]
     Value { rule: String, text: String },
     #[error("a schedule must begin with `{MAGIC} {}`", VERSIONS[0])]
     NoHeader,
@@ -494,7 +494,7 @@ fn unlimited_time(text: &str) -> Result<Duration, Mistake> {
 
 fn duration(text: &str) -> Option<Duration> {
     // Accept both the micro sign and the Greek letter mu.
-    setting::time_with_units(&text.replace(['\u{b5}', '\u{3bc}'], "u"))
+    setting::parse_time_with_units(&text.replace(['\u{b5}', '\u{3bc}'], "u"))
 }
 
 fn limited(time: Duration) -> Result<Duration, Mistake> {

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 use peer_base::util::io_thread;
 use peer_base::util::timeouts::Deadline;
 use peer_node::diag::error::{Error, ErrorKind};
-use peer_runtime::verdicts::caveat::Doubt;
-use peer_runtime::verdicts::incident::{Incident, Judged};
+use peer_runtime::verdicts::incident::{Incident, JudgedIncident};
+use peer_runtime::verdicts::pending_warning::WarningMessage;
 use peer_runtime::verdicts::warning::Warning;
 use tokio::sync::{mpsc, watch};
 
@@ -75,7 +75,7 @@ impl<'a> Player<'a> {
         let has_played = watch::channel(false).0;
         let is_over = || {
             let mut has_played = has_played.subscribe();
-            async move { io_thread::is_set(&mut has_played).await }
+            async move { io_thread::wait_until_set(&mut has_played).await }
         };
         let is_repeated = self.trial.round().is_some() || plan.schedule.repeat.is_some();
         let injector = Injector::new(
@@ -134,8 +134,8 @@ impl<'a> Player<'a> {
     }
 
     /// Records a caveat even if it does not stand, because it then refutes those of other rounds.
-    fn doubt(&self, doubt: Doubt, stands: bool) {
-        let caveat = self.cluster.scope.incidents().raise(doubt);
+    fn doubt(&self, doubt: WarningMessage, stands: bool) {
+        let caveat = self.cluster.scope.incidents().raise_warning(doubt);
         if !stands {
             caveat.withdraw();
         }
@@ -155,7 +155,7 @@ impl<'a> Player<'a> {
             if self.trial.round().is_some()
                 || assumed.any(|holder| holder.role.eq_ignore_ascii_case(&role))
             {
-                self.doubt(Doubt::RoleNotFound(role), !was_found);
+                self.doubt(WarningMessage::RoleNotFound(role), !was_found);
             }
         }
     }
@@ -165,12 +165,11 @@ impl<'a> Player<'a> {
         let (Some(least), scope) = (schedule.repeat, &self.cluster.scope) else {
             return false;
         };
-        let has_time = self
-            .trial
-            .timetrap
-            .is_none_or(|limit| scope.since().elapsed() / passes * (passes + 1) < limit / 4 * 3);
+        let has_time = self.trial.timetrap.is_none_or(|limit| {
+            scope.started_at().elapsed() / passes * (passes + 1) < limit / 4 * 3
+        });
         let may_add = has_time && passes < least + EXTRA_PASSES && !self.trial.is_probe;
-        untested::needs_pass(&scope.incidents().fault_caveats()) && may_add || passes < least
+        untested::needs_pass(&scope.incidents().fault_warnings()) && may_add || passes < least
     }
 
     /// Fails if the faults on files have tested nothing.
@@ -179,7 +178,7 @@ impl<'a> Player<'a> {
             .losses
             .iter()
             .filter(|it| it.had_files)
-            .for_each(|it| self.doubt(Doubt::NothingSynced, !it.had_syncs));
+            .for_each(|it| self.doubt(WarningMessage::NothingSynced, !it.had_syncs));
         match evidence.losses {
             // The first round of a campaign has checked this. A later one may have few faults, and
             // early ones.
@@ -243,7 +242,9 @@ impl<'a> Player<'a> {
                 hunt.log.lock().add(
                     sign,
                     source.rank,
-                    source.at.saturating_duration_since(cluster.scope.since()),
+                    source
+                        .at
+                        .saturating_duration_since(cluster.scope.started_at()),
                 )
             }
         });
@@ -251,7 +252,7 @@ impl<'a> Player<'a> {
             let mut stop = self.stop.subscribe();
             tokio::select! {
                 biased;
-                () = io_thread::is_set(&mut stop) => None,
+                () = io_thread::wait_until_set(&mut stop) => None,
                 conducted = conductor.run(&injector.evidence, overhear) => Some(conducted),
             }
         };
@@ -291,7 +292,7 @@ impl<'a> Player<'a> {
                     .began(index, played.clone(), opens_episode);
                 let (roles, began) = (
                     aimed.roles().map(|it| it.0.clone()).collect(),
-                    self.cluster.scope.since().elapsed(),
+                    self.cluster.scope.started_at().elapsed(),
                 );
                 self.trial.injected.lock().push(Injection {
                     index,
@@ -322,7 +323,7 @@ impl<'a> Player<'a> {
                     self.stop.send_replace(true);
                 }
                 self.trial.update(index, |injection| {
-                    injection.healed = Some(self.cluster.scope.since().elapsed())
+                    injection.healed = Some(self.cluster.scope.started_at().elapsed())
                 });
                 self.recovery.fault_ended();
                 result
@@ -357,7 +358,7 @@ impl<'a> Player<'a> {
         loop {
             tokio::select! {
                 Some(cue) = cues.recv() => running.push(Box::pin(run(cue))),
-                Some(ended) = io_thread::next(&mut running) => result = result.and(ended),
+                Some(ended) = io_thread::next_completed(&mut running) => result = result.and(ended),
                 else => return result,
             }
         }
@@ -404,7 +405,7 @@ impl<'a> Player<'a> {
         let injecting = async {
             tokio::select! {
                 biased;
-                () = io_thread::is_set(&mut stop) => Ok(()),
+                () = io_thread::wait_until_set(&mut stop) => Ok(()),
                 aimed = aiming => if let Some(aimed) = aimed { inject(aimed).await } else { Ok(()) },
             }
         };
@@ -416,11 +417,11 @@ impl<'a> Player<'a> {
         tokio::join!(injecting, looking).0
     }
 
-    fn crashed(&self, failure: &Judged, evidence: &Evidence<'_>) -> Error {
+    fn crashed(&self, failure: &JudgedIncident, evidence: &Evidence<'_>) -> Error {
         let last = evidence
             .episode()
             .map(|faults| format!("\nthe nemesis had last injected {faults}"));
-        let (name, reason) = match (&failure.incident, failure.kind()) {
+        let (name, reason) = match (&failure.incident, failure.warning_kind()) {
             (Incident::Exit(exit), None) if !exit.was_stopping() => (&exit.node, &exit.ending.exit),
             (_, kind) => {
                 let error = error(

@@ -12,8 +12,8 @@ use peer_base::util::timeouts::{self, Deadline, UNLIMITED};
 use peer_node::diag::error::{Error, ErrorKind};
 use peer_runtime::control::peer::Peer;
 use peer_runtime::scope::eventually;
-use peer_runtime::verdicts::caveat::Doubt;
 use peer_runtime::verdicts::incidents::Incidents;
+use peer_runtime::verdicts::pending_warning::WarningMessage;
 use peer_runtime::verdicts::warning::Warning;
 
 use super::nodes::evidence::{Evidence, error};
@@ -111,7 +111,7 @@ impl Recovery {
                     );
                     if !has_gained(operations.min(PROGRESS).min(errors)) {
                         let (operations, within) = (successes + errors, self.limit);
-                        self.incidents.raise(Doubt::Trickle {
+                        self.incidents.raise_warning(WarningMessage::PoorRecovery {
                             successes,
                             operations,
                             within,
@@ -191,12 +191,12 @@ impl Recovery {
             });
         let mut lines = vec![format!(
             "{what} within {}, {when}",
-            timeouts::display(self.limit)
+            timeouts::format_duration(self.limit)
         )];
         lines.extend(last_attempt.map(|problem| format!("the last attempt: {problem}")));
         let down = nodes
             .iter()
-            .filter(|node| node.handle.current().life.is_down());
+            .filter(|node| node.handle.current().lifecycle.is_down());
         let down: Vec<_> = down
             .map(|node| format!("`{}`", node.handle.id().name))
             .collect();

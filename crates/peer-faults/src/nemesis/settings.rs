@@ -18,18 +18,18 @@ pub(crate) const SHRINK: Duration = Duration::from_secs(10 * 60);
 
 /// Returns the time limit for shrinking a failing schedule, or `None` if shrinking is off.
 pub(crate) fn shrink_limit() -> Result<Option<Duration>, String> {
-    let parse = |text: &str| match setting::switch(text) {
+    let parse = |text: &str| match setting::parse_switch(text) {
         Ok(is_on) => Ok(is_on.then_some(SHRINK)),
-        Err(_) => setting::duration(text).map(Some),
+        Err(_) => setting::parse_duration(text).map(Some),
     };
-    setting::variable("PEER_SHRINK", parse)
+    setting::parse_variable("PEER_SHRINK", parse)
         .map(Option::flatten)
         .map_err(|error| error.to_string())
 }
 
 /// The path and the text of the schedule that `PEER_NEMESIS` names.
 pub(super) fn replayed() -> Result<Option<(PathBuf, String)>, String> {
-    let Some(path) = setting::file("PEER_NEMESIS", SCHEDULE_FILE) else {
+    let Some(path) = setting::read_file_path("PEER_NEMESIS", SCHEDULE_FILE) else {
         return Ok(None);
     };
     let text = read(&path).map_err(|error| {

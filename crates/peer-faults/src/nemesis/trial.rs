@@ -8,7 +8,7 @@ use peer_base::util::mutex::Mutex;
 use peer_base::util::setting;
 use peer_report::campaign::counted;
 use peer_runtime::scope::{self, Scope};
-use peer_runtime::verdicts::incident::Judged;
+use peer_runtime::verdicts::incident::JudgedIncident;
 
 use super::drawing::guide::Guide;
 use super::drawing::shrink::Timing;
@@ -41,7 +41,7 @@ pub(crate) struct Trial {
     /// The longest time that the clients have needed to make progress, beyond a gap.
     pub(crate) slowest_recovery: Mutex<Duration>,
     /// The incident of a node that has ended the run.
-    pub(crate) crash: OnceLock<Judged>,
+    pub(crate) crash: OnceLock<JudgedIncident>,
     pub(crate) histories: Arc<Mutex<Vec<Arc<dyn Recording>>>>,
     /// The seed of the workloads, once a client or the nemesis has needed it.
     pub(crate) seed: Arc<OnceLock<u64>>,
@@ -80,11 +80,11 @@ pub(crate) type Fitness = OnceLock<Result<u64, &'static str>>;
 impl Trial {
     /// Makes this the trial of `scope`, which must be new.
     pub(crate) fn watch(self: &Arc<Self>, scope: &Scope) {
-        scope.trial(|| Arc::clone(self));
+        scope.get_or_init_trial(|| Arc::clone(self));
     }
 
     pub(crate) fn of(scope: &Scope) -> Arc<Self> {
-        scope.trial(Arc::default)
+        scope.get_or_init_trial(Arc::default)
     }
 
     /// Returns the trial for a new nemesis in `scope`. Only the first nemesis of a scope is in its
@@ -238,9 +238,12 @@ fn add_history(history: Arc<dyn Recording>) -> Option<HistoryOwner> {
         Box::new(|| setting::seed().ok().flatten().unwrap_or_default())
     };
     histories.push(history);
-    let (consumers, incidents) = (Arc::clone(scope.consumers()), Arc::clone(scope.incidents()));
+    let (consumers, incidents) = (
+        Arc::clone(scope.error_consumers()),
+        Arc::clone(scope.incidents()),
+    );
     Some(HistoryOwner {
-        since: scope.since(),
+        since: scope.started_at(),
         consumers,
         incidents,
         seed,

@@ -3,15 +3,15 @@
 
 use std::mem::discriminant;
 
-use peer_runtime::verdicts::caveat::{Caveat, Doubt};
+use peer_runtime::verdicts::pending_warning::{PendingWarning, WarningMessage};
 
 /// Whether one of these caveats was withdrawn for the effect that `doubt` misses.
-fn is_refuted(doubt: &Doubt, caveats: &[Caveat]) -> bool {
-    use Doubt::*;
+fn is_refuted(doubt: &WarningMessage, caveats: &[PendingWarning]) -> bool {
+    use WarningMessage::*;
     let mut withdrawn = caveats
         .iter()
-        .filter(|caveat| caveat.standing().is_none())
-        .map(Caveat::doubt);
+        .filter(|caveat| caveat.active_message().is_none())
+        .map(PendingWarning::message);
     match doubt {
         FaultNotRun(fault) | TriggerNotFired(fault) => {
             is_refuted(&FaultIdle(fault.clone()), caveats)
@@ -27,13 +27,13 @@ fn is_refuted(doubt: &Doubt, caveats: &[Caveat]) -> bool {
 
 /// Withdraws the caveats of a repeated schedule that the others refute. Returns whether another
 /// pass may refute more.
-pub(super) fn needs_pass(caveats: &[Caveat]) -> bool {
-    use Doubt::*;
+pub(super) fn needs_pass(caveats: &[PendingWarning]) -> bool {
+    use WarningMessage::*;
     caveats
         .iter()
-        .filter(|caveat| is_refuted(caveat.doubt(), caveats))
-        .for_each(Caveat::withdraw);
-    let mut standing = caveats.iter().filter_map(Caveat::standing);
+        .filter(|caveat| is_refuted(caveat.message(), caveats))
+        .for_each(PendingWarning::withdraw);
+    let mut standing = caveats.iter().filter_map(PendingWarning::active_message);
     standing.any(|it| {
         matches!(
             it,
@@ -47,14 +47,14 @@ pub(super) fn needs_pass(caveats: &[Caveat]) -> bool {
 #[derive(Default)]
 pub(crate) struct Untested {
     /// `None` until the first round has ended.
-    doubts: Option<Vec<Doubt>>,
+    doubts: Option<Vec<WarningMessage>>,
     /// The rounds that have ended before the first.
     early: Vec<Effects>,
 }
 
 /// What the faults of one round have and have not done.
 pub(crate) struct Effects {
-    pub(crate) caveats: Vec<Caveat>,
+    pub(crate) caveats: Vec<PendingWarning>,
     pub(crate) had_overlap: bool,
     pub(crate) has_passed: bool,
 }
@@ -66,7 +66,7 @@ impl Untested {
                 round
                     .caveats
                     .iter()
-                    .filter_map(Caveat::standing)
+                    .filter_map(PendingWarning::active_message)
                     .cloned()
                     .collect(),
             );
@@ -84,19 +84,20 @@ impl Untested {
             has_passed,
         } in self.early.drain(..)
         {
-            let standing = || caveats.iter().filter_map(Caveat::standing);
+            let standing = || caveats.iter().filter_map(PendingWarning::active_message);
             doubts.retain(|doubt| match doubt {
-                Doubt::LaneAlone(_) => !had_overlap,
+                WarningMessage::LaneNeverOverlapped(_) => !had_overlap,
                 // These are raised only in a round that has them.
-                Doubt::Overload { .. } | Doubt::NoTraffic(_) => {
+                WarningMessage::Overload { .. } | WarningMessage::NoTraffic(_) => {
                     !has_passed || standing().any(|it| discriminant(it) == discriminant(doubt))
                 }
                 _ => !is_refuted(doubt, &caveats),
             });
             for doubt in doubts.iter_mut() {
-                if let Doubt::FaultNotRun(fault) | Doubt::TriggerNotFired(fault) = doubt
+                if let WarningMessage::FaultNotRun(fault) | WarningMessage::TriggerNotFired(fault) =
+                    doubt
                     && let Some(idle) = standing()
-                        .find(|it| matches!(it, Doubt::FaultIdle(other) if other == fault))
+                        .find(|it| matches!(it, WarningMessage::FaultIdle(other) if other == fault))
                 {
                     *doubt = idle.clone();
                 }
@@ -104,27 +105,27 @@ impl Untested {
         }
     }
 
-    pub(crate) fn doubts(&self) -> &[Doubt] {
+    pub(crate) fn doubts(&self) -> &[WarningMessage] {
         self.doubts.as_deref().unwrap_or_default()
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Doubt::*;
+    use super::WarningMessage::*;
     use super::*;
 
-    fn round(standing: &[Doubt], withdrawn: &[Doubt]) -> Effects {
+    fn round(standing: &[WarningMessage], withdrawn: &[WarningMessage]) -> Effects {
         let withdrawn = withdrawn
             .iter()
             .cloned()
-            .map(Caveat::new)
-            .inspect(Caveat::withdraw);
+            .map(PendingWarning::new)
+            .inspect(PendingWarning::withdraw);
         Effects {
             caveats: standing
                 .iter()
                 .cloned()
-                .map(Caveat::new)
+                .map(PendingWarning::new)
                 .chain(withdrawn)
                 .collect(),
             had_overlap: false,
@@ -161,7 +162,7 @@ mod tests {
 
     #[test]
     fn a_schedule_needs_a_pass_only_for_what_chance_can_give() {
-        let needs = |standing: &[Doubt], withdrawn: &[Doubt]| {
+        let needs = |standing: &[WarningMessage], withdrawn: &[WarningMessage]| {
             needs_pass(&round(standing, withdrawn).caveats)
         };
         assert!(needs(&[NoTear("a".into())], &[NoFile("a".into())]));

@@ -7,7 +7,7 @@ use peer_runtime::options::Endpoint;
 use peer_runtime::scope::Scope;
 use peer_runtime::verdicts::fault_band::FaultBand;
 use peer_switch::rule::{Hosts, Rule};
-use peer_switch::subnet::host_name;
+use peer_switch::subnet::member_name;
 use tokio::sync::oneshot;
 
 use crate::switched::session::NetworkSession;
@@ -89,7 +89,7 @@ impl Operation {
                 let host = self.endpoint(name, *endpoint)?.host();
                 if !may_overlap && all.iter().any(|earlier| earlier.contains(&host)) {
                     return Err(
-                        self.invalid(format!("{name} ({}) is on two sides", host_name(host)))
+                        self.invalid(format!("{name} ({}) is on two sides", member_name(host)))
                     );
                 }
                 hosts.insert(host);
@@ -135,7 +135,7 @@ impl Operation {
         let (sender, mut band) = oneshot::channel();
         // The receiver is gone if the caller has stopped waiting.
         let begun =
-            move |band: &FaultBand| (scope.add_band(band), drop(sender.send(band.clone()))).0;
+            move |band: &FaultBand| (scope.add_fault_band(band), drop(sender.send(band.clone()))).0;
         let number = session.inject(name, rule, (text, hosts), begun).await?;
         Ok(NetFault {
             session,

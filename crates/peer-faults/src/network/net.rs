@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use peer_node::diag::error::Error;
 use peer_runtime::control::peer::Peer;
-use peer_runtime::faults::session::Session;
+use peer_runtime::faults::network_session::ScopeNetworkSession;
 use peer_runtime::options::Endpoint;
 use peer_runtime::scope::{self, Scope};
 use peer_switch::rule::{Effect, Rule};
@@ -186,8 +186,11 @@ impl Net {
     /// # Ok(()) }
     /// ```
     pub async fn create() -> Result<Self, Error> {
-        let scope = scope::checked("creating a network")?;
-        scope.network().create(scope.on_network_lost()).await?;
+        let scope = scope::require_open("creating a network")?;
+        scope
+            .network()
+            .create(scope.network_loss_callback())
+            .await?;
         Ok(Self::of(scope).expect("the scope has just got a network"))
     }
 
@@ -222,7 +225,7 @@ impl Net {
     /// # Errors
     /// `is_bad_option` if all 253 addresses are in use.
     pub fn reserve(&self) -> Result<Endpoint, Error> {
-        self.operation("reserve").session.reserve()
+        self.operation("reserve").session.reserve_endpoint()
     }
 
     /// Returns the endpoint of a peer, so that another peer can be started at the same address.
@@ -390,7 +393,7 @@ impl Net {
                 text,
             )
             .await?;
-        operation.scope.add_band(&band);
+        operation.scope.add_fault_band(&band);
         Ok(connections)
     }
 

@@ -9,16 +9,16 @@ use std::sync::Arc;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::{io_thread, setting};
 use peer_node::diag::error::{Error, ErrorKind};
-use peer_runtime::faults::device::Answer;
-use peer_runtime::faults::session::{NetworkReport, Session};
+use peer_runtime::faults::disk::FaultFuture;
+use peer_runtime::faults::network_session::{NetworkReport, ScopeNetworkSession};
 use peer_runtime::options::Endpoint;
-use peer_runtime::process::client::Process;
-use peer_runtime::verdicts::caveat::Doubt;
+use peer_runtime::process::client::SupervisedProcess;
 use peer_runtime::verdicts::fault_band::FaultBand;
+use peer_runtime::verdicts::pending_warning::WarningMessage;
 use peer_switch::network::{Network, unblocked};
 use peer_switch::protocol::{Hits, Request, Traffic};
 use peer_switch::rule::{Hosts, Rule};
-use peer_switch::subnet::{CLIENT, NODES, host_name};
+use peer_switch::subnet::{NODES, TEST_MEMBER, member_name};
 use peer_switch::{forward, traffic};
 use tokio::task::AbortHandle;
 
@@ -29,7 +29,7 @@ const FILTER: &str = "PEER_NET_FILTER";
 pub(crate) struct NetworkSession {
     network: Arc<Network>,
     /// The switch, if this scope owns the network. Otherwise an enclosing group owns it.
-    switch: Option<Arc<Process>>,
+    switch: Option<Arc<SupervisedProcess>>,
     state: Mutex<SessionState>,
     /// The labels of this scope's nodes, keyed by host number.
     labels: Mutex<BTreeMap<u8, Arc<str>>>,
@@ -48,7 +48,7 @@ struct SessionState {
 }
 
 impl NetworkSession {
-    pub(super) fn new(network: Arc<Network>, switch: Option<Arc<Process>>) -> Arc<Self> {
+    pub(super) fn new(network: Arc<Network>, switch: Option<Arc<SupervisedProcess>>) -> Arc<Self> {
         Arc::new(Self {
             network,
             switch,
@@ -65,7 +65,7 @@ impl NetworkSession {
     }
 
     pub(crate) fn client(&self) -> Endpoint {
-        self.endpoint(CLIENT)
+        self.endpoint(TEST_MEMBER)
     }
 
     /// Returns the name of a host in reports: its node's label, or its host name if there is no
@@ -74,7 +74,7 @@ impl NetworkSession {
         self.labels
             .lock()
             .get(&host)
-            .map_or_else(|| host_name(host), ToString::to_string)
+            .map_or_else(|| member_name(host), ToString::to_string)
     }
 
     /// Runs `change` with the state locked, so that the switch and the state are updated together.
@@ -168,20 +168,20 @@ impl NetworkSession {
     }
 }
 
-impl Session for NetworkSession {
-    fn inner(&self) -> Arc<dyn Session> {
+impl ScopeNetworkSession for NetworkSession {
+    fn nested_session(&self) -> Arc<dyn ScopeNetworkSession> {
         Self::new(Arc::clone(&self.network), None)
     }
 
     fn redirect_thread(&self) -> Result<(), Error> {
-        if setting::text(FILTER).is_some_and(|value| setting::is_off(&value)) {
+        if setting::read_text(FILTER).is_some_and(|value| setting::is_off(&value)) {
             return Ok(());
         }
         peer_switch::redirect_thread()
             .map_err(|it| Error::new(ErrorKind::NotAvailable, "joining a network", it.to_string()))
     }
 
-    fn reserve(&self) -> Result<Endpoint, Error> {
+    fn reserve_endpoint(&self) -> Result<Endpoint, Error> {
         let host = self.network.reserve().ok_or_else(|| {
             Error::new(
                 ErrorKind::BadOption,
@@ -197,7 +197,7 @@ impl Session for NetworkSession {
         Ok(self.endpoint(host))
     }
 
-    fn label(&self, endpoint: Endpoint, label: &Arc<str>) {
+    fn label_endpoint(&self, endpoint: Endpoint, label: &Arc<str>) {
         if endpoint.network == self.client().network {
             self.labels
                 .lock()
@@ -237,7 +237,7 @@ impl Session for NetworkSession {
             ));
             report.files.push((
                 traffic::FILE,
-                traffic::table(&traffic, usize::MAX, &host_name).into_bytes(),
+                traffic::table(&traffic, usize::MAX, &member_name).into_bytes(),
             ));
             report
                 .files
@@ -246,7 +246,7 @@ impl Session for NetworkSession {
         Ok(report)
     }
 
-    fn close(self: Arc<Self>) -> Answer<'static, ()> {
+    fn heal_and_close(self: Arc<Self>) -> FaultFuture<'static, ()> {
         let close = |network: &Network, state: &mut SessionState| {
             state.is_closed = true;
             state.heal(network, None)
@@ -289,19 +289,19 @@ impl SessionState {
 
 /// Returns warnings about faults without effect and about frames lost to overload. `idle` lists the
 /// faults that matched no frame.
-fn doubts(traffic: &Traffic, idle: &[&str]) -> Vec<Doubt> {
+fn doubts(traffic: &Traffic, idle: &[&str]) -> Vec<WarningMessage> {
     let mut seen = HashSet::new();
     let idle = idle
         .iter()
         .filter(|fault| seen.insert(**fault))
-        .map(|fault| Doubt::NoTraffic((*fault).to_owned()));
+        .map(|fault| WarningMessage::NoTraffic((*fault).to_owned()));
     let frames = traffic
         .pairs
         .values()
         .map(|counts| &counts.overload)
         .chain(traffic.unread.values())
         .sum();
-    let overload = Doubt::Overload {
+    let overload = WarningMessage::Overload {
         frames,
         are_buffers_full: !traffic.unread.is_empty(),
     };

@@ -6,8 +6,10 @@ use std::sync::Arc;
 
 use peer_base::util::{io_thread, setting};
 use peer_node::diag::error::{Error, ErrorKind};
-use peer_runtime::options::resolved::Resolved;
-use peer_runtime::process::client::{self, Output, Process, SpawnRequest, Spawned, Stdin};
+use peer_runtime::options::resolved::ResolvedOptions;
+use peer_runtime::process::client::{
+    self, OutputPipes, SpawnRequest, SpawnedProcess, StdinMode, SupervisedProcess,
+};
 use peer_runtime::process::launch;
 use peer_switch::network::{Network, redirect_process, unblocked};
 use peer_switch::protocol::SWITCH;
@@ -27,15 +29,15 @@ pub(crate) async fn start(
     let chosen =
         setting::seed().map_err(|problem| failed(ErrorKind::BadOption, problem.to_string()))?;
     let seed = seed.or(chosen).unwrap_or_else(seed::fresh);
-    let node = launch::request(&Resolved::default())?;
+    let node = launch::peer_request(&ResolvedOptions::default())?;
     let request = SpawnRequest {
         args: vec![SWITCH.into()],
-        stdin: Stdin::Socket,
-        output: Output::Console,
+        stdin: StdinMode::Socket,
+        output: OutputPipes::Console,
         ..node
     };
     let spawned = io_thread::run(client::spawn(request, None)).await;
-    let Spawned {
+    let SpawnedProcess {
         process,
         stdin,
         console,
@@ -61,9 +63,13 @@ pub(crate) async fn start(
     Ok(NetworkSession::new(network, Some(process)))
 }
 
-async fn watch(switch: Arc<Process>, console: Option<OwnedFd>, on_lost: impl FnOnce(String)) {
+async fn watch(
+    switch: Arc<SupervisedProcess>,
+    console: Option<OwnedFd>,
+    on_lost: impl FnOnce(String),
+) {
     let reason = switch.ended().await;
-    if !switch.is_to_end() {
+    if !switch.is_kill_requested() {
         let mut output = [0; 1024];
         let length = console
             .and_then(|console| rustix::io::read(console, &mut output).ok())

@@ -3,9 +3,9 @@
 
 use peer_base::util::setting;
 use peer_base::util::timeouts::Deadline;
-use peer_harness::event::Note;
+use peer_harness::event::RunNote;
 use peer_harness::outcome::AttemptOutcome;
-use peer_harness::run::nemesis::Attempting;
+use peer_harness::run::nemesis::AttemptContext;
 
 use super::evidence::add_replay;
 use super::rerun::{Ran, Voice};
@@ -15,7 +15,7 @@ use crate::nemesis::{Trial, shrink_limit};
 use crate::seed::Drawing;
 
 /// Runs one attempt of a test. If the attempt fails, adds the fault schedule to the outcome.
-pub(crate) fn attempt(attempting: &Attempting<'_>, round: u32) -> AttemptOutcome {
+pub(crate) fn attempt(attempting: &AttemptContext<'_>, round: u32) -> AttemptOutcome {
     // The harness reports an invalid `PEER_SEED`.
     let first = if round > 1 {
         setting::seed().ok().flatten()
@@ -37,18 +37,20 @@ pub(crate) fn attempt(attempting: &Attempting<'_>, round: u32) -> AttemptOutcome
     let limit = shrink_limit()
         .ok()
         .flatten()
-        .filter(|_| setting::text("PEER_NEMESIS").is_some());
+        .filter(|_| setting::read_text("PEER_NEMESIS").is_some());
     let (end, mut ran) = (Deadline::after(limit.unwrap_or_default()), run(Voice::Loud));
     for number in 2..=MEASUREMENTS {
         if !ran.verdict.is_ok()
             || ran.trial.plan.get().is_none()
-            || end.left().is_zero()
-            || (attempting.is_pointless)()
+            || end.remaining().is_zero()
+            || (attempting.should_stop)()
         {
             break;
         }
-        ran.notes.into_iter().for_each(|note| attempting.note(note));
-        attempting.note(Note::Progress(format!(
+        ran.notes
+            .into_iter()
+            .for_each(|note| attempting.send_note(note));
+        attempting.send_note(RunNote::Progress(format!(
             "no failure to shrink yet; run {number} of {MEASUREMENTS}"
         )));
         ran = run(Voice::Quiet);
@@ -57,11 +59,11 @@ pub(crate) fn attempt(attempting: &Attempting<'_>, round: u32) -> AttemptOutcome
 }
 
 /// Adds what the report of an ordinary attempt needs.
-pub(super) fn conclude(mut ran: Ran, attempting: &Attempting<'_>) -> AttemptOutcome {
-    let progress = |text| attempting.note(Note::Progress(text));
+pub(super) fn conclude(mut ran: Ran, attempting: &AttemptContext<'_>) -> AttemptOutcome {
+    let progress = |text| attempting.send_note(RunNote::Progress(text));
     std::mem::take(&mut ran.notes)
         .into_iter()
-        .for_each(|note| attempting.note(note));
+        .for_each(|note| attempting.send_note(note));
     if let Some(summary) = ran.trial.summary().filter(|_| ran.verdict.is_ok()) {
         progress(summary.clone());
         ran.outcome.attempt.comments.push(summary);
@@ -85,14 +87,14 @@ pub(super) fn conclude(mut ran: Ran, attempting: &Attempting<'_>) -> AttemptOutc
             played.brief(),
             humantime::format_duration(limit)
         ));
-        while !(attempting.is_pointless)()
+        while !(attempting.should_stop)()
             && let Some(job) = shrinking.take()
         {
             shrinking.run(job, attempting, &progress);
         }
         let shrunk = shrinking.result();
         ran.outcome.attempt.add_shrunk(&shrunk);
-        ran.outcome.contents.attachments.extend(
+        ran.outcome.bundle_contents.attachments.extend(
             shrunk
                 .files()
                 .map(|(name, text)| (name.into(), text.as_bytes().into())),

@@ -10,14 +10,14 @@ use std::time::{Duration, Instant};
 
 use peer_base::util::mutex::Mutex;
 use peer_base::util::setting;
-use peer_harness::event::Note;
+use peer_harness::event::RunNote;
 use peer_harness::outcome::AttemptOutcome;
-use peer_harness::run::nemesis::{CampaignOutcome, Campaigning};
+use peer_harness::run::nemesis::{CampaignContext, CampaignOutcome};
 use peer_report::campaign::{Campaign, State};
 use peer_report::problem::Problem;
 use peer_report::verdict::{ShouldPanic, TestVerdict};
-use peer_runtime::verdicts::caveat::Doubt;
-use peer_runtime::verdicts::warning::{Policy, Warning};
+use peer_runtime::verdicts::pending_warning::WarningMessage;
+use peer_runtime::verdicts::warning::{IncidentPolicy, Warning};
 
 use super::agenda::Agenda;
 use super::attempt::conclude;
@@ -32,12 +32,12 @@ use crate::seed::Drawing;
 const OVERLONG: &str =
     "it was longer than an ordinary run, and exceeded the `timetrap` of the test";
 
-pub(crate) fn campaign(harness: &Campaigning<'_>) -> CampaignOutcome {
-    let attempting = &harness.attempting;
-    let is_guided = !setting::text("PEER_GUIDE").is_some_and(|text| setting::is_off(&text));
+pub(crate) fn campaign(harness: &CampaignContext<'_>) -> CampaignOutcome {
+    let attempting = &harness.attempt_context;
+    let is_guided = !setting::read_text("PEER_GUIDE").is_some_and(|text| setting::is_off(&text));
     let summary = Campaign {
         test: attempting.test.path(),
-        limit: harness.limit,
+        limit: harness.time_limit,
         is_guided,
         ..Campaign::default()
     };
@@ -64,7 +64,7 @@ pub(crate) fn campaign(harness: &Campaigning<'_>) -> CampaignOutcome {
                 return;
             };
             rounds.publish(State::Running);
-            for _ in 1..harness.parallel {
+            for _ in 1..harness.max_parallel_rounds {
                 let rounds = &rounds;
                 let _ = thread::Builder::new().spawn_scoped(threads, move || rounds.work(seed));
             }
@@ -83,18 +83,18 @@ pub(crate) fn campaign(harness: &Campaigning<'_>) -> CampaignOutcome {
         };
         expected = Expected {
             policy: first.policy,
-            has_time: rounds.since.elapsed() < harness.limit / 2,
+            has_time: rounds.since.elapsed() < harness.time_limit / 2,
         };
         rounds.add(first, 1);
         for doubt in rounds.untested(&expected) {
-            if let Doubt::TriggerNotFired(fault) = doubt {
-                attempting.note(Note::Campaign(format!(
+            if let WarningMessage::TriggerNotFired(fault) = doubt {
+                attempting.send_note(RunNote::Campaign(format!(
                     "the trigger `{fault}` has not fired in the first round"
                 )));
             }
         }
         drop(busy);
-        (harness.release)();
+        (harness.release_first_slots)();
         rounds.work(seed);
         None
     });
@@ -106,7 +106,7 @@ pub(crate) fn campaign(harness: &Campaigning<'_>) -> CampaignOutcome {
         .get()
         .filter(|_| first.trial.plan.get().is_some())
     {
-        attempting.note(Note::Campaign(format!(
+        attempting.send_note(RunNote::Campaign(format!(
             "PEER_CAMPAIGN runs this test only once, because {why}"
         )));
     }
@@ -123,7 +123,7 @@ impl Drop for NoNemesis<'_> {
 }
 
 struct Rounds<'a> {
-    harness: &'a Campaigning<'a>,
+    harness: &'a CampaignContext<'a>,
     since: Instant,
     guide: Option<Arc<Mutex<Guide>>>,
     fitness: Arc<Fitness>,
@@ -139,7 +139,7 @@ struct Rounds<'a> {
 /// What the first round has shown about the test.
 #[derive(Default)]
 struct Expected {
-    policy: Policy,
+    policy: IncidentPolicy,
     /// Whether the campaign is long enough for a second round.
     has_time: bool,
 }
@@ -160,7 +160,7 @@ impl Rounds<'_> {
     }
 
     fn time_left(&self) -> Duration {
-        self.harness.limit.saturating_sub(self.since.elapsed())
+        self.harness.time_limit.saturating_sub(self.since.elapsed())
     }
 
     fn is_stopped(&self) -> bool {
@@ -169,18 +169,18 @@ impl Rounds<'_> {
             .lock()
             .as_ref()
             .is_some_and(|last| last.verdict.is_skip());
-        has_skipped || (self.harness.attempting.is_pointless)()
+        has_skipped || (self.harness.attempt_context.should_stop)()
     }
 
     /// Makes one run after the other. `first` is the seed of the first round.
     fn work(&self, first: u64) {
-        let attempting = &self.harness.attempting;
+        let attempting = &self.harness.attempt_context;
         loop {
             let turn = self.turn.lock();
             let has_work =
                 !self.is_stopped() && (!self.time_left().is_zero() || self.agenda.wait_for_job());
             let Some(_slots) = has_work
-                .then(self.harness.acquire)
+                .then(self.harness.acquire_slots)
                 .flatten()
                 .filter(|_| !self.is_stopped())
             else {
@@ -207,21 +207,21 @@ impl Rounds<'_> {
     /// Returns for how long a new finding is shrunk. A late one gets some time beyond the end of
     /// the campaign.
     fn shrinking_time(&self) -> Option<Duration> {
-        let wanted = if setting::text("PEER_SHRINK").is_some() {
+        let wanted = if setting::read_text("PEER_SHRINK").is_some() {
             shrink_limit().ok()??
         } else {
             SHRINK
         };
         let end = self
             .harness
-            .limit
-            .saturating_add(SHRINK.min(self.harness.limit / 2));
+            .time_limit
+            .saturating_add(SHRINK.min(self.harness.time_limit / 2));
         Some(wanted.min(end.saturating_sub(self.since.elapsed())))
     }
 
     /// Counts a round that has ended.
     fn add(&self, mut ran: Ran, round: u32) {
-        let attempting = &self.harness.attempting;
+        let attempting = &self.harness.attempt_context;
         // A round may have so many faults that few operations succeed. That is no defect of the
         // system. Nor is it one that the test's time limit does not suffice for a longer run than
         // the test has asked for.
@@ -245,14 +245,15 @@ impl Rounds<'_> {
             } else {
                 problem.message().lines().next().unwrap_or_default()
             };
-            ran.notes.push(Note::Caveat(format!(
+            ran.notes.push(RunNote::Warning(format!(
                 "round {round} of the campaign was inconclusive: {why}"
             )));
         }
         for note in std::mem::take(&mut ran.notes) {
             match &note {
-                Note::Caveat(text) | Note::Problem(text) if !self.tally.lock().warn(text) => {}
-                _ => attempting.note(note),
+                RunNote::Warning(text) | RunNote::Problem(text)
+                    if !self.tally.lock().warn(text) => {}
+                _ => attempting.send_note(note),
             }
         }
         if ran.verdict == TestVerdict::Interrupted {
@@ -300,7 +301,7 @@ impl Rounds<'_> {
     fn stand_in(&self, ran: Ran) {
         let mut last = self.last.lock();
         if last.as_ref().is_some_and(|last| !last.verdict.is_ok()) {
-            return discard(ran.outcome, &self.harness.attempting);
+            return discard(ran.outcome, &self.harness.attempt_context);
         }
         *last = Some(Last {
             outcome: ran.outcome,
@@ -312,7 +313,7 @@ impl Rounds<'_> {
     /// interrupt may end.
     fn failed(&self, mut ran: Ran, round: u32) {
         let (attempting, seed) = (
-            &self.harness.attempting,
+            &self.harness.attempt_context,
             ran.trial.seed.get().copied().or(ran.trial.round_seed),
         );
         let mut tally = self.tally.lock();
@@ -347,13 +348,14 @@ impl Rounds<'_> {
             finding.is_shrinking
         });
         summary.seed = self.fitness.wait().unwrap_or_default();
-        self.harness.publish(summary.clone());
+        self.harness.publish_summary(summary.clone());
         summary.line()
     }
 
     /// Returns what no round has tested so far, unless the test expects that.
-    fn untested(&self, expected: &Expected) -> Vec<Doubt> {
-        let is_expected = |doubt: &Doubt| expected.policy.allows(Warning::of_doubt(doubt));
+    fn untested(&self, expected: &Expected) -> Vec<WarningMessage> {
+        let is_expected =
+            |doubt: &WarningMessage| expected.policy.allows(Warning::for_message(doubt));
         self.tally
             .lock()
             .untested
@@ -369,7 +371,7 @@ impl Rounds<'_> {
         let mut lines: Vec<_> = self
             .untested(expected)
             .iter()
-            .map(|it| format!("warning ({}): {it}", Warning::of_doubt(it)))
+            .map(|it| format!("warning ({}): {it}", Warning::for_message(it)))
             .collect();
         let has_starved = self.time_left().is_zero()
             && self.tally.lock().summary.findings.is_empty()
@@ -388,7 +390,7 @@ impl Rounds<'_> {
     /// Reports the campaign's result, unless its findings are its results.
     fn end(&self, expected: &Expected) -> TestVerdict {
         let (attempting, last, lines) = (
-            &self.harness.attempting,
+            &self.harness.attempt_context,
             self.last.lock().take(),
             self.doubts(expected),
         );
@@ -439,7 +441,7 @@ impl Rounds<'_> {
                 if verdict.is_ok() {
                     lines
                         .into_iter()
-                        .for_each(|line| attempting.note(Note::Caveat(line)));
+                        .for_each(|line| attempting.send_note(RunNote::Warning(line)));
                     let warnings = self
                         .tally
                         .lock()
@@ -458,7 +460,7 @@ impl Rounds<'_> {
             last => {
                 lines
                     .into_iter()
-                    .for_each(|line| attempting.note(Note::Caveat(line)));
+                    .for_each(|line| attempting.send_note(RunNote::Warning(line)));
                 last.into_iter()
                     .for_each(|last| discard(last.outcome, attempting));
             }

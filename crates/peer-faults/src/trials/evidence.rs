@@ -80,7 +80,7 @@ pub(super) fn add_trial(outcome: &mut AttemptOutcome, trial: &Trial) -> Option<&
 
 fn attach(outcome: &mut AttemptOutcome, file: &str, schedule: &Schedule) {
     outcome
-        .contents
+        .bundle_contents
         .attachments
         .push((file.to_owned(), schedule.to_string().as_bytes().into()));
 }
@@ -93,7 +93,7 @@ pub(super) fn add_replay(
     file: &'static str,
     can_shrink: bool,
 ) {
-    let command = rerun::command_or_executable(&test.path(), rerun::Ignored::of(test));
+    let command = rerun::command_or_executable(&test.path(), rerun::IgnoreStatus::of_test(test));
     let command = trial
         .seed
         .get()

@@ -4,14 +4,14 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::Duration;
 
-use peer_base::diag::span::SpanKind;
-use peer_harness::event::Note;
+use peer_base::diag::history_evidence::OperationSpanKind;
+use peer_harness::event::RunNote;
 use peer_harness::outcome::AttemptOutcome;
-use peer_harness::run::nemesis::{Attempting, Run};
+use peer_harness::run::nemesis::{AttemptContext, TrialParams};
 use peer_report::verdict::TestVerdict;
-use peer_runtime::scope::progress::Printer;
-use peer_runtime::verdicts::caveat::Caveat;
-use peer_runtime::verdicts::warning::{Policy, Warning};
+use peer_runtime::scope::progress::ProgressPrinter;
+use peer_runtime::verdicts::pending_warning::PendingWarning;
+use peer_runtime::verdicts::warning::{IncidentPolicy, Warning};
 
 use super::cause::Cause;
 use super::evidence::{add_replay, add_trial};
@@ -23,11 +23,11 @@ pub(super) struct Ran {
     pub(super) outcome: AttemptOutcome,
     pub(super) verdict: TestVerdict,
     /// The policy of the test's scope at its end.
-    pub(super) policy: Policy,
+    pub(super) policy: IncidentPolicy,
     /// The caveats about its faults.
-    pub(super) caveats: Vec<Caveat>,
+    pub(super) caveats: Vec<PendingWarning>,
     /// What the run has to say besides its result.
-    pub(super) notes: Vec<Note>,
+    pub(super) notes: Vec<RunNote>,
     /// Set if the test has failed.
     pub(super) cause: Option<Cause>,
     /// The file that repeats the faults of a failed nemesis.
@@ -45,8 +45,8 @@ pub(super) enum Voice {
 }
 
 impl Ran {
-    pub(super) fn new(attempting: &Attempting<'_>, trial: Trial, voice: Voice) -> Self {
-        let Attempting {
+    pub(super) fn new(attempting: &AttemptContext<'_>, trial: Trial, voice: Voice) -> Self {
+        let AttemptContext {
             test,
             sink,
             announce,
@@ -63,15 +63,15 @@ impl Ran {
             RefCell::new(None),
         );
         let (progress, path) = (sink.clone(), test.path());
-        let printer: Arc<Printer> = Arc::new(move |text| {
+        let printer: Arc<ProgressPrinter> = Arc::new(move |text| {
             if voice == Voice::Loud {
-                progress.note(&path, Note::Progress(text));
+                progress.send_note(&path, RunNote::Progress(text));
             }
         });
-        let mut outcome = run(Run {
+        let mut outcome = run(TrialParams {
             seed: trial.round_seed,
             on_start: &|own| {
-                own.progress().print_with(&printer);
+                own.progress().set_printer(&printer);
                 trial.watch(own);
                 scope.replace(Some(own.clone()));
                 match voice {
@@ -79,14 +79,14 @@ impl Ran {
                     Voice::Quiet => {}
                     Voice::Lenient => own
                         .incidents()
-                        .add_policy(Policy::default().allowing(&[Warning::Fault])),
+                        .add_policy(IncidentPolicy::default().allowing(&[Warning::Fault])),
                 }
             },
             notes: &notes,
         });
         let (policy, caveats) = scope
             .take()
-            .map(|it| (it.incidents().policy(), it.incidents().fault_caveats()))
+            .map(|it| (it.incidents().policy(), it.incidents().fault_warnings()))
             .unwrap_or_default();
         let verdict =
             match TestVerdict::of_attempt(test.should_panic, outcome.attempt.problem.as_ref()) {
@@ -118,31 +118,31 @@ impl Ran {
     /// reply, the faults after it are innocent.
     pub(super) fn suspects(&self) -> Vec<Injection> {
         let rows = &self.outcome.attempt.bundle.violation.rows;
-        let wrong = rows
-            .iter()
-            .filter(|row| row.kind == SpanKind::Wrong && self.cause == Some(Cause::InvalidHistory));
+        let wrong = rows.iter().filter(|row| {
+            row.kind == OperationSpanKind::Wrong && self.cause == Some(Cause::InvalidHistory)
+        });
         self.trial
             .suspects(wrong.map(|row| row.end).max().unwrap_or(Duration::MAX))
     }
 
     /// Writes the bundle of a failure that has no result of its own, and prints its cause.
-    pub(super) fn keep_aside(mut self, attempting: &Attempting<'_>) {
+    pub(super) fn keep_aside(mut self, attempting: &AttemptContext<'_>) {
         self.file.into_iter().for_each(|file| {
             add_replay(&mut self.outcome, attempting.test, &self.trial, file, true)
         });
-        attempting.keep_aside(self.outcome, self.verdict);
+        attempting.report_shrinking_failure(self.outcome, self.verdict);
     }
 }
 
 /// Removes the directory of a run that is not reported.
-pub(super) fn discard(outcome: AttemptOutcome, attempting: &Attempting<'_>) {
+pub(super) fn discard(outcome: AttemptOutcome, attempting: &AttemptContext<'_>) {
     if let Some(directory) = outcome
         .attempt
         .directory
         .filter(|directory| directory.exists())
         && let Err(error) = std::fs::remove_dir_all(&directory)
     {
-        attempting.note(Note::Problem(format!(
+        attempting.send_note(RunNote::Problem(format!(
             "cannot remove `{}`: {error}",
             directory.display()
         )));

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::Deadline;
-use peer_harness::run::nemesis::Attempting;
+use peer_harness::run::nemesis::AttemptContext;
 use peer_report::campaign::Shrunk;
 use peer_report::verdict::TestVerdict;
 use peer_runtime::verdicts::warning::Warning;
@@ -58,8 +58,8 @@ impl Shrinking {
     fn next(&self, state: &ShrinkingState) -> Option<Job> {
         state
             .search
-            .next(!self.probes_end.left().is_zero())
-            .filter(|_| !self.end.left().is_zero())
+            .next(!self.probes_end.remaining().is_zero())
+            .filter(|_| !self.end.remaining().is_zero())
     }
 
     pub(super) fn has_job(&self) -> bool {
@@ -82,7 +82,7 @@ impl Shrinking {
 
     /// `progress` gets a line about the run. A run that fails with another cause leaves a bundle,
     /// but no result: the test may rightly fail without its faults.
-    pub(super) fn run(&self, job: Job, attempting: &Attempting<'_>, progress: &dyn Fn(String)) {
+    pub(super) fn run(&self, job: Job, attempting: &AttemptContext<'_>, progress: &dyn Fn(String)) {
         let kinds = [
             &[Warning::Fault][..],
             &[Warning::Clock],
@@ -118,7 +118,7 @@ impl Shrinking {
             None => (Outcome::Passed, "passed"),
         };
         progress(format!("shrinking: {}: {word}", job.label()));
-        state.search.end(job, outcome, self.end.left());
+        state.search.end(job, outcome, self.end.remaining());
         let is_new = |it: &Cause| {
             *it != self.cause && !state.others.contains(it) && state.others.len() < OTHER_FAILURES
         };

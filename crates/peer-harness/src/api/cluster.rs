@@ -5,7 +5,7 @@ use peer_node::diag::failure::Failure;
 use peer_runtime::options::StartOptions;
 use peer_runtime::scope::{self, Nodes};
 
-use crate::boots::{self, Boot, FirstError};
+use crate::concurrent_boot::{self, BootErrorOrder, BootProgress};
 use crate::declare::Member;
 
 const OPERATION: &str = "starting a cluster";
@@ -50,38 +50,39 @@ pub fn cluster<'a>(
     ports: impl IntoIterator<Item = &'a str>,
     mut options: impl FnMut(&Member) -> Result<StartOptions, Failure>,
 ) -> impl Future<Output = Result<Nodes, Error>> + Send + 'static {
-    finish(plan(count, &Vec::from_iter(ports), &mut options))
+    wait_for_members(plan_boots(count, &Vec::from_iter(ports), &mut options))
 }
 
-fn plan(
+fn plan_boots(
     count: usize,
     ports: &[&str],
     options: &mut dyn FnMut(&Member) -> Result<StartOptions, Failure>,
-) -> Result<Vec<Boot>, Error> {
-    let scope = scope::checked(OPERATION)?;
-    let name = scope.name_cluster();
+) -> Result<Vec<BootProgress>, Error> {
+    let scope = scope::require_open(OPERATION)?;
+    let name = scope.reserve_cluster_name();
     let boot = |member: &Member| {
         let label = format!("{name}[{}]", member.rank());
-        let options =
-            member.complete(options(member).map_err(|failure| without_options(&label, &failure))?);
+        let options = member.add_ports_and_endpoint(
+            options(member).map_err(|failure| options_error(&label, &failure))?,
+        );
         let label = options.name.is_none().then_some(label);
-        Ok(Boot::Pending(scope::ct_peer_labelled(
+        Ok(BootProgress::Pending(scope::ct_peer_labelled(
             &name, options, label,
         )))
     };
-    Member::plan(count, ports, &scope)?
+    Member::reserve_all(count, ports, &scope)?
         .iter()
         .map(boot)
         .collect()
 }
 
-async fn finish(boots: Result<Vec<Boot>, Error>) -> Result<Nodes, Error> {
-    boots::finish(boots?, FirstError::InTime)
+async fn wait_for_members(boots: Result<Vec<BootProgress>, Error>) -> Result<Nodes, Error> {
+    concurrent_boot::wait_for_all(boots?, BootErrorOrder::ByTime)
         .await
         .map(Nodes::new)
 }
 
-fn without_options(label: &str, failure: &Failure) -> Error {
+fn options_error(label: &str, failure: &Failure) -> Error {
     let own = failure.error().downcast_ref().cloned();
     own.unwrap_or_else(|| Error::new(ErrorKind::BadOption, OPERATION, failure.to_string()))
         .note(&format!(

@@ -79,6 +79,6 @@ pub fn mask(text: impl AsRef<str>) -> String {
 
 fn register(secret: Secret) {
     panic::start_masking();
-    everywhere::share_secret(&secret);
+    everywhere::forward_secret(&secret);
     secrets::add([secret]);
 }

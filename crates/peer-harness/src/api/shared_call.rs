@@ -12,15 +12,15 @@ use tokio::sync::oneshot;
 
 use super::skip::skip;
 use crate::context::concurrent;
-use crate::declare::{Arguments, Encoded, SharedFunction};
-use crate::ending;
-use crate::run::shared::wire::{Address, Opened, Request};
-use crate::run::shared::{Client, files, uses};
-use crate::run::{self, Cancel};
+use crate::declare::{Encoded, EncodedArguments, SharedFunction};
+use crate::exit_handler;
+use crate::run::shared::wire::{FixtureAddress, FixtureRequest, OpenReply};
+use crate::run::shared::{FixtureClient, files, used_fixtures};
+use crate::run::{self, CancelToken};
 
 /// How many times its own limit a function may take, with its builds and its calls, before that
 /// counts for a calling one.
-const NESTED: f64 = 10.0;
+const NESTED_CALL_LIMIT_FACTOR: f64 = 10.0;
 
 /// In the host of a shared function, the test that has called it first.
 pub(crate) static FIRST_CALLER: OnceLock<String> = OnceLock::new();
@@ -36,9 +36,9 @@ pub async fn call_shared(
     }
     let arguments =
         Result::from_iter(arguments).map_err(|why| function.error(ErrorKind::Codec, why))?;
-    let scope = scope::checked(&format!("the shared function `{}`", function.name))?;
+    let scope = scope::require_open(&format!("the shared function `{}`", function.name))?;
     let (done, reply) = oneshot::channel();
-    let ask = move || drop(done.send(ask(function, arguments, &scope)));
+    let ask = move || drop(done.send(call_in_fixture_process(function, arguments, &scope)));
     // A thread of the test could pass its test network on to the host. If no thread starts, the
     // reply is missing.
     io_thread::spawn(async { drop(threads::spawn("peer-shared", ask)) });
@@ -47,7 +47,7 @@ pub async fn call_shared(
         .unwrap_or_else(|_| Err(Problem::NotRun("no thread could be started".to_owned())))
     {
         Ok(value) => Ok(value),
-        Err(Problem::Skipped(why)) if scope::entered().is_some() => skip(why),
+        Err(Problem::Skipped(why)) if scope::entered_scope().is_some() => skip(why),
         Err(Problem::Skipped(why)) => Err(function
             .error(ErrorKind::Returned, format!("it has skipped: {why}"))
             .hint("only a `#[peer_test]` can skip")),
@@ -55,7 +55,11 @@ pub async fn call_shared(
     }
 }
 
-fn ask(function: &SharedFunction, arguments: Arguments, scope: &Scope) -> Result<Vec<u8>, Problem> {
+fn call_in_fixture_process(
+    function: &SharedFunction,
+    arguments: EncodedArguments,
+    scope: &Scope,
+) -> Result<Vec<u8>, Problem> {
     let (id, test) = (
         function.id(),
         FIRST_CALLER
@@ -63,40 +67,45 @@ fn ask(function: &SharedFunction, arguments: Arguments, scope: &Scope) -> Result
             .map_or(scope.name(), String::as_str)
             .to_owned(),
     );
-    let address = Address {
+    let address = FixtureAddress {
         name: function.name.to_owned(),
-        socket: files::of_call(function, &arguments),
+        socket: files::function_socket(function, &arguments),
         is_hook: false,
     };
     let open = || {
-        Client::open(
+        FixtureClient::open(
             address,
             &id,
-            &Request::Open {
+            &FixtureRequest::Open {
                 test: Some(test),
                 arguments,
             },
-            &Cancel::default(),
+            &CancelToken::default(),
         )
     };
     // The function has its own time limit. In a host, the wait counts in the end, so that a cycle
     // of calls times out.
-    let of_host = |_| run::scaled(function.timetrap.unwrap_or(run::TIMETRAP), NESTED);
+    let of_host = |_| {
+        run::scale_time_limit(
+            function.timetrap.unwrap_or(run::DEFAULT_TIMETRAP),
+            NESTED_CALL_LIMIT_FACTOR,
+        )
+    };
     let (client, opened) = scope
-        .time_off()
-        .up_to(FIRST_CALLER.get().map_or(Duration::MAX, of_host), open)?;
+        .excluded_time()
+        .exclude_up_to(FIRST_CALLER.get().map_or(Duration::MAX, of_host), open)?;
     let result = match opened {
-        Opened::Ready(value, _) => Ok(value),
-        Opened::Refused(remote) => Err(remote.problem().unwrap_or(Problem::Interrupted)),
-        Opened::FailedBefore { test, headline } => {
+        OpenReply::Ready(value, _) => Ok(value),
+        OpenReply::Refused(remote) => Err(remote.problem().unwrap_or(Problem::Interrupted)),
+        OpenReply::FailedBefore { test, headline } => {
             // Their output would repeat the error in each report.
-            uses::forget_functions(scope);
+            used_fixtures::forget_functions(scope);
             return Err(Problem::error(format!(
                 "{headline}\nthe whole error is in the output of `{test}`"
             )));
         }
     };
-    uses::add(scope, Arc::new(client));
+    used_fixtures::add(scope, Arc::new(client));
     result
 }
 
@@ -114,11 +123,14 @@ fn ask(function: &SharedFunction, arguments: Arguments, scope: &Scope) -> Result
 /// ```
 pub fn claim_output(text: impl Into<String>) {
     let scope = scope::scope();
-    if [concurrent::scopes(), ending::plain_tests()]
-        .concat()
-        .iter()
-        .any(|test| test.id() == scope.id())
+    if [
+        concurrent::running_scopes(),
+        exit_handler::running_plain_tests(),
+    ]
+    .concat()
+    .iter()
+    .any(|test| test.id() == scope.id())
     {
-        uses::claim(&scope, text.into());
+        used_fixtures::claim_output(&scope, text.into());
     }
 }

@@ -4,7 +4,7 @@ use std::panic::resume_unwind;
 
 use peer_base::text::truncate;
 use peer_node::diag::error::Error;
-use peer_node::diag::panic::Skip;
+use peer_node::diag::panic::SkipPayload;
 use peer_runtime::control::peer::Peer;
 use peer_runtime::options::StartOptions;
 use peer_runtime::scope;
@@ -41,9 +41,9 @@ use crate::everywhere;
 /// }
 /// ```
 pub fn skip(why: impl Into<String>) -> ! {
-    let why = truncate::text(&why.into()).into_owned();
-    scope::scope().panics().skip(&why);
-    resume_unwind(Box::new(Skip(why)))
+    let why = truncate::omit_middle(&why.into()).into_owned();
+    scope::scope().panics().record_skip(&why);
+    resume_unwind(Box::new(SkipPayload(why)))
 }
 
 /// Implements `ct_peer!(options, release)`: skips the test if that release of OTP is not installed.
@@ -86,9 +86,9 @@ pub fn ct_peer_or_skip(
 /// }
 /// ```
 pub fn comment(text: impl Into<String>) {
-    let text = truncate::text(&text.into()).into_owned();
-    if everywhere::comment(&text) {
+    let text = truncate::omit_middle(&text.into()).into_owned();
+    if everywhere::forward_comment(&text) {
         return;
     }
-    scope::scope().comment(text);
+    scope::scope().add_comment(text);
 }

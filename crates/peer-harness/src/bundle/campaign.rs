@@ -7,17 +7,20 @@ use peer_base::text::secrets;
 use peer_report::campaign::{Campaign, SHRUNK_FILE};
 use peer_report::page;
 
-use super::error::WriteError;
+use super::error::BundleWriteError;
 use super::write::Bundle;
 
-const JSON: &str = "campaign.json";
+const JSON_FILE: &str = "campaign.json";
 
-pub(crate) fn directory(test: &str) -> Result<PathBuf, WriteError> {
-    Bundle::directory(&format!("campaign-{test}"), None)
+pub(crate) fn create_directory(test: &str) -> Result<PathBuf, BundleWriteError> {
+    Bundle::create_directory(&format!("campaign-{test}"), None)
 }
 
 /// Replaces the summary, and adds each shrunk schedule to its bundle. Returns the path of the page.
-pub(crate) fn write(campaign: &Campaign, directory: &Path) -> Result<PathBuf, WriteError> {
+pub(crate) fn write_summary(
+    campaign: &Campaign,
+    directory: &Path,
+) -> Result<PathBuf, BundleWriteError> {
     let write = || {
         for (shrunk, page) in campaign
             .findings
@@ -27,19 +30,19 @@ pub(crate) fn write(campaign: &Campaign, directory: &Path) -> Result<PathBuf, Wr
             // The user may have removed the bundle.
             if !page.with_file_name(SHRUNK_FILE).exists() && page.exists() {
                 shrunk.files().iter().try_for_each(|(name, text)| {
-                    replace(&page.with_file_name(name), &secrets::mask(text))
+                    write_atomically(&page.with_file_name(name), &secrets::mask(text))
                 })?;
             }
         }
-        replace(&directory.join(JSON), &campaign.json().line())?;
-        replace(&directory.join(page::FILE), &page::of_campaign(campaign))
+        write_atomically(&directory.join(JSON_FILE), &campaign.json().line())?;
+        write_atomically(&directory.join(page::FILE), &page::of_campaign(campaign))
     };
-    write().map_err(|error| WriteError::Campaign(directory.to_owned(), error))?;
+    write().map_err(|error| BundleWriteError::Campaign(directory.to_owned(), error))?;
     Ok(directory.join(page::FILE))
 }
 
 /// A reader finds either the old text or the new one, even if this process is killed.
-pub(crate) fn replace(file: &Path, text: &str) -> io::Result<()> {
+pub(crate) fn write_atomically(file: &Path, text: &str) -> io::Result<()> {
     let new = file.with_extension("new");
     fs::write(&new, text).and_then(|()| fs::rename(new, file))
 }

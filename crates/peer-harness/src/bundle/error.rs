@@ -3,17 +3,17 @@
 use std::io;
 use std::path::PathBuf;
 
-use super::run::DIRECTORY;
+use super::run_directory::DUMP_DIR_VARIABLE;
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum WriteError {
+pub(crate) enum BundleWriteError {
     #[error(
         "no bundle (the directory with the failure report) was written: this executable is outside \
-         cargo's target directory; set {DIRECTORY} to a directory"
+         cargo's target directory; set {DUMP_DIR_VARIABLE} to a directory"
     )]
     NoDirectory,
     #[error(
-        "cannot write the test's failure bundle to `{0}`: {1}; set {DIRECTORY} to another directory"
+        "cannot write the test's failure bundle to `{0}`: {1}; set {DUMP_DIR_VARIABLE} to another directory"
     )]
     Bundle(PathBuf, io::Error),
     #[error("cannot update the bundle of `{0}`: {1}")]

@@ -6,46 +6,55 @@ use std::{fs, io};
 use peer_base::text::secrets;
 use peer_base::util::name;
 use peer_report::page;
-use peer_runtime::scope::Attachment;
+use peer_runtime::scope::BundleAttachment;
 
-use super::error::WriteError;
-use super::files::Files;
-use super::run;
+use super::error::BundleWriteError;
+use super::node_files::StagedNodeFiles;
+use super::run_directory;
 
 /// The maximum number of bytes of a test name or node name that are used in a file name. File
 /// systems allow 255 bytes.
-const LONGEST: usize = 200;
+const MAX_NAME_BYTES: usize = 200;
 
 /// The contents of the bundle for a failed attempt of a test or a hook.
 pub(crate) struct Bundle<'a> {
     /// The name and the contents of each text file: the report, the stacks, the crash dumps, the
     /// JSON files and the page.
     pub(crate) texts: Vec<(String, String)>,
-    pub(crate) attachments: &'a [Attachment],
-    pub(crate) files: Option<&'a Files>,
+    pub(crate) attachments: &'a [BundleAttachment],
+    pub(crate) files: Option<&'a StagedNodeFiles>,
 }
 
 impl Bundle<'_> {
     /// Creates the directory for the bundle of `name`. `retried` is the attempt number if the
     /// attempt will be retried.
-    pub(crate) fn directory(name: &str, retried: Option<usize>) -> Result<PathBuf, WriteError> {
+    pub(crate) fn create_directory(
+        name: &str,
+        retried: Option<usize>,
+    ) -> Result<PathBuf, BundleWriteError> {
         let create = || {
-            let executable = run::create()?.join(name::for_file(&run::executable(), LONGEST));
+            let executable = run_directory::create()?.join(name::for_file(
+                &run_directory::executable_name(),
+                MAX_NAME_BYTES,
+            ));
             fs::create_dir_all(&executable)?;
             let attempt = retried
                 .map(|number| format!("-attempt-{number}"))
                 .unwrap_or_default();
-            run::fresh(&executable, &(name::for_file(name, LONGEST) + &attempt))
+            run_directory::create_unique_dir(
+                &executable,
+                &(name::for_file(name, MAX_NAME_BYTES) + &attempt),
+            )
         };
-        explained(create)
+        with_error_context(create)
     }
 
     /// Writes the bundle into `directory`, and returns the path of its HTML page.
-    pub(crate) fn write(self, directory: &Path) -> Result<PathBuf, WriteError> {
+    pub(crate) fn write(self, directory: &Path) -> Result<PathBuf, BundleWriteError> {
         // Remove a partly written bundle: it is useless, and on a full disk it takes space from the
         // next bundle. Return the write error even if the removal fails.
-        explained(|| {
-            self.fill(directory)
+        with_error_context(|| {
+            self.write_files(directory)
                 .inspect_err(|_| drop(fs::remove_dir_all(directory)))
         })?;
         Ok(directory.join(page::FILE))
@@ -61,10 +70,10 @@ impl Bundle<'_> {
         directories
             .next()
             .into_iter()
-            .for_each(run::remove_if_empty);
+            .for_each(run_directory::remove_if_empty);
     }
 
-    fn fill(&self, test: &Path) -> io::Result<()> {
+    fn write_files(&self, test: &Path) -> io::Result<()> {
         self.files.map_or(Ok(()), |files| files.move_to(test))?;
         for (file, content) in self.attachments {
             let masked = secrets::known().mask_file(content, 0..content.len());
@@ -76,7 +85,7 @@ impl Bundle<'_> {
     }
 }
 
-fn explained<T>(write: impl FnOnce() -> io::Result<T>) -> Result<T, WriteError> {
-    let directory = run::parent().ok_or(WriteError::NoDirectory)?;
-    write().map_err(|error| WriteError::Bundle(directory, error))
+fn with_error_context<T>(write: impl FnOnce() -> io::Result<T>) -> Result<T, BundleWriteError> {
+    let directory = run_directory::parent().ok_or(BundleWriteError::NoDirectory)?;
+    write().map_err(|error| BundleWriteError::Bundle(directory, error))
 }

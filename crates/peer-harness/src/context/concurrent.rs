@@ -4,54 +4,54 @@ use std::time::Instant;
 
 use peer_base::util::mutex::Mutex;
 use peer_runtime::scope::Scope;
-use peer_runtime::state::loan::Lifetime;
+use peer_runtime::state::thread_loan::LifetimeWatch;
 use tokio::sync::watch;
 
 /// Each test with its scope. A thread of libtest has none.
-static TESTS: Mutex<Vec<(Option<Scope>, Lifetime)>> = Mutex::new(Vec::new());
+static RUNNING_TESTS: Mutex<Vec<(Option<Scope>, LifetimeWatch)>> = Mutex::new(Vec::new());
 
 /// When the last test with a scope has ended, and when the last thread of libtest has.
-static ENDED: Mutex<[Option<Instant>; 2]> = Mutex::new([None; 2]);
+static LAST_TEST_ENDS: Mutex<[Option<Instant>; 2]> = Mutex::new([None; 2]);
 
 /// A guard that counts as a running test.
-pub(crate) struct Presence(watch::Sender<()>);
+pub(crate) struct RunningTestGuard(watch::Sender<()>);
 
-impl Presence {
-    pub(crate) fn of_scope(scope: &Scope) -> Self {
+impl RunningTestGuard {
+    pub(crate) fn for_scope(scope: &Scope) -> Self {
         Self::new(Some(scope.clone()))
     }
 
     /// For a thread that runs a plain test, if this executable has libtest.
-    pub(crate) fn of_thread() -> Self {
+    pub(crate) fn for_libtest_thread() -> Self {
         Self::new(None)
     }
 
     fn new(scope: Option<Scope>) -> Self {
         let (sender, lifetime) = watch::channel(());
-        TESTS.lock().push((scope, lifetime));
+        RUNNING_TESTS.lock().push((scope, lifetime));
         Self(sender)
     }
 
-    pub(crate) fn lifetime(&self) -> Lifetime {
+    pub(crate) fn lifetime(&self) -> LifetimeWatch {
         self.0.subscribe()
     }
 }
 
-impl Drop for Presence {
+impl Drop for RunningTestGuard {
     fn drop(&mut self) {
         let own = self.lifetime();
-        for (scope, _) in TESTS
+        for (scope, _) in RUNNING_TESTS
             .lock()
             .extract_if(.., |(_, test)| test.same_channel(&own))
         {
-            ENDED.lock()[usize::from(scope.is_none())] = Some(Instant::now());
+            LAST_TEST_ENDS.lock()[usize::from(scope.is_none())] = Some(Instant::now());
         }
     }
 }
 
 /// Returns the scopes of the running tests, except those of plain tests.
-pub(crate) fn scopes() -> Vec<Scope> {
-    TESTS
+pub(crate) fn running_scopes() -> Vec<Scope> {
+    RUNNING_TESTS
         .lock()
         .iter()
         .filter_map(|(scope, _)| scope.clone())
@@ -59,12 +59,16 @@ pub(crate) fn scopes() -> Vec<Scope> {
 }
 
 /// Returns the running tests other than that of `scope`, which may have the thread `own`.
-pub(crate) fn others(scope: &Scope, own: Option<&Lifetime>, has_libtest: bool) -> Vec<Lifetime> {
-    let is_other = |(other, test): &&(Option<Scope>, Lifetime)| match other {
-        Some(other) => scope.and_outer().all(|own| own.id() != other.id()),
+pub(crate) fn other_running_tests(
+    scope: &Scope,
+    own: Option<&LifetimeWatch>,
+    has_libtest: bool,
+) -> Vec<LifetimeWatch> {
+    let is_other = |(other, test): &&(Option<Scope>, LifetimeWatch)| match other {
+        Some(other) => scope.self_and_enclosing().all(|own| own.id() != other.id()),
         None => has_libtest && !own.is_some_and(|own| own.same_channel(test)),
     };
-    TESTS
+    RUNNING_TESTS
         .lock()
         .iter()
         .filter(is_other)
@@ -73,12 +77,12 @@ pub(crate) fn others(scope: &Scope, own: Option<&Lifetime>, has_libtest: bool) -
 }
 
 /// Whether another test of this process has run beside a running test that began at `since`.
-pub(crate) fn has_company(since: Instant, has_libtest: bool) -> bool {
-    let running = TESTS
+pub(crate) fn has_overlapped_other_test(since: Instant, has_libtest: bool) -> bool {
+    let running = RUNNING_TESTS
         .lock()
         .iter()
         .filter(|(scope, _)| has_libtest || scope.is_some())
         .count();
-    let [of_scope, of_thread] = *ENDED.lock();
+    let [of_scope, of_thread] = *LAST_TEST_ENDS.lock();
     running > 1 || of_scope.max(of_thread.filter(|_| has_libtest)) > Some(since)
 }

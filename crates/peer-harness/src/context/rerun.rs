@@ -12,7 +12,7 @@
 //! The command is for the workspace directory. It repeats the target, the features of the package,
 //! the profiles, `--target`, and the flag for an ignored test. It sets `PEER_SEED` to the seed of
 //! the nemesis, the exploration or the network, or else to the value of this run, and repeats those
-//! of `VARIABLES` that are set. It has no other variable, such as `RUSTFLAGS`, and no toolchain. A
+//! of `REPEATED_VARIABLES` that are set. It has no other variable, such as `RUSTFLAGS`, and no toolchain. A
 //! nextest archive does not record the features of its build.
 //!
 //! There is no command for a hook, for a doctest, or for a test that ran after others of its
@@ -23,14 +23,14 @@ use std::path::Path;
 
 use peer_base::util::{name, setting};
 use peer_report::facts::replay::NEMESIS;
-use peer_runtime::util::cargo::test_target::{self, Build, Built};
+use peer_runtime::util::cargo::test_target::{self, ExecutableKind, TestTargetSelector};
 
 use super::runner;
 use crate::declare::Test;
 
 /// The environment variables that change a test's behavior. The rerun command includes the
 /// variables that are set.
-const VARIABLES: [&str; 8] = [
+const REPEATED_VARIABLES: [&str; 8] = [
     "PEER_CRASH_STATE",
     "PEER_NEMESIS",
     "PEER_PLACEMENT",
@@ -43,14 +43,14 @@ const VARIABLES: [&str; 8] = [
 
 /// Whether a test has `#[ignore]`.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Ignored {
+pub enum IgnoreStatus {
     No,
     Yes,
-    Perhaps,
+    Unknown,
 }
 
-impl Ignored {
-    pub fn of(test: &Test) -> Self {
+impl IgnoreStatus {
+    pub fn of_test(test: &Test) -> Self {
         if test.ignore.is_some() {
             Self::Yes
         } else {
@@ -63,15 +63,15 @@ impl Ignored {
     pub(crate) fn of_plain_test() -> Self {
         let is_included = env::args_os()
             .any(|argument| argument == "--ignored" || argument == "--include-ignored");
-        if is_included { Self::Perhaps } else { Self::No }
+        if is_included { Self::Unknown } else { Self::No }
     }
 }
 
 /// Returns the result of [`command`], prefixed with this run's environment variables. `seed` is the
 /// seed of the test's faults, and `schedule` replaces the file of `PEER_NEMESIS`.
-pub(crate) fn with_variables(
+pub(crate) fn command_with_variables(
     test: &str,
-    ignored: Ignored,
+    ignored: IgnoreStatus,
     seed: Option<u64>,
     schedule: Option<&Path>,
 ) -> Option<String> {
@@ -79,69 +79,77 @@ pub(crate) fn with_variables(
         schedule
             .filter(|_| name == NEMESIS)
             .map(|it| it.display().to_string())
-            .or_else(|| setting::text(name))
+            .or_else(|| setting::read_text(name))
     };
     let seed = (
         "PEER_SEED",
         seed.map(|seed| seed.to_string())
-            .or_else(|| setting::text("PEER_SEED")),
+            .or_else(|| setting::read_text("PEER_SEED")),
     );
-    let variables = std::iter::once(seed).chain(VARIABLES.map(|name| (name, value(name))));
+    let variables = std::iter::once(seed).chain(REPEATED_VARIABLES.map(|name| (name, value(name))));
     let variables: String = variables
-        .filter_map(|(name, value)| Some(format!("{name}={} ", quoted(&value?))))
+        .filter_map(|(name, value)| Some(format!("{name}={} ", shell_quote(&value?))))
         .collect();
     Some(variables + &command(test, ignored)?)
 }
 
 /// Returns the command that reruns `test`. Returns `None` if cargo or nextest started an executable
 /// that is outside cargo's directories.
-pub(crate) fn command(test: &str, ignored: Ignored) -> Option<String> {
-    match test_target::own() {
-        Some(Built::AsTest(build)) if runner::is_nextest() => Some(by_nextest(
+pub(crate) fn command(test: &str, ignored: IgnoreStatus) -> Option<String> {
+    match test_target::own_executable_kind() {
+        Some(ExecutableKind::TestTarget(build)) if runner::is_nextest() => Some(nextest_command(
             build,
-            setting::text("NEXTEST_PROFILE").as_deref(),
+            setting::read_text("NEXTEST_PROFILE").as_deref(),
             test,
             ignored,
         )),
-        Some(Built::AsTest(build)) => Some(by_cargo(build, test, ignored)),
-        Some(Built::Otherwise) | None => Some(directly(test, ignored)),
-        Some(Built::Elsewhere) => None,
+        Some(ExecutableKind::TestTarget(build)) => Some(cargo_command(build, test, ignored)),
+        Some(ExecutableKind::OtherTarget) | None => Some(direct_command(test, ignored)),
+        Some(ExecutableKind::OutsideCargo) => None,
     }
 }
 
 /// Returns the result of `command`, or else the command that runs this executable directly.
-pub fn command_or_executable(test: &str, ignored: Ignored) -> String {
-    command(test, ignored).unwrap_or_else(|| directly(test, ignored))
+pub fn command_or_executable(test: &str, ignored: IgnoreStatus) -> String {
+    command(test, ignored).unwrap_or_else(|| direct_command(test, ignored))
 }
 
 /// The command that runs this executable directly, without cargo or nextest.
-fn directly(test: &str, ignored: Ignored) -> String {
-    line(std::iter::once(&*name::own_path().to_string_lossy()).chain(filter(test, ignored)))
+fn direct_command(test: &str, ignored: IgnoreStatus) -> String {
+    shell_join(
+        std::iter::once(&*name::own_executable_path().to_string_lossy())
+            .chain(libtest_filter_args(test, ignored)),
+    )
 }
 
-fn filter(test: &str, ignored: Ignored) -> impl Iterator<Item = &str> {
+fn libtest_filter_args(test: &str, ignored: IgnoreStatus) -> impl Iterator<Item = &str> {
     let flag = match ignored {
-        Ignored::No => None,
-        Ignored::Yes => Some("--ignored"),
-        Ignored::Perhaps => Some("--include-ignored"),
+        IgnoreStatus::No => None,
+        IgnoreStatus::Yes => Some("--ignored"),
+        IgnoreStatus::Unknown => Some("--include-ignored"),
     };
     flag.into_iter().chain(["--exact", test])
 }
 
-fn by_cargo(build: &Build, test: &str, ignored: Ignored) -> String {
-    line(
+fn cargo_command(build: &TestTargetSelector, test: &str, ignored: IgnoreStatus) -> String {
+    shell_join(
         ["cargo", "test"]
             .into_iter()
-            .chain(selection(build, "--profile"))
+            .chain(cargo_target_args(build, "--profile"))
             .chain(["--"])
-            .chain(filter(test, ignored)),
+            .chain(libtest_filter_args(test, ignored)),
     )
 }
 
-fn by_nextest(build: &Build, profile: Option<&str>, test: &str, ignored: Ignored) -> String {
+fn nextest_command(
+    build: &TestTargetSelector,
+    profile: Option<&str>,
+    test: &str,
+    ignored: IgnoreStatus,
+) -> String {
     let mut words = [
         vec!["cargo", "nextest", "run"],
-        selection(build, "--cargo-profile"),
+        cargo_target_args(build, "--cargo-profile"),
     ]
     .concat();
     words.extend(
@@ -151,18 +159,18 @@ fn by_nextest(build: &Build, profile: Option<&str>, test: &str, ignored: Ignored
             .flat_map(|profile| ["--profile", profile]),
     );
     words.extend(
-        (ignored != Ignored::No)
+        (ignored != IgnoreStatus::No)
             .then_some(["--run-ignored", "all"])
             .into_iter()
             .flatten(),
     );
     // A function path contains no character that needs escaping in a nextest filterset.
-    line(words.into_iter().chain(["-E", &format!("test(={test})")]))
+    shell_join(words.into_iter().chain(["-E", &format!("test(={test})")]))
 }
 
 /// The cargo flags that select the executable. `profile_flag` is the flag for the cargo profile,
 /// which cargo and nextest spell differently.
-fn selection<'a>(build: &'a Build, profile_flag: &'a str) -> Vec<&'a str> {
+fn cargo_target_args<'a>(build: &'a TestTargetSelector, profile_flag: &'a str) -> Vec<&'a str> {
     let profile = match &*build.profile {
         "debug" => Vec::new(),
         "release" => vec!["--release"],
@@ -175,13 +183,13 @@ fn selection<'a>(build: &'a Build, profile_flag: &'a str) -> Vec<&'a str> {
         .collect()
 }
 
-fn line<'a>(words: impl Iterator<Item = &'a str>) -> String {
-    words.map(quoted).collect::<Vec<_>>().join(" ")
+fn shell_join<'a>(words: impl Iterator<Item = &'a str>) -> String {
+    words.map(shell_quote).collect::<Vec<_>>().join(" ")
 }
 
 /// Quotes a word for a shell. Quoting fails only for a NUL byte, which cannot occur in a path or an
 /// environment variable.
-fn quoted(word: &str) -> String {
+fn shell_quote(word: &str) -> String {
     shlex::try_quote(word).unwrap_or_default().into_owned()
 }
 
@@ -189,8 +197,8 @@ fn quoted(word: &str) -> String {
 mod tests {
     use super::*;
 
-    fn build(profile: &str) -> Build {
-        Build {
+    fn build(profile: &str) -> TestTargetSelector {
+        TestTargetSelector {
             package: "kv".into(),
             flags: vec!["--lib".into()],
             profile: profile.into(),
@@ -200,19 +208,19 @@ mod tests {
     #[test]
     fn each_runner_gets_its_own_flags() {
         assert_eq!(
-            by_cargo(&build("debug"), "a::b", Ignored::No),
+            cargo_command(&build("debug"), "a::b", IgnoreStatus::No),
             "cargo test -p kv --lib -- --exact a::b"
         );
         assert_eq!(
-            by_cargo(&build("ci"), "r#in", Ignored::Perhaps),
+            cargo_command(&build("ci"), "r#in", IgnoreStatus::Unknown),
             "cargo test -p kv --lib --profile ci -- --include-ignored --exact 'r#in'"
         );
         assert_eq!(
-            by_nextest(&build("release"), Some("default"), "a::b", Ignored::No),
+            nextest_command(&build("release"), Some("default"), "a::b", IgnoreStatus::No),
             "cargo nextest run -p kv --lib --release -E 'test(=a::b)'"
         );
         assert_eq!(
-            by_nextest(&build("ci"), Some("slow"), "a", Ignored::Yes),
+            nextest_command(&build("ci"), Some("slow"), "a", IgnoreStatus::Yes),
             "cargo nextest run -p kv --lib --cargo-profile ci --profile slow --run-ignored all -E \
              'test(=a)'"
         );

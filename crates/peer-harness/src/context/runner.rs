@@ -9,8 +9,11 @@ use peer_runtime::os::functions::has_constant;
 /// Whether this executable contains libtest. The answer is the same in every profile, because it
 /// needs no symbol.
 pub(crate) fn has_libtest() -> bool {
-    static FOUND: LazyLock<bool> =
-        LazyLock::new(|| libtest::variables().iter().any(|name| has_constant(name)));
+    static FOUND: LazyLock<bool> = LazyLock::new(|| {
+        libtest::marker_variables()
+            .iter()
+            .any(|name| has_constant(name))
+    });
     *FOUND
 }
 
@@ -32,11 +35,11 @@ pub(crate) fn is_process_per_test() -> bool {
 /// the attempts.
 pub(crate) fn may_retry() -> bool {
     is_nextest()
-        && setting::text("NEXTEST_ATTEMPT")
-            .is_none_or(|it| Some(it) != setting::text("NEXTEST_TOTAL_ATTEMPTS"))
+        && setting::read_text("NEXTEST_ATTEMPT")
+            .is_none_or(|it| Some(it) != setting::read_text("NEXTEST_TOTAL_ATTEMPTS"))
 }
 
 /// The iteration of nextest's stress test.
-pub(crate) fn iteration() -> Option<String> {
-    setting::text("NEXTEST_STRESS_CURRENT")
+pub(crate) fn stress_iteration() -> Option<String> {
+    setting::read_text("NEXTEST_STRESS_CURRENT")
 }

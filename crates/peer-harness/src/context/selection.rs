@@ -47,9 +47,9 @@ pub(crate) struct TestFilter {
 
 impl TestFilter {
     /// The selection of this process.
-    pub(crate) fn own() -> &'static Self {
+    pub(crate) fn of_this_process() -> &'static Self {
         static OWN: LazyLock<TestFilter> = LazyLock::new(|| {
-            TestFilter::default().and_libtest(
+            TestFilter::default().with_libtest_args(
                 env::args_os()
                     .skip(1)
                     .map(|it| it.to_string_lossy().into_owned()),
@@ -84,7 +84,7 @@ impl TestFilter {
         let (mut own, mut config, mut has_default) = (Self::default(), None, true);
         rest.next()?;
         while let Some(argument) = rest.next().filter(|it| it != "--") {
-            let (name, attached) = split(&argument);
+            let (name, attached) = split_attached_value(&argument);
             let mut value = || attached.map(str::to_owned).or_else(|| rest.next());
             match name {
                 "--run-ignored" => match &*value()? {
@@ -102,12 +102,13 @@ impl TestFilter {
         }
         let command: Vec<_> = own.filters.drain(..own.filters.len().min(2)).collect();
         let is_run = command == ["nextest", "run"] || command == ["nextest", "r"];
-        (is_run && !(has_default && may_filter(config.as_deref()))).then(|| own.and_libtest(rest))
+        (is_run && !(has_default && may_filter(config.as_deref())))
+            .then(|| own.with_libtest_args(rest))
     }
 
-    fn and_libtest(mut self, mut rest: impl Iterator<Item = String>) -> Self {
+    fn with_libtest_args(mut self, mut rest: impl Iterator<Item = String>) -> Self {
         while let Some(argument) = rest.next() {
-            let (name, attached) = split(&argument);
+            let (name, attached) = split_attached_value(&argument);
             let mut value = || attached.map(str::to_owned).or_else(|| rest.next());
             match name {
                 "--skip" => self.skips.extend(value()),
@@ -123,25 +124,25 @@ impl TestFilter {
     }
 
     /// The tests that are selected by their exact names.
-    pub(crate) fn names(&self) -> &[String] {
+    pub(crate) fn exact_names(&self) -> &[String] {
         if self.is_exact { &self.filters } else { &[] }
     }
 
     /// Whether there is only one test, as in a process of nextest.
     pub(crate) fn is_one_test(&self) -> bool {
-        self.names().len() == 1
+        self.exact_names().len() == 1
     }
 
     /// The paths of the selected tests in `group`.
-    pub(crate) fn members(&self, group: &Group) -> HashSet<String> {
+    pub(crate) fn selected_tests_in(&self, group: &Group) -> HashSet<String> {
         let all = TESTS.iter().filter(|test| group.contains(test.module));
         all.filter_map(|test| {
-            Some(test.path()).filter(|path| self.has(path, test.ignore.is_some()))
+            Some(test.path()).filter(|path| self.selects(path, test.ignore.is_some()))
         })
         .collect()
     }
 
-    fn has(&self, test: &str, is_ignored: bool) -> bool {
+    fn selects(&self, test: &str, is_ignored: bool) -> bool {
         let matches = |filter: &String| {
             if self.is_exact {
                 test == filter
@@ -156,7 +157,7 @@ impl TestFilter {
 }
 
 /// Splits `--name=value` and `-nvalue`.
-fn split(argument: &str) -> (&str, Option<&str>) {
+fn split_attached_value(argument: &str) -> (&str, Option<&str>) {
     let parts = match argument.as_bytes() {
         [b'-', b'-', ..] => argument.split_once('='),
         [b'-', _, _, ..] => argument.split_at_checked(2),
@@ -181,13 +182,13 @@ mod tests {
     fn chosen(selection: TestFilter) -> String {
         let all = ["get", "get_all", "put", "slow"]
             .into_iter()
-            .filter(|test| selection.has(test, *test == "slow"));
+            .filter(|test| selection.selects(test, *test == "slow"));
         all.collect::<Vec<_>>().join(" ")
     }
 
     #[test]
     fn the_arguments_of_libtest_select_tests() {
-        let of = |line| TestFilter::default().and_libtest(words(line));
+        let of = |line| TestFilter::default().with_libtest_args(words(line));
         for (line, tests) in [
             ("--test-threads 1 --format=terse", "get get_all put"),
             ("get", "get get_all"),

@@ -5,13 +5,13 @@
 use std::time::Duration;
 
 use peer_base::util::setting;
-use peer_base::util::timeouts::debugged;
+use peer_base::util::timeouts::debugged_node;
 use peer_runtime::hosts::placement;
 use peer_runtime::resources::slots;
 
 /// Settings from the command line, or else from the environment.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Settings {
+pub(crate) struct RunSettings {
     /// The maximum number of nodes that run at once, counted across all of this user's test runs.
     pub(crate) jobs: Option<u32>,
     /// How many nodes of this run may run at once.
@@ -19,21 +19,21 @@ pub(crate) struct Settings {
     /// The seed for shuffling.
     pub(crate) seed: Option<u64>,
     /// The factor by which every time limit is multiplied, like Common Test's `multiply_timetraps`.
-    pub(crate) factor: Option<f64>,
+    pub(crate) timetrap_factor: Option<f64>,
     /// For how long each test with a nemesis runs in rounds.
-    pub(crate) campaign: Option<Duration>,
+    pub(crate) campaign_duration: Option<Duration>,
 }
 
-impl Settings {
+impl RunSettings {
     /// Fills in each unset setting from the environment. An error holds one message for each
     /// invalid variable.
     pub(crate) fn or_environment(self) -> Result<Self, Vec<String>> {
-        let jobs = |text: &str| setting::number(text, 1..=slots::MOST);
-        let threads = |text: &str| setting::number(text, 1..=u32::MAX);
-        let seed = |text: &str| setting::number(text, 0..=u64::MAX);
+        let jobs = |text: &str| setting::parse_number(text, 1..=slots::MAX_BUDGET);
+        let threads = |text: &str| setting::parse_number(text, 1..=u32::MAX);
+        let seed = |text: &str| setting::parse_number(text, 0..=u64::MAX);
         let problems = &mut setting::invalid_switches().collect();
         let settings = Self {
-            jobs: read(
+            jobs: value_or_variable(
                 self.jobs,
                 "PEER_JOBS",
                 jobs,
@@ -41,43 +41,44 @@ impl Settings {
                 problems,
             ),
             // Libtest reads the same variable.
-            threads: read(
+            threads: value_or_variable(
                 self.threads,
                 "RUST_TEST_THREADS",
                 threads,
                 "how many nodes this run uses at once",
                 problems,
             ),
-            seed: read(
+            seed: value_or_variable(
                 self.seed,
                 "PEER_SEED",
                 seed,
                 "the seed of random orders",
                 problems,
             ),
-            factor: read(
-                self.factor,
+            timetrap_factor: value_or_variable(
+                self.timetrap_factor,
                 "PEER_TIMETRAP_FACTOR",
-                setting::factor,
+                setting::parse_factor,
                 "multiplies all time limits",
                 problems,
             ),
-            campaign: read(
+            campaign_duration: value_or_variable(
                 None,
                 "PEER_CAMPAIGN",
-                setting::duration,
+                setting::parse_duration,
                 "how long a test with a nemesis runs",
                 problems,
             )
             .filter(|limit| *limit != Duration::MAX),
         };
         problems.extend(
-            setting::variable("PEER_HOST_TIMEOUT", setting::duration)
+            setting::parse_variable("PEER_HOST_TIMEOUT", setting::parse_duration)
                 .err()
                 .map(|it| it.to_string()),
         );
         problems.extend(
-            placement::problem().map(|problem| format!("{}: {problem}", placement::PLACEMENT)),
+            placement::configuration_error()
+                .map(|problem| format!("{}: {problem}", placement::PLACEMENT_VARIABLE)),
         );
         if problems.is_empty() {
             Ok(settings)
@@ -89,22 +90,22 @@ impl Settings {
 
 /// Returns `set` if it has a value. Otherwise parses the environment variable `name`, and adds any
 /// error to `problems`.
-fn read<N>(
+fn value_or_variable<N>(
     set: Option<N>,
     name: &str,
-    parse: fn(&str) -> Result<N, setting::Expected>,
+    parse: fn(&str) -> Result<N, setting::ExpectedSetting>,
     what: &str,
     problems: &mut Vec<String>,
 ) -> Option<N> {
     let parse = |text: &str| parse(text).map_err(|valid| format!("{valid} ({what})"));
     set.or_else(|| {
-        setting::variable(name, parse)
+        setting::parse_variable(name, parse)
             .map_err(|problem| problems.push(problem.to_string()))
             .ok()?
     })
 }
 
 /// Whether to show output live: `RUST_TEST_NOCAPTURE` or `PEER_DEBUG` is set.
-pub(crate) fn shows_output_at_once() -> bool {
-    setting::is_on("RUST_TEST_NOCAPTURE") || debugged().is_some()
+pub(crate) fn is_live_output_requested() -> bool {
+    setting::is_on("RUST_TEST_NOCAPTURE") || debugged_node().is_some()
 }

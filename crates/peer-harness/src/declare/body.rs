@@ -15,7 +15,7 @@ use peer_runtime::scope;
 /// An error that a body returned, as data.
 #[derive(Clone, Debug)]
 pub struct BodyError {
-    pub(crate) content: Content,
+    pub(crate) content: BodyErrorContent,
     /// The `?` that returned the error. Only a [`Failure`] records it.
     pub(crate) location: Option<Location>,
     /// When the error was returned. A bare `peer::Error` has no time.
@@ -23,10 +23,10 @@ pub struct BodyError {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum Content {
+pub(crate) enum BodyErrorContent {
     /// An error of this library. It is not formatted yet, since its text may need a backtrace from
     /// a node.
-    Own(Error),
+    PeerError(Error),
     /// The text of any other error, with its causes.
     Text(String),
 }
@@ -56,44 +56,47 @@ impl Outcome for () {
 
 impl<E: Debug + 'static> Outcome for Result<(), E> {
     fn into_result(self) -> BodyResult {
-        self.map_err(BodyError::of)
+        self.map_err(BodyError::from_error)
     }
 }
 
 impl BodyError {
-    pub(crate) fn of<E: Debug + 'static>(error: E) -> Self {
-        scope::existing().inspect(|scope| scope.end_teardown());
+    pub(crate) fn from_error<E: Debug + 'static>(error: E) -> Self {
+        scope::existing_scope().inspect(|scope| scope.end_teardown());
         let any = &error as &dyn Any;
         if let Some(failure) = any.downcast_ref::<Failure>() {
-            return Self::of_failure(failure);
+            return Self::from_failure(failure);
         }
-        // The order of these steps matters. First, `failure::met` waits briefly for exiting peers,
+        // The order of these steps matters. First, `failure::notify_observer` waits briefly for exiting peers,
         // so that a crash gets an earlier timestamp than this failure. Then take the timestamp.
         // Format the error last, because `anyhow` may take a second to resolve its backtrace.
-        failure::met();
+        failure::notify_observer();
         let at = true_time();
         match any.downcast_ref::<Error>() {
-            Some(own) => Self::of_own(own.clone()),
+            Some(own) => Self::from_peer_error(own.clone()),
             None => Self {
-                content: Content::Text(format!("{error:?}")),
+                content: BodyErrorContent::Text(format!("{error:?}")),
                 location: None,
                 at: Some(at),
             },
         }
     }
 
-    pub(crate) fn of_own(error: Error) -> Self {
+    pub(crate) fn from_peer_error(error: Error) -> Self {
         Self {
-            content: Content::Own(error),
+            content: BodyErrorContent::PeerError(error),
             location: None,
             at: None,
         }
     }
 
-    pub(crate) fn of_failure(failure: &Failure) -> Self {
+    pub(crate) fn from_failure(failure: &Failure) -> Self {
         let own = failure.error().downcast_ref().cloned();
         Self {
-            content: own.map_or_else(|| Content::Text(failure.to_string()), Content::Own),
+            content: own.map_or_else(
+                || BodyErrorContent::Text(failure.to_string()),
+                BodyErrorContent::PeerError,
+            ),
             location: Some(failure.location().into()),
             at: Some(failure.at()),
         }

@@ -11,7 +11,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// A fixture.
-pub(crate) type Value = Arc<dyn Any + Send + Sync>;
+pub(crate) type FixtureValue = Arc<dyn Any + Send + Sync>;
 
 /// The type of a fixture.
 #[derive(Clone, Copy)]
@@ -62,11 +62,11 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Shareable for T {}
 #[derive(Clone, Copy, Debug)]
 pub struct Codec {
     pub(crate) encode: fn(&Fixtures) -> Result<Vec<u8>, ValueError>,
-    pub(crate) decode: fn(&[u8]) -> Result<Option<Value>, ValueError>,
+    pub(crate) decode: fn(&[u8]) -> Result<Option<FixtureValue>, ValueError>,
 }
 
 impl Codec {
-    pub(super) fn of<T: Shareable>() -> Self {
+    pub(super) fn for_type<T: Shareable>() -> Self {
         Self {
             encode: |fixtures| {
                 fixtures
@@ -76,7 +76,7 @@ impl Codec {
             decode: |bytes| match bytes {
                 [] => Ok(None),
                 bytes => Ok(Some(Arc::new(ManuallyDrop::into_inner(
-                    value::decode::<Undropped<T>>(bytes)?.0,
+                    value::decode::<UndroppedFixture<T>>(bytes)?.0,
                 )))),
             },
         }
@@ -84,15 +84,15 @@ impl Codec {
 }
 
 /// A copy of a fixture. The decoder may make several, and their `Drop` could end a server.
-struct Undropped<T>(ManuallyDrop<T>);
+struct UndroppedFixture<T>(ManuallyDrop<T>);
 
-impl<T: Serialize> Serialize for Undropped<T> {
+impl<T: Serialize> Serialize for UndroppedFixture<T> {
     fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         T::serialize(&self.0, to)
     }
 }
 
-impl<'de, T: DeserializeOwned> serde::Deserialize<'de> for Undropped<T> {
+impl<'de, T: DeserializeOwned> serde::Deserialize<'de> for UndroppedFixture<T> {
     fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         T::deserialize(from).map(|fixture| Self(ManuallyDrop::new(fixture)))
     }
@@ -100,11 +100,11 @@ impl<'de, T: DeserializeOwned> serde::Deserialize<'de> for Undropped<T> {
 
 /// The fixtures that the enclosing init hooks have returned, outermost first.
 #[derive(Clone, Default)]
-pub struct Fixtures(Vec<Value>);
+pub struct Fixtures(Vec<FixtureValue>);
 
 impl Fixtures {
     /// Returns a copy of these fixtures with `values` added as the innermost ones.
-    pub(crate) fn and(&self, values: impl IntoIterator<Item = Value>) -> Self {
+    pub(crate) fn extended_with(&self, values: impl IntoIterator<Item = FixtureValue>) -> Self {
         Self(self.0.iter().cloned().chain(values).collect())
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use peer_node::protocol::registry::SourceLocation;
-use peer_runtime::verdicts::warning::{Policy, Warning};
+use peer_runtime::verdicts::warning::{IncidentPolicy, Warning};
 
 use super::moment::Moment;
 
@@ -89,10 +89,10 @@ impl Group {
         allow: &[],
     };
 
-    pub(crate) fn policy(&self) -> Policy {
-        Policy {
+    pub(crate) fn policy(&self) -> IncidentPolicy {
+        IncidentPolicy {
             is_strict: self.strict,
-            ..Policy::default()
+            ..IncidentPolicy::default()
         }
         .allowing(self.allow)
     }
@@ -114,7 +114,7 @@ impl Group {
 
     /// Returns the `Moment` at which the group's init hook runs, and the `Moment` at which its end
     /// hook runs.
-    pub(crate) fn moments(&self) -> [Moment; 2] {
+    pub(crate) fn hook_moments(&self) -> [Moment; 2] {
         match self.module {
             "" => [Moment::InitPerSuite, Moment::EndPerSuite],
             _ => [Moment::InitPerGroup, Moment::EndPerGroup],

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use peer_node::protocol::registry::SourceLocation;
 
 use super::body::{BodyError, Outcome};
-use super::fixture::{Codec, Kind, Shareable, Value};
+use super::fixture::{Codec, FixtureValue, Kind, Shareable};
 use super::group::GROUPS;
 use super::inputs::{Inputs, Requirement};
 use super::moment::Moment;
@@ -20,7 +20,7 @@ use super::moment::Moment;
 pub static HOOKS: [Hook];
 
 /// The result of a hook: the fixture that it returned, if any, or its error.
-pub(crate) type HookResult = Result<Option<Value>, BodyError>;
+pub(crate) type HookResult = Result<Option<FixtureValue>, BodyError>;
 
 /// The future of a hook. It borrows the inputs.
 pub type HookFuture<'a> = Pin<Box<dyn Future<Output = HookResult> + 'a>>;
@@ -58,7 +58,7 @@ impl Hook {
     /// The module of the hook's group, which is empty for the suite. Outside any group, a hook
     /// around each test belongs to the suite if it stands in the root of the crate or beside a hook
     /// of the suite.
-    pub(crate) fn group(&self) -> &'static str {
+    pub(crate) fn group_module(&self) -> &'static str {
         let is_of_suite = self.moment.is_of_suite()
             || matches!(
                 self.moment,
@@ -72,7 +72,7 @@ impl Hook {
     }
 
     /// The type of the fixture that the hook returns, if any.
-    pub(crate) fn provides(&self) -> Option<Kind> {
+    pub(crate) fn fixture_type(&self) -> Option<Kind> {
         Some(self.output).filter(|kind| kind.id() != TypeId::of::<()>())
     }
 
@@ -97,7 +97,7 @@ impl<T: 'static, E> Returned<Result<T, E>> {
     where
         T: Shareable,
     {
-        Codec::of::<T>()
+        Codec::for_type::<T>()
     }
 
     /// Converts the return value of an init hook that can fail. Generated code calls it.
@@ -107,7 +107,7 @@ impl<T: 'static, E> Returned<Result<T, E>> {
         E: Debug + 'static,
     {
         result
-            .map_err(BodyError::of)
+            .map_err(BodyError::from_error)
             .and_then(Returned::<T>::provide)
     }
 }
@@ -124,7 +124,7 @@ pub trait Infallible {
     where
         Self::Output: Shareable,
     {
-        Codec::of::<Self::Output>()
+        Codec::for_type::<Self::Output>()
     }
 
     /// Converts the return value of the init hook. Generated code calls it.
@@ -141,7 +141,7 @@ impl<T: 'static> Infallible for Returned<T> {
     where
         T: Send + Sync,
     {
-        Ok((TypeId::of::<T>() != TypeId::of::<()>()).then(|| Arc::new(output) as Value))
+        Ok((TypeId::of::<T>() != TypeId::of::<()>()).then(|| Arc::new(output) as FixtureValue))
     }
 }
 

@@ -168,7 +168,7 @@ impl Requirement {
     }
 
     /// The type of the required fixture, if the parameter is one.
-    pub(crate) fn fixture(self) -> Option<Kind> {
+    pub(crate) fn fixture_type(self) -> Option<Kind> {
         match self {
             Self::Fixture(kind) => Some(kind),
             Self::Nodes | Self::Rank | Self::Status | Self::Network => None,

@@ -44,7 +44,11 @@ pub struct Member {
 impl Member {
     /// Creates the descriptions of `count` nodes, and leases their ports and addresses for the
     /// current scope.
-    pub(crate) fn plan(count: usize, ports: &[&str], scope: &Scope) -> Result<Vec<Self>, Error> {
+    pub(crate) fn reserve_all(
+        count: usize,
+        ports: &[&str],
+        scope: &Scope,
+    ) -> Result<Vec<Self>, Error> {
         let lease = |name: &&str| Ok(((*name).to_owned(), scope::free_port()?));
         let of_one = |_| {
             ports
@@ -54,7 +58,7 @@ impl Member {
                 .map(NamedPorts)
         };
         let endpoints = (0..count)
-            .map(|_| scope.network().reserve())
+            .map(|_| scope.network().reserve_endpoint())
             .collect::<Result<_, _>>()?;
         Ok(Self {
             rank: 0,
@@ -102,7 +106,7 @@ impl Member {
     }
 
     /// Adds this node's ports to `options`, and its endpoint unless they choose one.
-    pub(crate) fn complete(&self, mut options: StartOptions) -> StartOptions {
+    pub(crate) fn add_ports_and_endpoint(&self, mut options: StartOptions) -> StartOptions {
         options.ports.0.splice(..0, self.ports().0.iter().cloned());
         options.network = options.network.or(self.endpoint().map(Some));
         options

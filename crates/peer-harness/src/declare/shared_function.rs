@@ -20,9 +20,9 @@ pub static SHARED: [SharedFunction];
 pub(crate) type Encoded = Result<Vec<u8>, String>;
 
 /// The encoded arguments of a call, in order.
-pub(crate) type Arguments = Vec<Vec<u8>>;
+pub(crate) type EncodedArguments = Vec<Vec<u8>>;
 
-type PendingResult = Pin<Box<dyn Future<Output = Encoded>>>;
+type SharedFunctionFuture = Pin<Box<dyn Future<Output = Encoded>>>;
 
 /// A function that runs once for each run and each set of arguments.
 #[derive(Debug)]
@@ -36,7 +36,7 @@ pub struct SharedFunction {
     /// The time limit of the body, if the attribute has one.
     pub timetrap: Option<Duration>,
     /// Runs the body.
-    pub run: fn(Arguments) -> PendingResult,
+    pub run: fn(EncodedArguments) -> SharedFunctionFuture,
 }
 
 impl SharedFunction {
@@ -44,10 +44,10 @@ impl SharedFunction {
     /// own, so the module path counts only if one source location defines several functions of this
     /// name.
     pub(crate) fn id(&self) -> String {
-        let source = self.source();
+        let source = self.source_id();
         let is_unique = SHARED
             .iter()
-            .filter(|other| other.source() == source)
+            .filter(|other| other.source_id() == source)
             .count()
             == 1;
         if is_unique {
@@ -57,7 +57,7 @@ impl SharedFunction {
         }
     }
 
-    fn source(&self) -> String {
+    fn source_id(&self) -> String {
         let SourceLocation {
             file,
             line,
@@ -67,7 +67,7 @@ impl SharedFunction {
         format!(
             "{}@{}:{line}:{column}:{inner}",
             self.name,
-            normalized(file.as_ref()).display()
+            normalize_path(file.as_ref()).display()
         )
     }
 
@@ -94,7 +94,7 @@ impl SharedFunction {
 }
 
 /// Removes the `..` that `#[path]` leaves in the name of a file.
-fn normalized(file: &Path) -> PathBuf {
+fn normalize_path(file: &Path) -> PathBuf {
     file.components()
         .fold(PathBuf::new(), |path, part| match (part, path.parent()) {
             (Component::ParentDir, Some(parent)) if path.file_name().is_some() => parent.to_owned(),
@@ -201,7 +201,7 @@ mod tests {
             ("tests/api/.././common.rs", "tests/common.rs"),
             ("a/../../../b.rs", "../../b.rs"),
         ] {
-            assert_eq!(normalized(written.as_ref()), Path::new(file));
+            assert_eq!(normalize_path(written.as_ref()), Path::new(file));
         }
     }
 }

@@ -59,7 +59,9 @@ impl fmt::Display for TestStatus {
                 reason,
                 place: None,
             } => write!(f, "failed: {reason}"),
-            Self::TimedOut(limit) => write!(f, "timed out after {}", timeouts::display(*limit)),
+            Self::TimedOut(limit) => {
+                write!(f, "timed out after {}", timeouts::format_duration(*limit))
+            }
             Self::Skipped(why) => write!(f, "skipped: {why}"),
         }
     }

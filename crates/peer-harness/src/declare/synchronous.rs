@@ -2,7 +2,7 @@
 //! runtime of their own.
 //!
 //! A synchronous body is wrapped in a future, like any other body. On its first poll, the future
-//! signals [`drive`] to leave the runtime. `drive` then polls the future again, outside the
+//! signals [`block_on_body`] to leave the runtime. `drive` then polls the future again, outside the
 //! runtime.
 //!
 //! The init hooks, the start of the nodes and the body of an attempt thus stay one future on one
@@ -17,7 +17,7 @@ use std::task::{Context, Poll, Waker};
 use tokio::runtime::Runtime;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum RuntimePosition {
     Inside,
     /// A synchronous body is waiting for the thread to leave the runtime.
     Leaving,
@@ -25,22 +25,22 @@ enum Place {
 }
 
 thread_local! {
-    static PLACE: Cell<Place> = const { Cell::new(Place::Inside) };
+    static RUNTIME_POSITION: Cell<RuntimePosition> = const { Cell::new(RuntimePosition::Inside) };
 }
 
 /// Calls `body` outside the runtime. Only the harness can run this future. Generated code calls it.
 pub async fn synchronous<T>(body: impl FnOnce() -> T) -> T {
-    move_to(Place::Outside).await;
+    move_to(RuntimePosition::Outside).await;
     let result = body();
-    move_to(Place::Inside).await;
+    move_to(RuntimePosition::Inside).await;
     result
 }
 
-async fn move_to(place: Place) {
-    poll_fn(|_| match (PLACE.get(), place) {
+async fn move_to(place: RuntimePosition) {
+    poll_fn(|_| match (RUNTIME_POSITION.get(), place) {
         (now, wanted) if now == wanted => Poll::Ready(()),
-        (_, Place::Outside) => {
-            PLACE.set(Place::Leaving);
+        (_, RuntimePosition::Outside) => {
+            RUNTIME_POSITION.set(RuntimePosition::Leaving);
             Poll::Pending
         }
         // The body has finished, and the future must return to the runtime. No waker is needed:
@@ -52,18 +52,18 @@ async fn move_to(place: Place) {
 }
 
 /// Runs `future` in `runtime`, and its [`synchronous`] parts outside.
-pub(crate) fn drive<T>(runtime: &Runtime, future: impl Future<Output = T>) -> T {
+pub(crate) fn block_on_body<T>(runtime: &Runtime, future: impl Future<Output = T>) -> T {
     let mut future = pin!(future);
     loop {
-        PLACE.set(Place::Inside);
+        RUNTIME_POSITION.set(RuntimePosition::Inside);
         let inside = runtime.block_on(poll_fn(|cx| match future.as_mut().poll(cx) {
-            Poll::Pending if PLACE.get() == Place::Inside => Poll::Pending,
+            Poll::Pending if RUNTIME_POSITION.get() == RuntimePosition::Inside => Poll::Pending,
             polled => Poll::Ready(polled),
         }));
         if let Poll::Ready(result) = inside {
             return result;
         }
-        PLACE.set(Place::Outside);
+        RUNTIME_POSITION.set(RuntimePosition::Outside);
         if let Poll::Ready(result) = future
             .as_mut()
             .poll(&mut Context::from_waker(Waker::noop()))
@@ -83,7 +83,7 @@ mod tests {
             .build()
             .unwrap();
         let has_runtime = || tokio::runtime::Handle::try_current().is_ok();
-        let seen = drive(&runtime, async {
+        let seen = block_on_body(&runtime, async {
             let before = has_runtime();
             let (first, second) = (
                 synchronous(has_runtime).await,

@@ -11,7 +11,7 @@ use peer_node::protocol::registry::SourceLocation;
 use peer_report::verdict::ShouldPanic;
 use peer_runtime::control::peer::Peer;
 use peer_runtime::options::{Connection, Crashes, StartOptions};
-use peer_runtime::verdicts::warning::{Policy, Warning};
+use peer_runtime::verdicts::warning::{IncidentPolicy, Warning};
 
 use super::body::{BodyFuture, BodyResult};
 use super::group::Repeat;
@@ -40,15 +40,15 @@ pub enum Body {
     /// In every node of the test. The inputs contain the rank of the node.
     Everywhere(fn(&Inputs) -> BodyFuture<'_>),
     /// In the origin, and only once: it is the closure of a scenario.
-    Given(&'static Given),
+    Scenario(&'static ScenarioBody),
 }
 
-type Closure = Box<dyn FnOnce() -> BodyResult + Send>;
+type ScenarioClosure = Box<dyn FnOnce() -> BodyResult + Send>;
 
 /// A synchronous body that can run once.
-pub struct Given(Mutex<Option<Closure>>);
+pub struct ScenarioBody(Mutex<Option<ScenarioClosure>>);
 
-impl Given {
+impl ScenarioBody {
     pub(crate) fn new(body: impl FnOnce() -> BodyResult + Send + 'static) -> Self {
         Self(Mutex::new(Some(Box::new(body))))
     }
@@ -59,18 +59,18 @@ impl Given {
     }
 }
 
-impl std::fmt::Debug for Given {
+impl std::fmt::Debug for ScenarioBody {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Given").finish_non_exhaustive()
     }
 }
 
 /// Sets the start options of one node.
-type Configure = fn(StartOptions, &Member) -> Result<StartOptions, Failure>;
+type MemberOptionsFn = fn(StartOptions, &Member) -> Result<StartOptions, Failure>;
 
 /// A function that runs for each node of a test after the node has booted. It receives the node and
 /// its rank.
-pub(crate) type Each = fn(Peer, usize) -> Pin<Box<dyn Future<Output = BodyResult> + Send>>;
+pub(crate) type EachNodeFn = fn(Peer, usize) -> Pin<Box<dyn Future<Output = BodyResult> + Send>>;
 
 /// A `#[peer_test]`.
 #[derive(Debug)]
@@ -93,13 +93,13 @@ pub struct Test {
     /// Sets the start options that all of the test's nodes share.
     pub options: fn(StartOptions) -> StartOptions,
     /// Sets the start options that differ from node to node.
-    pub member_options: Option<Configure>,
+    pub member_options: Option<MemberOptionsFn>,
     /// The names of the ports that are leased for each node.
     pub ports: &'static [&'static str],
     /// The releases that the nodes run. They are assigned to the nodes round-robin.
     pub versions: &'static [&'static str],
     /// A function that runs for each node, after the node's boot and after each restart.
-    pub each: Option<Each>,
+    pub each: Option<EachNodeFn>,
     /// The test's time limit. Defaults to the limit of its group.
     pub timetrap: Option<Duration>,
     /// Whether the test body is a synchronous function.
@@ -183,10 +183,10 @@ impl Test {
         body: Body::Here(|_| Box::pin(async { Ok(()) })),
     };
 
-    pub(crate) fn policy(&self) -> Policy {
+    pub(crate) fn policy(&self) -> IncidentPolicy {
         let (crashes, is_strict, forbids_leaks) =
             (self.crashes, self.strict, self.leaks == Leaks::Fail);
-        Policy {
+        IncidentPolicy {
             crashes,
             is_strict,
             forbids_leaks,
@@ -205,13 +205,13 @@ impl Test {
 
     /// The test's path including the crate name. It has the same form as the paths of remote
     /// functions in reports.
-    pub(crate) fn whole_path(&self) -> String {
+    pub(crate) fn qualified_path(&self) -> String {
         format!("{}::{}", self.module, self.name)
     }
 
     /// The expression by which the test's source code refers to the node with this rank, such as
     /// `nodes[1]`.
-    pub(crate) fn label(&self, rank: usize) -> String {
+    pub(crate) fn node_label(&self, rank: usize) -> String {
         let mut parameters = self.requires.iter().zip(self.parameters);
         let nodes = parameters
             .find(|(requires, name)| matches!(requires, Requirement::Nodes) && !name.is_empty());
@@ -220,7 +220,7 @@ impl Test {
 
     /// The runtime settings for the test body. `has_inits` says whether init hooks run on the same
     /// runtime before the body.
-    pub(crate) fn runtime(&self, has_inits: bool) -> RuntimeSpec {
+    pub(crate) fn runtime_spec(&self, has_inits: bool) -> RuntimeSpec {
         if self.is_synchronous && (has_inits || self.each.is_some()) {
             // Use a worker thread, so that tasks spawned by init hooks or by `each` keep running
             // while the body blocks its own thread.
@@ -236,7 +236,7 @@ impl Test {
     }
 
     /// The start options for the disks and clocks that the test asks for.
-    pub(crate) fn devices(&self) -> StartOptions {
+    pub(crate) fn disk_and_clock_options(&self) -> StartOptions {
         let options = StartOptions::new().disk(self.disks).clock(self.clocks);
         options
             .fillable(self.fillable)
@@ -245,7 +245,7 @@ impl Test {
 }
 
 /// Returns all tests, sorted by source location.
-pub(crate) fn tests() -> Vec<&'static Test> {
+pub(crate) fn all_tests() -> Vec<&'static Test> {
     let mut tests: Vec<_> = TESTS.iter().collect();
     sort::by_key(&mut tests, |test| (test.place, test.module, test.name));
     tests

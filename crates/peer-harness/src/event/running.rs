@@ -9,29 +9,29 @@ use std::time::Instant;
 use peer_base::util::mutex::Mutex;
 use peer_runtime::scope::Scope;
 
-use super::{Running, UnitKind};
+use super::{RunningAttempt, UnitKind};
 
 /// For each running test or hook: its path, and its latest attempt.
-static ALL: Mutex<Vec<(String, Option<Arc<Running>>)>> = Mutex::new(Vec::new());
+static RUNNING_UNITS: Mutex<Vec<(String, Option<Arc<RunningAttempt>>)>> = Mutex::new(Vec::new());
 
 /// A guard that removes a test or a hook from the list when it is dropped.
-pub(crate) struct Registration(String);
+pub(crate) struct RunningUnitGuard(String);
 
 /// Registers a test or a hook by its path.
-pub(crate) fn register(name: &str) -> Registration {
-    ALL.lock().push((name.to_owned(), None));
-    Registration(name.to_owned())
+pub(crate) fn register(name: &str) -> RunningUnitGuard {
+    RUNNING_UNITS.lock().push((name.to_owned(), None));
+    RunningUnitGuard(name.to_owned())
 }
 
 /// Records that the latest attempt of the registered test or hook `name` begins now, in `scope`.
-pub(crate) fn set_attempt(name: &str, kind: UnitKind, scope: &Scope) -> Arc<Running> {
-    let running = Arc::new(Running {
+pub(crate) fn set_attempt(name: &str, kind: UnitKind, scope: &Scope) -> Arc<RunningAttempt> {
+    let running = Arc::new(RunningAttempt {
         name: name.to_owned(),
         kind,
-        since: Instant::now(),
+        started_at: Instant::now(),
         scope: scope.clone(),
     });
-    let earlier = ALL
+    let earlier = RUNNING_UNITS
         .lock()
         .iter_mut()
         .find(|(known, _)| known == name)
@@ -43,22 +43,27 @@ pub(crate) fn set_attempt(name: &str, kind: UnitKind, scope: &Scope) -> Arc<Runn
 
 /// The paths of all running tests and hooks, in the order in which they started.
 pub(crate) fn names() -> Vec<String> {
-    ALL.lock().iter().map(|(name, _)| name.clone()).collect()
+    RUNNING_UNITS
+        .lock()
+        .iter()
+        .map(|(name, _)| name.clone())
+        .collect()
 }
 
 /// The latest attempts of all running tests and hooks, in the order in which the tests and hooks
 /// started.
 #[cfg(feature = "harness")]
-pub(crate) fn attempts() -> Vec<Arc<Running>> {
-    ALL.lock()
+pub(crate) fn attempts() -> Vec<Arc<RunningAttempt>> {
+    RUNNING_UNITS
+        .lock()
         .iter()
         .filter_map(|(_, attempt)| attempt.clone())
         .collect()
 }
 
-impl Drop for Registration {
+impl Drop for RunningUnitGuard {
     fn drop(&mut self) {
-        let mut all = ALL.lock();
+        let mut all = RUNNING_UNITS.lock();
         let ended = all
             .iter()
             .position(|(name, _)| *name == self.0)

@@ -10,12 +10,12 @@ use peer_base::os::true_time;
 use peer_base::text::secrets::Secret;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
-use peer_base::util::timeouts::PLACE;
+use peer_base::util::timeouts::WAIT_LOCATION_TIMEOUT;
 use peer_inspect::OwnThread;
 use peer_node::api::codec;
 use peer_node::api::mailbox::Address;
 use peer_node::diag::failure;
-use peer_node::diag::panic::{self, RemotePanic, Skip};
+use peer_node::diag::panic::{self, RemotePanic, SkipPayload};
 use peer_node::node;
 use peer_node::protocol::registry::{
     Handler, RemoteFunction, SourceLocation, answer, answer_async,
@@ -24,21 +24,23 @@ use peer_runtime::{os, scope};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, oneshot};
 
-use crate::awaits;
-use crate::declare::{Body, BodyError, BodyFuture, Content, Inputs, Rank, TESTS, Test, drive};
+use crate::await_point;
+use crate::declare::{
+    Body, BodyError, BodyErrorContent, BodyFuture, Inputs, Rank, TESTS, Test, block_on_body,
+};
 
 type RankBody = fn(&Inputs) -> BodyFuture<'_>;
 
 /// What a rank tells the origin for the report.
 #[derive(Serialize, Deserialize)]
-pub(super) enum Note {
+pub(super) enum RankMessage {
     Comment { rank: usize, text: String },
     Secret(Secret),
 }
 
 /// Tells a node which test to run, and which rank the node has.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Assignment {
+pub(super) struct RankAssignment {
     /// The test's module. The module and the name identify the test, because the node runs the same
     /// executable as the origin.
     pub(super) module: String,
@@ -49,14 +51,14 @@ pub(super) struct Assignment {
     /// For each rank, the number that identifies its process in mailbox addresses.
     pub(super) homes: Vec<u128>,
     /// Receives the notes of all ranks.
-    pub(super) notes: Address<Note>,
+    pub(super) notes: Address<RankMessage>,
 }
 
 /// The rank of this process, and the address for its notes. A node runs one rank of one test.
-static NOTES: OnceLock<(usize, Address<Note>)> = OnceLock::new();
+static RANK_AND_ORIGIN: OnceLock<(usize, Address<RankMessage>)> = OnceLock::new();
 
 /// The remote functions that the origin calls. Every test executable registers them.
-pub(crate) static FUNCTIONS: [RemoteFunction; 2] = [
+pub(crate) static RANK_FUNCTIONS: [RemoteFunction; 2] = [
     RemoteFunction {
         type_name: || std::any::type_name_of_val(&run_rank),
         module: module_path!(),
@@ -90,11 +92,11 @@ pub(crate) static FUNCTIONS: [RemoteFunction; 2] = [
 ];
 
 /// Sends a comment of this rank to the origin. Returns false if this process is not a rank.
-pub(crate) fn comment(text: &str) -> bool {
-    NOTES
+pub(crate) fn forward_comment(text: &str) -> bool {
+    RANK_AND_ORIGIN
         .get()
         .map(|(rank, to)| {
-            to.send(Note::Comment {
+            to.send(RankMessage::Comment {
                 rank: *rank,
                 text: text.to_owned(),
             })
@@ -103,16 +105,16 @@ pub(crate) fn comment(text: &str) -> bool {
 }
 
 /// If this process is a rank, has its origin mask `secret`.
-pub(crate) fn share_secret(secret: &Secret) {
-    if let Some((_, origin)) = NOTES.get() {
-        origin.send(Note::Secret(secret.clone()));
+pub(crate) fn forward_secret(secret: &Secret) {
+    if let Some((_, origin)) = RANK_AND_ORIGIN.get() {
+        origin.send(RankMessage::Secret(secret.clone()));
     }
 }
 
 /// Whether a panic or an error has occurred in this node. If so, the test body may be about to
 /// fail.
 pub(super) fn is_failing() -> bool {
-    panic::have_happened() || failure::has_been_made()
+    panic::any_recorded() || failure::any_created()
 }
 
 /// Runs the body of a test in this node. The job and the result are passed as bytes, to avoid
@@ -120,39 +122,44 @@ pub(super) fn is_failing() -> bool {
 /// because the origin and the node are the same build.
 pub(super) async fn run_rank(job: Vec<u8>) -> Vec<u8> {
     let result = match codec::from_postcard(&job) {
-        Ok(job) => run(job).await,
-        Err(problem) => Err(failed(format!("cannot decode the rank's job: {problem}"))),
+        Ok(job) => run_assignment(job).await,
+        Err(problem) => Err(rank_error_from_text(format!(
+            "cannot decode the rank's job: {problem}"
+        ))),
     };
-    codec::encoded(&result)
+    codec::to_postcard_vec(&result)
 }
 
 /// Decodes the result of [`run_rank`].
-pub(super) fn result(encoded: &[u8]) -> Result<(), RankError> {
-    codec::from_postcard(encoded)
-        .unwrap_or_else(|problem| Err(failed(format!("cannot decode the result: {problem}"))))
+pub(super) fn decode_result(encoded: &[u8]) -> Result<(), RankError> {
+    codec::from_postcard(encoded).unwrap_or_else(|problem| {
+        Err(rank_error_from_text(format!(
+            "cannot decode the result: {problem}"
+        )))
+    })
 }
 
-async fn run(job: Assignment) -> Result<(), RankError> {
-    let Some((test, body)) = find(&job) else {
-        return Err(failed(format!(
+async fn run_assignment(job: RankAssignment) -> Result<(), RankError> {
+    let Some((test, body)) = find_test(&job) else {
+        return Err(rank_error_from_text(format!(
             "this executable has no `everywhere` test `{}::{}`",
             job.module, job.name
         )));
     };
-    // Each attempt boots new nodes, so `NOTES` is still unset.
-    let _ = NOTES.set((job.rank, job.notes.clone()));
+    // Each attempt boots new nodes, so `RANK_AND_ORIGIN` is still unset.
+    let _ = RANK_AND_ORIGIN.set((job.rank, job.notes.clone()));
     let (done, outcome) = oneshot::channel();
     let run = move || {
-        os::watch_this_thread();
-        on_own_thread(test, body, Rank::new(job.rank, job.names, job.homes), done);
+        os::install_signal_stack();
+        run_body(test, body, Rank::new(job.rank, job.names, job.homes), done);
     };
     if let Err(error) = threads::spawn(&test.path(), run) {
-        return Err(failed(format!(
+        return Err(rank_error_from_text(format!(
             "cannot start a thread for the test body: {error}"
         )));
     }
     let outcome = outcome.await.unwrap_or_else(|_| {
-        Err(failed(
+        Err(rank_error_from_text(
             "the thread of the test body has finished".to_owned(),
         ))
     });
@@ -161,7 +168,7 @@ async fn run(job: Assignment) -> Result<(), RankError> {
         // then stops its node.
         scope::Scope::end(
             &[scope::root()],
-            scope::Occasion::DuringTest {
+            scope::ScopeEndReason::DuringTest {
                 why: "the test body has finished",
             },
         )
@@ -170,17 +177,17 @@ async fn run(job: Assignment) -> Result<(), RankError> {
     outcome
 }
 
-fn find(job: &Assignment) -> Option<(&'static Test, RankBody)> {
+fn find_test(job: &RankAssignment) -> Option<(&'static Test, RankBody)> {
     let test = TESTS
         .iter()
         .find(|test| test.module == job.module && test.name == job.name)?;
     match test.body {
         Body::Everywhere(body) => Some((test, body)),
-        Body::Here(_) | Body::Given(_) => None,
+        Body::Here(_) | Body::Scenario(_) => None,
     }
 }
 
-fn failed(text: String) -> RankError {
+fn rank_error_from_text(text: String) -> RankError {
     RankError::Failed {
         text,
         place: None,
@@ -190,36 +197,34 @@ fn failed(text: String) -> RankError {
 }
 
 /// Installs a callback through which the origin can ask where the test body currently is. The body
-/// must run on the calling thread. Returns the arguments for [`awaits::observed`].
-fn watch(test: &Test) -> (Arc<Notify>, impl Fn(awaits::Suspended) + use<>) {
+/// must run on the calling thread. Returns the arguments for [`await_point::run_with_await_queries`].
+fn install_location_query(test: &Test) -> (Arc<Notify>, impl Fn(await_point::AwaitPoint) + use<>) {
     let (thread, look) = (OwnThread::current(), Arc::new(Notify::new()));
-    let (say, said) = mpsc::channel::<awaits::Suspended>();
+    let (say, said) = mpsc::channel::<await_point::AwaitPoint>();
     let (asked, said) = (Arc::clone(&look), Mutex::new(said));
     let place = move || {
         // If the body is blocking its thread, that thread's stack gives the location. Otherwise ask
         // the body's future at which `await` it is suspended.
         let trace = thread.trace().or_else(|| {
             asked.notify_one();
-            said.lock().recv_timeout(PLACE).ok()?.trace()
+            said.lock()
+                .recv_timeout(WAIT_LOCATION_TIMEOUT)
+                .ok()?
+                .trace()
         });
-        trace.map(|trace| trace.path())
+        trace.map(|trace| trace.format_with_callers())
     };
-    // `RANK` is still unset, because a node runs only one rank of one test.
-    let _ = node::RANK.set((test.whole_path(), Box::new(place)));
+    // `RANK_BODY` is still unset, because a node runs only one rank of one test.
+    let _ = node::RANK_BODY.set((test.qualified_path(), Box::new(place)));
     (look, move |place| drop(say.send(place))) // The node may be ending.
 }
 
-fn on_own_thread(
-    test: &Test,
-    body: RankBody,
-    rank: Rank,
-    done: oneshot::Sender<Result<(), RankError>>,
-) {
-    let runtime = match test.runtime(false).build(os::watch_this_thread) {
+fn run_body(test: &Test, body: RankBody, rank: Rank, done: oneshot::Sender<Result<(), RankError>>) {
+    let runtime = match test.runtime_spec(false).build(os::install_signal_stack) {
         Ok(runtime) => runtime,
         // Sending fails, here and below, if the origin has stopped waiting for the result.
         Err(error) => {
-            return drop(done.send(Err(failed(format!(
+            return drop(done.send(Err(rank_error_from_text(format!(
                 "cannot start the tokio runtime: {error}"
             )))));
         }
@@ -228,20 +233,23 @@ fn on_own_thread(
         rank: Some(rank),
         ..Inputs::default()
     };
-    let (look, say) = watch(test);
+    let (look, say) = install_location_query(test);
     let body = Box::pin(async move { body(&inputs).await });
     let result = catch_unwind(AssertUnwindSafe(|| {
-        drive(&runtime, awaits::observed(body, &look, say))
+        block_on_body(
+            &runtime,
+            await_point::run_with_await_queries(body, &look, say),
+        )
     }));
     let result = match result {
-        Ok(result) => result.map_err(returned),
-        Err(payload) => Err(match payload.downcast::<Skip>() {
+        Ok(result) => result.map_err(rank_error_from_body),
+        Err(payload) => Err(match payload.downcast::<SkipPayload>() {
             Ok(skip) => RankError::Skipped {
                 why: skip.0,
                 at: true_time(),
             },
             Err(payload) => {
-                let (panic, at) = panic::caught_at(payload);
+                let (panic, at) = panic::from_payload_with_time(payload);
                 RankError::Panicked { panic, at }
             }
         }),
@@ -269,10 +277,10 @@ pub(super) enum RankError {
     },
 }
 
-fn returned(error: BodyError) -> RankError {
+fn rank_error_from_body(error: BodyError) -> RankError {
     let (text, infrastructure) = match error.content {
-        Content::Own(error) => (error.to_string(), error.is_infrastructure()),
-        Content::Text(text) => (text, false),
+        BodyErrorContent::PeerError(error) => (error.to_string(), error.is_infrastructure()),
+        BodyErrorContent::Text(text) => (text, false),
     };
     RankError::Failed {
         text,

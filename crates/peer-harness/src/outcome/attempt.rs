@@ -11,17 +11,17 @@ use peer_report::facts::labels::Labels;
 use peer_report::facts::replay::Replay;
 use peer_report::problem::Problem;
 use peer_report::report::{Attempt, Nodes};
-use peer_runtime::faults::session::NetworkReport;
-use peer_runtime::scope::{self, Attachment, Scope};
-use peer_runtime::snapshot::Snapshot;
+use peer_runtime::faults::network_session::NetworkReport;
+use peer_runtime::scope::{self, BundleAttachment, Scope};
+use peer_runtime::snapshot::PeerSnapshot;
 
-use super::collect::Failure;
-use super::peers::Peers;
-use super::standings;
+use super::evidence_collector::EvidenceCollector;
+use super::node_statuses;
+use super::peer_snapshots::PeerSnapshots;
 use crate::context::rerun;
 
 #[cfg(feature = "harness")]
-use super::{bundle_facts, dumps};
+use super::{bundle_facts, failure_dumps};
 #[cfg(feature = "harness")]
 use crate::bundle;
 
@@ -29,26 +29,26 @@ use crate::bundle;
 #[derive(Default)]
 pub struct AttemptOutcome {
     pub attempt: Attempt,
-    pub(crate) peers: Peers,
+    pub(crate) peers: PeerSnapshots,
     /// The time at which the body failed.
     pub(crate) failed_at: Option<Instant>,
     /// The value of `PEER_SEED` that reproduces the attempt's faults.
     pub seed: Option<u64>,
     /// Whether the network traffic report has already been added to the comments and attachments.
     has_network_report: bool,
-    pub contents: Contents,
+    pub bundle_contents: BundleContents,
 }
 
 /// The contents of the files for a bundle. A report only lists them.
 #[derive(Default)]
-pub struct Contents {
-    pub attachments: Vec<Attachment>,
+pub struct BundleContents {
+    pub attachments: Vec<BundleAttachment>,
     /// The files of the nodes, as they were at the failure.
     #[cfg(feature = "harness")]
-    pub(crate) files: Option<bundle::Files>,
+    pub(crate) files: Option<bundle::StagedNodeFiles>,
     /// The attachments that have a command to load them.
     #[cfg(feature = "harness")]
-    pub(crate) dumps: Vec<scope::Dump>,
+    pub(crate) dumps: Vec<scope::FailureDump>,
 }
 
 impl From<Attempt> for AttemptOutcome {
@@ -61,7 +61,7 @@ impl From<Attempt> for AttemptOutcome {
 }
 
 impl AttemptOutcome {
-    pub(crate) fn new(problem: Option<Problem>, took: Duration, peers: Peers) -> Self {
+    pub(crate) fn new(problem: Option<Problem>, took: Duration, peers: PeerSnapshots) -> Self {
         if problem.is_some() {
             secrets::add_from_environment();
         }
@@ -77,18 +77,18 @@ impl AttemptOutcome {
     }
 
     /// Copies the nodes' files for the bundle. Later calls do not copy the files again.
-    pub(crate) fn keep_files(&mut self, scope: &Scope) {
-        self.keep_traffic(scope);
-        self.attempt.bundle.test = scope.lane().entries(scope.since());
+    pub(crate) fn collect_bundle_files(&mut self, scope: &Scope) {
+        self.add_network_report(scope);
+        self.attempt.bundle.test = scope.activity_log().entries(scope.started_at());
         self.seed = scope.network().seed();
-        if let Some(scope::Replayable {
+        if let Some(scope::ReplayAttachment {
             variable,
             file,
             seed,
-        }) = scope.replayable()
+        }) = scope.replay_attachment()
         {
             let command =
-                rerun::command_or_executable(scope.name(), rerun::Ignored::of_plain_test());
+                rerun::command_or_executable(scope.name(), rerun::IgnoreStatus::of_plain_test());
             self.attempt.bundle.replay = Some(Replay {
                 variable,
                 file,
@@ -100,25 +100,25 @@ impl AttemptOutcome {
             self.seed = Some(seed);
         }
         #[cfg(feature = "harness")]
-        if self.contents.files.is_none() && bundle::is_wanted() && !self.attempt.is_skip() {
+        if self.bundle_contents.files.is_none() && bundle::is_enabled() && !self.attempt.is_skip() {
             let peers = scope
-                .and_outer()
-                .flat_map(Scope::peers)
-                .chain(scope.shared_peers());
-            let nodes: Vec<_> = peers.map(|peer| peer.footprint()).collect();
-            let groups = scope.outer().iter().filter_map(Scope::directory);
-            self.contents.files = Some(bundle::Files::copy(
+                .self_and_enclosing()
+                .flat_map(Scope::peer_snapshots)
+                .chain(scope.shared_peer_snapshots());
+            let nodes: Vec<_> = peers.map(|peer| peer.file_search_info()).collect();
+            let groups = scope.enclosing_scopes().iter().filter_map(Scope::directory);
+            self.bundle_contents.files = Some(bundle::StagedNodeFiles::copy(
                 scope.directory(),
                 groups,
                 scope.shared_servers().directories,
                 &nodes,
             ));
-            self.contents.dumps = dumps::attach(scope);
+            self.bundle_contents.dumps = failure_dumps::create_and_attach(scope);
         }
-        self.contents.attachments = scope.attachments();
+        self.bundle_contents.attachments = scope.attachments();
     }
 
-    fn keep_traffic(&mut self, scope: &Scope) {
+    fn add_network_report(&mut self, scope: &Scope) {
         if self.has_network_report || self.attempt.is_skip() {
             return;
         }
@@ -148,14 +148,14 @@ impl AttemptOutcome {
         if !problem.may_have_cause() {
             return;
         }
-        let evidence = Failure {
+        let evidence = EvidenceCollector {
             scope,
             peers,
             output: &attempt.output,
             problem,
-            at: failed_at,
+            failed_at,
         }
-        .evidence();
+        .collect();
         let symptom = attempt.evidence.insert(evidence).symptom.clone();
         let (cause, nodes) = (attempt.diagnosis().cause, peers.stacks.nodes());
         // Each node's `notes` say what could not be inspected when its stacks were captured. Add
@@ -184,7 +184,7 @@ impl AttemptOutcome {
                 .extend(unrecognised.iter().map(ToString::to_string));
         }
         if !attempt.has_proof() && symptom.is_lost_connection {
-            attempt.comments.extend(scope::stale_handles());
+            attempt.comments.extend(scope::describe_stale_handles());
         }
     }
 
@@ -193,7 +193,7 @@ impl AttemptOutcome {
     pub(crate) fn add_shared_output(&mut self, scope: &Scope) {
         let Some(until) = self
             .failed_at
-            .map(|at| at.saturating_duration_since(scope.since()))
+            .map(|at| at.saturating_duration_since(scope.started_at()))
         else {
             return;
         };
@@ -209,7 +209,7 @@ impl AttemptOutcome {
 
     /// Adds the facts about the nodes to the evidence. Call it when the attempt has the output of
     /// all peers.
-    pub(crate) fn add_facts(&mut self, scope: &Scope) {
+    pub(crate) fn add_node_facts(&mut self, scope: &Scope) {
         let (
             until,
             Self {
@@ -224,13 +224,14 @@ impl AttemptOutcome {
                 peers,
                 ..
             },
-        ) = (self.seen_at(), self);
-        let (Some(evidence), Some(_), Some(until)) = (evidence, peers.since, until) else {
+        ) = (self.failure_or_snapshot_time(), self);
+        let (Some(evidence), Some(_), Some(until)) = (evidence, peers.attempt_started_at, until)
+        else {
             return;
         };
         let (nodes, claims) = (
-            standings::of(scope, peers, nodes),
-            &scope.shared_servers().claims,
+            node_statuses::collect(scope, peers, nodes),
+            &scope.shared_servers().output_claims,
         );
         for request in &mut evidence.hang.requests {
             let mut ports = nodes
@@ -245,7 +246,7 @@ impl AttemptOutcome {
         evidence.add_facts(Scene {
             nodes: &nodes,
             output,
-            bands: &peers.bands,
+            bands: &peers.fault_bands,
             claims,
             connections: &peers.readings.connections,
             message,
@@ -255,29 +256,35 @@ impl AttemptOutcome {
 
     /// The time of the failure or of the first snapshot. After a timeout, the recorded failure time
     /// is too late, because it is taken after the stacks have been captured.
-    fn seen_at(&self) -> Option<Duration> {
+    fn failure_or_snapshot_time(&self) -> Option<Duration> {
         let earliest = self
             .peers
-            .listed()
-            .map(Snapshot::at)
+            .all_in_report_order()
+            .map(PeerSnapshot::taken_at)
             .chain(self.failed_at)
             .min()?;
-        Some(earliest.saturating_duration_since(self.peers.since.unwrap_or_else(Instant::now)))
+        Some(
+            earliest.saturating_duration_since(
+                self.peers.attempt_started_at.unwrap_or_else(Instant::now),
+            ),
+        )
     }
 
     /// Adds a comment for each peer that was traced, if the tracing may have contributed to the
     /// failure.
-    pub(crate) fn note_tracing(&mut self) {
-        self.attempt
-            .comments
-            .extend(self.peers.all().filter_map(|peer| peer.tracing_remark()));
+    pub(crate) fn add_tracing_comments(&mut self) {
+        self.attempt.comments.extend(
+            self.peers
+                .own_and_group_peers()
+                .filter_map(|peer| peer.tracing_note()),
+        );
     }
 
     /// The labels that the report of this attempt will have.
     pub(crate) fn labels(&self) -> Labels {
         let mut attempt = Attempt {
             labels: self.attempt.labels.clone(),
-            nodes: self.nodes(),
+            nodes: self.describe_nodes(),
             ..Attempt::default()
         };
         attempt.label_nodes();
@@ -285,8 +292,8 @@ impl AttemptOutcome {
     }
 
     /// Describes the peers of this process, followed by those of shared fixtures.
-    fn nodes(&self) -> Nodes {
-        let (mut nodes, hosted) = (self.peers.described(), self.attempt.nodes.clone());
+    fn describe_nodes(&self) -> Nodes {
+        let (mut nodes, hosted) = (self.peers.describe(), self.attempt.nodes.clone());
         nodes.own.extend(hosted.own);
         nodes.shared.extend(hosted.shared);
         nodes
@@ -303,10 +310,10 @@ impl AttemptOutcome {
         not(feature = "harness"),
         expect(unused_variables, reason = "there are no bundles")
     )]
-    pub(super) fn finish(mut self, has_failed: bool) -> (Attempt, Contents) {
-        let earliest = self.seen_at();
-        self.attempt.failed_at =
-            earliest.filter(|_| self.failed_at.is_some() && self.peers.since.is_some());
+    pub(super) fn finish(mut self, has_failed: bool) -> (Attempt, BundleContents) {
+        let earliest = self.failure_or_snapshot_time();
+        self.attempt.failed_at = earliest
+            .filter(|_| self.failed_at.is_some() && self.peers.attempt_started_at.is_some());
         self.attempt.bundle.seen_at = earliest.unwrap_or(self.attempt.took);
         // The snapshots are from the end of the body. The crash that fails the test may have been
         // found only at the stop.
@@ -314,25 +321,25 @@ impl AttemptOutcome {
             self.peers
                 .own
                 .iter_mut()
-                .for_each(Snapshot::include_later_crash);
+                .for_each(PeerSnapshot::include_later_crash);
         }
-        self.attempt.nodes = self.nodes();
+        self.attempt.nodes = self.describe_nodes();
         #[cfg(feature = "harness")]
-        if has_failed && bundle::is_wanted() {
+        if has_failed && bundle::is_enabled() {
             bundle_facts::add(
                 &mut self.attempt,
                 &self.peers,
-                self.contents.files.as_ref(),
-                &self.contents.attachments,
+                self.bundle_contents.files.as_ref(),
+                &self.bundle_contents.attachments,
             );
         }
         (
             Attempt {
-                barriers: self.peers.barriers,
-                bands: self.peers.bands,
+                barriers: self.peers.barrier_waits,
+                bands: self.peers.fault_bands,
                 ..self.attempt
             },
-            self.contents,
+            self.bundle_contents,
         )
     }
 }

@@ -2,21 +2,21 @@
 
 use std::time::{Instant, SystemTime};
 
-use peer_inspect::Connection;
+use peer_inspect::ObservedConnection;
 use peer_report::facts::timeline::TestActivity;
 use peer_report::report::Attempt;
-use peer_runtime::scope::Attachment;
-use peer_runtime::snapshot::Snapshot;
+use peer_runtime::scope::BundleAttachment;
+use peer_runtime::snapshot::PeerSnapshot;
 
-use super::peers::Peers;
-use crate::bundle::{self, Files};
+use super::peer_snapshots::PeerSnapshots;
+use crate::bundle::{self, StagedNodeFiles};
 
 /// `attempt` must describe `peers` already.
 pub(super) fn add(
     attempt: &mut Attempt,
-    peers: &Peers,
-    files: Option<&Files>,
-    attachments: &[Attachment],
+    peers: &PeerSnapshots,
+    files: Option<&StagedNodeFiles>,
+    attachments: &[BundleAttachment],
 ) {
     let Attempt {
         bundle: facts,
@@ -24,17 +24,25 @@ pub(super) fn add(
         took,
         ..
     } = attempt;
-    let since = peers.since.unwrap_or_else(Instant::now);
+    let since = peers.attempt_started_at.unwrap_or_else(Instant::now);
     let time = |at: Instant| at.saturating_duration_since(since);
-    facts.started = Some(SystemTime::now() - peers.since.map_or(*took, |since| since.elapsed()));
-    (facts.stacks, facts.awaits) = (peers.stacks.nodes(), peers.awaits.clone());
-    for hung in peers.all().filter_map(Snapshot::hung_stacks) {
+    facts.started = Some(
+        SystemTime::now()
+            - peers
+                .attempt_started_at
+                .map_or(*took, |since| since.elapsed()),
+    );
+    (facts.stacks, facts.awaits) = (peers.stacks.nodes(), peers.suspended_functions.clone());
+    for hung in peers
+        .own_and_group_peers()
+        .filter_map(PeerSnapshot::hung_stacks)
+    {
         if facts.stacks.iter().all(|stacks| stacks.node != hung.node) {
             facts.stacks.push(hung);
         }
     }
     facts.attachments = attachments.iter().map(|(name, _)| name.clone()).collect();
-    for Connection {
+    for ObservedConnection {
         node,
         port,
         seen: [first, last],
@@ -57,7 +65,7 @@ pub(super) fn add(
             }));
     }
     let (entries, seen) = files
-        .map(|it| (&it.entries[..], &it.cores[..]))
+        .map(|it| (&it.entries[..], &it.core_files[..]))
         .unwrap_or_default();
     facts.files = entries.to_vec();
     for (node, peer) in nodes
@@ -65,11 +73,13 @@ pub(super) fn add(
         .iter_mut()
         .chain(&mut nodes.of_groups)
         .chain(&mut nodes.shared)
-        .zip(peers.listed())
+        .zip(peers.all_in_report_order())
     {
-        let footprint = peer.footprint();
-        (node.activities, node.is_foreign) = (peer.activities(since), !footprint.is_of_workspace);
+        let footprint = peer.file_search_info();
+        (node.activities, node.is_foreign) = (peer.activities(since), !footprint.is_from_workspace);
         node.limits = peers.readings.limits.get(peer.name()).cloned();
-        facts.cores.extend(bundle::cores::find(&footprint, seen));
+        facts
+            .cores
+            .extend(bundle::core_files::find(&footprint, seen));
     }
 }

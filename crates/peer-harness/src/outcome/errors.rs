@@ -4,50 +4,50 @@ use peer_node::diag::error::Error;
 use peer_report::problem::{ErrorProblem, OwnError, Problem};
 use peer_runtime::scope::Scope;
 
-use crate::declare::{BodyError, Content};
+use crate::declare::{BodyError, BodyErrorContent};
 
 /// Why a job did not pass.
-pub(crate) enum Raised {
+pub(crate) enum UnresolvedProblem {
     Problem(Problem),
     /// The text of this error may need a backtrace from a node, which must not count against the
     /// job's time limit.
     Error(BodyError),
 }
 
-impl From<Problem> for Raised {
+impl From<Problem> for UnresolvedProblem {
     fn from(problem: Problem) -> Self {
         Self::Problem(problem)
     }
 }
 
-impl Raised {
+impl UnresolvedProblem {
     /// The problem without the text of a `peer::Error`, which asks no node.
-    pub(crate) fn outline(&self) -> Problem {
+    pub(crate) fn preliminary_problem(&self) -> Problem {
         match self {
             Self::Problem(problem) => problem.clone(),
-            Self::Error(error) => Problem::Returned(outline(error)),
+            Self::Error(error) => Problem::Returned(describe_without_backtrace(error)),
         }
     }
 
     pub(crate) fn into_problem(self) -> Problem {
         match self {
             Self::Problem(problem) => problem,
-            Self::Error(error) => returned(error),
+            Self::Error(error) => problem_from_body_error(error),
         }
     }
 }
 
-pub(crate) fn returned(error: BodyError) -> Problem {
-    Problem::Returned(described(&error))
+pub(crate) fn problem_from_body_error(error: BodyError) -> Problem {
+    Problem::Returned(describe_error(&error))
 }
 
-pub(crate) fn not_booted(error: Error) -> Problem {
-    Problem::Boot(described(&BodyError::of_own(error)))
+pub(crate) fn problem_from_boot_error(error: Error) -> Problem {
+    Problem::Boot(describe_error(&BodyError::from_peer_error(error)))
 }
 
-fn described(error: &BodyError) -> ErrorProblem {
-    let mut problem = outline(error);
-    if let (Some(own), Content::Own(error)) = (&mut problem.own, &error.content) {
+fn describe_error(error: &BodyError) -> ErrorProblem {
+    let mut problem = describe_without_backtrace(error);
+    if let (Some(own), BodyErrorContent::PeerError(error)) = (&mut problem.own, &error.content) {
         let error = error.clone().without_output();
         (problem.text, own.text_for_hang) =
             (error.to_string(), error.without_timeout_hint().to_string());
@@ -55,20 +55,20 @@ fn described(error: &BodyError) -> ErrorProblem {
     problem
 }
 
-fn outline(error: &BodyError) -> ErrorProblem {
+fn describe_without_backtrace(error: &BodyError) -> ErrorProblem {
     let problem = ErrorProblem {
         at: error.at,
         location: error.location.clone(),
         ..ErrorProblem::default()
     };
     let error = match &error.content {
-        Content::Text(text) => {
+        BodyErrorContent::Text(text) => {
             return ErrorProblem {
                 text: text.clone(),
                 ..problem
             };
         }
-        Content::Own(error) => error,
+        BodyErrorContent::PeerError(error) => error,
     };
     let own = OwnError {
         text_for_hang: String::new(),
@@ -87,7 +87,7 @@ fn outline(error: &BodyError) -> ErrorProblem {
 /// Takes the panic of `problem` out of the scope's output, since the report shows it as the
 /// failure. A backtrace takes long to resolve, so it is added only now, and only if the problem
 /// `is_reported`.
-pub(crate) fn claim_panic(problem: &mut Problem, scope: &Scope, is_reported: bool) {
+pub(crate) fn move_panic_into_problem(problem: &mut Problem, scope: &Scope, is_reported: bool) {
     match problem.innermost_mut() {
         Problem::Panicked(panic) => {
             let frames = panic
@@ -96,10 +96,10 @@ pub(crate) fn claim_panic(problem: &mut Problem, scope: &Scope, is_reported: boo
                 .and_then(|number| scope.panics().remove(number));
             panic.backtrace = frames
                 .filter(|_| is_reported)
-                .and_then(|frames| frames.asked());
+                .and_then(|frames| frames.format_if_requested());
         }
         Problem::Rank(failure) => {
-            let panic = scope.panics().take_remote().filter(|_| is_reported);
+            let panic = scope.panics().take_rank_panic().filter(|_| is_reported);
             failure.backtrace = panic
                 .map(|panic| panic.backtrace().to_owned())
                 .filter(|text| !text.is_empty());
@@ -121,21 +121,21 @@ mod tests {
 
     #[test]
     fn a_node_is_asked_for_a_backtrace_only_after_the_job_has_ended() {
-        let bare: fn(Error) -> BodyError = BodyError::of;
-        for returned in [bare, |error| BodyError::of(Failure::from(error))] {
-            let sent = codec::encoded(&("no leader", "src/kv.rs:7:5", Some(1_u64)));
+        let bare: fn(Error) -> BodyError = BodyError::from_error;
+        for returned in [bare, |error| BodyError::from_error(Failure::from(error))] {
+            let sent = codec::to_postcard_vec(&("no leader", "src/kv.rs:7:5", Some(1_u64)));
             let mut panic: RemotePanic = codec::from_postcard(&sent).unwrap();
             let (ask, asked) = mpsc::channel();
             panic.fetch_with(move |number| {
                 ask.send(number).map(|()| "kv::elect".to_owned()).unwrap()
             });
 
-            let raised = Raised::Error(returned(Error::new(
+            let raised = UnresolvedProblem::Error(returned(Error::new(
                 ErrorKind::Panic(panic),
                 "the call",
                 "",
             )));
-            assert!(raised.outline().own_error().unwrap().is_of_node);
+            assert!(raised.preliminary_problem().own_error().unwrap().is_of_node);
             assert!(asked.try_recv().is_err());
             assert!(raised.into_problem().message().contains("kv::elect"));
         }

@@ -5,17 +5,17 @@ use std::sync::atomic::Ordering;
 
 use peer_base::util::sort;
 use peer_report::problem::{Crash, Problem};
-use peer_runtime::output::crashes::Kind;
-use peer_runtime::verdicts::incident::{Dropped, Incident, Judged};
-use peer_runtime::verdicts::verdict::{Context, Judgement};
+use peer_runtime::output::crashes::PrintedCrashKind;
+use peer_runtime::verdicts::incident::{Incident, JudgedIncident, PrecedingDrop};
+use peer_runtime::verdicts::verdict::{IncidentJudgement, VerdictContext};
 use peer_runtime::verdicts::warning::Warning;
 
 /// The maximum number of lines for each kind of warning.
-const SHOWN: usize = 10;
+const MAX_LINES_PER_KIND: usize = 10;
 
 /// How the code of a test or a hook has ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Ended {
+pub(crate) enum BodyStatus {
     Passed,
     /// It did not reach its end, and no report of a failure will show its incidents. A skip is one
     /// example.
@@ -23,19 +23,19 @@ pub(crate) enum Ended {
     Failed,
 }
 
-impl Ended {
-    pub(crate) fn context(self) -> Context {
+impl BodyStatus {
+    pub(crate) fn verdict_context(self) -> VerdictContext {
         if self == Self::CutShort {
-            Context::Unfinished
+            VerdictContext::Unfinished
         } else {
-            Context::Test
+            VerdictContext::Test
         }
     }
 }
 
 /// What the incidents add to a result.
 #[derive(Default)]
-pub(crate) struct Consequences {
+pub(crate) struct IncidentSummary {
     /// Replaces a pass or a skip.
     pub(crate) problem: Option<Problem>,
     /// The lines to print. After a failure, these are only the incidents that its report does not
@@ -43,26 +43,26 @@ pub(crate) struct Consequences {
     pub(crate) warnings: Vec<String>,
 }
 
-impl Consequences {
-    pub(crate) fn of(mut incidents: Vec<Judged>, ended: Ended) -> Self {
-        if ended == Ended::Failed {
+impl IncidentSummary {
+    pub(crate) fn from_incidents(mut incidents: Vec<JudgedIncident>, ended: BodyStatus) -> Self {
+        if ended == BodyStatus::Failed {
             incidents.retain(is_missing_in_report);
             return Self {
                 problem: None,
-                warnings: lines(&incidents, true),
+                warnings: format_incidents(&incidents, true),
             };
         }
         let mut crashes: Vec<_> = incidents
-            .extract_if(.., |it| it.verdict == Judgement::Fails(None))
+            .extract_if(.., |it| it.verdict == IncidentJudgement::Fails(None))
             .collect();
         let problem = if crashes.is_empty() {
-            forbidden(incidents.extract_if(.., |it| it.fails()).collect())
+            problem_from_forbidden_warnings(incidents.extract_if(.., |it| it.fails()).collect())
         } else {
             // The report of the crash has its fatal output, and there is no pass that could prove
             // less.
             incidents.retain(|it| match &it.incident {
                 Incident::Printed(printed) => !printed.is_fatal.load(Ordering::Acquire),
-                _ => !it.kind().is_some_and(Warning::is_about_pass),
+                _ => !it.warning_kind().is_some_and(Warning::is_about_pass),
             });
             sort::by_key(&mut crashes, |it| {
                 if let Incident::Exit(exit) = &it.incident {
@@ -71,26 +71,33 @@ impl Consequences {
                     None
                 }
             });
-            Some(Problem::UnnoticedCrash(crashes.iter().map(crash).collect()))
+            Some(Problem::UnnoticedCrash(
+                crashes.iter().map(describe_crash).collect(),
+            ))
         };
         Self {
             problem,
-            warnings: lines(&incidents, true),
+            warnings: format_incidents(&incidents, true),
         }
     }
 
     /// Returns the lines for what the peers of a group did during one of its tests. The group
     /// answers for these.
-    pub(crate) fn of_group(mut incidents: Vec<Judged>, ended: Ended) -> Vec<String> {
+    pub(crate) fn group_warnings(
+        mut incidents: Vec<JudgedIncident>,
+        ended: BodyStatus,
+    ) -> Vec<String> {
         incidents.retain(|it| match ended {
-            Ended::Failed => is_missing_in_report(it),
-            Ended::Passed | Ended::CutShort => it.kind().is_some_and(|kind| !kind.is_about_pass()),
+            BodyStatus::Failed => is_missing_in_report(it),
+            BodyStatus::Passed | BodyStatus::CutShort => {
+                it.warning_kind().is_some_and(|kind| !kind.is_about_pass())
+            }
         });
-        lines(&incidents, true)
+        format_incidents(&incidents, true)
     }
 }
 
-fn crash(judged: &Judged) -> Crash {
+fn describe_crash(judged: &JudgedIncident) -> Crash {
     let exit = if let Incident::Exit(exit) = &judged.incident {
         Some(exit)
     } else {
@@ -101,43 +108,51 @@ fn crash(judged: &Judged) -> Crash {
         location: judged.location(),
         was_stopping: exit.is_some_and(|exit| exit.was_stopping()),
         has_hung: exit.is_some_and(|exit| exit.has_hung()),
-        dropped: judged.dropped.as_ref().map(ToString::to_string),
+        dropped: judged.preceding_drop.as_ref().map(ToString::to_string),
     }
 }
 
-fn forbidden(warnings: Vec<Judged>) -> Option<Problem> {
-    let leak = |it: &Judged| {
+fn problem_from_forbidden_warnings(warnings: Vec<JudgedIncident>) -> Option<Problem> {
+    let leak = |it: &JudgedIncident| {
         if let Incident::Leak(leak) = &it.incident {
             Some(leak.clone())
         } else {
             None
         }
     };
-    let mut kinds: Vec<_> = warnings.iter().filter_map(Judged::kind).collect();
+    let mut kinds: Vec<_> = warnings
+        .iter()
+        .filter_map(JudgedIncident::warning_kind)
+        .collect();
     sort::by_key(&mut kinds, |kind| *kind as u32);
     kinds.dedup();
     match kinds[..] {
         [] => None,
         [Warning::Leak] => Some(Problem::Leaked(warnings.iter().filter_map(leak).collect())),
         _ => Some(Problem::Warned {
-            lines: lines(&warnings, false),
+            lines: format_incidents(&warnings, false),
             hint: Warning::hint(&kinds),
-            locations: warnings.iter().filter_map(Judged::location).collect(),
+            locations: warnings
+                .iter()
+                .filter_map(JudgedIncident::location)
+                .collect(),
         }),
     }
 }
 
 /// The report of a failure has its own account of exits, Rust panics, lost errors and leaks.
-fn is_missing_in_report(judged: &Judged) -> bool {
+fn is_missing_in_report(judged: &JudgedIncident) -> bool {
     match &judged.incident {
         Incident::Printed(printed) => {
             !printed.is_fatal.load(Ordering::Acquire)
-                && printed.report().is_some_and(|it| it.kind != Kind::Panic)
+                && printed
+                    .report()
+                    .is_some_and(|it| it.kind != PrintedCrashKind::Panic)
         }
-        Incident::Inner { .. } => true,
-        _ if matches!(judged.dropped, Some(Dropped::Server(_))) => true,
+        Incident::NestedCrash { .. } => true,
+        _ if matches!(judged.preceding_drop, Some(PrecedingDrop::Server(_))) => true,
         _ => matches!(
-            judged.kind(),
+            judged.warning_kind(),
             Some(Warning::Child | Warning::Inspection | Warning::Answer | Warning::Outdated)
         ),
     }
@@ -145,12 +160,12 @@ fn is_missing_in_report(judged: &Judged) -> bool {
 
 /// Returns a line for each distinct incident, up to a limit for each kind. The lines that fail a
 /// strict test are not `labelled` as warnings.
-fn lines(incidents: &[Judged], labelled: bool) -> Vec<String> {
+fn format_incidents(incidents: &[JudgedIncident], labelled: bool) -> Vec<String> {
     // Repetitions of a printed report may differ in a port or an id. Their line has their number.
-    let key = |it: &Judged| match &it.incident {
+    let key = |it: &JudgedIncident| match &it.incident {
         Incident::Printed(printed) => printed
             .report()
-            .map(|report| format!("{} {}", printed.node, report.site())),
+            .map(|report| format!("{} {}", printed.node, report.dedup_key())),
         Incident::Lost(lost) => Some(lost.to_string()),
         _ => None,
     };
@@ -165,7 +180,7 @@ fn lines(incidents: &[Judged], labelled: bool) -> Vec<String> {
     let (mut seen, mut counts, mut lines) = (HashSet::new(), HashMap::new(), Vec::new());
     for (incident, key) in incidents.iter().zip(keys) {
         let label = incident
-            .kind()
+            .warning_kind()
             .filter(|_| labelled)
             .map(|kind| format!("warning ({kind}): "));
         let line = format!("{}{incident}", label.unwrap_or_default());
@@ -175,10 +190,10 @@ fn lines(incidents: &[Judged], labelled: bool) -> Vec<String> {
             .filter(|times| *times > 1);
         if seen.insert(key.unwrap_or_else(|| line.clone()))
             && *counts
-                .entry(incident.kind())
+                .entry(incident.warning_kind())
                 .and_modify(|count| *count += 1)
                 .or_insert(1)
-                <= SHOWN
+                <= MAX_LINES_PER_KIND
         {
             lines.push(
                 line + &times
@@ -194,38 +209,41 @@ fn lines(incidents: &[Judged], labelled: bool) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use peer_runtime::verdicts::caveat::{Doubt, Escalation};
     use peer_runtime::verdicts::incidents::Incidents;
-    use peer_runtime::verdicts::warning::Policy;
+    use peer_runtime::verdicts::pending_warning::{StopEscalation, WarningMessage};
+    use peer_runtime::verdicts::warning::IncidentPolicy;
 
     use super::*;
 
-    fn consequences(is_strict: bool, ended: Ended, faults: usize) -> Consequences {
-        let incidents = Incidents::new(Policy {
+    fn consequences(is_strict: bool, ended: BodyStatus, faults: usize) -> IncidentSummary {
+        let incidents = Incidents::new(IncidentPolicy {
             is_strict,
-            ..Policy::default()
+            ..IncidentPolicy::default()
         });
         incidents
-            .raise(Doubt::NoTraffic("cut".to_owned()))
+            .raise_warning(WarningMessage::NoTraffic("cut".to_owned()))
             .withdraw();
         for number in (0..faults).chain(0..faults) {
-            incidents.raise(Doubt::NoTraffic(number.to_string()));
+            incidents.raise_warning(WarningMessage::NoTraffic(number.to_string()));
         }
-        incidents.raise(Doubt::Killed {
+        incidents.raise_warning(WarningMessage::Killed {
             node: "kv".to_owned(),
-            why: Escalation::Suspended,
+            why: StopEscalation::Suspended,
             place: None,
         });
-        Consequences::of(incidents.settle(ended.context(), |_| false), ended)
+        IncidentSummary::from_incidents(incidents.settle(ended.verdict_context(), |_| false), ended)
     }
 
     #[test]
     fn a_flood_of_one_kind_hides_no_other_kind() {
-        let warnings = consequences(false, Ended::Passed, 100).warnings;
+        let warnings = consequences(false, BodyStatus::Passed, 100).warnings;
         assert_eq!(warnings[0], "warning (fault): the fault `0` met no traffic");
-        assert!(warnings[SHOWN].contains("SIGKILL"), "{warnings:?}");
+        assert!(
+            warnings[MAX_LINES_PER_KIND].contains("SIGKILL"),
+            "{warnings:?}"
+        );
         assert_eq!(
-            warnings[SHOWN + 1..],
+            warnings[MAX_LINES_PER_KIND + 1..],
             ["90 more lines like these are left out"]
         );
     }
@@ -237,10 +255,13 @@ mod tests {
             _ => None,
         };
         assert_eq!(
-            hint(Ended::Passed),
+            hint(BodyStatus::Passed),
             Some(Warning::hint(&[Warning::Stop, Warning::Fault]))
         );
-        assert_eq!(hint(Ended::CutShort), Some(Warning::hint(&[Warning::Stop])));
-        assert_eq!(hint(Ended::Failed), None);
+        assert_eq!(
+            hint(BodyStatus::CutShort),
+            Some(Warning::hint(&[Warning::Stop]))
+        );
+        assert_eq!(hint(BodyStatus::Failed), None);
     }
 }

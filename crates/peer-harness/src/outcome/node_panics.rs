@@ -7,23 +7,23 @@ use std::collections::HashSet;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime};
 
-use peer_base::diag::backtrace::users_location;
+use peer_base::diag::backtrace::user_location;
 use peer_base::diag::location::Location;
-use peer_base::diag::stack_frame::is_users_file;
+use peer_base::diag::stack_frame::is_user_file;
 use peer_base::util::sort;
 use peer_base::util::timeouts::Deadline;
 use peer_inspect::Stacks;
-use peer_node::diag::panic::{self, LIST, Listed};
+use peer_node::diag::panic::{self, LIST_ALL_PANICS, PanicListEntry};
 use peer_report::facts::line::Line;
 use peer_report::facts::timeline::ActivityKind;
 use peer_report::foreign::printed_panic;
-use peer_runtime::output::crashes::Report;
+use peer_runtime::output::crashes::PrintedCrashReport;
 use peer_runtime::scope::Scope;
-use peer_runtime::snapshot::Snapshot;
+use peer_runtime::snapshot::PeerSnapshot;
 use peer_runtime::util::cargo;
 
 /// How long the nodes of a failed test may take to list their panics.
-const PANIC_LIST: Duration = Duration::from_millis(500);
+const PANIC_LIST_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A panic in a Rust peer.
 #[derive(Clone, Debug)]
@@ -56,22 +56,27 @@ pub(crate) struct NodePanics {
 
 impl NodePanics {
     /// Asks the nodes that are still running for their panics.
-    pub(super) fn ask<'a>(
+    pub(super) fn query_nodes<'a>(
         scope: &Scope,
-        peers: impl Iterator<Item = &'a Snapshot> + Clone,
+        peers: impl Iterator<Item = &'a PeerSnapshot> + Clone,
         deadline: Deadline,
     ) -> Self {
-        let (mut all, printed) = (Self::default(), printed(scope));
+        let (mut all, printed) = (Self::default(), printed_panics(scope));
         for peer in peers.clone() {
             let (node, asked) = (peer.name(), SystemTime::now());
-            let list = peer.backtrace(LIST, Deadline::after(PANIC_LIST.min(deadline.left())));
+            let list = peer.query_panic_backtrace(
+                LIST_ALL_PANICS,
+                Deadline::after(PANIC_LIST_TIMEOUT.min(deadline.remaining())),
+            );
             let mut numbers = Vec::new();
-            for Listed {
+            for PanicListEntry {
                 number,
                 age,
                 location,
                 message,
-            } in list.lines().filter_map(|line| Listed::parse(line, asked))
+            } in list
+                .lines()
+                .filter_map(|line| PanicListEntry::parse(line, asked))
             {
                 numbers.push((location, number));
                 if let Some(at) = Instant::now().checked_sub(age)
@@ -85,17 +90,17 @@ impl NodePanics {
                         location: location.into(),
                         message: message.into(),
                         is_received: scope
-                            .and_outer()
-                            .any(|it| it.incidents().has_received(node, location)),
+                            .self_and_enclosing()
+                            .any(|it| it.incidents().has_unprinted_panic(node, location)),
                     });
                 }
             }
             let unknown = all
-                .of_test(scope, false)
+                .uncaught_during_test(scope, false)
                 .into_iter()
                 .filter(|panic| panic.node == node);
             for location in unknown.map(|panic| panic.location).collect::<HashSet<_>>() {
-                if peer.has_caught(&location, deadline) {
+                if peer.has_caught_panic(&location, deadline) {
                     all.caught.insert((node.into(), location));
                 } else if let Some((_, number)) = numbers
                     .iter()
@@ -103,27 +108,31 @@ impl NodePanics {
                     .filter(|_| is_in_library(&location))
                 {
                     let root = cargo::workspace_root().unwrap_or_default();
-                    let caller =
-                        users_location(&peer.backtrace(*number, deadline), &root.to_string_lossy());
+                    let caller = user_location(
+                        &peer.query_panic_backtrace(*number, deadline),
+                        &root.to_string_lossy(),
+                    );
                     all.callers
                         .extend(caller.map(|caller| (node.into(), location, caller)));
                 }
             }
         }
-        if !all.of_test(scope, false).is_empty() || !scope.incidents().lost_errors().is_empty() {
-            let pids: Vec<_> = peers.clone().filter_map(Snapshot::local_pid).collect();
+        if !all.uncaught_during_test(scope, false).is_empty()
+            || !scope.incidents().lost_errors().is_empty()
+        {
+            let pids: Vec<_> = peers.clone().filter_map(PeerSnapshot::local_pid).collect();
             all.replies = peer_inspect::replies(
                 &pids,
                 &peers
                     .clone()
-                    .filter_map(Snapshot::probed_port)
+                    .filter_map(PeerSnapshot::probed_port)
                     .collect::<Vec<_>>(),
             );
             let calls = peers
-                .flat_map(|peer| peer.activities(scope.since()))
+                .flat_map(|peer| peer.activities(scope.started_at()))
                 .filter(|it| it.kind == ActivityKind::Call);
             all.replies
-                .extend(calls.map(|call| (scope.since() + call.at, 1)));
+                .extend(calls.map(|call| (scope.started_at() + call.at, 1)));
         }
         all
     }
@@ -139,8 +148,12 @@ impl NodePanics {
 
     /// Returns the uncaught panics since the start of the test, oldest first. Panics that a caller
     /// received as an error are included only if `with_received` is true.
-    pub(super) fn of_test(&self, scope: &Scope, with_received: bool) -> Vec<NodePanic> {
-        let mut all = printed(scope);
+    pub(super) fn uncaught_during_test(
+        &self,
+        scope: &Scope,
+        with_received: bool,
+    ) -> Vec<NodePanic> {
+        let mut all = printed_panics(scope);
         // Avoid duplicates. A node may have listed a panic before the origin read that panic in the
         // node's output. The panic is then in both `self.unprinted` and `all`.
         let is_new = |all: &[NodePanic], it: &NodePanic| {
@@ -151,8 +164,9 @@ impl NodePanics {
                     .take(2)
                     .eq(it.location.split(':').take(2))
             };
-            !all.iter()
-                .any(|known| known.node == it.node && known.at >= scope.since() && is_same(known))
+            !all.iter().any(|known| {
+                known.node == it.node && known.at >= scope.started_at() && is_same(known)
+            })
         };
         all.extend(
             self.unprinted
@@ -165,7 +179,7 @@ impl NodePanics {
             with_received || !it.is_received && !scope.incidents().has_stopped_before(it.at)
         });
         all.retain(|it| {
-            it.at >= scope.since()
+            it.at >= scope.started_at()
                 && !self
                     .caught
                     .contains(&(it.node.clone(), it.location.clone()))
@@ -175,10 +189,15 @@ impl NodePanics {
     }
 
     /// Finds the line in the user's code that called the library in which `panic` happened.
-    pub(super) fn caller(&self, panic: &NodePanic, output: &[Line], stacks: &Stacks) -> Caller {
+    pub(super) fn find_user_caller(
+        &self,
+        panic: &NodePanic,
+        output: &[Line],
+        stacks: &Stacks,
+    ) -> PanicCallSite {
         let NodePanic { node, location, .. } = panic;
         if !is_in_library(location) {
-            return Caller::default();
+            return PanicCallSite::default();
         }
         let lines = output
             .iter()
@@ -191,10 +210,10 @@ impl NodePanics {
             .find(|(of, at, _)| of == node && at == location)
             .map(|(.., caller)| caller.clone());
         let caller =
-            asked.or_else(|| users_location(&backtrace, stacks.root(node).unwrap_or_default()));
-        let has_backtrace =
-            printed_panic::has_backtrace(&backtrace) || backtrace.contains(panic::BACKTRACE_OF);
-        Caller {
+            asked.or_else(|| user_location(&backtrace, stacks.root(node).unwrap_or_default()));
+        let has_backtrace = printed_panic::has_backtrace(&backtrace)
+            || backtrace.contains(panic::BACKTRACE_HEADING);
+        PanicCallSite {
             lacks_backtrace: caller.is_none() && !has_backtrace,
             location: caller,
         }
@@ -203,7 +222,7 @@ impl NodePanics {
 
 /// The user code that called the library in which a panic happened.
 #[derive(Default)]
-pub(super) struct Caller {
+pub(super) struct PanicCallSite {
     pub(super) location: Option<Location>,
     /// Whether the caller is unknown and the node has printed no backtrace. A backtrace would
     /// reveal the caller.
@@ -212,17 +231,17 @@ pub(super) struct Caller {
 
 fn is_in_library(location: &str) -> bool {
     Location::parse(location)
-        .is_some_and(|it| it.file.ends_with(".rs") && !is_users_file(&it.file, ""))
+        .is_some_and(|it| it.file.ends_with(".rs") && !is_user_file(&it.file, ""))
 }
 
 /// Returns the panics that the peers of `scope` and of its groups have printed.
-fn printed(scope: &Scope) -> Vec<NodePanic> {
+fn printed_panics(scope: &Scope) -> Vec<NodePanic> {
     let all = scope
-        .and_outer()
-        .flat_map(|scope| scope.incidents().printed());
+        .self_and_enclosing()
+        .flat_map(|scope| scope.incidents().printed_crashes());
     all.filter_map(|printed| {
         let (
-            Report {
+            PrintedCrashReport {
                 location, message, ..
             },
             at,

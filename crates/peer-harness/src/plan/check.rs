@@ -5,14 +5,14 @@ use peer_base::util::sort;
 use peer_node::protocol::registry::SourceLocation;
 use peer_runtime::scope::Nodes;
 
-use super::tree::{Branch, Item};
+use super::tree::{GroupPlan, PlanItem};
 use crate::declare::{GROUPS, HOOKS, Hook, Kind, Rank, Requirement, TestStatus};
 
 /// Returns an error message for each mistake in the declarations. `suite` must contain all tests,
 /// without any filter applied.
-pub(crate) fn problems(suite: &Branch) -> Vec<String> {
+pub(crate) fn declaration_errors(suite: &GroupPlan) -> Vec<String> {
     let mut problems = Vec::new();
-    check_places(&mut problems);
+    check_hook_placement(&mut problems);
     check_branch(suite, &[], &[], &mut problems);
     check_networks(suite, &mut problems);
     check_shared(suite, &[], false, &mut problems);
@@ -21,10 +21,10 @@ pub(crate) fn problems(suite: &Branch) -> Vec<String> {
 
 /// Rejects what the process of a `shared` init hook cannot have: a network, and the fixtures of
 /// other processes. `local` lists those fixtures.
-fn check_shared(branch: &Branch, local: &[Kind], has_network: bool, problems: &mut Vec<String>) {
+fn check_shared(branch: &GroupPlan, local: &[Kind], has_network: bool, problems: &mut Vec<String>) {
     let (has_network, own) = (
         has_network || branch.group.network,
-        branch.init.and_then(Hook::provides),
+        branch.init.and_then(Hook::fixture_type),
     );
     let mut inside: Vec<_> = local
         .iter()
@@ -47,7 +47,7 @@ fn check_shared(branch: &Branch, local: &[Kind], has_network: bool, problems: &m
             let required = hook
                 .requires
                 .iter()
-                .filter_map(|required| required.fixture());
+                .filter_map(|required| required.fixture_type());
             problems.extend(
                 required
                     .filter(|kind| local.iter().any(|it| it.id() == kind.id()))
@@ -65,14 +65,14 @@ fn check_shared(branch: &Branch, local: &[Kind], has_network: bool, problems: &m
         inside.extend(own);
     }
     for item in &branch.items {
-        if let Item::Group(inner) = item {
+        if let PlanItem::Group(inner) = item {
             check_shared(inner, &inside, has_network, problems);
         }
     }
 }
 
 /// Rejects tests and hooks that take a `Net` parameter but have no network.
-fn check_networks(branch: &Branch, problems: &mut Vec<String>) {
+fn check_networks(branch: &GroupPlan, problems: &mut Vec<String>) {
     if branch.group.network {
         return;
     }
@@ -100,32 +100,38 @@ fn check_networks(branch: &Branch, problems: &mut Vec<String>) {
     }
     for item in &branch.items {
         match item {
-            Item::Test(test) if test.network => {}
-            Item::Test(test) => problems.extend(missing(
+            PlanItem::Test(test) if test.network => {}
+            PlanItem::Test(test) => problems.extend(missing(
                 test.path(),
                 test.place,
                 test.requires,
                 "its `#[peer_test]`",
             )),
-            Item::Group(inner) => check_networks(inner, problems),
+            PlanItem::Group(inner) => check_networks(inner, problems),
         }
     }
 }
 
 /// Rejects hooks that are outside any group, and duplicate hooks of the same kind in one group or
 /// target.
-fn check_places(problems: &mut Vec<String>) {
+fn check_hook_placement(problems: &mut Vec<String>) {
     let mut hooks: Vec<&Hook> = HOOKS.iter().collect();
     sort::by_key(&mut hooks, |hook| hook.place);
     for (index, hook) in hooks.iter().enumerate() {
-        let (name, place, is_of_suite) = (hook.moment.name(), hook.place, hook.group().is_empty());
+        let (name, place, is_of_suite) = (
+            hook.moment.name(),
+            hook.place,
+            hook.group_module().is_empty(),
+        );
         if !is_of_suite && !GROUPS.iter().any(|group| group.module == hook.module) {
             problems.push(format!(
                 "`#[{name}]` ({place}) is outside of any group: move it directly into a module \
                  with `#[peer_group]`"
             ));
         }
-        let is_same = |other: &&&Hook| other.moment == hook.moment && other.group() == hook.group();
+        let is_same = |other: &&&Hook| {
+            other.moment == hook.moment && other.group_module() == hook.group_module()
+        };
         if let Some(first) = hooks[..index].iter().find(is_same) {
             let owner = if is_of_suite { "target" } else { "group" };
             problems.push(format!(
@@ -139,8 +145,13 @@ fn check_places(problems: &mut Vec<String>) {
 /// Checks the weight and the fixture parameters of a group, recursively. `provided` lists the
 /// fixtures of the enclosing groups. `per_test` lists the fixtures of their `init_per_testcase`
 /// hooks.
-fn check_branch(branch: &Branch, provided: &[Kind], per_test: &[Kind], problems: &mut Vec<String>) {
-    let (group, [init, _]) = (branch.group, branch.group.moments());
+fn check_branch(
+    branch: &GroupPlan,
+    provided: &[Kind],
+    per_test: &[Kind],
+    problems: &mut Vec<String>,
+) {
+    let (group, [init, _]) = (branch.group, branch.group.hook_moments());
     if let (Some(weight), None) = (group.weight, branch.init) {
         let whose = match branch.name() {
             "" => format!("`peer::main!(weight = {weight})`"),
@@ -153,7 +164,11 @@ fn check_branch(branch: &Branch, provided: &[Kind], per_test: &[Kind], problems:
         ));
     }
     check_hook(branch.init, provided, problems);
-    let provided = [provided, branch.init.and_then(Hook::provides).as_slice()].concat();
+    let provided = [
+        provided,
+        branch.init.and_then(Hook::fixture_type).as_slice(),
+    ]
+    .concat();
     check_hook(branch.end, &provided, problems);
     check_hook(
         branch.init_case,
@@ -162,28 +177,28 @@ fn check_branch(branch: &Branch, provided: &[Kind], per_test: &[Kind], problems:
     );
     let per_test = [
         per_test,
-        branch.init_case.and_then(Hook::provides).as_slice(),
+        branch.init_case.and_then(Hook::fixture_type).as_slice(),
     ]
     .concat();
     let all = [&provided[..], &per_test].concat();
     check_hook(branch.end_case, &all, problems);
     for item in &branch.items {
         match item {
-            Item::Test(test) => {
-                check_required(&test.path(), test.place, test.requires, &all, problems)
+            PlanItem::Test(test) => {
+                check_required_fixtures(&test.path(), test.place, test.requires, &all, problems)
             }
-            Item::Group(inner) => check_branch(inner, &provided, &per_test, problems),
+            PlanItem::Group(inner) => check_branch(inner, &provided, &per_test, problems),
         }
     }
 }
 
 fn check_hook(hook: Option<&Hook>, provided: &[Kind], problems: &mut Vec<String>) {
     if let Some(hook) = hook {
-        check_required(&hook.path(), hook.place, hook.requires, provided, problems);
+        check_required_fixtures(&hook.path(), hook.place, hook.requires, provided, problems);
     }
 }
 
-fn check_required(
+fn check_required_fixtures(
     path: &str,
     place: SourceLocation,
     required: &[Requirement],
@@ -195,7 +210,10 @@ fn check_required(
         (Kind::of::<Rank>(), "Rank"),
         (Kind::of::<TestStatus>(), "TestStatus"),
     ];
-    for kind in required.iter().filter_map(|required| required.fixture()) {
+    for kind in required
+        .iter()
+        .filter_map(|required| required.fixture_type())
+    {
         let is_kind = |other: &Kind| other.id() == kind.id();
         if provided.iter().any(is_kind) {
             continue;

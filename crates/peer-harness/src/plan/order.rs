@@ -2,7 +2,7 @@
 
 /// Shuffles the items of the group `name` for one round. The order depends only on `seed`, `name`
 /// and `round`.
-pub(crate) fn shuffled<T>(items: &mut [T], seed: u64, name: &str, round: u32) {
+pub(crate) fn shuffle<T>(items: &mut [T], seed: u64, name: &str, round: u32) {
     let mut state = fnv1a(seed, name, round);
     // A Fisher-Yates shuffle. It is implemented here because a dependency could change its
     // algorithm, which would change the order for a given seed.
@@ -42,7 +42,7 @@ mod tests {
     #[test]
     fn a_seed_repeats_its_order_in_every_release() {
         let mut items = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9];
-        shuffled(&mut items, 1, "quick", 1);
+        shuffle(&mut items, 1, "quick", 1);
         assert_eq!(items, [5, 4, 1, 7, 6, 3, 0, 9, 2, 8]);
     }
 }

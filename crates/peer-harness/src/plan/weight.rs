@@ -3,13 +3,13 @@
 
 use peer_runtime::resources::slots;
 
-use super::tree::{Branch, Item};
+use super::tree::{GroupPlan, PlanItem};
 use crate::declare::Test;
 
 /// How many slots a test occupies.
-pub(crate) fn weight(test: &Test) -> u32 {
+pub(crate) fn slots_for_test(test: &Test) -> u32 {
     if test.exclusive {
-        slots::ALONE
+        slots::EXCLUSIVE_WEIGHT
     } else {
         test.weight.unwrap_or(test.nodes).max(1)
     }
@@ -18,18 +18,18 @@ pub(crate) fn weight(test: &Test) -> u32 {
 /// How many slots a group reserves for itself and its contents. `capacity` is the number of slots
 /// of the run. Nested groups run one after the other, so only the largest of their reservations
 /// counts.
-pub(crate) fn reservation(branch: &Branch, runs_ignored: bool, capacity: u32) -> u32 {
+pub(crate) fn slots_for_group(branch: &GroupPlan, runs_ignored: bool, capacity: u32) -> u32 {
     let own = branch.group.weight.unwrap_or(0);
     let capacity = capacity.saturating_sub(own);
     let (mut side_by_side, mut heaviest) = (0u32, 0);
     for item in &branch.items {
         let one = match item {
-            Item::Test(test) if test.ignore.is_some() && !runs_ignored => 0,
-            Item::Test(test) => {
-                side_by_side = side_by_side.saturating_add(weight(test));
-                weight(test)
+            PlanItem::Test(test) if test.ignore.is_some() && !runs_ignored => 0,
+            PlanItem::Test(test) => {
+                side_by_side = side_by_side.saturating_add(slots_for_test(test));
+                slots_for_test(test)
             }
-            Item::Group(inner) => reservation(inner, runs_ignored, capacity),
+            PlanItem::Group(inner) => slots_for_group(inner, runs_ignored, capacity),
         };
         heaviest = heaviest.max(one);
     }

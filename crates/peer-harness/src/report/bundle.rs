@@ -16,31 +16,33 @@ use peer_report::render::result::{Rendered, round, skip_reason};
 use peer_report::report::{Attempt, Report};
 use peer_report::verdict::TestVerdict;
 
-use super::plain;
-use crate::bundle::{self, Bundle, WriteError, cores, github, index, sources};
-use crate::event::{Note, running};
-use crate::outcome::{AttemptOutcome, Finished, Peers, Subject};
+use super::stderr;
+use crate::bundle::{
+    self, Bundle, BundleWriteError, core_files, github_summary, run_index, source_excerpts,
+};
+use crate::event::{RunNote, running};
+use crate::outcome::{AttemptOutcome, FinishedUnit, PeerSnapshots, ReportSubject};
 
 /// The maximum length of a headline in a list of failed tests, in bytes.
-const HEADLINE: usize = 1_500;
+const MAX_HEADLINE_BYTES: usize = 1_500;
 
 /// Writes the bundles of a run.
 #[derive(Default)]
-pub(super) struct Bundles {
+pub(super) struct BundleRecorder {
     /// For each test that is being retried, the bundle pages of its failed attempts.
     retried: HashMap<String, Vec<Option<PathBuf>>>,
 }
 
-impl Bundles {
+impl BundleRecorder {
     /// Writes the bundle of a failed attempt that will be retried.
-    pub(super) fn retried(&mut self, mut finished: Finished) {
+    pub(super) fn record_retried(&mut self, mut finished: FinishedUnit) {
         let pages = self
             .retried
             .entry(finished.report.name.clone())
             .or_default();
-        finished.add_rerun();
+        finished.add_rerun_command();
         finished.report.attempt = pages.len() + 1;
-        plain::problems(&record(&mut finished, true));
+        stderr::print_problems(&write_and_index(&mut finished, true));
         pages.push(
             finished
                 .report
@@ -52,7 +54,7 @@ impl Bundles {
 
     /// Writes the bundle of the last attempt if that failed. Adds the pages of all attempts'
     /// bundles to the report.
-    pub(super) fn record(&mut self, finished: &mut Finished) {
+    pub(super) fn record(&mut self, finished: &mut FinishedUnit) {
         let pages = self
             .retried
             .remove(&finished.report.name)
@@ -63,18 +65,18 @@ impl Bundles {
             .iter_mut()
             .zip(pages)
             .for_each(|(earlier, page)| earlier.bundle.page = page);
-        let problems = record(finished, false);
+        let problems = write_and_index(finished, false);
         if finished.report.verdict.fails() {
             add_comments(&mut finished.report, problems);
         } else {
-            plain::problems(&problems);
+            stderr::print_problems(&problems);
         }
     }
 }
 
 /// Writes the bundle of a failure that is no result, and returns the note about it.
-pub(super) fn aside(mut finished: Finished) -> Note {
-    let written = if bundle::is_wanted() {
+pub(super) fn write_shrinking_failure(mut finished: FinishedUnit) -> RunNote {
+    let written = if bundle::is_enabled() {
         write(&mut finished, false)
     } else {
         Ok(())
@@ -91,34 +93,34 @@ pub(super) fn aside(mut finished: Finished) -> Note {
         .chain(page)
         .map(|text| format!("; {text}"))
         .collect();
-    Note::Progress(format!("the other failure: {headline}{rest}"))
+    RunNote::Progress(format!("the other failure: {headline}{rest}"))
 }
 
 /// Writes a bundle for each attempt that is still running when the process exits. `why` is reported
 /// as the failure.
-pub(super) fn of_exit(why: &str) {
+pub(super) fn write_for_early_exit(why: &str) {
     for running in running::attempts() {
         let scope = &running.scope;
         let mut outcome = AttemptOutcome::new(
             Some(Problem::error(why)),
-            running.since.elapsed(),
-            Peers::of(scope),
+            running.started_at.elapsed(),
+            PeerSnapshots::capture(scope),
         );
         outcome.attempt = Attempt {
             labels: scope.labels(),
-            output: scope.output(scope.outer(), false),
+            output: scope.collect_output(scope.enclosing_scopes(), false),
             directory: scope.directory(),
             ..outcome.attempt
         };
-        outcome.keep_files(scope);
-        outcome.attempt.comments.splice(0..0, scope.comments());
-        let mut finished = Finished::new(
+        outcome.collect_bundle_files(scope);
+        outcome.attempt.comments.splice(0..0, scope.take_comments());
+        let mut finished = FinishedUnit::new(
             &running.name,
-            Subject::Hook,
+            ReportSubject::Hook,
             TestVerdict::Failed,
             vec![outcome],
         );
-        let mut lines = record(&mut finished, false);
+        let mut lines = write_and_index(&mut finished, false);
         let page = finished
             .report
             .attempts
@@ -126,20 +128,20 @@ pub(super) fn of_exit(why: &str) {
             .and_then(|last| last.bundle.page);
         lines
             .extend(page.map(|page| format!("`{}`: its bundle: {}", running.name, page.display())));
-        plain::problems(&lines);
+        stderr::print_problems(&lines);
     }
 }
 
 /// Writes a bundle if the attempt failed, and adds the attempt to the run's index. Returns a
 /// message for each write error.
-fn record(finished: &mut Finished, is_retried: bool) -> Vec<String> {
+fn write_and_index(finished: &mut FinishedUnit, is_retried: bool) -> Vec<String> {
     let report = &finished.report;
     let fails = report.verdict.fails();
     // Libtest and nextest do not tell this crate about ignored tests. For consistency, the index
     // omits ignored tests under every runner.
     let is_ignored =
         report.attempts.is_empty() && report.test().is_some_and(|test| test.is_ignored);
-    if !bundle::is_wanted() || is_ignored || report.test().is_none() && !fails {
+    if !bundle::is_enabled() || is_ignored || report.test().is_none() && !fails {
         return Vec::new();
     }
     let problem = if fails {
@@ -151,7 +153,7 @@ fn record(finished: &mut Finished, is_retried: bool) -> Vec<String> {
     };
     problem
         .into_iter()
-        .chain(list(&Rendered::of(&finished.report)))
+        .chain(add_to_index(&Rendered::of(&finished.report)))
         .collect()
 }
 
@@ -162,9 +164,9 @@ pub(super) fn add_comments(report: &mut Report, comments: impl IntoIterator<Item
 }
 
 /// Writes the bundle of the last attempt, and adds its page to the report.
-pub(super) fn write(finished: &mut Finished, is_retried: bool) -> Result<(), WriteError> {
+pub(super) fn write(finished: &mut FinishedUnit, is_retried: bool) -> Result<(), BundleWriteError> {
     let report = &mut finished.report;
-    let sources = sources::excerpts(&report.locations());
+    let sources = source_excerpts::read_excerpts(&report.locations());
     let Some(Attempt { bundle: facts, .. }) = report.attempts.last_mut() else {
         return Ok(());
     };
@@ -175,18 +177,20 @@ pub(super) fn write(finished: &mut Finished, is_retried: bool) -> Result<(), Wri
                 .map(|command| format!("core file of `{node}`: {command}")),
         );
     }
-    let directory = Bundle::directory(&report.name, is_retried.then_some(report.attempt))?;
+    let directory = Bundle::create_directory(&report.name, is_retried.then_some(report.attempt))?;
     facts.sources = sources;
-    for dump in &finished.contents.dumps {
-        let path = directory.join(&dump.file).display().to_string();
+    for dump in &finished.bundle_contents.dumps {
+        let path = directory.join(&dump.file_name).display().to_string();
         let path = shlex::try_quote(&path).unwrap_or_default();
         facts
             .comments
             .push(format!("load the dump: {} {path}", dump.load_command));
     }
-    let texts = texts(finished, &directory, is_retried);
-    let Finished {
-        report, contents, ..
+    let texts = prepare_texts(finished, &directory, is_retried);
+    let FinishedUnit {
+        report,
+        bundle_contents: contents,
+        ..
     } = finished;
     let page = Bundle {
         texts,
@@ -200,11 +204,11 @@ pub(super) fn write(finished: &mut Finished, is_retried: bool) -> Result<(), Wri
     facts.page = Some(page);
     (1..)
         .zip(&facts.cores)
-        .try_for_each(|(number, core)| cores::copy(core, &directory, number))
+        .try_for_each(|(number, core)| core_files::copy_if_enabled(core, &directory, number))
 }
 
 /// Writes the texts of a finding's bundle again, after its schedule was shrunk.
-pub(super) fn revise(finished: &mut Finished) -> Result<(), WriteError> {
+pub(super) fn rewrite_after_shrinking(finished: &mut FinishedUnit) -> Result<(), BundleWriteError> {
     let Some(Attempt { bundle: facts, .. }) = finished.report.attempts.last_mut() else {
         return Ok(());
     };
@@ -215,22 +219,26 @@ pub(super) fn revise(finished: &mut Finished) -> Result<(), WriteError> {
     facts
         .attachments
         .extend([SHRUNK_FILE, REGRESSION_FILE].map(String::from));
-    let texts = texts(finished, &page.with_file_name(""), false);
+    let texts = prepare_texts(finished, &page.with_file_name(""), false);
     finished
         .report
         .attempts
         .last_mut()
         .into_iter()
         .for_each(|last| last.bundle.page = Some(page.clone()));
-    let written = texts
-        .iter()
-        .try_for_each(|(file, text)| bundle::campaign::replace(&page.with_file_name(file), text));
-    written.map_err(|error| WriteError::Update(page, error))
+    let written = texts.iter().try_for_each(|(file, text)| {
+        bundle::campaign::write_atomically(&page.with_file_name(file), text)
+    });
+    written.map_err(|error| BundleWriteError::Update(page, error))
 }
 
 /// Adds the command that replays a file in `directory` to the report, and returns the texts of the
 /// bundle.
-fn texts(finished: &mut Finished, directory: &Path, is_retried: bool) -> Vec<(String, String)> {
+fn prepare_texts(
+    finished: &mut FinishedUnit,
+    directory: &Path,
+    is_retried: bool,
+) -> Vec<(String, String)> {
     let replay = finished
         .report
         .attempts
@@ -239,7 +247,7 @@ fn texts(finished: &mut Finished, directory: &Path, is_retried: bool) -> Vec<(St
     let rerun = replay
         .as_ref()
         .filter(|it| it.is_rerun)
-        .and_then(|it| finished.rerun_with(Some(&directory.join(it.file))));
+        .and_then(|it| finished.rerun_command(Some(&directory.join(it.file))));
     let report = &mut finished.report;
     if let Some((replay, Attempt { bundle: facts, .. })) = replay.zip(report.attempts.last_mut()) {
         if replay.file == SHRUNK_FILE {
@@ -253,7 +261,7 @@ fn texts(finished: &mut Finished, directory: &Path, is_retried: bool) -> Vec<(St
         }
     }
     let run = Run {
-        executable: bundle::executable(),
+        executable: bundle::executable_name(),
         is_retried,
         nextest_attempt: nextest_attempt().map(|it| it.0),
     };
@@ -262,7 +270,7 @@ fn texts(finished: &mut Finished, directory: &Path, is_retried: bool) -> Vec<(St
 
 /// Adds the result to the run's index and to the GitHub job summary. Returns a message for each
 /// write error.
-pub(super) fn list(result: &Rendered<'_>) -> Vec<String> {
+pub(super) fn add_to_index(result: &Rendered<'_>) -> Vec<String> {
     let (report, mut problems) = (result.report, Vec::new());
     let fails = report.verdict.fails();
     let own = report
@@ -279,8 +287,8 @@ pub(super) fn list(result: &Rendered<'_>) -> Vec<String> {
     } else {
         skip_reason(&report.verdict).unwrap_or_default()
     };
-    let headline = if headline.len() > HEADLINE {
-        format!("{} …", truncate::start(&headline, HEADLINE))
+    let headline = if headline.len() > MAX_HEADLINE_BYTES {
+        format!("{} …", truncate::prefix(&headline, MAX_HEADLINE_BYTES))
     } else {
         headline
     };
@@ -289,7 +297,7 @@ pub(super) fn list(result: &Rendered<'_>) -> Vec<String> {
     } else {
         (None, None)
     };
-    let entry = index::IndexEntry {
+    let entry = run_index::IndexEntry {
         name: &report.name,
         verdict: if is_retry && report.verdict.is_ok() {
             "flaky"
@@ -304,28 +312,32 @@ pub(super) fn list(result: &Rendered<'_>) -> Vec<String> {
         is_retry,
         took: result.last.took,
         headline: &Palette::Plain.sanitize(&headline),
-        fact: &Palette::Plain.sanitize(fact.as_deref().unwrap_or_default()),
-        cause: &Palette::Plain.sanitize(truncate::start(
+        first_fact: &Palette::Plain.sanitize(fact.as_deref().unwrap_or_default()),
+        cause_key: &Palette::Plain.sanitize(truncate::prefix(
             cause.as_deref().unwrap_or_default(),
-            HEADLINE,
+            MAX_HEADLINE_BYTES,
         )),
         page: result.last.bundle.page.as_deref(),
-        campaign: result.last.bundle.campaign.as_deref(),
+        campaign_page: result.last.bundle.campaign.as_deref(),
     };
     // Report a failure to update the index only if the attempt has a bundle, which the index should
     // link to. For an attempt without a bundle, the missing row only makes the totals in the index
     // incomplete.
-    if let (Err(error), Some(_)) = (index::add(&entry), entry.page) {
+    if let (Err(error), Some(_)) = (run_index::append_entry(&entry), entry.page) {
         problems.push(format!("cannot add the result to the run's index: {error}"));
     }
-    problems.extend(github::add(&entry).err().map(|error| error.to_string()));
+    problems.extend(
+        github_summary::append_entry(&entry)
+            .err()
+            .map(|error| error.to_string()),
+    );
     problems
 }
 
 /// If nextest is configured to retry, returns the number of the current attempt and the maximum
 /// number of attempts.
 fn nextest_attempt() -> Option<(usize, usize)> {
-    let number = |name| setting::text(name)?.parse().ok();
+    let number = |name| setting::read_text(name)?.parse().ok();
     number("NEXTEST_ATTEMPT")
         .zip(number("NEXTEST_TOTAL_ATTEMPTS"))
         .filter(|(_, of)| *of > 1)

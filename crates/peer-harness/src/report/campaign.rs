@@ -13,44 +13,51 @@ use peer_report::report::{OF_CAMPAIGN, Report};
 
 #[cfg(feature = "harness")]
 use crate::bundle;
-use crate::event::Note;
-use crate::outcome::Finished;
+use crate::event::RunNote;
+use crate::outcome::FinishedUnit;
 
-/// The least time between two progress lines. A long campaign prints about [`LINES`] of them.
-const INTERVAL: Duration = Duration::from_secs(10);
-const LINES: u32 = 100;
+/// The least time between two progress lines. A long campaign prints about [`PROGRESS_LINES_PER_CAMPAIGN`] of them.
+const MIN_PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+const PROGRESS_LINES_PER_CAMPAIGN: u32 = 100;
 
 #[derive(Default)]
-pub(super) struct Campaigns {
+pub(super) struct CampaignReporter {
     /// By the names of their tests.
-    all: HashMap<String, Shown>,
+    by_test: HashMap<String, TrackedCampaign>,
     is_stopped: bool,
 }
 
 #[derive(Default)]
-struct Shown {
+struct TrackedCampaign {
     /// The latest summary, and when it came.
     last: Campaign,
-    updated: Option<Instant>,
+    updated_at: Option<Instant>,
     /// For each finding, the page of its bundle, and its result until that is printed.
-    findings: Vec<(Option<PathBuf>, Option<Box<Finished>>)>,
+    findings: Vec<(Option<PathBuf>, Option<Box<FinishedUnit>>)>,
     /// The time of the campaign at its last progress line.
-    printed: Duration,
+    last_progress_at: Duration,
     /// The directory of the summary, or why it cannot be written.
     #[cfg(feature = "harness")]
-    directory: Option<Result<PathBuf, bundle::WriteError>>,
+    directory: Option<Result<PathBuf, bundle::BundleWriteError>>,
 }
 
-impl Campaigns {
+impl CampaignReporter {
     /// Adds the page of its test's campaign to a result.
-    pub(super) fn link(&self, report: &mut Report) {
-        if let Some((shown, last)) = self.all.get(&report.name).zip(report.attempts.last_mut()) {
+    pub(super) fn add_campaign_page(&self, report: &mut Report) {
+        if let Some((shown, last)) = self
+            .by_test
+            .get(&report.name)
+            .zip(report.attempts.last_mut())
+        {
             last.bundle.campaign = shown.last.page.clone();
         }
     }
 
-    /// Keeps the result of a finding until [`release`](Self::release). Returns any other result.
-    pub(super) fn hold(&mut self, finished: Box<Finished>) -> Option<Box<Finished>> {
+    /// Keeps the result of a finding until [`release_findings`](Self::release). Returns any other result.
+    pub(super) fn hold_if_finding(
+        &mut self,
+        finished: Box<FinishedUnit>,
+    ) -> Option<Box<FinishedUnit>> {
         if finished.report.rounds != OF_CAMPAIGN {
             return Some(finished);
         }
@@ -59,7 +66,7 @@ impl Campaigns {
             .attempts
             .last()
             .and_then(|last| last.bundle.page.clone());
-        self.all
+        self.by_test
             .entry(finished.report.name.clone())
             .or_default()
             .findings
@@ -68,9 +75,9 @@ impl Campaigns {
     }
 
     /// Returns the results of the findings that are no longer being shrunk.
-    pub(super) fn release(&mut self) -> Vec<Finished> {
+    pub(super) fn release_findings(&mut self) -> Vec<FinishedUnit> {
         let mut results = Vec::new();
-        for Shown { last, findings, .. } in self.all.values_mut() {
+        for TrackedCampaign { last, findings, .. } in self.by_test.values_mut() {
             let is_due = |index: usize| {
                 self.is_stopped || last.findings.get(index).is_some_and(|it| !it.is_shrinking)
             };
@@ -84,7 +91,7 @@ impl Campaigns {
     }
 
     /// Adds the paths of its files to the summary, and writes them. Returns the lines that are due.
-    pub(super) fn update(&mut self, campaign: &mut Campaign) -> Vec<Note> {
+    pub(super) fn update(&mut self, campaign: &mut Campaign) -> Vec<RunNote> {
         if self.is_stopped {
             campaign.state = State::Stopped;
             campaign
@@ -92,26 +99,26 @@ impl Campaigns {
                 .iter_mut()
                 .for_each(|finding| finding.is_shrinking = false);
         }
-        self.all
+        self.by_test
             .entry(campaign.test.clone())
             .or_default()
             .update(campaign)
             .into_iter()
-            .map(Note::Campaign)
+            .map(RunNote::Campaign)
             .collect()
     }
 
     /// Ends the running campaigns as they are, because the process may end before their rounds do.
     /// Returns their last lines, each with the name of its test.
-    pub(super) fn stop(&mut self) -> Vec<(String, Note)> {
+    pub(super) fn stop(&mut self) -> Vec<(String, RunNote)> {
         self.is_stopped = true;
         let running = self
-            .all
+            .by_test
             .values()
             .filter(|shown| shown.last.state == State::Running);
-        let now = |it: &Shown| {
+        let now = |it: &TrackedCampaign| {
             Some(Campaign {
-                took: it.last.took + it.updated?.elapsed(),
+                took: it.last.took + it.updated_at?.elapsed(),
                 ..it.last.clone()
             })
         };
@@ -128,7 +135,7 @@ impl Campaigns {
 }
 
 /// Names the cause of a finding, and its bundle.
-fn described(
+fn describe_finding(
     CampaignFinding {
         headline, bundle, ..
     }: &CampaignFinding,
@@ -140,17 +147,17 @@ fn described(
 
 /// Adds the shrunk schedule to a result and its bundle. Returns the command that reruns it, or else
 /// a problem.
-fn add_shrunk(result: &mut Finished, shrunk: &Shrunk) -> Option<String> {
+fn add_shrunk_schedule(result: &mut FinishedUnit, shrunk: &Shrunk) -> Option<String> {
     result.report.attempts.last_mut()?.add_shrunk(shrunk);
     #[cfg(feature = "harness")]
-    if let Err(problem) = super::bundle::revise(result) {
+    if let Err(problem) = super::bundle::rewrite_after_shrinking(result) {
         return Some(problem.to_string());
     }
     result.report.attempts.last()?.bundle.rerun_note.as_ref()?;
     Some(format!("rerun: {}", result.report.rerun.as_ref()?))
 }
 
-impl Shown {
+impl TrackedCampaign {
     fn update(&mut self, campaign: &mut Campaign) -> Vec<String> {
         let mut lines = self.update_findings(&mut campaign.findings);
         let page = self
@@ -160,22 +167,28 @@ impl Shown {
         match campaign.state {
             _ if self.last.state != State::Running => {}
             State::Running
-                if campaign.took < self.printed + INTERVAL.max(campaign.limit / LINES) => {}
+                if campaign.took
+                    < self.last_progress_at
+                        + MIN_PROGRESS_INTERVAL
+                            .max(campaign.limit / PROGRESS_LINES_PER_CAMPAIGN) => {}
             State::Running => {
-                self.printed = campaign.took;
+                self.last_progress_at = campaign.took;
                 lines.push(campaign.line());
             }
             state => {
                 lines.push(campaign.line() + &page);
                 lines.extend((campaign.faults > 0).then(|| campaign.coverage()));
                 let findings = campaign.findings.iter().filter(|_| state == State::Stopped);
-                lines.extend(
-                    findings
-                        .map(|it| format!("the finding of round {}: {}", it.round, described(it))),
-                );
+                lines.extend(findings.map(|it| {
+                    format!(
+                        "the finding of round {}: {}",
+                        it.round,
+                        describe_finding(it)
+                    )
+                }));
             }
         }
-        (self.last, self.updated) = (campaign.clone(), Some(Instant::now()));
+        (self.last, self.updated_at) = (campaign.clone(), Some(Instant::now()));
         lines
     }
 
@@ -190,7 +203,7 @@ impl Shown {
             if before.is_none() {
                 lines.push(format!(
                     "round {round} of the campaign has a new finding: {}",
-                    described(finding)
+                    describe_finding(finding)
                 ));
             }
             if let Some(before) = before.filter(|before| !before.is_shrinking) {
@@ -204,7 +217,7 @@ impl Shown {
                 lines.extend(
                     result
                         .as_mut()
-                        .and_then(|result| add_shrunk(result, shrunk)),
+                        .and_then(|result| add_shrunk_schedule(result, shrunk)),
                 );
             }
         }
@@ -214,16 +227,15 @@ impl Shown {
     /// Returns where the summary is, or why it could not be written.
     #[cfg(feature = "harness")]
     fn write(&mut self, campaign: &mut Campaign) -> Option<String> {
-        if !bundle::is_wanted() {
+        if !bundle::is_enabled() {
             return None;
         }
         let written = match self
             .directory
-            .get_or_insert_with(|| bundle::campaign::directory(&campaign.test))
+            .get_or_insert_with(|| bundle::campaign::create_directory(&campaign.test))
         {
-            Ok(directory) => {
-                bundle::campaign::write(campaign, directory).map_err(|error| error.to_string())
-            }
+            Ok(directory) => bundle::campaign::write_summary(campaign, directory)
+                .map_err(|error| error.to_string()),
             Err(error) => Err(error.to_string()),
         };
         campaign.page = written.clone().ok();

@@ -1,7 +1,7 @@
 //! The reports of one test under stock libtest and nextest.
 //!
-//! `stock.rs` creates a [`Libtest`] on the test's thread, because libtest captures the output of
-//! that thread. It passes every event of the run to the `Libtest` on the same thread. After the
+//! `stock.rs` creates a [`LibtestReporter`] on the test's thread, because libtest captures the output of
+//! that thread. It passes every event of the run to the `LibtestReporter` on the same thread. After the
 //! last event, `RunFinished`, everything has been printed. If the test failed, `stock.rs` then
 //! panics, so that libtest records the failure.
 
@@ -10,17 +10,17 @@ use std::io::{self, IsTerminal};
 
 use peer_base::text::sanitize;
 use peer_base::util::setting;
-use peer_base::util::timeouts::debugged;
+use peer_base::util::timeouts::debugged_node;
 use peer_report::campaign::State;
 use peer_report::render::palette::Palette;
 use peer_report::render::result::round;
 use peer_report::verdict::ShouldPanic;
 
-use super::campaign::Campaigns;
-use super::{length, plain, uncaptured};
+use super::campaign::CampaignReporter;
+use super::{stderr, uncaptured, verbosity};
 use crate::context::settings;
-use crate::event::Event;
-use crate::outcome::Finished;
+use crate::event::RunEvent;
+use crate::outcome::FinishedUnit;
 use crate::report::notes;
 
 fn has_argument(names: &[&str]) -> bool {
@@ -41,8 +41,8 @@ fn refuses_colors(arguments: &[OsString]) -> bool {
 /// this applies the same conditions as libtest does for its own colors.
 fn palette_of_reports() -> Palette {
     let arguments: Vec<_> = std::env::args_os().skip(1).collect();
-    let is_refused = setting::text("NO_COLOR").is_some() || refuses_colors(&arguments);
-    let has_colors = setting::text("TERM").is_some_and(|terminal| terminal != "dumb");
+    let is_refused = setting::read_text("NO_COLOR").is_some() || refuses_colors(&arguments);
+    let has_colors = setting::read_text("TERM").is_some_and(|terminal| terminal != "dumb");
     Palette::colored_if(
         io::stdout().is_terminal() && io::stderr().is_terminal() && has_colors && !is_refused,
     )
@@ -50,7 +50,7 @@ fn palette_of_reports() -> Palette {
 
 /// Where the reports go.
 #[derive(Default)]
-pub(crate) enum Destination {
+pub(crate) enum ReportDestination {
     /// Into libtest's section about the calling thread's test.
     #[default]
     Captured,
@@ -63,18 +63,18 @@ pub(crate) enum Destination {
 
 /// Prints the events of one test. All printing happens on the calling thread.
 #[derive(Default)]
-pub(crate) struct Libtest {
+pub(crate) struct LibtestReporter {
     under_nextest: bool,
     /// The failure reason to print for nextest, if no panic message already shows it.
     headline: Option<String>,
-    pub(crate) destination: Destination,
-    campaigns: Campaigns,
+    pub(crate) destination: ReportDestination,
+    campaigns: CampaignReporter,
     #[cfg(feature = "harness")]
-    bundles: super::bundle::Bundles,
+    bundles: super::bundle::BundleRecorder,
 }
 
-impl Libtest {
-    pub(crate) fn new(under_nextest: bool, destination: Destination) -> Self {
+impl LibtestReporter {
+    pub(crate) fn new(under_nextest: bool, destination: ReportDestination) -> Self {
         Self {
             under_nextest,
             destination,
@@ -85,7 +85,7 @@ impl Libtest {
     /// Whether output is shown live. This follows libtest, which shows output live with
     /// `--nocapture` or `RUST_TEST_NOCAPTURE`.
     pub(crate) fn is_live(&self) -> bool {
-        settings::shows_output_at_once() || has_argument(&["--nocapture", "--no-capture"])
+        settings::is_live_output_requested() || has_argument(&["--nocapture", "--no-capture"])
     }
 
     /// Whether libtest shows the output of tests that pass.
@@ -93,45 +93,47 @@ impl Libtest {
         has_argument(&["--show-output"])
     }
 
-    pub(crate) fn event(&mut self, event: Event) {
+    pub(crate) fn handle_event(&mut self, event: RunEvent) {
         match event {
             // While a node is being debugged, write directly to standard error, because libtest may
             // capture `eprintln!`.
-            Event::Output { label, line, .. }
-                if debugged().is_some() || matches!(self.destination, Destination::Text(_)) =>
+            RunEvent::Output { label, line, .. }
+                if debugged_node().is_some()
+                    || matches!(self.destination, ReportDestination::Text(_)) =>
             {
-                plain::print(&notes::live(label.as_deref(), &line))
+                stderr::print(&notes::render_live_line(label.as_deref(), &line))
             }
-            Event::Output { label, line, .. } => self.print(
+            RunEvent::Output { label, line, .. } => self.print(
                 Palette::colored_if(io::stderr().is_terminal()),
-                &notes::live(label.as_deref(), &line),
+                &notes::render_live_line(label.as_deref(), &line),
             ),
-            Event::OutputDropped { lines } => {
-                plain::print(&format!("[peer] {}", notes::dropped(lines)))
+            RunEvent::OutputDropped { lines } => {
+                stderr::print(&format!("[peer] {}", notes::describe_dropped_lines(lines)))
             }
-            Event::Noted { name, note } => uncaptured::print_note(&name, &note),
-            Event::UnitWaiting { name, kind, wait } => {
-                plain::print(&format!("[peer] {} {name} {wait}", notes::kind(kind)))
-            }
-            Event::Interrupted => {
-                self.destination = Destination::Uncaptured;
+            RunEvent::Noted { name, note } => uncaptured::print_note(&name, &note),
+            RunEvent::UnitWaiting { name, kind, wait } => stderr::print(&format!(
+                "[peer] {} {name} {wait}",
+                notes::unit_kind_name(kind)
+            )),
+            RunEvent::Interrupted => {
+                self.destination = ReportDestination::Uncaptured;
                 self.campaigns
                     .stop()
                     .iter()
                     .for_each(|(name, note)| uncaptured::print_note(name, note));
                 self.campaigns
-                    .release()
+                    .release_findings()
                     .iter()
-                    .for_each(|finished| self.finished(finished));
+                    .for_each(|finished| self.print_result(finished));
             }
             #[cfg(feature = "harness")]
-            Event::Retried(finished) => self.bundles.retried(*finished),
+            RunEvent::Retried(finished) => self.bundles.record_retried(*finished),
             #[cfg(feature = "harness")]
-            Event::FailedAside(finished) => uncaptured::print_note(
+            RunEvent::FailedWhileShrinking(finished) => uncaptured::print_note(
                 &finished.report.name.clone(),
-                &super::bundle::aside(*finished),
+                &super::bundle::write_shrinking_failure(*finished),
             ),
-            Event::Campaign(mut campaign) => {
+            RunEvent::CampaignUpdated(mut campaign) => {
                 self.campaigns
                     .update(&mut campaign)
                     .iter()
@@ -139,22 +141,22 @@ impl Libtest {
                 // Libtest shows a captured report only at the end, and an interrupt would lose it.
                 if campaign.state != State::Running {
                     self.campaigns
-                        .release()
+                        .release_findings()
                         .iter()
-                        .for_each(|finished| self.finished(finished));
+                        .for_each(|finished| self.print_result(finished));
                 }
             }
-            Event::UnitFinished { mut finished, .. } => {
-                finished.add_rerun();
-                self.campaigns.link(&mut finished.report);
+            RunEvent::UnitFinished { mut finished, .. } => {
+                finished.add_rerun_command();
+                self.campaigns.add_campaign_page(&mut finished.report);
                 #[cfg(feature = "harness")]
                 self.bundles.record(&mut finished);
                 self.campaigns
-                    .hold(finished)
+                    .hold_if_finding(finished)
                     .iter()
-                    .for_each(|finished| self.finished(finished));
+                    .for_each(|finished| self.print_result(finished));
             }
-            Event::RunFinished(_) if self.under_nextest => {
+            RunEvent::RunFinished(_) if self.under_nextest => {
                 // Print the `Error:` line last, because nextest treats everything after it as part
                 // of the failure reason.
                 if let Some(headline) = self.headline.take() {
@@ -165,17 +167,17 @@ impl Libtest {
         }
     }
 
-    fn finished(&mut self, finished: &Finished) {
+    fn print_result(&mut self, finished: &FinishedUnit) {
         let report = &finished.report;
         let fails = report.verdict.fails();
         if let Some(last) = report.attempts.last().filter(|_| !fails) {
             last.output
                 .iter()
                 .filter(|line| !line.is_shown)
-                .map(|line| notes::live(last.labels.of(&line.node), &line.to_string()))
+                .map(|line| notes::render_live_line(last.labels.of(&line.node), &line.to_string()))
                 .for_each(|line| self.print(Palette::Plain, &line));
         }
-        let result = length::for_terminal(report);
+        let result = verbosity::render_for_terminal(report);
         for (at, earlier) in result.earlier.iter().enumerate() {
             self.print(
                 Palette::Plain,
@@ -187,7 +189,7 @@ impl Libtest {
                 ),
             );
         }
-        uncaptured::announce(&result);
+        uncaptured::print_if_skipped_or_flaky(&result);
         let problem = report
             .decisive()
             .and_then(|attempt| attempt.problem.as_ref());
@@ -211,14 +213,14 @@ impl Libtest {
                 .map(|page| format!("its bundle: {}", page.display()));
             return page.for_each(|page| self.print(Palette::Plain, &page));
         }
-        let palette = if matches!(self.destination, Destination::Captured) {
+        let palette = if matches!(self.destination, ReportDestination::Captured) {
             palette_of_reports()
         } else {
             Palette::Plain
         };
         let cause = Palette::Plain.sanitize(&result.cause_text()).into_owned();
         let separator = if result.last.output.iter().any(|line| line.is_shown) {
-            notes::SEPARATOR
+            notes::REPORT_SEPARATOR
         } else {
             ""
         };
@@ -236,9 +238,13 @@ impl Libtest {
     fn print(&mut self, palette: Palette, text: &str) {
         let text = palette.sanitize(text.trim_end());
         match &mut self.destination {
-            Destination::Captured => eprintln!("{}", sanitize::for_job(&text)),
-            Destination::Uncaptured => plain::print(&text),
-            Destination::Text(all) => all.extend([&sanitize::for_job(&text), "\n"]),
+            ReportDestination::Captured => {
+                eprintln!("{}", sanitize::escape_workflow_commands(&text))
+            }
+            ReportDestination::Uncaptured => stderr::print(&text),
+            ReportDestination::Text(all) => {
+                all.extend([&sanitize::escape_workflow_commands(&text), "\n"])
+            }
         }
     }
 }

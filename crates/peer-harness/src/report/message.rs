@@ -4,23 +4,23 @@ use std::time::Duration;
 
 use peer_report::render::result::Rendered;
 
-use crate::event::{Event, Running};
-use crate::report::notes::Activity;
+use crate::event::{RunEvent, RunningAttempt};
+use crate::report::notes::AttemptActivity;
 
 /// An event of the run, or a message that the reporter thread derived from events.
-pub(super) enum Message<'a> {
+pub(super) enum ReporterMessage<'a> {
     /// An event that is passed to the reporters unchanged.
-    Event(&'a Event),
+    Event(&'a RunEvent),
     /// The result of a test or a hook. `done` tests of the run have a result by now.
     Result {
         result: &'a Rendered<'a>,
         done: usize,
     },
     /// A test or a hook has been running for a long time.
-    Running {
-        running: &'a Running,
+    StillRunning {
+        running: &'a RunningAttempt,
         time: Duration,
-        activity: Activity,
+        activity: AttemptActivity,
     },
     /// A test called `exit`. The text names the test, and says how many tests have no result.
     Exit(&'a str),

@@ -3,29 +3,30 @@
 use peer_report::render::result::blocked;
 
 use crate::declare::Hook;
-use crate::event::{Note, UnitKind};
+use crate::event::{RunNote, UnitKind};
 
 #[cfg(feature = "harness")]
 mod activity;
 
 #[cfg(feature = "harness")]
-pub(crate) use activity::{Activity, NodeActivity};
+pub(crate) use activity::{AttemptActivity, NodeActivity};
 
 /// Sets a report apart from the live output before it.
-pub(super) const SEPARATOR: &str = "\n======== report ========\n";
+pub(super) const REPORT_SEPARATOR: &str = "\n======== report ========\n";
 
 /// Renders a note in one line. It is about the test, hook or group `name`, or about the run if
 /// `name` is empty.
-pub(crate) fn note(name: &str, note: &Note) -> String {
+pub(crate) fn render_note(name: &str, note: &RunNote) -> String {
     let text = match note {
-        Note::DirectoryKept(path) => format!("kept directory: {}", path.display()),
-        Note::Blocked(by) => blocked(by),
-        Note::SignalsNotWatched(error) => {
+        RunNote::DirectoryKept(path) => format!("kept directory: {}", path.display()),
+        RunNote::Blocked(by) => blocked(by),
+        RunNote::SignalsNotWatched(error) => {
             format!("cannot watch signals: {error}; Ctrl-C will kill this run at once")
         }
-        Note::Caveat(text) | Note::Campaign(text) | Note::Progress(text) | Note::Problem(text) => {
-            text.clone()
-        }
+        RunNote::Warning(text)
+        | RunNote::Campaign(text)
+        | RunNote::Progress(text)
+        | RunNote::Problem(text) => text.clone(),
     };
     let text = text.replace('\n', " ");
     if name.is_empty() {
@@ -37,12 +38,12 @@ pub(crate) fn note(name: &str, note: &Note) -> String {
 
 /// Prefixes a line of live output with its node's label. The line keeps the node name, because
 /// concurrent tests use the same labels.
-pub(crate) fn live(label: Option<&str>, line: &str) -> String {
+pub(crate) fn render_live_line(label: Option<&str>, line: &str) -> String {
     label.map_or_else(|| line.to_owned(), |label| format!("{label} {line}"))
 }
 
 /// Says how many lines of output were dropped.
-pub(crate) fn dropped(lines: usize) -> String {
+pub(crate) fn describe_dropped_lines(lines: usize) -> String {
     format!("{lines} lines were dropped here: standard output was read too slowly")
 }
 
@@ -52,7 +53,7 @@ pub(crate) fn error_line(headline: &str) -> String {
 }
 
 /// Names the test or hook that called `exit`, as far as that is known.
-pub(crate) fn caller(running: &[String]) -> String {
+pub(crate) fn describe_exit_caller(running: &[String]) -> String {
     match running {
         [] => "code outside of tests".to_owned(),
         [one] if Hook::find(one).is_some() => format!("hook `{one}`"),
@@ -68,7 +69,7 @@ pub(crate) fn caller(running: &[String]) -> String {
 }
 
 /// `test` or `hook`.
-pub(crate) fn kind(kind: UnitKind) -> &'static str {
+pub(crate) fn unit_kind_name(kind: UnitKind) -> &'static str {
     match kind {
         UnitKind::Test => "test",
         UnitKind::Hook => "hook",

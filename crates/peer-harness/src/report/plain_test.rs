@@ -12,25 +12,25 @@ use peer_report::render::palette::Palette;
 use peer_report::render::result::Rendered;
 use peer_report::report::{Attempt, Report};
 
-use super::libtest::Libtest;
-use super::{length, plain};
+use super::libtest::LibtestReporter;
+use super::{stderr, verbosity};
 use crate::context::runner;
-use crate::outcome::{AttemptOutcome, Finished, Subject};
+use crate::outcome::{AttemptOutcome, FinishedUnit, ReportSubject};
 use crate::report::notes;
 
 /// The reports of the panics that are being printed, each with its thread.
-static POSTPONED: Mutex<Vec<(ThreadId, String)>> = Mutex::new(Vec::new());
+static POSTPONED_REPORTS: Mutex<Vec<(ThreadId, String)>> = Mutex::new(Vec::new());
 
-pub(crate) struct PlainReport {
+pub(crate) struct PlainTestReport {
     report: Report,
     text: String,
 }
 
-impl PlainReport {
+impl PlainTestReport {
     /// Renders the failure of the test `name`, and writes its bundle.
     pub(crate) fn new(name: &str, mut outcome: AttemptOutcome) -> Self {
         // Only the report of a panic stands next to the output that libtest has captured.
-        if !Libtest::default().is_live()
+        if !LibtestReporter::default().is_live()
             && !matches!(outcome.attempt.problem, Some(Problem::Panicked(_)))
         {
             outcome
@@ -39,22 +39,22 @@ impl PlainReport {
                 .iter_mut()
                 .for_each(|line| line.is_shown = false);
         }
-        let mut finished = Finished::new(
+        let mut finished = FinishedUnit::new(
             name,
-            Subject::PlainTest,
+            ReportSubject::PlainTest,
             outcome.attempt.verdict(),
             vec![outcome],
         );
-        finished.add_rerun();
+        finished.add_rerun_command();
         #[cfg(feature = "harness")]
-        if crate::bundle::is_wanted() {
+        if crate::bundle::is_enabled() {
             let problem = super::bundle::write(&mut finished, false)
                 .err()
                 .map(|error| error.to_string());
             super::bundle::add_comments(&mut finished.report, problem);
         }
         let mut report = finished.report;
-        let result = length::for_terminal(&report);
+        let result = verbosity::render_for_terminal(&report);
         let text = result.cause_text() + &result.details.text(Palette::Plain);
         // The report may be kept until the process exits. To save memory, keep only the data that
         // its headline needs.
@@ -80,10 +80,10 @@ impl PlainReport {
     }
 
     /// The report below a line that sets it apart from the output before it.
-    pub(crate) fn set_apart(&self) -> String {
-        sanitize::for_job(&sanitize::text(&format!(
+    pub(crate) fn text_with_separator(&self) -> String {
+        sanitize::escape_workflow_commands(&sanitize::text(&format!(
             "{}{}",
-            notes::SEPARATOR,
+            notes::REPORT_SEPARATOR,
             self.text.trim_end()
         )))
         .into_owned()
@@ -91,9 +91,9 @@ impl PlainReport {
 
     /// Has the report printed after the panic of the calling thread.
     pub(crate) fn postpone(&self) {
-        POSTPONED
+        POSTPONED_REPORTS
             .lock()
-            .push((thread::current().id(), self.set_apart()));
+            .push((thread::current().id(), self.text_with_separator()));
     }
 
     pub(crate) fn has_bundle(&self) -> bool {
@@ -104,7 +104,7 @@ impl PlainReport {
     }
 
     /// Adds the lines of `output` that came after the failure to the bundle.
-    pub(crate) fn save_teardown(&self, output: &[Line]) {
+    pub(crate) fn save_teardown_output(&self, output: &[Line]) {
         let Some(Attempt {
             bundle,
             took,
@@ -118,7 +118,7 @@ impl PlainReport {
             .iter()
             .filter(|line| line.at > *took && line.kind == LineKind::Output);
         let text: String = later
-            .map(|line| notes::live(labels.of(&line.node), &format!("{line}\n")))
+            .map(|line| notes::render_live_line(labels.of(&line.node), &format!("{line}\n")))
             .collect();
         if let Some(file) = bundle
             .page
@@ -127,7 +127,7 @@ impl PlainReport {
             .map(|page| page.with_file_name("teardown.txt"))
             && let Err(error) = std::fs::write(&file, &*sanitize::text(&text))
         {
-            plain::problems(&[format!("cannot write {}: {error}", file.display())]);
+            stderr::print_problems(&[format!("cannot write {}: {error}", file.display())]);
         }
     }
 
@@ -135,9 +135,9 @@ impl PlainReport {
     /// output.
     pub(crate) fn print(&self) {
         if runner::is_nextest() {
-            return plain::print(&self.set_apart());
+            return stderr::print(&self.text_with_separator());
         }
-        plain::print(&format!(
+        stderr::print(&format!(
             "\n---- {} ----\n{}",
             self.report.name,
             self.text.trim_end()
@@ -149,11 +149,11 @@ impl PlainReport {
     pub(crate) fn confirm(&self) {
         let result = Rendered::of(&self.report);
         #[cfg(feature = "harness")]
-        if crate::bundle::is_wanted() {
-            plain::problems(&super::bundle::list(&result));
+        if crate::bundle::is_enabled() {
+            stderr::print_problems(&super::bundle::add_to_index(&result));
         }
         if let Some(reason) = result.reason_for_nextest().filter(|_| runner::is_nextest()) {
-            plain::print(&notes::error_line(&reason));
+            stderr::print(&notes::error_line(&reason));
         }
     }
 
@@ -171,7 +171,7 @@ impl PlainReport {
 /// Prints the report of the calling thread's panic.
 pub(crate) fn print_postponed() {
     let own = Vec::from_iter(
-        POSTPONED
+        POSTPONED_REPORTS
             .lock()
             .extract_if(.., |(id, _)| *id == thread::current().id()),
     );
@@ -180,8 +180,8 @@ pub(crate) fn print_postponed() {
 
 /// Prints the reports that are left because a panic hook of the user has called `exit`.
 pub(crate) fn print_all_postponed() {
-    let all = std::mem::take(&mut *POSTPONED.lock());
-    all.iter().for_each(|(_, text)| plain::print(text));
+    let all = std::mem::take(&mut *POSTPONED_REPORTS.lock());
+    all.iter().for_each(|(_, text)| stderr::print(text));
 }
 
 /// Prints the lines of peers that were held back from the live output, because their test has
@@ -190,7 +190,7 @@ pub(crate) fn print_muted(output: &[Line]) {
     output
         .iter()
         .filter(|line| !line.is_shown && !line.node.is_empty())
-        .for_each(|line| plain::print(&line.to_string()));
+        .for_each(|line| stderr::print(&line.to_string()));
 }
 
 /// Prints `text` so that libtest captures it. Must be called on a test's thread.
@@ -199,15 +199,18 @@ pub(crate) fn print_muted(output: &[Line]) {
     reason = "libtest captures this macro, but not direct writes to standard error"
 )]
 pub(crate) fn print_captured(text: &str) {
-    eprintln!("{}", sanitize::for_job(&sanitize::text(text)));
+    eprintln!(
+        "{}",
+        sanitize::escape_workflow_commands(&sanitize::text(text))
+    );
 }
 
 /// Saves the output of plain tests beside the bundles of this run, if there may be any. Returns the
 /// file.
 #[cfg(feature = "harness")]
 pub(crate) fn save_output(text: &str) -> Option<PathBuf> {
-    crate::bundle::is_wanted()
-        .then(|| crate::bundle::save("plain-tests.txt", &sanitize::text(text)).ok())?
+    crate::bundle::is_enabled()
+        .then(|| crate::bundle::save_run_file("plain-tests.txt", &sanitize::text(text)).ok())?
 }
 
 #[cfg(not(feature = "harness"))]

@@ -10,55 +10,55 @@ use peer_base::util::timeouts;
 use peer_report::campaign::State;
 use peer_report::render::palette::Palette;
 
-use crate::event::{Event, Running};
+use crate::event::{RunEvent, RunningAttempt};
 
 /// The minimum interval between two redraws of the progress line.
-const REDRAW: Duration = Duration::from_millis(100);
+const REDRAW_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Default)]
-pub(super) struct Progress {
+pub(super) struct RunProgress {
     pub(super) tests: usize,
     pub(super) done: usize,
     failed: usize,
     entries: Vec<ProgressEntry>,
     /// The test and the progress of each running campaign.
     campaigns: BTreeMap<String, String>,
-    drawn: Option<Instant>,
+    drawn_at: Option<Instant>,
 }
 
 struct ProgressEntry {
-    running: Arc<Running>,
+    running: Arc<RunningAttempt>,
     /// How many times this test or hook has been reported as still running.
-    reported: u32,
+    times_reported: u32,
 }
 
 impl ProgressEntry {
-    fn due(&self) -> Option<Instant> {
+    fn next_report_at(&self) -> Option<Instant> {
         self.running
-            .since
-            .checked_add(timeouts::long(self.reported))
+            .started_at
+            .checked_add(timeouts::next_long_test_notice(self.times_reported))
     }
 }
 
-impl Progress {
+impl RunProgress {
     /// Updates the progress from an event.
-    pub(super) fn event(&mut self, event: &Event) {
+    pub(super) fn handle_event(&mut self, event: &RunEvent) {
         match event {
-            Event::RunStarted { tests, .. } => self.tests = *tests,
-            Event::UnitStarted { running, .. } => {
+            RunEvent::RunStarted { tests, .. } => self.tests = *tests,
+            RunEvent::UnitStarted { running, .. } => {
                 // A retry replaces the entry of the previous attempt.
                 self.remove(&running.name);
                 self.entries.push(ProgressEntry {
                     running: Arc::clone(running),
-                    reported: 0,
+                    times_reported: 0,
                 });
             }
-            Event::UnitFinished { finished, done } => {
+            RunEvent::UnitFinished { finished, done } => {
                 self.remove(&finished.report.name);
                 self.done = *done;
                 self.failed += usize::from(finished.report.verdict.fails());
             }
-            Event::Campaign(campaign) => {
+            RunEvent::CampaignUpdated(campaign) => {
                 // The entry is that of the first round.
                 self.remove(&campaign.test);
                 match campaign.state {
@@ -68,7 +68,7 @@ impl Progress {
                     _ => self.campaigns.remove(&campaign.test),
                 };
             }
-            Event::HookPassed { name } => self.remove(name),
+            RunEvent::HookPassed { name } => self.remove(name),
             _ => {}
         }
     }
@@ -78,34 +78,38 @@ impl Progress {
     }
 
     /// The time until the next "still running" report or the next redraw is due.
-    pub(super) fn wait(&self, bar: &ProgressBar) -> Duration {
-        let due = self.entries.iter().filter_map(ProgressEntry::due).min();
+    pub(super) fn time_until_update(&self, bar: &ProgressBar) -> Duration {
+        let due = self
+            .entries
+            .iter()
+            .filter_map(ProgressEntry::next_report_at)
+            .min();
         let due = due.map_or(Duration::MAX, |at| {
             at.saturating_duration_since(Instant::now())
         });
         if bar.is_hidden() {
             due
         } else {
-            due.min(REDRAW)
+            due.min(REDRAW_INTERVAL)
         }
     }
 
     /// Returns the tests and hooks for which a "still running" report is due, each with its running
     /// time, and marks them as reported.
-    pub(super) fn take_due(&mut self) -> Vec<(Arc<Running>, Duration)> {
+    pub(super) fn take_due(&mut self) -> Vec<(Arc<RunningAttempt>, Duration)> {
         let now = Instant::now();
         let mut due = Vec::new();
         for entry in &mut self.entries {
-            let before = entry.reported;
+            let before = entry.times_reported;
             // Several reports may be overdue if this process was paused. Send only the latest of
             // them.
-            while entry.due().is_some_and(|at| at <= now) {
-                entry.reported += 1;
+            while entry.next_report_at().is_some_and(|at| at <= now) {
+                entry.times_reported += 1;
             }
-            if entry.reported > before {
+            if entry.times_reported > before {
                 due.push((
                     Arc::clone(&entry.running),
-                    timeouts::long(entry.reported - 1),
+                    timeouts::next_long_test_notice(entry.times_reported - 1),
                 ));
             }
         }
@@ -114,10 +118,14 @@ impl Progress {
 
     /// Draws the progress line, unless it was drawn a moment ago.
     pub(super) fn draw(&mut self, bar: &ProgressBar) {
-        if bar.is_hidden() || self.drawn.is_some_and(|drawn| drawn.elapsed() < REDRAW) {
+        if bar.is_hidden()
+            || self
+                .drawn_at
+                .is_some_and(|drawn| drawn.elapsed() < REDRAW_INTERVAL)
+        {
             return;
         }
-        self.drawn = Some(Instant::now());
+        self.drawn_at = Some(Instant::now());
         bar.set_message(self.text());
         bar.tick();
     }
@@ -131,7 +139,7 @@ impl Progress {
             text.push_str(&format!(
                 "  {} ({}s)",
                 running.name,
-                running.since.elapsed().as_secs()
+                running.started_at.elapsed().as_secs()
             ));
             text.extend(
                 running

@@ -6,31 +6,31 @@ use std::thread::{self, JoinHandle};
 use peer_report::campaign::State;
 use peer_report::render::result::Rendered;
 
-use super::bundle::{self, Bundles};
-use super::campaign::Campaigns;
-use super::formats::human::Human;
+use super::bundle::{self, BundleRecorder};
+use super::campaign::CampaignReporter;
+use super::formats::human::HumanReporter;
 use super::formats::json;
-use super::formats::libtest_json::LibtestJson;
-use super::formats::nextest::Nextest;
-use super::message::Message;
-use super::plain;
-use super::progress::Progress;
-use super::settings::{Format, ReportSettings};
-use super::terminal::{OpenError, Terminal};
+use super::formats::libtest_json::LibtestJsonReporter;
+use super::formats::nextest::NextestReporter;
+use super::message::ReporterMessage;
+use super::progress::RunProgress;
+use super::settings::{ReportFormat, ReportSettings};
+use super::stderr;
+use super::terminal::{ReporterStartError, Terminal};
 use crate::declare::Test;
-use crate::event::{Event, Events};
-use crate::report::notes::{self, Activity};
+use crate::event::{RunEvent, RunEventReceiver};
+use crate::report::notes::{self, AttemptActivity};
 
 #[cfg(feature = "junit")]
-use super::formats::junit::JUnit;
+use super::formats::junit::JUnitReporter;
 
 /// The reporter thread of a run.
 #[derive(Debug)]
-pub(crate) struct Reporting {
+pub(crate) struct ReporterThread {
     thread: JoinHandle<bool>,
 }
 
-impl Reporting {
+impl ReporterThread {
     /// Waits until all events, including `RunFinished`, have been reported. Returns false if a
     /// report could not be written.
     pub(crate) fn finish(self) -> bool {
@@ -39,90 +39,104 @@ impl Reporting {
 }
 
 /// Opens the outputs, and starts the thread that reports `events`.
-pub(crate) fn start(settings: ReportSettings, events: Events) -> Result<Reporting, OpenError> {
-    let mut reporter = Reporter::open(&settings)?;
+pub(crate) fn start_reporter(
+    settings: ReportSettings,
+    events: RunEventReceiver,
+) -> Result<ReporterThread, ReporterStartError> {
+    let mut reporter = RunReporter::open(&settings)?;
     let thread = thread::Builder::new()
         .name("report".to_owned())
         .spawn(move || {
             reporter.run(&events);
             !reporter.terminal.has_failed()
         });
-    Ok(Reporting {
-        thread: thread.map_err(OpenError::Thread)?,
+    Ok(ReporterThread {
+        thread: thread.map_err(ReporterStartError::Thread)?,
     })
 }
 
 /// Prints the list of tests, without starting a run. Returns false if the list cannot be written.
-pub(crate) fn list(tests: &[&Test], format: Format) -> bool {
-    print(&json::list(tests, format))
+pub(crate) fn print_test_list(tests: &[&Test], format: ReportFormat) -> bool {
+    print_to_stdout(&json::render_test_list(tests, format))
 }
 
 /// Prints `text` on standard output, without starting a run. Returns false if the text cannot be
 /// written.
-pub(crate) fn print(text: &str) -> bool {
+pub(crate) fn print_to_stdout(text: &str) -> bool {
     match Terminal::open(&ReportSettings::default()) {
         Ok(mut terminal) => {
             terminal.print_raw(text);
             !terminal.has_failed()
         }
         Err(error) => {
-            plain::problems(&[error.to_string()]);
+            stderr::print_problems(&[error.to_string()]);
             false
         }
     }
 }
 
-struct Reporter {
+struct RunReporter {
     terminal: Terminal,
-    lines: Lines,
-    nextest: Option<Nextest>,
+    format_reporter: FormatReporter,
+    nextest: Option<NextestReporter>,
     #[cfg(feature = "junit")]
-    junit: Option<JUnit>,
-    progress: Progress,
-    bundles: Bundles,
-    campaigns: Campaigns,
+    junit: Option<JUnitReporter>,
+    progress: RunProgress,
+    bundles: BundleRecorder,
+    campaigns: CampaignReporter,
 }
 
-enum Lines {
-    Human(Human),
+enum FormatReporter {
+    Human(HumanReporter),
     Json,
-    LibtestJson(LibtestJson),
+    LibtestJson(LibtestJsonReporter),
 }
 
-impl Reporter {
-    fn open(settings: &ReportSettings) -> Result<Self, OpenError> {
+impl RunReporter {
+    fn open(settings: &ReportSettings) -> Result<Self, ReporterStartError> {
         Ok(Self {
             terminal: Terminal::open(settings)?,
-            lines: match settings.format {
-                Format::Json => Lines::Json,
-                Format::LibtestJson => Lines::LibtestJson(LibtestJson::default()),
-                format => Lines::Human(Human::new(format == Format::Terse, settings.report_time)),
+            format_reporter: match settings.format {
+                ReportFormat::Json => FormatReporter::Json,
+                ReportFormat::LibtestJson => {
+                    FormatReporter::LibtestJson(LibtestJsonReporter::default())
+                }
+                format => FormatReporter::Human(HumanReporter::new(
+                    format == ReportFormat::Terse,
+                    settings.report_time,
+                )),
             },
-            nextest: settings.under_nextest.then(Nextest::default),
+            nextest: settings.under_nextest.then(NextestReporter::default),
             #[cfg(feature = "junit")]
-            junit: settings.junit.as_deref().map(JUnit::create).transpose()?,
-            progress: Progress::default(),
-            bundles: Bundles::default(),
-            campaigns: Campaigns::default(),
+            junit: settings
+                .junit
+                .as_deref()
+                .map(JUnitReporter::create)
+                .transpose()?,
+            progress: RunProgress::default(),
+            bundles: BundleRecorder::default(),
+            campaigns: CampaignReporter::default(),
         })
     }
 
     /// Reports until the run has finished, or its process exits.
-    fn run(&mut self, events: &Events) {
-        while let Ok(event) = events.next(self.progress.wait(&self.terminal.bar)) {
+    fn run(&mut self, events: &RunEventReceiver) {
+        while let Ok(event) =
+            events.recv_timeout(self.progress.time_until_update(&self.terminal.bar))
+        {
             let is_last = matches!(
                 event,
-                Some(Event::RunFinished(_) | Event::ProcessExits { .. })
+                Some(RunEvent::RunFinished(_) | RunEvent::ProcessExits { .. })
             );
             let idle = event.is_none();
-            if is_last || matches!(event, Some(Event::Interrupted)) {
+            if is_last || matches!(event, Some(RunEvent::Interrupted)) {
                 // Hide the progress line, because after an interrupt the shell may take the
                 // terminal back at any time.
                 self.terminal.hide_bar();
             }
             if let Some(event) = event {
-                self.progress.event(&event);
-                self.event(event);
+                self.progress.handle_event(&event);
+                self.handle_event(event);
             }
             if is_last {
                 return;
@@ -135,8 +149,8 @@ impl Reporter {
                 Vec::new()
             };
             for (running, time) in due {
-                let activity = Activity::of(&running);
-                self.send(&Message::Running {
+                let activity = AttemptActivity::capture(&running);
+                self.dispatch(&ReporterMessage::StillRunning {
                     running: &running,
                     time,
                     activity,
@@ -146,69 +160,73 @@ impl Reporter {
         }
     }
 
-    fn event(&mut self, event: Event) {
+    fn handle_event(&mut self, event: RunEvent) {
         match event {
-            Event::Output {
+            RunEvent::Output {
                 ref label,
                 ref line,
                 ..
-            } => match self.lines {
-                Lines::Human(_) | Lines::LibtestJson(_) => self
+            } => match self.format_reporter {
+                FormatReporter::Human(_) | FormatReporter::LibtestJson(_) => self
                     .terminal
-                    .print_error(&notes::live(label.as_deref(), line)),
-                Lines::Json => self.send(&Message::Event(&event)),
+                    .print_error(&notes::render_live_line(label.as_deref(), line)),
+                FormatReporter::Json => self.dispatch(&ReporterMessage::Event(&event)),
             },
-            Event::OutputDropped { lines } => self.terminal.note(&notes::dropped(lines)),
-            Event::Noted { name, note } => {
-                self.terminal.note(&notes::note(&name, &note));
-                super::uncaptured::repeat_caveat(&name, &note);
+            RunEvent::OutputDropped { lines } => self
+                .terminal
+                .print_note(&notes::describe_dropped_lines(lines)),
+            RunEvent::Noted { name, note } => {
+                self.terminal.print_note(&notes::render_note(&name, &note));
+                super::uncaptured::repeat_note_in_nextest(&name, &note);
             }
-            Event::Retried(finished) => self.bundles.retried(*finished),
-            Event::FailedAside(finished) => self.event(Event::Noted {
+            RunEvent::Retried(finished) => self.bundles.record_retried(*finished),
+            RunEvent::FailedWhileShrinking(finished) => self.handle_event(RunEvent::Noted {
                 name: finished.report.name.clone(),
-                note: bundle::aside(*finished),
+                note: bundle::write_shrinking_failure(*finished),
             }),
-            Event::Campaign(mut campaign) => {
+            RunEvent::CampaignUpdated(mut campaign) => {
                 let has_ended = campaign.state != State::Running;
                 for note in self.campaigns.update(&mut campaign) {
-                    self.event(Event::Noted {
+                    self.handle_event(RunEvent::Noted {
                         name: campaign.test.clone(),
                         note,
                     });
                 }
                 self.send_findings();
                 if has_ended {
-                    self.send(&Message::Event(&Event::Campaign(campaign)));
+                    self.dispatch(&ReporterMessage::Event(&RunEvent::CampaignUpdated(
+                        campaign,
+                    )));
                 }
             }
-            Event::Interrupted => {
-                self.send(&Message::Event(&event));
+            RunEvent::Interrupted => {
+                self.dispatch(&ReporterMessage::Event(&event));
                 self.stop_campaigns();
             }
-            Event::UnitFinished { mut finished, done } => {
-                finished.add_rerun();
-                self.campaigns.link(&mut finished.report);
+            RunEvent::UnitFinished { mut finished, done } => {
+                finished.add_rerun_command();
+                self.campaigns.add_campaign_page(&mut finished.report);
                 self.bundles.record(&mut finished);
-                if let Some(finished) = self.campaigns.hold(finished) {
-                    self.send(&Message::Result {
+                if let Some(finished) = self.campaigns.hold_if_finding(finished) {
+                    self.dispatch(&ReporterMessage::Result {
                         result: &Rendered::of(&finished.report),
                         done,
                     });
                 }
             }
-            Event::ProcessExits { running, printed } => {
+            RunEvent::ProcessExits { running, printed } => {
                 self.stop_campaigns();
                 let missing = self.progress.tests.saturating_sub(self.progress.done);
                 let of = self.progress.tests;
-                self.send(&Message::Exit(&format!(
+                self.dispatch(&ReporterMessage::Exit(&format!(
                     "{} called std::process::exit and ended the run without a result for {missing} \
                      of {of} tests",
-                    notes::caller(&running)
+                    notes::describe_exit_caller(&running)
                 )));
                 // Sending fails only if the exiting thread has stopped waiting for the reports.
                 let _ = printed.send(());
             }
-            event => self.send(&Message::Event(&event)),
+            event => self.dispatch(&ReporterMessage::Event(&event)),
         }
     }
 
@@ -216,28 +234,28 @@ impl Reporter {
         self.campaigns
             .stop()
             .into_iter()
-            .for_each(|(name, note)| self.event(Event::Noted { name, note }));
+            .for_each(|(name, note)| self.handle_event(RunEvent::Noted { name, note }));
         self.send_findings();
     }
 
     fn send_findings(&mut self) {
-        for finished in self.campaigns.release() {
-            self.send(&Message::Result {
+        for finished in self.campaigns.release_findings() {
+            self.dispatch(&ReporterMessage::Result {
                 result: &Rendered::of(&finished.report),
                 done: self.progress.done,
             });
         }
     }
 
-    fn send(&mut self, message: &Message<'_>) {
+    fn dispatch(&mut self, message: &ReporterMessage<'_>) {
         let terminal = &mut self.terminal;
-        match &mut self.lines {
-            Lines::Human(human) => human.receive(message, terminal),
-            Lines::Json => json::print(message, terminal),
-            Lines::LibtestJson(json) => json.receive(message, terminal),
+        match &mut self.format_reporter {
+            FormatReporter::Human(human) => human.receive(message, terminal),
+            FormatReporter::Json => json::print(message, terminal),
+            FormatReporter::LibtestJson(json) => json.receive(message, terminal),
         }
-        if let Message::Exit(why) = message {
-            terminal.note(why);
+        if let ReporterMessage::Exit(why) = message {
+            terminal.print_note(why);
         }
         #[cfg(feature = "junit")]
         if let Some(junit) = &mut self.junit {

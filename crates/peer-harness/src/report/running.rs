@@ -1,32 +1,39 @@
 //! Shows what the running tests are doing.
 
-use peer_base::util::timeouts::{Deadline, QUESTIONS};
+use peer_base::util::timeouts::{Deadline, NODE_QUERY_TIMEOUT};
 use peer_report::render::nodes::seconds;
 
-use super::plain;
-use crate::event::{Running, running};
-use crate::outcome::Peers;
-use crate::report::notes::Activity;
+use super::stderr;
+use crate::event::{RunningAttempt, running};
+use crate::outcome::PeerSnapshots;
+use crate::report::notes::AttemptActivity;
 
 /// Prints the activity and the stacks of the nodes of all running tests and hooks.
 pub(crate) fn print_running() {
     let attempts = running::attempts();
     if attempts.is_empty() {
-        plain::print("[peer] no test with nodes is running");
+        stderr::print("[peer] no test with nodes is running");
     }
     for running in &attempts {
-        text(running).lines().for_each(plain::print);
+        render_activity_and_stacks(running)
+            .lines()
+            .for_each(stderr::print);
     }
 }
 
-fn text(running: &Running) -> String {
-    let peers = Peers::looked_at(&running.scope, true, Deadline::after(QUESTIONS));
-    let stacks = peer_report::render::stacks::listing(&peers.stacks.nodes(), &peers.awaits);
-    let since = seconds(running.since.elapsed());
+fn render_activity_and_stacks(running: &RunningAttempt) -> String {
+    let peers = PeerSnapshots::capture_and_inspect(
+        &running.scope,
+        true,
+        Deadline::after(NODE_QUERY_TIMEOUT),
+    );
+    let stacks =
+        peer_report::render::stacks::listing(&peers.stacks.nodes(), &peers.suspended_functions);
+    let since = seconds(running.started_at.elapsed());
     format!(
         "[peer] {} has been running for {since}\n{}{}",
         running.name,
-        Activity::of(running).text(),
+        AttemptActivity::capture(running).text(),
         stacks
     )
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 /// The format of standard output, or of the log file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Format {
+pub(crate) enum ReportFormat {
     #[default]
     Pretty,
     Terse,
@@ -16,7 +16,7 @@ pub(crate) enum Format {
 /// The settings of reports, from the arguments and the environment.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ReportSettings {
-    pub(crate) format: Format,
+    pub(crate) format: ReportFormat,
     /// `Some(true)` for `--color always`, and `Some(false)` for `--color never`. With `None`,
     /// colors are used if the terminal supports them.
     pub(crate) color: Option<bool>,

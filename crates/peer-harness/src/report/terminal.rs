@@ -11,11 +11,11 @@ use peer_base::text::sanitize;
 use peer_base::util::setting;
 use peer_report::render::palette::Palette;
 
-use super::settings::{Format, ReportSettings};
+use super::settings::{ReportFormat, ReportSettings};
 
 /// Why the reports of a run cannot start.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum OpenError {
+pub(crate) enum ReporterStartError {
     #[error("cannot write {flag} {path}: {error}")]
     File {
         flag: &'static str,
@@ -41,7 +41,7 @@ pub(super) struct Terminal {
 }
 
 impl Terminal {
-    pub(super) fn open(settings: &ReportSettings) -> Result<Self, OpenError> {
+    pub(super) fn open(settings: &ReportSettings) -> Result<Self, ReporterStartError> {
         let (out, out_name) = match &settings.logfile {
             Some(path) => {
                 let name = format!("--logfile {}", path.display());
@@ -52,7 +52,7 @@ impl Terminal {
                     .map_or(Ok(()), std::fs::create_dir_all)
                     .and_then(|()| File::create(path));
                 (
-                    file.map_err(|error| OpenError::File {
+                    file.map_err(|error| ReporterStartError::File {
                         flag: "--logfile",
                         path: path.clone(),
                         error,
@@ -60,9 +60,12 @@ impl Terminal {
                     name,
                 )
             }
-            None => (unlocked(io::stdout())?, "standard output".to_owned()),
+            None => (
+                duplicate_stream(io::stdout())?,
+                "standard output".to_owned(),
+            ),
         };
-        let err = unlocked(io::stderr())?;
+        let err = duplicate_stream(io::stderr())?;
         let palette = |file: &File| {
             Palette::colored_if(
                 settings
@@ -71,7 +74,8 @@ impl Terminal {
             )
         };
         let (out_palette, err_palette) = (palette(&out), palette(&err));
-        let draws = settings.format == Format::Pretty && !settings.live && !setting::is_on("CI");
+        let draws =
+            settings.format == ReportFormat::Pretty && !settings.live && !setting::is_on("CI");
         // The spinner hides itself if standard error is not a terminal.
         let bar = if draws {
             ProgressBar::new_spinner()
@@ -111,34 +115,36 @@ impl Terminal {
 
     /// Prints text that is already safe for a terminal.
     pub(super) fn print_raw(&mut self, text: &str) {
-        let (out, text) = (&mut self.out, sanitize::for_job(text));
+        let (out, text) = (&mut self.out, sanitize::escape_workflow_commands(text));
         if let Err(error) = self
             .bar
             .suspend(|| out.write_all(text.as_bytes()).and_then(|()| out.flush()))
         {
             let name = self.out_name.clone();
-            self.write_failed(&name, &error);
+            self.report_write_error(&name, &error);
         }
     }
 
     /// Prints a line on standard error.
     pub(super) fn print_error(&mut self, line: &str) {
-        let line = sanitize::for_job(&self.err_palette.sanitize(line)).into_owned() + "\n";
+        let line = sanitize::escape_workflow_commands(&self.err_palette.sanitize(line))
+            .into_owned()
+            + "\n";
         let err = &mut self.err;
         // Ignore write errors, because there is nowhere else to report them.
         let _ = self.bar.suspend(|| err.write_all(line.as_bytes()));
     }
 
     /// Prints a message from the harness on standard error, with the prefix `[peer]`.
-    pub(super) fn note(&mut self, text: &str) {
+    pub(super) fn print_note(&mut self, text: &str) {
         self.print_error(&format!("[peer] {text}"));
     }
 
     /// Fails the run because `what` cannot be written. Prints only the first such error. A broken
     /// pipe is ignored.
-    pub(super) fn write_failed(&mut self, what: &str, error: &io::Error) {
+    pub(super) fn report_write_error(&mut self, what: &str, error: &io::Error) {
         if error.kind() != ErrorKind::BrokenPipe && !std::mem::replace(&mut self.has_failed, true) {
-            self.note(&format!("cannot write {what}: {error}; the run fails"));
+            self.print_note(&format!("cannot write {what}: {error}; the run fails"));
         }
     }
 
@@ -150,10 +156,10 @@ impl Terminal {
 
 /// Duplicates the stream's descriptor, to bypass the standard library's lock. A test may hold that
 /// lock indefinitely.
-fn unlocked(stream: impl AsFd + IsTerminal) -> Result<File, OpenError> {
+fn duplicate_stream(stream: impl AsFd + IsTerminal) -> Result<File, ReporterStartError> {
     stream
         .as_fd()
         .try_clone_to_owned()
         .map(File::from)
-        .map_err(OpenError::Stream)
+        .map_err(ReporterStartError::Stream)
 }

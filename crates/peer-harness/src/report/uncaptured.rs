@@ -13,18 +13,18 @@ use peer_report::render::palette::Palette;
 use peer_report::render::result::{Rendered, skip_reason};
 use peer_report::verdict::TestVerdict;
 use peer_runtime::os;
-use peer_runtime::process::run;
+use peer_runtime::process::run_identity;
 
-use super::plain;
-use crate::event::{Event, Events, Note};
+use super::stderr;
+use crate::event::{RunEvent, RunEventReceiver, RunNote};
 use crate::report::notes;
 
 /// The height in lines of nextest's progress bar, including its list of running tests. Nextest
 /// erases this many lines when it redraws.
-const PROGRESS_LINES: usize = 10;
+const NEXTEST_PROGRESS_LINES: usize = 10;
 
 /// Prints the reason if the test was skipped, or passed only on a retry.
-pub(super) fn announce(
+pub(super) fn print_if_skipped_or_flaky(
     Rendered {
         report, earlier, ..
     }: &Rendered<'_>,
@@ -50,22 +50,22 @@ pub(super) fn announce(
         _ => return,
     };
     let line = format!("[peer] `{}` {what}", report.name);
-    plain::print(&line);
+    stderr::print(&line);
     show_in_nextest(&line);
 }
 
 /// Prints the results and notes that a shared fixture has produced after the end of its run.
-pub(crate) fn after_run(events: &Events) {
-    while let Ok(Some(event)) = events.next(Duration::ZERO) {
+pub(crate) fn print_events_after_run(events: &RunEventReceiver) {
+    while let Ok(Some(event)) = events.recv_timeout(Duration::ZERO) {
         match event {
-            Event::UnitFinished { finished, .. } if finished.report.verdict.fails() => {
+            RunEvent::UnitFinished { finished, .. } if finished.report.verdict.fails() => {
                 let report = Rendered::of(&finished.report).failure(Palette::Plain);
-                plain::print(&format!(
+                stderr::print(&format!(
                     "[peer] this happened after the run had ended:\n{report}"
                 ));
             }
-            Event::Noted { name, note } => {
-                plain::print(&format!("[peer] {}", notes::note(&name, &note)))
+            RunEvent::Noted { name, note } => {
+                stderr::print(&format!("[peer] {}", notes::render_note(&name, &note)))
             }
             _ => {}
         }
@@ -73,32 +73,35 @@ pub(crate) fn after_run(events: &Events) {
 }
 
 /// Prints a note about the test `name`, or about the run if `name` is empty.
-pub(crate) fn print_note(name: &str, note: &Note) {
-    plain::print(&format!("[peer] {}", notes::note(name, note)));
-    repeat_caveat(name, note);
+pub(crate) fn print_note(name: &str, note: &RunNote) {
+    stderr::print(&format!("[peer] {}", notes::render_note(name, note)));
+    repeat_note_in_nextest(name, note);
 }
 
 /// Says where the directory of the test `name` is kept, or why it could not be removed.
-pub(crate) fn print_cleared(name: &str, cleared: std::io::Result<Option<std::path::PathBuf>>) {
+pub(crate) fn print_cleanup_result(
+    name: &str,
+    cleared: std::io::Result<Option<std::path::PathBuf>>,
+) {
     match cleared {
         Ok(None) => {}
-        Ok(Some(directory)) => print_note(name, &Note::DirectoryKept(directory)),
-        Err(error) => print_note(name, &Note::Problem(error.to_string())),
+        Ok(Some(directory)) => print_note(name, &RunNote::DirectoryKept(directory)),
+        Err(error) => print_note(name, &RunNote::Problem(error.to_string())),
     }
 }
 
 /// If `note` is a caveat or news of a campaign, repeats it on nextest's own standard error, where
 /// the user sees it even if the test passes.
-pub(super) fn repeat_caveat(name: &str, note: &Note) {
-    if matches!(note, Note::Caveat(_) | Note::Campaign(_)) {
-        show_in_nextest(&format!("[peer] {}", notes::note(name, note)));
+pub(super) fn repeat_note_in_nextest(name: &str, note: &RunNote) {
+    if matches!(note, RunNote::Warning(_) | RunNote::Campaign(_)) {
+        show_in_nextest(&format!("[peer] {}", notes::render_note(name, note)));
     }
 }
 
 fn show_in_nextest(line: &str) {
     if let Some(mut stderr) = stderr_of_nextest() {
         let (before, after) = if stderr.is_terminal() {
-            ("\n", PROGRESS_LINES)
+            ("\n", NEXTEST_PROGRESS_LINES)
         } else {
             ("", 1)
         };
@@ -106,7 +109,7 @@ fn show_in_nextest(line: &str) {
         let _ = stderr.write_all(
             format!(
                 "{before}{}{}",
-                sanitize::for_job(&sanitize::text(line)),
+                sanitize::escape_workflow_commands(&sanitize::text(line)),
                 "\n".repeat(after)
             )
             .as_bytes(),
@@ -116,5 +119,5 @@ fn show_in_nextest(line: &str) {
 
 /// The standard error of nextest, if nextest started this process and captures its output.
 fn stderr_of_nextest() -> Option<File> {
-    run::is_nextest(std::os::unix::process::parent_id()).then(os::stderr_of_parent)?
+    run_identity::is_nextest(std::os::unix::process::parent_id()).then(os::open_parent_stderr)?
 }

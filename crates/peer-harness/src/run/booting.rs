@@ -6,22 +6,22 @@ use std::task::{Context, Waker};
 use peer_report::problem::Problem;
 use peer_runtime::control::peer::Peer;
 use peer_runtime::scope::{Nodes, Scope, ct_peer_labelled};
-use peer_runtime::state::handle::{AfterRestart, Handle};
+use peer_runtime::state::handle::{AfterRestart, PeerHandle};
 
-use crate::boots::{self, Boot, FirstError};
-use crate::declare::{BodyError, Each, Member, Test};
-use crate::outcome::{Raised, not_booted, returned};
+use crate::concurrent_boot::{self, BootErrorOrder, BootProgress};
+use crate::declare::{BodyError, EachNodeFn, Member, Test};
+use crate::outcome::{UnresolvedProblem, problem_from_body_error, problem_from_boot_error};
 
 /// The nodes of a test while they boot.
-pub(super) struct Booting {
+pub(super) struct BootingNodes {
     test: &'static Test,
     scope: Scope,
     /// The boots in progress. `None` if some start options are closures. A closure may block or
     /// panic, so the boots then start later, on the test's thread.
-    boots: Option<Result<Vec<Boot>, Problem>>,
+    boots: Option<Result<Vec<BootProgress>, Problem>>,
 }
 
-impl Booting {
+impl BootingNodes {
     /// Starts booting the test's nodes in `scope`. This works before the test has a thread or a
     /// runtime.
     pub(super) fn begin(test: &'static Test, scope: &Scope) -> Self {
@@ -36,48 +36,54 @@ impl Booting {
     }
 
     /// Waits until all nodes have booted, and runs `each` for them.
-    pub(super) async fn nodes(self) -> Result<Nodes, Raised> {
+    pub(super) async fn finish(self) -> Result<Nodes, UnresolvedProblem> {
         let boots = self
             .boots
             .unwrap_or_else(|| start_all(self.test, &self.scope))?;
-        let nodes = boots::finish(boots, FirstError::ByRank)
+        let nodes = concurrent_boot::wait_for_all(boots, BootErrorOrder::ByRank)
             .await
-            .map_err(not_booted)?;
+            .map_err(problem_from_boot_error)?;
         if let Some(each) = self.test.each {
             for (rank, node) in nodes.iter().enumerate() {
-                each(node.clone(), rank).await.map_err(Raised::Error)?;
-                node.handle
-                    .after_restart(again(each, Arc::downgrade(&node.handle), rank));
+                each(node.clone(), rank)
+                    .await
+                    .map_err(UnresolvedProblem::Error)?;
+                node.handle.set_after_restart(restart_callback(
+                    each,
+                    Arc::downgrade(&node.handle),
+                    rank,
+                ));
             }
         }
         Ok(Nodes::new(nodes))
     }
 }
 
-fn start_all(test: &Test, scope: &Scope) -> Result<Vec<Boot>, Problem> {
+fn start_all(test: &Test, scope: &Scope) -> Result<Vec<BootProgress>, Problem> {
     let _entered = scope.enter();
     let common = test
-        .devices()
+        .disk_and_clock_options()
         .connection(test.connection)
         .own_dir(test.own_dirs);
     let common = (test.options)(common);
     let start = |member: &Member| {
-        let mut options = member.complete(common.clone());
+        let mut options = member.add_ports_and_endpoint(common.clone());
         if let Some(configure) = test.member_options {
-            options =
-                configure(options, member).map_err(|failure| returned(BodyError::of(failure)))?;
+            options = configure(options, member)
+                .map_err(|failure| problem_from_body_error(BodyError::from_error(failure)))?;
         }
-        let label = Some(test.label(member.rank()));
+        let label = Some(test.node_label(member.rank()));
         if !test.versions.is_empty() {
             options = options.release(test.versions[member.rank() % test.versions.len()]);
         }
-        let mut boot = Boot::Pending(ct_peer_labelled(&test.whole_path(), options, label));
+        let mut boot =
+            BootProgress::Pending(ct_peer_labelled(&test.qualified_path(), options, label));
         // The first poll starts the boot. The method `nodes` later polls the boot to completion.
         boot.advance(&mut Context::from_waker(Waker::noop()));
         Ok(boot)
     };
-    Member::plan(test.nodes as usize, test.ports, scope)
-        .map_err(not_booted)?
+    Member::reserve_all(test.nodes as usize, test.ports, scope)
+        .map_err(problem_from_boot_error)?
         .iter()
         .map(start)
         .collect()
@@ -85,14 +91,16 @@ fn start_all(test: &Test, scope: &Scope) -> Result<Vec<Boot>, Problem> {
 
 /// Returns the callback that runs `each` after the node restarts. The node owns the callback, so
 /// the callback holds only a weak reference to the node.
-fn again(each: Each, node: Weak<Handle>, rank: usize) -> AfterRestart {
+fn restart_callback(each: EachNodeFn, node: Weak<PeerHandle>, rank: usize) -> AfterRestart {
     Box::new(move || {
         let prepared = node
             .upgrade()
             .map(|node| each(Peer::from_handle(node), rank));
         Box::pin(async move {
             match prepared {
-                Some(prepared) => prepared.await.map_err(|error| returned(error).to_string()),
+                Some(prepared) => prepared
+                    .await
+                    .map_err(|error| problem_from_body_error(error).to_string()),
                 None => Ok(()),
             }
         })

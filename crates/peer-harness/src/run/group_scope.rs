@@ -7,28 +7,31 @@ use std::time::{Duration, Instant};
 use peer_base::util::{io_thread, timeouts};
 use peer_report::problem::Problem;
 use peer_report::report::Blocked;
-use peer_runtime::scope::{Scope, Show};
-use peer_runtime::verdicts::verdict::Context;
+use peer_runtime::scope::{LiveOutputSink, Scope};
+use peer_runtime::verdicts::verdict::VerdictContext;
 use peer_runtime::verdicts::warning::Warning;
 
-use super::cancel::Cancel;
+use super::cancel::CancelToken;
 use super::nemesis;
-use super::shared::uses;
-use super::worker::{Job, OwnNetwork, Purpose, Worker};
+use super::shared::used_fixtures;
+use super::worker::{JobPurpose, OwnNetwork, ScopeWorker, WorkerJob};
 use crate::declare::{
-    Arguments, Encoded, Fixtures, Flavor, Hook, Inputs, Moment, RuntimeSpec, SharedFunction,
+    Encoded, EncodedArguments, Fixtures, Flavor, Hook, Inputs, Moment, RuntimeSpec, SharedFunction,
     synchronous,
 };
-use crate::event::{EventSink, Note};
-use crate::outcome::{AttemptOutcome, Consequences, Ended, Peers, Raised, claim_panic};
+use crate::event::{EventSink, RunNote};
+use crate::outcome::{
+    AttemptOutcome, BodyStatus, IncidentSummary, PeerSnapshots, UnresolvedProblem,
+    move_panic_into_problem,
+};
 
 /// Why the scope of a group ends.
-const FINISHED: &str = "its group has finished";
+const GROUP_FINISHED_REASON: &str = "its group has finished";
 
 /// The scope of a group. It owns the peers that the group's init hook started, and keeps them
 /// running until the group ends.
 pub(crate) struct GroupScope {
-    worker: Worker,
+    worker: ScopeWorker,
     /// Whether the report of a failed hook has already mentioned the group's directory.
     has_reported_directory: bool,
 }
@@ -36,8 +39,8 @@ pub(crate) struct GroupScope {
 impl GroupScope {
     pub(crate) fn new(
         name: &str,
-        show: Option<Show>,
-        cancel: &Cancel,
+        show: Option<LiveOutputSink>,
+        cancel: &CancelToken,
         outer: &[Scope],
         needs_network: bool,
     ) -> Self {
@@ -45,7 +48,7 @@ impl GroupScope {
             flavor: Flavor::MultiThread,
             worker_threads: None,
         };
-        let worker = Worker::new(
+        let worker = ScopeWorker::new(
             name,
             spec,
             show,
@@ -67,8 +70,8 @@ impl GroupScope {
     }
 
     /// Returns a flag that becomes true when a linked peer of the group goes down.
-    pub(super) fn has_crashed(&self) -> Arc<AtomicBool> {
-        self.worker.has_crashed()
+    pub(super) fn crash_flag(&self) -> Arc<AtomicBool> {
+        self.worker.crash_flag()
     }
 
     /// Runs a hook for at most `limit`. On success, returns `fixtures` plus the hook's own fixture.
@@ -86,14 +89,14 @@ impl GroupScope {
         };
         let is_end = matches!(hook.moment, Moment::EndPerSuite | Moment::EndPerGroup);
         let purpose = if is_end {
-            Purpose::Cleanup
+            JobPurpose::Cleanup
         } else {
-            Purpose::Work
+            JobPurpose::Init
         };
         let result = self.worker.run(limit, purpose, hook_job(hook, inputs));
         result
-            .map(|value| fixtures.and(value))
-            .map_err(|problem| self.failed(problem, since.elapsed()))
+            .map(|value| fixtures.extended_with(value))
+            .map_err(|problem| self.failed_outcome(problem, since.elapsed()))
     }
 
     /// Runs a shared function in place of an init hook. Returns its encoded result, or a skip, or
@@ -101,13 +104,13 @@ impl GroupScope {
     pub(crate) fn run_function(
         &mut self,
         function: &'static SharedFunction,
-        arguments: Arguments,
+        arguments: EncodedArguments,
         limit: Duration,
     ) -> Result<Vec<u8>, Problem> {
-        let job: Job = Box::new(|| {
+        let job: WorkerJob = Box::new(|| {
             Box::pin(async { Ok(Some(Arc::new((function.run)(arguments).await) as _)) })
         });
-        let mut problem = match self.worker.run(limit, Purpose::Work, job) {
+        let mut problem = match self.worker.run(limit, JobPurpose::Init, job) {
             Ok(value) => {
                 let result = value.and_then(|it| it.downcast_ref::<Encoded>().cloned());
                 return result
@@ -116,7 +119,7 @@ impl GroupScope {
             }
             Err(problem) => problem,
         };
-        claim_panic(&mut problem, self.scope(), false);
+        move_panic_into_problem(&mut problem, self.scope(), false);
         Err(Problem::error(match (&problem, problem.location()) {
             (Problem::Skipped(_), _) => return Err(problem),
             (Problem::TimedOut(_), _) => {
@@ -138,71 +141,76 @@ impl GroupScope {
         fixtures: Fixtures,
         limit: Duration,
     ) -> Result<(), Box<AttemptOutcome>> {
-        if !self.worker.settle() {
+        if !self.worker.wait_until_idle() {
             std::mem::forget(fixtures);
             return Ok(());
         }
         let since = Instant::now();
-        let result = self.worker.run(limit, Purpose::Cleanup, drop_job(fixtures));
-        result
-            .map(drop)
-            .map_err(|problem| self.failed(Problem::Drop(Box::new(problem)), since.elapsed()))
+        let result = self
+            .worker
+            .run(limit, JobPurpose::Cleanup, drop_fixtures_job(fixtures));
+        result.map(drop).map_err(|problem| {
+            self.failed_outcome(Problem::Drop(Box::new(problem)), since.elapsed())
+        })
     }
 
     /// Returns a failure if a linked peer went down while the group's init hook was not running.
-    pub(super) fn crash(&mut self) -> Option<Box<AttemptOutcome>> {
+    pub(super) fn take_crash(&mut self) -> Option<Box<AttemptOutcome>> {
         let report = self.worker.take_crash()?;
-        Some(self.failed(Problem::Crashed(report), Duration::ZERO))
+        Some(self.failed_outcome(Problem::Crashed(report), Duration::ZERO))
     }
 
     /// Returns a failure for the incidents so far, while the group goes on. Sends the warnings to
     /// `sink`. Each incident is reported once.
-    pub(super) fn incidents(
+    pub(super) fn judge_incidents(
         &mut self,
         (sink, owner): (&EventSink, &str),
     ) -> Option<Box<AttemptOutcome>> {
         let scope = self.scope().clone();
-        io_thread::handle().block_on(scope.finish_crashes());
+        io_thread::handle().block_on(scope.wait_for_pending_crashes());
         // The end hook may still withdraw a warning about a check.
-        let incidents = scope.incidents().settle(Context::Test, |it| {
-            it.kind().is_some_and(Warning::is_about_pass)
+        let incidents = scope.incidents().settle(VerdictContext::Test, |it| {
+            it.warning_kind().is_some_and(Warning::is_about_pass)
         });
-        let Consequences { problem, warnings } = Consequences::of(incidents, Ended::Passed);
+        let IncidentSummary { problem, warnings } =
+            IncidentSummary::from_incidents(incidents, BodyStatus::Passed);
         warnings
             .into_iter()
-            .for_each(|line| sink.note(owner, Note::Caveat(line)));
-        let outcome = || AttemptOutcome::new(None, Duration::ZERO, Peers::of(&scope));
-        self.crash()
-            .or_else(|| Some(self.complete(outcome(), problem?)))
+            .for_each(|line| sink.send_note(owner, RunNote::Warning(line)));
+        let outcome = || AttemptOutcome::new(None, Duration::ZERO, PeerSnapshots::capture(&scope));
+        self.take_crash()
+            .or_else(|| Some(self.collect_evidence(outcome(), problem?)))
     }
 
-    fn failed(&mut self, problem: Problem, took: Duration) -> Box<AttemptOutcome> {
+    fn failed_outcome(&mut self, problem: Problem, took: Duration) -> Box<AttemptOutcome> {
         let peers = self.worker.take_peers();
-        self.complete(AttemptOutcome::new(None, took, peers), problem)
+        self.collect_evidence(AttemptOutcome::new(None, took, peers), problem)
     }
 
-    fn complete(
+    fn collect_evidence(
         &mut self,
         mut outcome: AttemptOutcome,
         mut problem: Problem,
     ) -> Box<AttemptOutcome> {
         let (scope, failed_at) = (self.scope().clone(), problem.at());
-        claim_panic(&mut problem, &scope, true);
+        move_panic_into_problem(&mut problem, &scope, true);
         outcome.attempt.directory = if problem.is_skip() {
             None
         } else {
             scope.directory()
         };
         self.has_reported_directory |= outcome.attempt.directory.is_some();
-        (outcome.attempt.output, outcome.attempt.problem) =
-            (scope.output(scope.outer(), false), Some(problem));
-        outcome.keep_files(&scope);
-        outcome.attempt.comments.splice(0..0, scope.comments());
-        outcome.note_tracing();
+        (outcome.attempt.output, outcome.attempt.problem) = (
+            scope.collect_output(scope.enclosing_scopes(), false),
+            Some(problem),
+        );
+        outcome.collect_bundle_files(&scope);
+        outcome.attempt.comments.splice(0..0, scope.take_comments());
+        outcome.add_tracing_comments();
         outcome.diagnose(&scope, failed_at);
         outcome.add_shared_output(&scope);
-        uses::add_evidence(&scope, &mut outcome.attempt, failed_at);
-        outcome.add_facts(&scope);
+        used_fixtures::add_evidence(&scope, &mut outcome.attempt, failed_at);
+        outcome.add_node_facts(&scope);
         nemesis::add_evidence(&mut outcome, &scope);
         Box::new(outcome)
     }
@@ -211,25 +219,28 @@ impl GroupScope {
     /// failure if an incident fails the group. `ended` says how its init hook has ended.
     pub(super) fn conclude(
         &mut self,
-        ended: Ended,
+        ended: BodyStatus,
         (sink, owner): (&EventSink, &str),
     ) -> Option<Box<AttemptOutcome>> {
         let scope = self.scope().clone();
-        io_thread::handle().block_on(scope.finish_crashes());
+        io_thread::handle().block_on(scope.wait_for_pending_crashes());
         // Keep the evidence of a failure that is known already, before the stop changes it.
-        let early = (ended != Ended::Failed && scope.incidents().has_failure()).then(|| {
-            let mut outcome = AttemptOutcome::new(None, Duration::ZERO, Peers::of(&scope));
-            outcome.keep_files(&scope);
+        let early = (ended != BodyStatus::Failed && scope.incidents().has_failure()).then(|| {
+            let mut outcome =
+                AttemptOutcome::new(None, Duration::ZERO, PeerSnapshots::capture(&scope));
+            outcome.collect_bundle_files(&scope);
             outcome
         });
         // The tests themselves report the loss of the network switch.
-        let Consequences { problem, warnings } =
-            Consequences::of(self.worker.conclude(FINISHED, ended).incidents, ended);
+        let IncidentSummary { problem, warnings } = IncidentSummary::from_incidents(
+            self.worker.conclude(GROUP_FINISHED_REASON, ended).incidents,
+            ended,
+        );
         warnings
             .into_iter()
-            .for_each(|line| sink.note(owner, Note::Caveat(line)));
-        let outcome = || AttemptOutcome::new(None, Duration::ZERO, Peers::of(&scope));
-        problem.map(|problem| self.complete(early.unwrap_or_else(outcome), problem))
+            .for_each(|line| sink.send_note(owner, RunNote::Warning(line)));
+        let outcome = || AttemptOutcome::new(None, Duration::ZERO, PeerSnapshots::capture(&scope));
+        problem.map(|problem| self.collect_evidence(early.unwrap_or_else(outcome), problem))
     }
 
     /// Releases what the group owns, after [`conclude`](Self::conclude). Keeps the group's
@@ -251,36 +262,38 @@ impl GroupScope {
             .map(|after| Blocked { hook: None, after });
         match (failed, blocked) {
             (Some(failed), blocked) => failed.attempt.blocked.extend(blocked),
-            (None, Some(blocked)) => sink.note(owner, Note::Blocked(blocked)),
+            (None, Some(blocked)) => sink.send_note(owner, RunNote::Blocked(blocked)),
             (None, None) => {}
         }
         // If the group did not pass, report the panics in its background tasks here, because no
         // test reports them.
         let panics = scope
-            .output(&[], true)
+            .collect_output(&[], true)
             .into_iter()
             .filter(|line| line.node.is_empty() && !line.is_shown && !passed);
-        panics.for_each(|line| sink.note(owner, Note::Problem(line.text)));
-        match scope.clear(passed) {
+        panics.for_each(|line| sink.send_note(owner, RunNote::Problem(line.text)));
+        match scope.clean_up_unless_needed(passed) {
             Ok(Some(directory)) if !self.has_reported_directory => {
-                sink.note(owner, Note::DirectoryKept(directory))
+                sink.send_note(owner, RunNote::DirectoryKept(directory))
             }
             Ok(_) => {}
-            Err(error) => sink.note(owner, Note::Problem(error.to_string())),
+            Err(error) => sink.send_note(owner, RunNote::Problem(error.to_string())),
         }
         scope.forget_peers();
     }
 }
 
 /// A job that runs a hook.
-pub(super) fn hook_job(hook: &'static Hook, inputs: Inputs) -> Job {
-    Box::new(move || Box::pin(async move { (hook.run)(&inputs).await.map_err(Raised::Error) }))
+pub(super) fn hook_job(hook: &'static Hook, inputs: Inputs) -> WorkerJob {
+    Box::new(move || {
+        Box::pin(async move { (hook.run)(&inputs).await.map_err(UnresolvedProblem::Error) })
+    })
 }
 
 /// Creates a job that drops fixtures. A drop may panic. The job enters the runtime's handle,
 /// because a `Drop` implementation may need the runtime. The job runs outside `block_on`, because a
 /// `Drop` implementation may block on a runtime of its own.
-pub(super) fn drop_job(fixtures: Fixtures) -> Job {
+pub(super) fn drop_fixtures_job(fixtures: Fixtures) -> WorkerJob {
     Box::new(move || {
         let runtime = tokio::runtime::Handle::current();
         Box::pin(synchronous(move || {

@@ -10,60 +10,60 @@ use peer_report::verdict::TestVerdict;
 use peer_runtime::scope::Scope;
 
 use crate::declare::Test;
-use crate::event::{Event, EventSink, Note};
-use crate::outcome::{AttemptOutcome, Finished, Subject};
+use crate::event::{EventSink, RunEvent, RunNote};
+use crate::outcome::{AttemptOutcome, FinishedUnit, ReportSubject};
 
 /// Has one entry if the executable links `peer-faults`.
 #[linkme::distributed_slice]
-pub static PEER_TRIALS: [Trials];
+pub static PEER_TRIALS: [TrialTable];
 
-pub struct Trials {
+pub struct TrialTable {
     /// Adds the histories and the fault schedule of a scope to the outcome of a failed hook or
     /// plain test.
     pub add_evidence: fn(&mut AttemptOutcome, &Scope),
     /// Runs one attempt of a test in the round with this number, and perhaps more to shrink its
     /// schedule.
-    pub attempt: fn(&Attempting<'_>, u32) -> AttemptOutcome,
+    pub attempt: fn(&AttemptContext<'_>, u32) -> AttemptOutcome,
     /// Runs the first attempt of a test, and a campaign if that has a nemesis.
-    pub campaign: fn(&Campaigning<'_>) -> CampaignOutcome,
+    pub campaign: fn(&CampaignContext<'_>) -> CampaignOutcome,
 }
 
 /// An attempt of a test that is about to run.
 #[derive(Clone, Copy)]
-pub struct Attempting<'a> {
+pub struct AttemptContext<'a> {
     pub test: &'static Test,
     pub sink: &'a EventSink,
     /// The time limit of each run.
     pub timetrap: Duration,
     /// Whether further runs of the test would be wasted.
-    pub is_pointless: &'a (dyn Fn() -> bool + Sync),
+    pub should_stop: &'a (dyn Fn() -> bool + Sync),
     /// Announces the attempt with this scope.
     pub announce: &'a (dyn Fn(&Scope) + Sync),
     /// Runs the test once.
-    pub run: &'a (dyn Fn(Run<'_>) -> AttemptOutcome + Sync),
+    pub run: &'a (dyn Fn(TrialParams<'_>) -> AttemptOutcome + Sync),
 }
 
 /// One run of a test.
-pub struct Run<'a> {
+pub struct TrialParams<'a> {
     /// The seed of its network. It overrides `PEER_SEED`.
     pub seed: Option<u64>,
     /// Receives its scope before it begins.
     pub on_start: &'a dyn Fn(&Scope),
     /// Receives its notes, which are not printed yet.
-    pub notes: &'a RefCell<Vec<Note>>,
+    pub notes: &'a RefCell<Vec<RunNote>>,
 }
 
 /// A test that holds the slots for its first round.
-pub struct Campaigning<'a> {
-    pub attempting: Attempting<'a>,
-    pub limit: Duration,
+pub struct CampaignContext<'a> {
+    pub attempt_context: AttemptContext<'a>,
+    pub time_limit: Duration,
     /// How many rounds may run at once.
-    pub parallel: u32,
+    pub max_parallel_rounds: u32,
     /// Gives back the slots of the first round.
-    pub release: &'a (dyn Fn() + Sync),
+    pub release_first_slots: &'a (dyn Fn() + Sync),
     /// Waits for the slots of a round, which last until the result is dropped. Returns `None` after
     /// an interrupt.
-    pub acquire: &'a (dyn Fn() -> Option<Box<dyn Any>> + Sync),
+    pub acquire_slots: &'a (dyn Fn() -> Option<Box<dyn Any>> + Sync),
     /// Reports the result of the round with this number, or else of the whole campaign. Returns its
     /// headline.
     pub report: &'a (dyn Fn(AttemptOutcome, TestVerdict, Option<u32>) -> String + Sync),
@@ -76,29 +76,30 @@ pub enum CampaignOutcome {
     Campaign(TestVerdict),
 }
 
-impl Attempting<'_> {
-    pub fn note(&self, note: Note) {
-        self.sink.note(&self.test.path(), note);
+impl AttemptContext<'_> {
+    pub fn send_note(&self, note: RunNote) {
+        self.sink.send_note(&self.test.path(), note);
     }
 
     /// Writes the bundle of a failed run that is no attempt, and prints its cause.
-    pub fn keep_aside(&self, outcome: AttemptOutcome, verdict: TestVerdict) {
-        let finished = Finished::new(
+    pub fn report_shrinking_failure(&self, outcome: AttemptOutcome, verdict: TestVerdict) {
+        let finished = FinishedUnit::new(
             &self.test.path(),
-            Subject::Test(self.test),
+            ReportSubject::Test(self.test),
             verdict,
             vec![outcome],
         );
-        self.sink.send(Event::FailedAside(Box::new(finished)));
+        self.sink
+            .send(RunEvent::FailedWhileShrinking(Box::new(finished)));
     }
 }
 
-impl Campaigning<'_> {
+impl CampaignContext<'_> {
     /// Replaces the summary of the campaign.
-    pub fn publish(&self, summary: Campaign) {
-        self.attempting
+    pub fn publish_summary(&self, summary: Campaign) {
+        self.attempt_context
             .sink
-            .send(Event::Campaign(Box::new(summary)));
+            .send(RunEvent::CampaignUpdated(Box::new(summary)));
     }
 }
 
@@ -108,12 +109,12 @@ pub(crate) fn add_evidence(outcome: &mut AttemptOutcome, scope: &Scope) {
         .for_each(|trials| (trials.add_evidence)(outcome, scope));
 }
 
-pub(crate) fn attempt(attempting: &Attempting<'_>, round: u32) -> AttemptOutcome {
+pub(crate) fn run_attempt(attempting: &AttemptContext<'_>, round: u32) -> AttemptOutcome {
     if let Some(trials) = PEER_TRIALS.first() {
         return (trials.attempt)(attempting, round);
     }
     let notes = RefCell::default();
-    let outcome = (attempting.run)(Run {
+    let outcome = (attempting.run)(TrialParams {
         seed: None,
         on_start: attempting.announce,
         notes: &notes,
@@ -121,11 +122,11 @@ pub(crate) fn attempt(attempting: &Attempting<'_>, round: u32) -> AttemptOutcome
     notes
         .take()
         .into_iter()
-        .for_each(|note| attempting.note(note));
+        .for_each(|note| attempting.send_note(note));
     outcome
 }
 
 /// Returns `None` if no test of this executable can have a nemesis.
-pub(crate) fn campaign(campaigning: &Campaigning<'_>) -> Option<CampaignOutcome> {
+pub(crate) fn run_campaign(campaigning: &CampaignContext<'_>) -> Option<CampaignOutcome> {
     Some((PEER_TRIALS.first()?.campaign)(campaigning))
 }

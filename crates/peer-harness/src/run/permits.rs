@@ -12,25 +12,25 @@ use std::sync::Arc;
 use peer_base::util::mutex::{Condvar, Mutex};
 use peer_runtime::resources::slots::{self, SlotWait};
 
-use super::cancel::{Cancel, Subscription};
+use super::cancel::{CancelToken, InterruptSubscription};
 
 /// Grants the slots of a run, or of a group's reservation. They are granted in the order of the
 /// requests, which come from the scheduler's thread and from campaigns.
 #[derive(Clone)]
-pub(super) struct Limiter(Arc<LimiterState>);
+pub(super) struct SlotLimiter(Arc<LimiterState>);
 
 struct LimiterState {
     capacity: u32,
-    queue: Mutex<Queue>,
+    queue: Mutex<SlotQueue>,
     changed: Condvar,
-    cancel: Cancel,
+    cancel: CancelToken,
     /// For a group's limiter, the permit for the reserved slots, including the shared slots. `None`
     /// for the limiter of a run.
-    reservation: Option<Permit>,
+    reservation: Option<SlotPermit>,
 }
 
 #[derive(Default)]
-struct Queue {
+struct SlotQueue {
     used: u32,
     /// How many requests were made, and how many of them were granted.
     requested: u64,
@@ -38,16 +38,16 @@ struct Queue {
 }
 
 /// Slots that a test, a hook or a group holds.
-pub(crate) struct Permit {
-    limiter: Limiter,
+pub(crate) struct SlotPermit {
+    limiter: SlotLimiter,
     slots: u32,
-    _user_slots: Option<slots::Taken>,
+    _user_slots: Option<slots::HeldSlots>,
 }
 
-impl Limiter {
+impl SlotLimiter {
     /// Creates the limiter of a run with `capacity` slots. After an interrupt, the limiter grants
     /// no more slots, and the returned subscription wakes all waiting threads.
-    pub(super) fn of_run(capacity: u32, cancel: &Cancel) -> (Self, Subscription) {
+    pub(super) fn for_run(capacity: u32, cancel: &CancelToken) -> (Self, InterruptSubscription) {
         let limiter = Self::new(capacity, cancel, None);
         let shared = Arc::clone(&limiter.0);
         let subscription = cancel.subscribe(move || {
@@ -61,7 +61,7 @@ impl Limiter {
         (limiter, subscription)
     }
 
-    fn new(capacity: u32, cancel: &Cancel, reservation: Option<Permit>) -> Self {
+    fn new(capacity: u32, cancel: &CancelToken, reservation: Option<SlotPermit>) -> Self {
         let (queue, changed, cancel) = (Mutex::default(), Condvar::new(), cancel.clone());
         Self(Arc::new(LimiterState {
             capacity,
@@ -78,7 +78,7 @@ impl Limiter {
         &self,
         weight: u32,
         on_wait: &mut dyn FnMut(&SlotWait),
-    ) -> Option<Permit> {
+    ) -> Option<SlotPermit> {
         let LimiterState {
             capacity,
             queue,
@@ -101,20 +101,20 @@ impl Limiter {
         queue.granted += 1;
         drop(queue);
         changed.notify_all();
-        let mut permit = Permit {
+        let mut permit = SlotPermit {
             limiter: self.clone(),
             slots,
             _user_slots: None,
         };
         if reservation.is_none() {
-            permit._user_slots = Some(slots::take_for(weight, on_wait)?);
+            permit._user_slots = Some(slots::acquire(weight, on_wait)?);
         }
         Some(permit)
     }
 
     /// Returns how many tests of this weight can run at once.
-    pub(super) fn room_for(&self, weight: u32) -> u32 {
-        (self.0.capacity.min(slots::keep_to(None, 1)) / weight.max(1)).max(1)
+    pub(super) fn max_parallel_tests(&self, weight: u32) -> u32 {
+        (self.0.capacity.min(slots::init_budget(None, 1)) / weight.max(1)).max(1)
     }
 
     /// Reserves slots for a group and its contents. `all` is the total number, and the group itself
@@ -134,19 +134,19 @@ impl Limiter {
     }
 }
 
-impl Permit {
+impl SlotPermit {
     /// Whether this permit holds all slots, so that nothing else can run.
-    pub(super) fn is_everything(&self) -> bool {
+    pub(super) fn holds_all_slots(&self) -> bool {
         let LimiterState {
             capacity,
             reservation,
             ..
         } = &*self.limiter.0;
-        self.slots >= *capacity && reservation.as_ref().is_none_or(Self::is_everything)
+        self.slots >= *capacity && reservation.as_ref().is_none_or(Self::holds_all_slots)
     }
 }
 
-impl Drop for Permit {
+impl Drop for SlotPermit {
     fn drop(&mut self) {
         self.limiter.0.queue.lock().used -= self.slots;
         self.limiter.0.changed.notify_all();

@@ -9,21 +9,21 @@ use peer_report::verdict::{SkippedBy, TestVerdict};
 use peer_runtime::scope::Scope;
 
 use crate::declare::Test;
-use crate::event::{Event, EventSink, Summary, UnitKind, running};
-use crate::outcome::{AttemptOutcome, Finished, Peers, Subject};
+use crate::event::{EventSink, RunEvent, RunSummary, UnitKind, running};
+use crate::outcome::{AttemptOutcome, FinishedUnit, PeerSnapshots, ReportSubject};
 
-pub(crate) struct Results<'a> {
+pub(crate) struct ResultRecorder<'a> {
     sink: &'a EventSink,
     keeps_output: bool,
     /// The summary so far, and the tests that have a result.
-    counted: Mutex<(Summary, HashSet<String>)>,
+    counted: Mutex<(RunSummary, HashSet<String>)>,
 }
 
-impl<'a> Results<'a> {
+impl<'a> ResultRecorder<'a> {
     pub(crate) fn new(sink: &'a EventSink, filtered: usize, keeps_output: bool) -> Self {
-        let summary = Summary {
+        let summary = RunSummary {
             filtered,
-            ..Summary::default()
+            ..RunSummary::default()
         };
         Self {
             sink,
@@ -33,7 +33,7 @@ impl<'a> Results<'a> {
     }
 
     /// Whether a test has a result.
-    pub(super) fn has(&self, test: &Test) -> bool {
+    pub(super) fn has_result(&self, test: &Test) -> bool {
         self.counted.lock().1.contains(&test.path())
     }
 
@@ -42,14 +42,19 @@ impl<'a> Results<'a> {
     }
 
     /// Returns the summary of the run. `tests` is the number of tests in the run.
-    pub(super) fn end(self, tests: usize, interrupted: bool, took: Duration) -> Summary {
+    pub(super) fn into_summary(
+        self,
+        tests: usize,
+        interrupted: bool,
+        took: Duration,
+    ) -> RunSummary {
         let (summary, with_result) = self.counted.into_inner();
         let not_started = if interrupted {
             tests.saturating_sub(with_result.len())
         } else {
             0
         };
-        Summary {
+        RunSummary {
             interrupted,
             took,
             not_started,
@@ -57,28 +62,33 @@ impl<'a> Results<'a> {
         }
     }
 
-    pub(super) fn started(&self, name: &str, kind: UnitKind, scope: &Scope, attempt: u32) {
-        self.sink.send(Event::UnitStarted {
+    pub(super) fn report_started(&self, name: &str, kind: UnitKind, scope: &Scope, attempt: u32) {
+        self.sink.send(RunEvent::UnitStarted {
             running: running::set_attempt(name, kind, scope),
             attempt,
         });
     }
 
-    pub(super) fn hook_passed(&self, path: &str) {
-        self.sink.send(Event::HookPassed {
+    pub(super) fn report_hook_passed(&self, path: &str) {
+        self.sink.send(RunEvent::HookPassed {
             name: path.to_owned(),
         });
     }
 
     /// Reports a hook that did not pass. Returns the verdict for the tests that depend on the hook
     /// and therefore cannot run.
-    pub(super) fn hook_failed(&self, path: &str, failed: AttemptOutcome) -> TestVerdict {
+    pub(super) fn report_hook_failed(&self, path: &str, failed: AttemptOutcome) -> TestVerdict {
         let verdict = failed.attempt.verdict();
         let because = match &verdict {
             TestVerdict::Ignored(_) => verdict.clone(),
             _ => TestVerdict::Skipped(SkippedBy::Init(path.to_owned())),
         };
-        self.finished(Finished::new(path, Subject::Hook, verdict, vec![failed]));
+        self.report_finished(FinishedUnit::new(
+            path,
+            ReportSubject::Hook,
+            verdict,
+            vec![failed],
+        ));
         because
     }
 
@@ -87,7 +97,11 @@ impl<'a> Results<'a> {
     ///
     /// `failed` says whether the test failed on an earlier attempt. If so, the earlier failure
     /// determines the verdict, and this attempt counts as skipped.
-    pub(super) fn report_init(&self, mut outcome: AttemptOutcome, failed: bool) -> AttemptOutcome {
+    pub(super) fn split_off_init_failure(
+        &self,
+        mut outcome: AttemptOutcome,
+        failed: bool,
+    ) -> AttemptOutcome {
         let is_of_init =
             |problem: &mut Problem| matches!(problem, Problem::Init { .. }) && !problem.is_skip();
         let Some(Problem::Init { hook, problem }) = outcome.attempt.problem.take_if(is_of_init)
@@ -99,15 +113,15 @@ impl<'a> Results<'a> {
             failed.then(|| Problem::Skipped(format!("`{hook}` failed"))),
         );
         outcome.attempt.problem = Some(*problem);
-        self.hook_failed(&hook, outcome);
-        AttemptOutcome::new(skipped, took, Peers::default())
+        self.report_hook_failed(&hook, outcome);
+        AttemptOutcome::new(skipped, took, PeerSnapshots::default())
     }
 
     /// Reports that a test was skipped.
-    pub(super) fn skip(&self, test: &'static Test, why: &TestVerdict) -> TestVerdict {
-        self.finished(Finished::new(
+    pub(super) fn report_skipped(&self, test: &'static Test, why: &TestVerdict) -> TestVerdict {
+        self.report_finished(FinishedUnit::new(
             &test.path(),
-            Subject::Test(test),
+            ReportSubject::Test(test),
             why.clone(),
             Vec::new(),
         ));
@@ -115,7 +129,7 @@ impl<'a> Results<'a> {
     }
 
     /// Counts and reports a result.
-    pub(super) fn finished(&self, mut finished: Finished) {
+    pub(super) fn report_finished(&self, mut finished: FinishedUnit) {
         let report = &mut finished.report;
         if !report.verdict.fails() && !self.keeps_output {
             // Discard only the last attempt's output. Earlier attempts failed, so they keep theirs.
@@ -126,11 +140,11 @@ impl<'a> Results<'a> {
                 .for_each(|last| last.output.clear());
         }
         let (summary, with_result) = &mut *self.counted.lock();
-        summary.count(UnitKind::of(report), &report.verdict);
+        summary.count(UnitKind::from_report(report), &report.verdict);
         if report.test().is_some() {
             with_result.insert(report.name.clone());
         }
-        self.sink.send(Event::UnitFinished {
+        self.sink.send(RunEvent::UnitFinished {
             finished: Box::new(finished),
             done: with_result.len(),
         });

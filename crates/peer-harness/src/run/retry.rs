@@ -9,13 +9,13 @@ use crate::declare::Test;
 use crate::outcome::AttemptOutcome;
 
 /// How many lines of output are kept from an attempt that is retried.
-const LINES: usize = 100;
+const KEPT_OUTPUT_LINES: usize = 100;
 
 /// The attempts of a test, and the verdict on them.
-pub(super) struct Tried {
+pub(super) struct RetryOutcome {
     pub(super) verdict: TestVerdict,
     /// The attempts before the last one. Each keeps only the last lines of its output.
-    pub(super) attempts: Vec<AttemptOutcome>,
+    pub(super) earlier_attempts: Vec<AttemptOutcome>,
     pub(super) last: AttemptOutcome,
 }
 
@@ -26,7 +26,7 @@ pub(super) fn run(
     is_pointless: impl Fn() -> bool,
     retried: impl Fn(AttemptOutcome),
     mut attempt: impl FnMut(u32) -> AttemptOutcome,
-) -> Tried {
+) -> RetryOutcome {
     let mut attempts: Vec<AttemptOutcome> = Vec::new();
     for number in 1.. {
         let last = attempt(number);
@@ -46,7 +46,7 @@ pub(super) fn run(
                 problem: problem.clone(),
                 evidence: evidence.clone(),
                 labels: last.labels(),
-                output: output[output.len().saturating_sub(LINES)..].to_vec(),
+                output: output[output.len().saturating_sub(KEPT_OUTPUT_LINES)..].to_vec(),
                 directory: directory.clone(),
                 blocked: blocked.clone(),
                 ..Attempt::default()
@@ -65,9 +65,9 @@ pub(super) fn run(
             (verdict, Some(failed)) if verdict.is_skip() => failed,
             (verdict, _) => verdict,
         };
-        return Tried {
+        return RetryOutcome {
             verdict,
-            attempts,
+            earlier_attempts: attempts,
             last,
         };
     }

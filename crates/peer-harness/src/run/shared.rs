@@ -4,7 +4,7 @@
 mod client;
 pub(crate) mod files;
 pub(crate) mod roster;
-pub(crate) mod uses;
+pub(crate) mod used_fixtures;
 pub(crate) mod wire;
 
-pub(crate) use client::Client;
+pub(crate) use client::FixtureClient;

@@ -7,15 +7,15 @@ use crate::declare::Until;
 /// How many of the tests and groups directly inside a group passed and failed in one round. A
 /// nested group counts as a single result.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Tally {
+pub(crate) struct RoundTally {
     pub(super) passed: usize,
     pub(crate) failed: usize,
     /// Whether no further round may run, because the init hook did not pass or one of its linked
     /// peers went down.
-    pub(super) stop: bool,
+    pub(super) stops_rounds: bool,
 }
 
-impl Tally {
+impl RoundTally {
     pub(super) fn count(&mut self, verdict: &TestVerdict) {
         self.passed += usize::from(verdict.is_ok());
         self.failed += usize::from(verdict.fails());

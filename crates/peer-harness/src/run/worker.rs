@@ -11,42 +11,44 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use peer_base::diag::location::Location;
-use peer_base::diag::trace::Trace;
-use peer_base::util::timeouts::{self, BLOCKED_INTERRUPTED, Deadline, PLACE};
+use peer_base::diag::trace::UserTrace;
+use peer_base::util::timeouts::{self, Deadline, MIN_INTERRUPT_GRACE, WAIT_LOCATION_TIMEOUT};
 use peer_base::util::{setting, threads};
 use peer_inspect::OwnThread;
-use peer_node::diag::panic::{self, Skip};
+use peer_node::diag::panic::{self, SkipPayload};
 use peer_report::facts::place::Place;
 use peer_report::problem::{ErrorProblem, PanicProblem, Problem};
-use peer_runtime::scope::{self, Conclusion, Occasion, Scope, Show};
-use peer_runtime::verdicts::observation::Poller;
+use peer_runtime::scope::{self, LiveOutputSink, Scope, ScopeConclusion, ScopeEndReason};
+use peer_runtime::verdicts::observation::PollingCode;
 use tokio::sync::Notify;
 
-use super::cancel::{Cancel, Subscription};
-use crate::awaits;
-use crate::declare::{Flavor, RuntimeSpec, Value, drive};
-use crate::outcome::{Ended, Peers, Raised};
+use super::cancel::{CancelToken, InterruptSubscription};
+use crate::await_point;
+use crate::declare::{FixtureValue, Flavor, RuntimeSpec, block_on_body};
+use crate::outcome::{BodyStatus, PeerSnapshots, UnresolvedProblem};
 
 /// How long to wait for an abandoned test to drop the values that it owns. A test is abandoned if
 /// it exceeds its timetrap, for example. After this time, its end hooks run anyway.
-const STOPPED_TEST: Duration = Duration::from_secs(1);
+const ABANDONED_JOB_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long to wait for a test's thread to exit after its scope has ended. After this time, the
 /// thread is abandoned.
-const BLOCKED_TEST: Duration = Duration::from_secs(10);
-/// Replaces `BLOCKED_TEST` for a thread that did not stop when its test timed out.
-const BLOCKED_TIMED_OUT: Duration = Duration::from_secs(1);
+const THREAD_EXIT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Replaces `THREAD_EXIT_TIMEOUT` for a thread that did not stop when its test timed out.
+const BUSY_THREAD_EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The least time by which a job's limit grows after time that does not count against it.
-const LEAST_EXTENSION: Duration = Duration::from_millis(100);
+const MIN_LIMIT_EXTENSION: Duration = Duration::from_millis(100);
 
 /// The environment variable that turns skips into failures.
 const FAIL_ON_SKIP: &str = "PEER_FAIL_ON_SKIP";
 
 /// The result of a job.
-pub(super) type JobResult = Result<Option<Value>, Problem>;
+pub(super) type JobResult = Result<Option<FixtureValue>, Problem>;
 /// A job for a worker: a closure that is called on the worker's thread to create the future to run.
-pub(super) type Job =
-    Box<dyn FnOnce() -> Pin<Box<dyn Future<Output = Result<Option<Value>, Raised>>>> + Send>;
+pub(super) type WorkerJob = Box<
+    dyn FnOnce() -> Pin<Box<dyn Future<Output = Result<Option<FixtureValue>, UnresolvedProblem>>>>
+        + Send,
+>;
 
 /// Asks for a network that belongs to the worker's scope.
 pub(super) struct OwnNetwork {
@@ -56,81 +58,81 @@ pub(super) struct OwnNetwork {
 
 /// What a job is for.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Purpose {
+pub(super) enum JobPurpose {
     /// A normal job. It is abandoned on an interrupt, or when a linked peer crashes.
-    Work,
-    /// Like [`Work`](Self::Work), but it is the worker's last job.
-    OnlyWork,
+    Init,
+    /// Like [`Init`](Self::Work), but it is the worker's last job.
+    TestBody,
     /// A cleanup job. It keeps running when a peer crashes. After an interrupt, it gets a share of
     /// the grace period.
     Cleanup,
 }
 
-/// The events for the thread that owns the `Worker` and waits for its jobs.
+/// The events for the thread that owns the `ScopeWorker` and waits for its jobs.
 enum WorkerEvent {
     Crashed(String),
     /// The job with this number has failed. The worker thread now inspects the nodes, and then
-    /// sends `Done`.
-    Ending(u64),
+    /// sends `JobDone`.
+    JobFailed(u64),
     /// The job with this number has ended.
-    Done(u64, JobResult, Box<Peers>),
+    JobDone(u64, JobResult, Box<PeerSnapshots>),
     Interrupted,
     /// The worker thread has dropped its runtime and is exiting.
-    Released,
+    ThreadExited,
     /// The source location at which the latest job is waiting.
-    Place(awaits::Suspended),
+    AwaitLocation(await_point::AwaitPoint),
 }
 
-struct Task {
+struct QueuedJob {
     number: u64,
-    job: Job,
+    job: WorkerJob,
     stop: Arc<Notify>,
     /// A notification asks the job to report the source location at which it is waiting.
-    look: Arc<Notify>,
+    location_request: Arc<Notify>,
     is_last: bool,
     /// Whether the job is an init hook, whose peers are used after it has returned.
     is_init: bool,
-    poller: Poller,
+    poller: PollingCode,
     should_panic: bool,
 }
 
-pub(super) struct Worker {
+pub(super) struct ScopeWorker {
     scope: Scope,
-    tasks: Option<mpsc::Sender<Task>>,
+    job_sender: Option<mpsc::Sender<QueuedJob>>,
     inbox: mpsc::Receiver<WorkerEvent>,
     /// A notification stops the latest job.
     stop: Arc<Notify>,
-    look: Arc<Notify>,
+    location_request: Arc<Notify>,
     /// The worker thread. Set once the thread has started.
     thread: Arc<OnceLock<OwnThread>>,
     /// The exit report of a linked peer whose crash did not abandon a job. This happens if the
     /// worker was idle, or was running a job that continues after a crash.
     crash: Option<String>,
     has_crashed: Arc<AtomicBool>,
-    released: bool,
+    has_thread_exited: bool,
     /// Whether the latest job was abandoned and has not ended yet.
     is_busy: bool,
     /// The deadline for [`settle`](Self::settle). It is set by the first call of that method after
     /// a job was abandoned.
-    settle_by: Option<Deadline>,
-    number: u64,
+    idle_deadline: Option<Deadline>,
+    job_number: u64,
     /// Whether the test expects a panic. If so, no stacks are captured after a panic.
     pub(super) should_panic: bool,
-    peers: Peers,
+    peers: PeerSnapshots,
     /// Why the thread could not be started.
-    missing: Option<String>,
-    cancel: Cancel,
-    _subscription: Subscription,
+    spawn_error: Option<String>,
+    cancel: CancelToken,
+    _subscription: InterruptSubscription,
 }
 
-impl Worker {
+impl ScopeWorker {
     /// Creates a worker with a new scope that is nested in the `outer` scopes of its groups. `show`
     /// receives the output live. Without `show`, the scope stores the output.
     pub(super) fn new(
         name: &str,
         spec: RuntimeSpec,
-        show: Option<Show>,
-        cancel: &Cancel,
+        show: Option<LiveOutputSink>,
+        cancel: &CancelToken,
         outer: &[Scope],
         network: Option<OwnNetwork>,
     ) -> Self {
@@ -143,24 +145,28 @@ impl Worker {
                 let _ = events.send(WorkerEvent::Crashed(report)); // The worker may have ended.
             }
         };
-        let scope = Scope::of_test(name.to_owned(), show, Arc::new(listener), outer.to_vec());
+        let scope = Scope::for_test(name.to_owned(), show, Arc::new(listener), outer.to_vec());
         if let Some(OwnNetwork { seed }) = network {
-            threads::block_on(scope.network().require(scope.on_network_lost(), seed));
+            threads::block_on(
+                scope
+                    .network()
+                    .start_required(scope.network_loss_callback(), seed),
+            );
         }
         Self {
             has_crashed,
-            ..Self::within(name, spec, scope, (events, inbox), cancel)
+            ..Self::spawn_in_scope(name, spec, scope, (events, inbox), cancel)
         }
     }
 
     /// Creates another worker in the same scope. Only the original worker is notified of crashes in
     /// that scope.
-    pub(super) fn beside(&self, name: &str) -> Self {
+    pub(super) fn new_sibling(&self, name: &str) -> Self {
         let spec = RuntimeSpec {
             flavor: Flavor::CurrentThread,
             worker_threads: None,
         };
-        Self::within(
+        Self::spawn_in_scope(
             name,
             spec,
             self.scope.clone(),
@@ -169,12 +175,12 @@ impl Worker {
         )
     }
 
-    fn within(
+    fn spawn_in_scope(
         name: &str,
         spec: RuntimeSpec,
         scope: Scope,
         (events, inbox): (mpsc::Sender<WorkerEvent>, mpsc::Receiver<WorkerEvent>),
-        cancel: &Cancel,
+        cancel: &CancelToken,
     ) -> Self {
         let (tasks, queue) = mpsc::channel();
         let subscription = {
@@ -187,7 +193,7 @@ impl Worker {
             let (scope, thread) = (scope.clone(), Arc::clone(&thread));
             move || {
                 thread.get_or_init(OwnThread::current);
-                run_tasks(spec, &scope, queue, &events);
+                run_jobs(spec, &scope, queue, &events);
             }
         };
         let missing = threads::spawn(name, body)
@@ -195,20 +201,20 @@ impl Worker {
             .map(|error| error.to_string());
         Self {
             scope,
-            tasks: Some(tasks),
+            job_sender: Some(tasks),
             inbox,
             stop: Arc::new(Notify::new()),
-            look: Arc::default(),
+            location_request: Arc::default(),
             thread,
             crash: None,
             has_crashed: Arc::default(),
-            released: missing.is_some(),
+            has_thread_exited: missing.is_some(),
             is_busy: false,
-            settle_by: None,
-            number: 0,
+            idle_deadline: None,
+            job_number: 0,
             should_panic: false,
-            peers: Peers::default(),
-            missing,
+            peers: PeerSnapshots::default(),
+            spawn_error: missing,
             cancel: cancel.clone(),
             _subscription: subscription,
         }
@@ -219,12 +225,17 @@ impl Worker {
     }
 
     /// Returns a flag that becomes true when a linked peer of the scope goes down.
-    pub(super) fn has_crashed(&self) -> Arc<AtomicBool> {
+    pub(super) fn crash_flag(&self) -> Arc<AtomicBool> {
         Arc::clone(&self.has_crashed)
     }
 
     /// Runs a job for at most `limit`.
-    pub(super) fn run(&mut self, limit: Duration, purpose: Purpose, job: Job) -> JobResult {
+    pub(super) fn run(
+        &mut self,
+        limit: Duration,
+        purpose: JobPurpose,
+        job: WorkerJob,
+    ) -> JobResult {
         self.run_then(limit, purpose, job, || {})
     }
 
@@ -234,11 +245,11 @@ impl Worker {
     pub(super) fn run_then(
         &mut self,
         limit: Duration,
-        purpose: Purpose,
-        job: Job,
+        purpose: JobPurpose,
+        job: WorkerJob,
         on_end: impl FnOnce(),
     ) -> JobResult {
-        if purpose != Purpose::Cleanup {
+        if purpose != JobPurpose::Cleanup {
             if let Some(report) = self.take_crash() {
                 return Err(Problem::Crashed(report));
             }
@@ -247,53 +258,60 @@ impl Worker {
             }
         }
         self.stop = Arc::new(Notify::new());
-        self.number += 1;
-        let _watch = Peers::watch(&self.scope);
+        self.job_number += 1;
+        let _watch = PeerSnapshots::watch_connections(&self.scope);
         // A peer's error that a cleanup job receives does not count as an observation by the test,
         // so it cannot excuse a crash.
-        let _cleanup = (purpose == Purpose::Cleanup).then(|| self.scope.consumers().begin());
+        let _cleanup =
+            (purpose == JobPurpose::Cleanup).then(|| self.scope.error_consumers().begin());
         let (stop, look, is_last) = (
             Arc::clone(&self.stop),
-            Arc::clone(&self.look),
-            purpose == Purpose::OnlyWork,
+            Arc::clone(&self.location_request),
+            purpose == JobPurpose::TestBody,
         );
-        let poller = if purpose == Purpose::Cleanup {
-            Poller::Unknown
+        let poller = if purpose == JobPurpose::Cleanup {
+            PollingCode::Unknown
         } else {
-            Poller::Body
+            PollingCode::Body
         };
-        let is_init = purpose == Purpose::Work;
-        let task = Task {
-            number: self.number,
+        let is_init = purpose == JobPurpose::Init;
+        let task = QueuedJob {
+            number: self.job_number,
             job,
             stop,
-            look,
+            location_request: look,
             is_init,
             is_last,
             poller,
             should_panic: self.should_panic,
         };
-        let ended = match self.tasks.as_ref().map(|tasks| tasks.send(task)) {
-            Some(Ok(())) => self.wait(limit, purpose),
+        let ended = match self.job_sender.as_ref().map(|tasks| tasks.send(task)) {
+            Some(Ok(())) => self.wait_for_job(limit, purpose),
             unsent => {
                 // A job may own fixtures: dropping a user's value here could block or panic, so it
                 // is leaked.
                 std::mem::forget(unsent);
-                Err(self.thread_ended())
+                Err(self.thread_ended_problem())
             }
         };
         on_end();
-        (self.is_busy, self.settle_by) = (ended.is_err() && !self.released, None);
+        (self.is_busy, self.idle_deadline) = (ended.is_err() && !self.has_thread_exited, None);
         // If the job was abandoned, take the snapshot of the peers now. Stopping the job drops its
         // pending calls, which would then be missing from the snapshot.
         let (result, peers) = ended.unwrap_or_else(|problem| {
             let place = if peer_inspect::CAN_INSPECT && problem.is_timeout() {
-                self.place().as_ref().map(Place::of)
+                self.locate_job().as_ref().map(Place::of)
             } else {
                 None
             };
-            let peers = Peers::after(&self.scope, Some(&problem));
-            (Err(problem), Peers { place, ..peers })
+            let peers = PeerSnapshots::capture_for_result(&self.scope, Some(&problem));
+            (
+                Err(problem),
+                PeerSnapshots {
+                    test_location: place,
+                    ..peers
+                },
+            )
         });
         self.peers = peers;
         if result.is_err() {
@@ -303,9 +321,9 @@ impl Worker {
             // A skip in a cleanup job is allowed, because it does not prevent any test from
             // running.
             Err(Problem::Skipped(why))
-                if purpose != Purpose::Cleanup && setting::is_on(FAIL_ON_SKIP) =>
+                if purpose != JobPurpose::Cleanup && setting::is_on(FAIL_ON_SKIP) =>
             {
-                self.scope.panics().take_skip();
+                self.scope.panics().take_skip_reason();
                 Err(Problem::error(format!(
                     "{FAIL_ON_SKIP} forbids this skip: {why}"
                 )))
@@ -316,26 +334,30 @@ impl Worker {
 
     /// Returns the current source location of the latest job, whether it is blocking its thread or
     /// waiting in a future.
-    fn place(&mut self) -> Option<Trace> {
+    fn locate_job(&mut self) -> Option<UserTrace> {
         if let Some(place) = self.thread.get().and_then(|thread| thread.trace()) {
             return Some(place);
         }
-        self.look.notify_one();
-        let deadline = Deadline::after(PLACE);
+        self.location_request.notify_one();
+        let deadline = Deadline::after(WAIT_LOCATION_TIMEOUT);
         while let Ok(event) = self.next_event(deadline) {
             match event {
-                WorkerEvent::Place(place) => return place.trace(),
-                event => self.note(event),
+                WorkerEvent::AwaitLocation(place) => return place.trace(),
+                event => self.record_event(event),
             }
         }
         None
     }
 
     /// Waits for the latest job to end. If the job must be abandoned, the error gives the reason.
-    fn wait(&mut self, limit: Duration, purpose: Purpose) -> Result<(JobResult, Peers), Problem> {
-        let mut deadline = Deadline::of_user(limit);
+    fn wait_for_job(
+        &mut self,
+        limit: Duration,
+        purpose: JobPurpose,
+    ) -> Result<(JobResult, PeerSnapshots), Problem> {
+        let mut deadline = Deadline::after_unless_debugging(limit);
         let mut expired = Problem::TimedOut(limit);
-        let (mut is_ending, mut granted) = (false, self.scope.time_off().total());
+        let (mut is_ending, mut granted) = (false, self.scope.excluded_time().total());
         loop {
             if is_ending {
                 // The job has already failed, and the worker thread is inspecting the nodes. Remove
@@ -345,34 +367,36 @@ impl Worker {
             } else if let Some(grace) = self
                 .cancel
                 .cleanup_limit()
-                .filter(|grace| *grace < deadline.left())
+                .filter(|grace| *grace < deadline.remaining())
                 && matches!(expired, Problem::TimedOut(_))
             {
                 (deadline, expired) = (Deadline::after(grace), Problem::GraceExpired(grace));
             }
             match self.next_event(deadline) {
-                Ok(WorkerEvent::Ending(number)) => is_ending |= number == self.number,
-                Ok(WorkerEvent::Crashed(report)) if purpose != Purpose::Cleanup && !is_ending => {
+                Ok(WorkerEvent::JobFailed(number)) => is_ending |= number == self.job_number,
+                Ok(WorkerEvent::Crashed(report))
+                    if purpose != JobPurpose::Cleanup && !is_ending =>
+                {
                     return Err(Problem::Crashed(report));
                 }
-                Ok(WorkerEvent::Done(number, result, peers)) if number == self.number => {
+                Ok(WorkerEvent::JobDone(number, result, peers)) if number == self.job_number => {
                     return Ok((result, *peers));
                 }
-                Ok(WorkerEvent::Interrupted) if purpose != Purpose::Cleanup && !is_ending => {
+                Ok(WorkerEvent::Interrupted) if purpose != JobPurpose::Cleanup && !is_ending => {
                     return Err(Problem::Interrupted);
                 }
-                Ok(WorkerEvent::Released) => {
-                    self.note(WorkerEvent::Released);
-                    return Err(self.thread_ended());
+                Ok(WorkerEvent::ThreadExited) => {
+                    self.record_event(WorkerEvent::ThreadExited);
+                    return Err(self.thread_ended_problem());
                 }
-                Ok(event) => self.note(event),
+                Ok(event) => self.record_event(event),
                 Err(_) => {
-                    let owed = self.scope.time_off().total().saturating_sub(granted);
+                    let owed = self.scope.excluded_time().total().saturating_sub(granted);
                     if owed.is_zero() || !matches!(expired, Problem::TimedOut(_)) {
                         return Err(expired);
                     }
-                    granted += owed.max(LEAST_EXTENSION);
-                    deadline = Deadline::after(owed.max(LEAST_EXTENSION));
+                    granted += owed.max(MIN_LIMIT_EXTENSION);
+                    deadline = Deadline::after(owed.max(MIN_LIMIT_EXTENSION));
                 }
             }
         }
@@ -381,54 +405,56 @@ impl Worker {
     /// Waits for the next event until the deadline.
     fn next_event(&self, deadline: Deadline) -> Result<WorkerEvent, RecvTimeoutError> {
         loop {
-            match self.inbox.recv_timeout(deadline.left()) {
+            match self.inbox.recv_timeout(deadline.remaining()) {
                 // This process was suspended during the wait, which has extended the deadline. Keep
                 // waiting.
-                Err(RecvTimeoutError::Timeout) if !deadline.left().is_zero() => {}
+                Err(RecvTimeoutError::Timeout) if !deadline.remaining().is_zero() => {}
                 received => return received,
             }
         }
     }
 
-    fn thread_ended(&self) -> Problem {
+    fn thread_ended_problem(&self) -> Problem {
         Problem::NotRun(
-            self.missing
+            self.spawn_error
                 .clone()
                 .unwrap_or_else(|| "the worker thread has already exited".to_owned()),
         )
     }
 
-    fn note(&mut self, event: WorkerEvent) {
+    fn record_event(&mut self, event: WorkerEvent) {
         match event {
             WorkerEvent::Crashed(report) => drop(self.crash.get_or_insert(report)),
-            WorkerEvent::Released => (self.released, self.is_busy) = (true, false),
-            WorkerEvent::Done(number, result, _) => {
-                self.is_busy &= number != self.number;
+            WorkerEvent::ThreadExited => (self.has_thread_exited, self.is_busy) = (true, false),
+            WorkerEvent::JobDone(number, result, _) => {
+                self.is_busy &= number != self.job_number;
                 // The result may hold the fixture of an abandoned init hook. Leak it, because
                 // dropping a user's value here could block or panic.
                 std::mem::forget(result);
             }
-            WorkerEvent::Interrupted | WorkerEvent::Place(_) | WorkerEvent::Ending(_) => {}
+            WorkerEvent::Interrupted
+            | WorkerEvent::AwaitLocation(_)
+            | WorkerEvent::JobFailed(_) => {}
         }
     }
 
     /// Waits briefly for an abandoned job to drop the values that it owns. Returns whether the
     /// worker thread is free.
-    pub(super) fn settle(&mut self) -> bool {
+    pub(super) fn wait_until_idle(&mut self) -> bool {
         let deadline = *self
-            .settle_by
-            .get_or_insert_with(|| Deadline::after(STOPPED_TEST));
+            .idle_deadline
+            .get_or_insert_with(|| Deadline::after(ABANDONED_JOB_TIMEOUT));
         while self.is_busy
             && let Ok(event) = self.next_event(deadline)
         {
-            self.note(event);
+            self.record_event(event);
         }
         !self.is_busy
     }
 
     /// Takes the snapshot of the peers that was made when the latest job ended, or when
     /// `take_crash` last returned a crash.
-    pub(super) fn take_peers(&mut self) -> Peers {
+    pub(super) fn take_peers(&mut self) -> PeerSnapshots {
         std::mem::take(&mut self.peers)
     }
 
@@ -436,22 +462,22 @@ impl Worker {
     /// the worker was idle, or was running a job that continues after a crash.
     pub(super) fn take_crash(&mut self) -> Option<String> {
         while let Ok(event) = self.inbox.try_recv() {
-            self.note(event);
+            self.record_event(event);
         }
         let report = self.crash.take()?;
-        self.peers = Peers::of(&self.scope);
+        self.peers = PeerSnapshots::capture(&self.scope);
         Some(report)
     }
 
     /// Ends the scope, and stops its peers according to their policies. After an interrupt, peers
     /// that are still running at the end of the grace period are killed.
-    pub(super) fn conclude(&self, why: &str, ended: Ended) -> Conclusion {
-        self.scope.conclude(
-            Occasion::OwnerEnded {
+    pub(super) fn conclude(&self, why: &str, ended: BodyStatus) -> ScopeConclusion {
+        self.scope.end_and_judge(
+            ScopeEndReason::OwnerEnded {
                 why,
                 too_late: Box::pin(self.cancel.grace_expired()),
             },
-            ended.context(),
+            ended.verdict_context(),
         )
     }
 
@@ -459,34 +485,35 @@ impl Worker {
     /// time at which the scope ended. Returns the limit if the thread is still blocked.
     pub(super) fn join(&mut self, since: Instant) -> Option<Duration> {
         self.stop.notify_one();
-        self.tasks = None;
+        self.job_sender = None;
         let mut limit = match self.cancel.is_interrupted() {
-            true => BLOCKED_INTERRUPTED,
-            false if self.is_busy => BLOCKED_TIMED_OUT,
-            false => BLOCKED_TEST,
+            true => MIN_INTERRUPT_GRACE,
+            false if self.is_busy => BUSY_THREAD_EXIT_TIMEOUT,
+            false => THREAD_EXIT_TIMEOUT,
         };
-        while !self.released
+        while !self.has_thread_exited
             && let Ok(event) = self.next_event(Deadline::at(since.checked_add(limit)))
         {
             if matches!(event, WorkerEvent::Interrupted) {
-                limit = limit
-                    .min(timeouts::whole_tenths(timeouts::now() - since) + BLOCKED_INTERRUPTED);
+                limit = limit.min(
+                    timeouts::round_down_to_tenths(timeouts::now() - since) + MIN_INTERRUPT_GRACE,
+                );
             }
-            self.note(event);
+            self.record_event(event);
         }
-        (!self.released).then_some(limit)
+        (!self.has_thread_exited).then_some(limit)
     }
 }
 
 /// Runs on the worker's thread: builds the runtime, and runs one task after the other.
-fn run_tasks(
+fn run_jobs(
     spec: RuntimeSpec,
     scope: &Scope,
-    tasks: mpsc::Receiver<Task>,
+    tasks: mpsc::Receiver<QueuedJob>,
     events: &mpsc::Sender<WorkerEvent>,
 ) {
-    scope.enter_for_good();
-    let _release = Release(events);
+    scope.enter_permanently();
+    let _release = WorkerExitGuard(events);
     // `queue` is declared after `_release`, so it is dropped before `_release` reports the thread's
     // exit. This guarantees that sending a task fails after that report.
     let queue = tasks;
@@ -497,13 +524,13 @@ fn run_tasks(
         .network()
         .redirect_thread()
         .map_err(std::io::Error::other);
-    match redirected.and_then(|()| spec.build(move || own.enter_for_good())) {
+    match redirected.and_then(|()| spec.build(move || own.enter_permanently())) {
         Ok(runtime) => {
-            while let Ok(Task {
+            while let Ok(QueuedJob {
                 number,
                 job,
                 stop,
-                look,
+                location_request: look,
                 is_init,
                 is_last,
                 poller,
@@ -512,11 +539,11 @@ fn run_tasks(
             {
                 let mut stopped = false;
                 let result = catch_unwind(AssertUnwindSafe(|| {
-                    drive(&runtime, async {
+                    block_on_body(&runtime, async {
                         // The worker may have gone.
-                        let say = |place| drop(events.send(WorkerEvent::Place(place)));
+                        let say = |place| drop(events.send(WorkerEvent::AwaitLocation(place)));
                         tokio::select! {
-                            result = poller.runs(awaits::observed(job(), &look, say)) => result,
+                            result = poller.run(await_point::run_with_await_queries(job(), &look, say)) => result,
                             () = stop.notified() => {
                                 stopped = true;
                                 Ok(None)
@@ -528,25 +555,29 @@ fn run_tasks(
                     Ok(Ok(_)) if is_init => scope.skip_teardown(),
                     _ => scope.end_teardown(),
                 }
-                let result = result.unwrap_or_else(|payload| Err(panicked(payload).into()));
-                let outline = result.as_ref().err().map(Raised::outline);
+                let result =
+                    result.unwrap_or_else(|payload| Err(problem_from_panic(payload).into()));
+                let outline = result
+                    .as_ref()
+                    .err()
+                    .map(UnresolvedProblem::preliminary_problem);
                 if let Some(Problem::Returned(ErrorProblem { location: None, .. })) = &outline {
                     // Read the peers' pending output, and wait briefly for peers that are exiting.
                     // For an error from the test's own code, `failure::met` has already done this,
                     // but not for an error that the harness itself created.
-                    scope::settle(scope);
+                    scope::sync_with_peers(scope);
                 }
                 let problem = outline
                     .as_ref()
                     .filter(|problem| !(should_panic && problem.panic_message().is_some()));
-                // Sending fails, here and below, only if the `Worker` has been dropped.
+                // Sending fails, here and below, only if the `ScopeWorker` has been dropped.
                 if problem.is_some() {
-                    let _ = events.send(WorkerEvent::Ending(number));
+                    let _ = events.send(WorkerEvent::JobFailed(number));
                 }
-                let peers = Box::new(Peers::after(scope, problem));
-                let _ = events.send(WorkerEvent::Done(
+                let peers = Box::new(PeerSnapshots::capture_for_result(scope, problem));
+                let _ = events.send(WorkerEvent::JobDone(
                     number,
-                    result.map_err(Raised::into_problem),
+                    result.map_err(UnresolvedProblem::into_problem),
                     peers,
                 ));
                 // A current-thread runtime runs tasks only during a job. After the last job, it can
@@ -559,12 +590,12 @@ fn run_tasks(
             drop(runtime);
         }
         Err(error) => {
-            if let Ok(Task { number, job, .. }) = queue.recv() {
+            if let Ok(QueuedJob { number, job, .. }) = queue.recv() {
                 // Drop the job, because its fixtures may hold resources that the next attempt
                 // needs. For example, building the runtime may have failed for lack of file
                 // descriptors.
                 drop(job);
-                let _ = events.send(WorkerEvent::Done(
+                let _ = events.send(WorkerEvent::JobDone(
                     number,
                     Err(Problem::NotRun(error.to_string())),
                     Box::default(),
@@ -576,17 +607,17 @@ fn run_tasks(
 
 /// A guard that reports the exit of the worker thread, even if tokio panics because it cannot start
 /// threads.
-struct Release<'a>(&'a mpsc::Sender<WorkerEvent>);
+struct WorkerExitGuard<'a>(&'a mpsc::Sender<WorkerEvent>);
 
-impl Drop for Release<'_> {
+impl Drop for WorkerExitGuard<'_> {
     fn drop(&mut self) {
-        let _ = self.0.send(WorkerEvent::Released); // Fails if the worker has given up.
+        let _ = self.0.send(WorkerEvent::ThreadExited); // Fails if the worker has given up.
     }
 }
 
 /// Converts a caught panic into a problem. Must run on the thread that panicked.
-pub(super) fn panicked(payload: Box<dyn Any + Send>) -> Problem {
-    let payload = match payload.downcast::<Skip>() {
+pub(super) fn problem_from_panic(payload: Box<dyn Any + Send>) -> Problem {
+    let payload = match payload.downcast::<SkipPayload>() {
         Ok(skip) => return Problem::Skipped(skip.0),
         Err(payload) => payload,
     };
@@ -596,8 +627,8 @@ pub(super) fn panicked(payload: Box<dyn Any + Send>) -> Problem {
         // so it is leaked.
         std::mem::forget(payload);
     }
-    let number = scope::existing().and_then(|scope| scope.panics().find(&message));
-    let (at, location) = panic::when_and_where(&message).unzip();
+    let number = scope::existing_scope().and_then(|scope| scope.panics().find_by_message(&message));
+    let (at, location) = panic::mark_caught_and_locate(&message).unzip();
     let location = location.as_deref().and_then(Location::parse);
     Problem::Panicked(PanicProblem {
         message,
@@ -626,31 +657,31 @@ mod tests {
             flavor: Flavor::CurrentThread,
             worker_threads: None,
         };
-        let mut worker = Worker::new("ended", spec, None, &Cancel::default(), &[], None);
+        let mut worker = ScopeWorker::new("ended", spec, None, &CancelToken::default(), &[], None);
         assert!(
             worker
                 .run(
                     Duration::MAX,
-                    Purpose::OnlyWork,
+                    JobPurpose::TestBody,
                     Box::new(|| Box::pin(async { Ok(None) }))
                 )
                 .is_ok()
         );
-        while !worker.released {
+        while !worker.has_thread_exited {
             let event = worker.inbox.recv().expect("its thread ends");
-            worker.note(event);
+            worker.record_event(event);
         }
         let fixture = Panics;
-        let job: Job = Box::new(|| {
+        let job: WorkerJob = Box::new(|| {
             Box::pin(async {
                 drop(fixture);
                 Ok(None)
             })
         });
         assert!(matches!(
-            worker.run(Duration::MAX, Purpose::Cleanup, job),
+            worker.run(Duration::MAX, JobPurpose::Cleanup, job),
             Err(Problem::NotRun(_))
         ));
-        worker.conclude("the test ended", Ended::Passed);
+        worker.conclude("the test ended", BodyStatus::Passed);
     }
 }

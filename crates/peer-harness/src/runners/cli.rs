@@ -13,17 +13,17 @@ use rand::RngExt;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
 
-use super::quit;
+use super::sigquit;
 use crate::context::runner;
-use crate::context::settings::{self, Settings};
+use crate::context::settings::{self, RunSettings};
 use crate::declare;
-use crate::ending::{self, FAILED};
-use crate::event::{Note, Summary, events};
-use crate::plan::{self, Branch};
+use crate::event::{RunNote, RunSummary, event_channel};
+use crate::exit_handler::{self, FAILURE_STATUS};
+use crate::plan::{self, GroupPlan};
 use crate::report::{self, ReportSettings};
-use crate::run::{self, Cancel, Options};
+use crate::run::{self, CancelToken, RunOptions};
 
-use args::CommandLine;
+use args::HarnessArgs;
 
 mod args;
 mod hints;
@@ -37,7 +37,7 @@ pub fn main() -> ExitCode {
     match execute() {
         Ok(conclusion) => conclusion.exit_code(),
         Err((problems, status)) => {
-            report::problems(&problems);
+            report::print_problems(&problems);
             ExitCode::from(status)
         }
     }
@@ -46,88 +46,91 @@ pub fn main() -> ExitCode {
 /// Does what the command line asks for. If no test could be started, the error holds the messages
 /// to print and the exit status.
 fn execute() -> Result<Conclusion, (Vec<String>, u8)> {
-    let read = CommandLine::read(std::env::args_os().skip(1))
+    let read = HarnessArgs::read(std::env::args_os().skip(1))
         .map_err(|problem| (vec![problem], INVALID_USAGE))?;
     let Some(arguments) = read else {
-        return Ok(conclude(&Summary::default(), report::print(&args::help())));
+        return Ok(to_conclusion(
+            &RunSummary::default(),
+            report::print_to_stdout(&args::help()),
+        ));
     };
     let settings = arguments
         .settings()
         .or_environment()
         .map_err(|problems| (problems, INVALID_USAGE))?;
-    let mut tests = declare::tests();
+    let mut tests = declare::all_tests();
     let all = tests.len();
-    let problems = plan::problems(&Branch::suite(&tests));
+    let problems = plan::declaration_errors(&GroupPlan::suite(&tests));
     if !problems.is_empty() {
-        return Err((problems, FAILED));
+        return Err((problems, FAILURE_STATUS));
     }
-    tests.retain(|test| arguments.chooses(test));
-    let plan = Branch::suite(&tests);
+    tests.retain(|test| arguments.selects(test));
+    let plan = GroupPlan::suite(&tests);
     if arguments.libtest.list {
-        return Ok(conclude(
-            &Summary::default(),
-            report::list(&plan.tests(), arguments.reports.format),
+        return Ok(to_conclusion(
+            &RunSummary::default(),
+            report::print_test_list(&plan.tests(), arguments.reports.format),
         ));
     }
-    let live = arguments.libtest.nocapture || settings::shows_output_at_once();
+    let live = arguments.libtest.nocapture || settings::is_live_output_requested();
     let under_nextest = runner::is_nextest();
     let reports = ReportSettings {
         live,
         under_nextest,
         ..arguments.reports.clone()
     };
-    let (sink, events) = events();
-    let reporting =
-        report::start(reports, events).map_err(|problem| (vec![problem.to_string()], FAILED))?;
+    let (sink, events) = event_channel();
+    let reporting = report::start_reporter(reports, events)
+        .map_err(|problem| (vec![problem.to_string()], FAILURE_STATUS))?;
     // Under nextest, do not print panics as they happen. Nextest passes `--nocapture`, so each
     // panic would appear twice: once immediately, and once in the report of the failed test.
     let take = if under_nextest {
-        scope::take_panic::<false>
+        scope::capture_panic::<false>
     } else {
-        scope::take_panic::<true>
+        scope::capture_panic::<true>
     };
     panic::record_panics(PanicOutput::Capture(take));
-    failure::observe(crate::run::shared::uses::settle_test);
-    quit::watch();
-    ending::arm();
-    let cancel = Cancel::default();
-    if let Err(error) = signals::watch(&cancel) {
-        sink.note("", Note::SignalsNotWatched(error.to_string()));
+    failure::set_observer(crate::run::shared::used_fixtures::settle_test);
+    sigquit::install_handler();
+    exit_handler::install_for_tests();
+    let cancel = CancelToken::default();
+    if let Err(error) = signals::install_handlers(&cancel) {
+        sink.send_note("", RunNote::SignalsNotWatched(error.to_string()));
     }
-    let Settings {
+    let RunSettings {
         jobs,
         threads,
         seed,
-        factor,
-        campaign,
+        timetrap_factor: factor,
+        campaign_duration: campaign,
     } = settings;
-    let options = Options {
+    let options = RunOptions {
         slots: threads
             .unwrap_or(u32::MAX)
-            .min(slots::keep_to(jobs, placement::machines())),
-        live,
+            .min(slots::init_budget(jobs, placement::machine_count())),
+        has_live_output: live,
         keeps_output: false,
-        ignored: arguments.runs_ignored(),
+        runs_ignored: arguments.runs_ignored(),
         shuffle: arguments.shuffles(),
         seed: seed.unwrap_or_else(|| UnwrapErr(SysRng).random::<u64>()),
-        seeded: seed.is_some(),
-        factor: factor.unwrap_or(1.0),
+        is_seed_explicit: seed.is_some(),
+        timetrap_factor: factor.unwrap_or(1.0),
         fail_fast: arguments.fail_fast,
-        campaign,
-        filtered: all - tests.len(),
-        lasting: None,
+        campaign_duration: campaign,
+        filtered_out: all - tests.len(),
+        persistent_group_sink: None,
     };
-    ending::main_began(sink.clone());
+    exit_handler::record_main_start(sink.clone());
     let summary = run::run(&plan, options, &cancel, &sink);
     drop(sink);
-    let conclusion = conclude(&summary, reporting.finish());
-    ending::main_ended(conclusion.has_failed());
+    let conclusion = to_conclusion(&summary, reporting.finish());
+    exit_handler::record_main_result(conclusion.has_failed());
     Ok(conclusion)
 }
 
 /// Converts the summary into a `Conclusion`. An interrupt counts as a failure, and so does a report
 /// that could not be written.
-fn conclude(summary: &Summary, is_written: bool) -> Conclusion {
+fn to_conclusion(summary: &RunSummary, is_written: bool) -> Conclusion {
     Conclusion {
         num_passed: summary.passed as u64,
         num_failed: summary.failed as u64 + u64::from(summary.interrupted) + u64::from(!is_written),

@@ -6,11 +6,11 @@ use std::time::Duration;
 use peer_node::protocol::registry::SourceLocation;
 use peer_report::render::result::skip_reason;
 
-use super::single;
-use crate::declare::{self, Body, Given, Test};
-use crate::plan::Branch;
-use crate::report::{Destination, Libtest};
-use crate::{ending, plain_test};
+use super::single_test;
+use crate::declare::{self, Body, ScenarioBody, Test};
+use crate::plan::GroupPlan;
+use crate::report::{LibtestReporter, ReportDestination};
+use crate::{exit_handler, plain_test};
 
 /// The result of a [`scenario`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,26 +84,26 @@ pub fn scenario<E: Debug + 'static>(
         },
         timetrap: Some(timetrap),
         is_synchronous: true,
-        body: Body::Given(Box::leak(Box::new(Given::new(move || {
+        body: Body::Scenario(Box::leak(Box::new(ScenarioBody::new(move || {
             declare::outcome(body())
         })))),
         ..Test::DEFAULT
     }));
-    single::watch();
-    let _not_plain = plain_test::NotPlain::new();
-    let mut reporter = Libtest::new(false, Destination::Text(String::new()));
+    single_test::install_handlers();
+    let _not_plain = plain_test::AnnotatedTestGuard::new();
+    let mut reporter = LibtestReporter::new(false, ReportDestination::Text(String::new()));
     let verdict = match (
-        single::run(&Branch::alone(test), None, &mut reporter),
+        single_test::run(&GroupPlan::without_hooks(test), None, &mut reporter),
         reporter.destination,
     ) {
         (Ok(Some(deciding)), _) if deciding.verdict.is_ok() => return ScenarioResult::Passed,
         (Ok(Some(deciding)), _) if deciding.verdict.is_skip() => {
             return ScenarioResult::Skipped(skip_reason(&deciding.verdict).unwrap_or_default());
         }
-        (Ok(_), Destination::Text(report)) => report,
+        (Ok(_), ReportDestination::Text(report)) => report,
         (Ok(_), _) => "the run was interrupted".to_owned(),
         (Err(why), _) => format!("peer: {why}"),
     };
-    ending::test_failed();
+    exit_handler::record_test_failure();
     ScenarioResult::Failed(verdict)
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use peer_base::diag::span::Dependency;
+use peer_base::diag::history_evidence::TransactionDependency;
 
 use super::cycles::Link;
 use super::dependencies::{Class, Reason};
@@ -164,7 +164,12 @@ impl Anomalies {
     }
 }
 
-fn dependency(versions: &Versions<'_>, from: String, to: String, reason: Reason) -> Dependency {
+fn dependency(
+    versions: &Versions<'_>,
+    from: String,
+    to: String,
+    reason: Reason,
+) -> TransactionDependency {
     let key = |list: usize| versions.lists[list].key.escape_debug();
     let because = match reason {
         Reason::Followed {
@@ -215,7 +220,7 @@ fn dependency(versions: &Versions<'_>, from: String, to: String, reason: Reason)
         Class::ReadWrite => "rw",
         Class::RealTime => "real-time",
     };
-    Dependency {
+    TransactionDependency {
         text: format!("{from} comes before {to}, because {because}"),
         from,
         to,

@@ -7,7 +7,7 @@ use super::Isolation::{
 };
 use super::transaction::Transaction;
 use super::{Lists, Step};
-use crate::checker::Doubt;
+use crate::checker::CoverageGap;
 use crate::tests::{AMPLE, explanation, failed, sequence, unknown};
 use crate::{Checked, Limits, Outcome, Verdict, decide, file};
 
@@ -243,8 +243,8 @@ fn mistakes_of_the_workload_are_not_blamed_on_the_server() {
     short[1].outcome = Outcome::Ok(vec![vec![1]]);
     assert!(is_undecided(&short, "one list for each read"));
     assert_eq!(
-        check(&history("x+1; x="), Serializable).doubts,
-        [Doubt::NothingRead]
+        check(&history("x+1; x="), Serializable).coverage_gaps,
+        [CoverageGap::NothingRead]
     );
     for text in ["x+1; x+2", "x+1 fail; x="] {
         assert!(

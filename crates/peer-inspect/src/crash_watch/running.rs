@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use peer_base::util::timeouts::LOOK_AT_CRASH;
+use peer_base::util::timeouts::CRASH_INSPECTION_TIMEOUT;
 
 use super::observed::Site;
 use crate::os::tracer::Tracer;
@@ -17,7 +17,7 @@ use crate::traced::Handler;
 
 /// How long a process counts as one that handles faults routinely, after one of its handlers has
 /// returned.
-const HABIT: Duration = LOOK_AT_CRASH.saturating_mul(2);
+const HABIT: Duration = CRASH_INSPECTION_TIMEOUT.saturating_mul(2);
 /// In a process that handles faults routinely, a handler must run this long before it counts as a
 /// crash.
 const ROUTINE: Duration = Duration::from_secs(1);

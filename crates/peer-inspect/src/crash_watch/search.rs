@@ -20,12 +20,12 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use peer_base::util::sort;
-use peer_base::util::timeouts::{Deadline, STOP_POLL};
+use peer_base::util::timeouts::{Deadline, STOP_POLL_INTERVAL};
 
 use super::observed::Delivery;
 use super::tracing::CheckDepth;
 use crate::os::crash_notice::FrameRegisters;
-use crate::os::{self, CRASH_SIGNALS, Proc, RunState, ThreadStatus, tracer};
+use crate::os::{self, CRASH_SIGNALS, ProcDir, RunState, ThreadStatus, tracer};
 use crate::traced::{self, InHandler};
 
 /// How long to wait for a suspect thread to stop or to block. The I/O thread is blocked during this
@@ -53,7 +53,7 @@ impl Search {
     pub(super) fn run(&self) -> InHandler {
         let mut tids: Vec<u32> = match self.is_complete {
             true => self.handled.keys().copied().collect(),
-            false => Proc::of(self.pid).threads().collect(),
+            false => ProcDir::for_pid(self.pid).threads().collect(),
         };
         sort::by_key(&mut tids, |tid| (Some(*tid) != self.last, *tid));
         // Check both the installed handlers and the blocked signals, since either sign of a running
@@ -99,7 +99,7 @@ impl Search {
             .then(|| tracer::halt(self.pid, &unclear, HALTED))
             .flatten();
         for (tid, registers) in halt.iter().flat_map(|halt| &halt.threads) {
-            if let handler @ InHandler::Yes(_) = self.examine(*tid, registers.frame()) {
+            if let handler @ InHandler::Yes(_) = self.examine(*tid, registers.to_frame()) {
                 return handler;
             }
             unclear.retain(|other| other != tid);
@@ -141,14 +141,14 @@ impl Search {
         };
         loop {
             let registers = os::waiting_at(tid);
-            if registers.is_some() || self.may_trace || deadline.left().is_zero() {
+            if registers.is_some() || self.may_trace || deadline.remaining().is_zero() {
                 return registers;
             }
             ThreadStatus::read(tid)
                 .map(is_singled_out)
                 .filter(|is_so| *is_so)?;
             // Poll, because there is no notification when a thread of another process blocks.
-            std::thread::park_timeout(STOP_POLL);
+            std::thread::park_timeout(STOP_POLL_INTERVAL);
         }
     }
 

@@ -8,7 +8,7 @@ use peer_base::diag::reason::Reason;
 use peer_base::util::interrupt;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
-use peer_base::util::timeouts::{BACKTRACE, LOOK_AT_CRASH};
+use peer_base::util::timeouts::{BACKTRACE_TIMEOUT, CRASH_INSPECTION_TIMEOUT};
 use rustix::process::Signal;
 use tokio::sync::oneshot;
 
@@ -17,7 +17,7 @@ use super::running::HandlerHistory;
 use super::search::Search;
 use super::tracing::{CheckDepth, Condition};
 use super::tracing::{Tracing, is_traceable};
-use crate::os::processes::{self, Seen};
+use crate::os::processes::{self, ProcessTableEntry};
 use crate::os::tracer::{self, Difference, Tracer};
 use crate::os::{self, Stop, StopCause};
 use crate::traced::{Handler, InHandler};
@@ -101,10 +101,9 @@ impl CrashWatch {
                 Some(handler).filter(|handler| !self.may_be_paused_in(handler, deliveries))
             }
             InHandler::Unknown
-                if history
-                    .running
-                    .as_ref()
-                    .is_none_or(|running| running.last_seen.elapsed() < LOOK_AT_CRASH) =>
+                if history.running.as_ref().is_none_or(|running| {
+                    running.last_seen.elapsed() < CRASH_INSPECTION_TIMEOUT
+                }) =>
             {
                 return Condition::Suspect;
             }
@@ -132,8 +131,8 @@ impl CrashWatch {
     /// Whether a signal such as SIGSTOP has paused the process inside a handler that may be
     /// harmless. Such a handler might return once the process resumes.
     fn may_be_paused_in(&self, handler: &Handler, deliveries: u64) -> bool {
-        let is_stopped =
-            self.is_stopped() || Seen::read(self.pid).is_some_and(|process| process.is_stopped());
+        let is_stopped = self.is_stopped()
+            || ProcessTableEntry::read(self.pid).is_some_and(|process| process.is_stopped());
         is_stopped && deliveries != 1 && handler.signal != Signal::ABORT.as_raw()
     }
 
@@ -185,9 +184,9 @@ impl CrashWatch {
         threads::spawn("peer-names", move || drop(found.send(site.report()))).ok()?;
         let overdue = CrashReport {
             is_overflow,
-            ..CrashReport::overdue()
+            ..CrashReport::symbolization_timed_out()
         };
-        interrupt::within(BACKTRACE, report)
+        interrupt::within(BACKTRACE_TIMEOUT, report)
             .await
             .map_or(Some(overdue), Result::ok)
     }

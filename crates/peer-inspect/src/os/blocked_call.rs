@@ -1,6 +1,6 @@
 //! The system call in which a thread is blocked.
 
-use peer_base::os::procfs::Proc;
+use peer_base::os::procfs::ProcDir;
 
 /// The system calls that read from or write to the descriptor in their first argument.
 const TRANSFERS: [libc::c_long; 8] = [
@@ -27,7 +27,10 @@ pub(crate) struct BlockedCall {
 pub(crate) fn blocked_call(pid: u32, tid: u32) -> Option<BlockedCall> {
     // The file contains the system call number, six arguments, the stack pointer and the program
     // counter.
-    let text = Proc::of(pid).thread(tid).text("syscall").ok()?;
+    let text = ProcDir::for_pid(pid)
+        .thread(tid)
+        .read_text("syscall")
+        .ok()?;
     let mut fields = text.split_whitespace();
     let number = fields.next()?.parse().ok()?;
     let mut words =

@@ -10,7 +10,7 @@ use std::collections::HashMap;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
-use peer_base::os::procfs::{Proc, RunState};
+use peer_base::os::procfs::{ProcDir, RunState};
 use peer_base::util::mutex::Mutex;
 
 use super::thread::{ThreadStatus, run_state};
@@ -69,7 +69,9 @@ impl Counters {
         let state = run_state(tid)?;
         let caused = CAUSED.lock().get(&tid).copied().unwrap_or_default()
             + i64::from(state == RunState::Traced);
-        let schedule = Proc::Task(tid, tid).text("schedstat").unwrap_or_default();
+        let schedule = ProcDir::Task(tid, tid)
+            .read_text("schedstat")
+            .unwrap_or_default();
         let nanos = schedule
             .split(' ')
             .next()

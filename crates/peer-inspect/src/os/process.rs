@@ -4,17 +4,17 @@ use std::io;
 use std::os::fd::{OwnedFd, RawFd};
 use std::time::Duration;
 
-use peer_base::os::processes::{self, Seen};
+use peer_base::os::processes::{self, ProcessTableEntry};
 use rustix::process::{PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
 /// Returns the start time of a process, which tells it from a later one with the same id.
 pub fn started(pid: u32) -> Option<u64> {
-    Seen::read(pid).map(|process| process.started)
+    ProcessTableEntry::read(pid).map(|process| process.start_time)
 }
 
 /// Duplicates a descriptor of process `pid` into this process. Requires Linux 5.6.
 pub fn copy_descriptor(pid: u32, descriptor: RawFd) -> io::Result<OwnedFd> {
-    let process = pidfd_open(processes::pid(pid)?, PidfdFlags::empty())?;
+    let process = pidfd_open(processes::checked_pid(pid)?, PidfdFlags::empty())?;
     Ok(pidfd_getfd(process, descriptor, PidfdGetfdFlags::empty())?)
 }
 

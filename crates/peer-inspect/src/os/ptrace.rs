@@ -207,7 +207,7 @@ impl Stop {
         let snapshot = registers::snapshot(self.tid).ok()?;
         Some((
             snapshot.frame,
-            snapshot.argument_of(libc::SYS_exit_group).is_some(),
+            snapshot.first_argument_of(libc::SYS_exit_group).is_some(),
         ))
     }
 

@@ -2,13 +2,13 @@
 
 use std::io;
 
-use crate::os::Snapshot;
+use crate::os::RegisterSnapshot;
 
 /// `NT_PRSTATUS` of `elf.h`.
 const GENERAL_REGISTERS: usize = 1;
 
 /// Reads the registers of a stopped thread that the caller traces.
-pub(super) fn snapshot(tid: u32) -> io::Result<Snapshot> {
+pub(super) fn snapshot(tid: u32) -> io::Result<RegisterSnapshot> {
     let all = read_all(tid)?;
     #[cfg(target_arch = "x86_64")]
     let (frame, call) = ([all.rip, all.rsp, all.rbp, 0], [all.orig_rax, all.rdi]);
@@ -19,7 +19,10 @@ pub(super) fn snapshot(tid: u32) -> io::Result<Snapshot> {
         [all.pc, all.sp, all.regs[29], all.regs[30]],
         [all.regs[8], all.regs[0]],
     );
-    Ok(Snapshot { frame, call })
+    Ok(RegisterSnapshot {
+        frame,
+        syscall: call,
+    })
 }
 
 /// The registers of a stopped thread that is in a system call, or has just left one.

@@ -8,7 +8,7 @@ use libc::c_int;
 use super::thread::{read_memory, set_of, word};
 use crate::os::CRASH_SIGNALS;
 use crate::os::crash_notice::FrameRegisters;
-use crate::os::find;
+use crate::os::find_bytes;
 
 /// A byte pattern that identifies a signal frame, and its offset in the frame. The pattern consists
 /// of the saved segment registers, which have fixed values in 64-bit code.
@@ -53,7 +53,7 @@ impl SignalFrame {
         let (mut frames, mut from) = (Vec::new(), MARK.1);
         while let Some(at) = stack
             .get(from..)
-            .and_then(|rest| find(rest, &MARK.0.to_ne_bytes()))
+            .and_then(|rest| find_bytes(rest, &MARK.0.to_ne_bytes()))
         {
             let offset = from + at - MARK.1;
             frames.extend(Self::parse(tid, start + offset as u64, &stack[offset..]));

@@ -1,7 +1,7 @@
 //! Reads the state of another process's thread without stopping the thread.
 
 use libc::c_int;
-use peer_base::os::procfs::{Fields, Proc, RunState};
+use peer_base::os::procfs::{ProcDir, ProcFields, RunState};
 
 use crate::os::crash_notice::FrameRegisters;
 
@@ -10,16 +10,16 @@ const IGNORED_BY_DEFAULT: [c_int; 4] = [libc::SIGCHLD, libc::SIGCONT, libc::SIGU
 
 /// Returns `None` if the thread has ended.
 pub(crate) fn run_state(tid: u32) -> Option<RunState> {
-    Proc::Task(tid, tid).stat().ok()?.state()
+    ProcDir::Task(tid, tid).stat().ok()?.state()
 }
 
 /// The text of `/proc/TID/status`.
-pub(crate) struct ThreadStatus(Fields);
+pub(crate) struct ThreadStatus(ProcFields);
 
 impl ThreadStatus {
     /// Returns `None` if the thread has ended.
     pub(crate) fn read(tid: u32) -> Option<Self> {
-        Proc::Id(tid).status().ok().map(Self)
+        ProcDir::Id(tid).status().ok().map(Self)
     }
 
     /// The signals that the thread blocks. Signal 1 is the lowest bit.
@@ -51,7 +51,7 @@ impl ThreadStatus {
 
     /// Returns the thread's number of voluntary context switches, including those for a tracer.
     pub(super) fn waits(&self) -> Option<u64> {
-        self.0.waits()
+        self.0.voluntary_switches()
     }
 }
 
@@ -64,7 +64,7 @@ pub(super) fn set_of(signals: &[c_int]) -> u64 {
 /// Returns the program counter and the stack pointer of a blocked or stopped thread, with the other
 /// registers set to 0. Returns `None` if the thread is running or has exited.
 pub(crate) fn waiting_at(tid: u32) -> Option<FrameRegisters> {
-    let line = Proc::Id(tid).text("syscall").ok()?;
+    let line = ProcDir::Id(tid).read_text("syscall").ok()?;
     let mut last = line
         .trim_end()
         .rsplit(' ')

@@ -60,7 +60,7 @@ pub(crate) use shared::{Difference, Facts, Halt};
 use super::ptrace::Stop;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
-use peer_base::util::timeouts::{Deadline, LOOK_AT_CRASH, READ};
+use peer_base::util::timeouts::{CRASH_INSPECTION_TIMEOUT, Deadline, PENDING_INPUT_TIMEOUT};
 
 /// Keeps a process traced for an observer. That ends soon after the handle is dropped.
 pub(crate) struct Tracer {
@@ -95,7 +95,7 @@ impl Tracer {
         let sent = family::send(pid, move |family| {
             if only.is_none() {
                 // The thread that has followed the first `execve` may be about to exit.
-                family::wait_for_other_tracer(pid, Deadline::after(LOOK_AT_CRASH));
+                family::wait_for_other_tracer(pid, Deadline::after(CRASH_INSPECTION_TIMEOUT));
             }
             // The receiver waits for this.
             let _ = attached.send(family.session(pid).observe(only, observer));
@@ -146,7 +146,7 @@ pub(crate) fn halt(pid: u32, tids: &[u32], limit: Duration) -> Option<Halt> {
             Session::new(pid, Arc::default()).halt(request)
         })
         .ok()?;
-        answer.recv_timeout(limit + READ).ok()
+        answer.recv_timeout(limit + PENDING_INPUT_TIMEOUT).ok()
     })
 }
 
@@ -154,5 +154,5 @@ pub(crate) fn halt(pid: u32, tids: &[u32], limit: Duration) -> Option<Halt> {
 fn halt_traced(pid: u32, tids: &[u32], limit: Duration) -> Option<Halt> {
     let (request, answer) = HaltRequest::new(tids, limit);
     family::send_if_traced(pid, move |family| family.session(pid).halt(request));
-    answer.recv_timeout(limit + READ).ok()
+    answer.recv_timeout(limit + PENDING_INPUT_TIMEOUT).ok()
 }

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub(super) use peer_base::diag::hang::WaitKind;
-use peer_base::diag::hang::{Activity, Link, Party};
+use peer_base::diag::hang::{ChainLink, PartyActivity, WaitParty};
 use peer_base::diag::node_id::NodeId;
-use peer_base::diag::place;
 use peer_base::diag::stack_frame::StackFrame;
+use peer_base::diag::user_frames;
 
 /// The number of a node's threads and tasks for each value of [`Actor::spawned`]. Running tasks are
 /// counted too.
@@ -159,20 +159,20 @@ impl Actor {
         matches!(self.progress, Progress::None | Progress::BlocksRuntime)
     }
 
-    pub(super) fn state(&self) -> Activity {
+    pub(super) fn state(&self) -> PartyActivity {
         match self.progress {
-            Progress::Spins => Activity::Spins,
-            Progress::BlocksRuntime => Activity::BlocksRuntime,
-            Progress::Moves => Activity::Moves,
-            Progress::None => Activity::Waits(self.wait().map(|wait| wait.kind)),
+            Progress::Spins => PartyActivity::Spins,
+            Progress::BlocksRuntime => PartyActivity::BlocksRuntime,
+            Progress::Moves => PartyActivity::Moves,
+            Progress::None => PartyActivity::Waits(self.wait().map(|wait| wait.kind)),
         }
     }
 
-    /// Converts the actor to a `Party`, which describes it in a report. Returns `None` for a
+    /// Converts the actor to a `WaitParty`, which describes it in a report. Returns `None` for a
     /// library future.
-    pub(super) fn party(&self, node: &NodeId, link: Option<Link>) -> Option<Party> {
-        let trace = place::trace(&self.frames)?;
-        Some(Party {
+    pub(super) fn party(&self, node: &NodeId, link: Option<ChainLink>) -> Option<WaitParty> {
+        let trace = user_frames::extract_trace(&self.frames)?;
+        Some(WaitParty {
             node: node.clone(),
             is_thread: self.is_thread,
             trace,
@@ -189,7 +189,7 @@ impl Actor {
     }
 
     pub(super) fn innermost(&self) -> Option<&StackFrame> {
-        self.frames.iter().find(|frame| frame.is_of_user())
+        self.frames.iter().find(|frame| frame.is_user_code())
     }
 
     /// Returns the resources that the actor is known to hold.

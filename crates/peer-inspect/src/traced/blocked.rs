@@ -8,15 +8,15 @@
 use std::fmt;
 
 use peer_base::diag::location::Location;
-use peer_base::diag::place;
-use peer_base::diag::stack_frame::{StackFrame, released_package};
+use peer_base::diag::stack_frame::{StackFrame, versioned_package_name};
+use peer_base::diag::user_frames;
 
 use super::code::names::Lines;
 use super::sample::{self, Sample};
 use super::thread::Thread;
 use super::unwind;
-use crate::os::Proc;
-use crate::os::stack_copy::ProcessCopy;
+use crate::os::ProcDir;
+use crate::os::stack_copy::ProcessStackCopy;
 
 /// The maximum number of bytes that are copied from the stack.
 const STACK: usize = 64 << 10;
@@ -25,7 +25,7 @@ const WRAPPERS: [&str; 6] = ["fs-err", "libc", "memmap2", "nix", "rustix", "toki
 
 /// A copy of the stack of a blocked thread. It is cheap to take, and can be symbolized after the
 /// process has ended.
-pub struct BlockedStack(Option<ProcessCopy>);
+pub struct BlockedStack(Option<ProcessStackCopy>);
 
 impl fmt::Debug for BlockedStack {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -50,14 +50,14 @@ impl BlockedStack {
         } = unwind::threads(&sample, Lines::All).pop()?;
         let library = frames
             .iter()
-            .take_while(|frame| !frame.is_of_user())
+            .take_while(|frame| !frame.is_user_code())
             .find_map(in_dependency);
         let first = frames
             .iter()
-            .position(StackFrame::is_of_user)
+            .position(StackFrame::is_user_code)
             .filter(|_| is_guessed)
             .unwrap_or(0);
-        match (library, place::path(&frames[first..])) {
+        match (library, user_frames::format_with_callers(&frames[first..])) {
             (Some(library), Some(user)) => Some(format!("at {library}\n  called {user}")),
             (Some(library), None) => Some(format!("at {library}")),
             (None, user) => user,
@@ -65,10 +65,10 @@ impl BlockedStack {
     }
 }
 
-fn copy(tid: u32) -> Option<ProcessCopy> {
-    let process = Proc::of(tid);
+fn copy(tid: u32) -> Option<ProcessStackCopy> {
+    let process = ProcDir::for_pid(tid);
     let (mut thread, maps) = (
-        sample::read_blocked(&process.memory().ok()?, tid, STACK)?,
+        sample::read_blocked(&process.open_memory().ok()?, tid, STACK)?,
         process.maps().ok()?,
     );
     thread.trim(&maps);
@@ -77,7 +77,7 @@ fn copy(tid: u32) -> Option<ProcessCopy> {
         .split_inclusive('\n')
         .filter(|line| line.contains(" r-xp "))
         .collect();
-    Some(ProcessCopy {
+    Some(ProcessStackCopy {
         threads: vec![thread],
         maps,
         executable: process.executable_name().ok()?,
@@ -89,8 +89,9 @@ fn copy(tid: u32) -> Option<ProcessCopy> {
 fn in_dependency(frame: &StackFrame) -> Option<Location> {
     let location @ Location { file, .. } = frame.location.as_ref()?;
     let mut folders = file.match_indices("/src/").map(|(at, _)| &file[..at]);
-    let package = folders
-        .find(|folder| released_package(folder).is_some_and(|name| !WRAPPERS.contains(&name)))?;
+    let package = folders.find(|folder| {
+        versioned_package_name(folder).is_some_and(|name| !WRAPPERS.contains(&name))
+    })?;
     Some(Location {
         file: file[package.rfind('/').map_or(0, |at| at + 1)..].to_owned(),
         ..*location

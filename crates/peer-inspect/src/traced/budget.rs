@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use rustix::process::{Resource, getrlimit};
 
-use crate::os::Proc;
+use crate::os::ProcDir;
 
 /// The maximum total size of all heap copies, in bytes.
 pub(super) const TOTAL: u64 = 128 << 20;
@@ -63,5 +63,5 @@ pub(super) fn left(ceiling: u64) -> u64 {
 }
 
 fn own_usage(field: &str) -> Option<u64> {
-    Proc::Own.status().ok()?.bytes(field)
+    ProcDir::Own.status().ok()?.bytes(field)
 }

@@ -8,8 +8,8 @@
 use super::sample::Sample;
 use super::unwind;
 use crate::os::crash_notice::FrameRegisters;
-use crate::os::stack_copy::{Registers, ThreadSample, end_of_stack};
-use crate::os::{self, Proc, SignalFrame, ThreadStatus};
+use crate::os::stack_copy::{ThreadSample, UnwindRegisters, end_of_stack};
+use crate::os::{self, ProcDir, SignalFrame, ThreadStatus};
 
 /// The number of stack bytes that a normal search reads, which is enough for most handlers.
 const USUAL_STACK: usize = 96 << 10;
@@ -46,7 +46,7 @@ pub(crate) fn in_handler(
     let mut stack = os::read_memory(tid, start, USUAL_STACK);
     if is_deep
         && stack.len() == USUAL_STACK
-        && let Some(end) = Proc::of(tid)
+        && let Some(end) = ProcDir::for_pid(tid)
             .maps()
             .ok()
             .and_then(|maps| end_of_stack(&maps, start))
@@ -82,7 +82,7 @@ pub(crate) fn in_handler(
     }
     let thread = ThreadSample {
         tid: None,
-        registers: Registers::at_crash(registers),
+        registers: UnwindRegisters::from_frame(registers),
         start,
         stack,
     };
@@ -115,6 +115,6 @@ fn live_frames(tid: u32, mut sample: Sample, frames: &[SignalFrame]) -> (Vec<&Si
             return (live, callers.last().map_or(0, |(_, sp)| *sp));
         };
         live.push(frame);
-        sample.threads[0].registers = Registers::at_crash(frame.registers);
+        sample.threads[0].registers = UnwindRegisters::from_frame(frame.registers);
     }
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use peer_base::util::sort;
 
 use super::budget::Chunk;
-use crate::os::Proc;
+use crate::os::ProcDir;
 
 /// The size of one read, in bytes: `BLOCK` for reading a value and its surroundings, and `CHUNK`
 /// for scanning a heap.
@@ -30,7 +30,7 @@ impl Memory {
     pub(super) fn of(pid: u32) -> io::Result<Self> {
         Ok(Self {
             pid,
-            file: Proc::of(pid).memory()?,
+            file: ProcDir::for_pid(pid).open_memory()?,
             copy: Vec::new(),
         })
     }
@@ -93,7 +93,7 @@ impl Memory {
                 .try_for_each(|(start, chunk)| visit(*start, chunk.bytes()));
         }
         let (mut buffer, page) = (vec![0; CHUNK], rustix::param::page_size() as u64);
-        let table = Proc::of(self.pid).open("pagemap").ok();
+        let table = ProcDir::for_pid(self.pid).open("pagemap").ok();
         for (_, heap) in self.heaps() {
             for first in (heap.start / page..heap.end / page).step_by(PAGES as usize) {
                 visit(first * page, &[])?;
@@ -112,7 +112,9 @@ impl Memory {
 
     /// Returns the private anonymous mappings, each with the number of bytes in use.
     fn heaps(&self) -> Vec<(u64, Range<u64>)> {
-        let text = Proc::of(self.pid).text("smaps").unwrap_or_default();
+        let text = ProcDir::for_pid(self.pid)
+            .read_text("smaps")
+            .unwrap_or_default();
         let heap = |before: &str, after: &str| {
             let (start, end) = before.rsplit('\n').next()?.split_once('-')?;
             let [start, end] = [start, end].map(|text| u64::from_str_radix(text, 16).ok());

@@ -16,7 +16,7 @@ use super::code::symbols::Symbols;
 use super::code::units::Units;
 use super::sample::Sample;
 use super::tasks::TaskTypes;
-use crate::os::{self, Proc, procfs};
+use crate::os::{self, ProcDir, procfs};
 
 /// An executable or a shared library. It stays mapped and parsed until this process exits, because
 /// most failures in a run need the same files.
@@ -188,7 +188,7 @@ impl Mapping<'_> {
     /// For a mapping on another host, finds the library in this process that is most likely the
     /// same. The two must have the same file name and code size.
     fn same_here(&self) -> Option<String> {
-        let maps = Proc::Own.maps().ok()?;
+        let maps = ProcDir::Own.maps().ok()?;
         let shape = |mapping: &Mapping<'_>| {
             let name = mapping.path.rsplit('/').next().map(str::to_owned);
             (name, mapping.offset, mapping.end - mapping.start)

@@ -5,9 +5,9 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use peer_base::util::sort;
-use peer_base::util::timeouts::{Deadline, PROGRESS};
+use peer_base::util::timeouts::{Deadline, PROGRESS_WINDOW};
 
-use crate::os::{self, Counters, Proc};
+use crate::os::{self, Counters, ProcDir};
 
 /// The number of sampling rounds for an idle node, and for a busy node. A busy node needs more
 /// rounds, because a few samples can miss a task that spins and yields. Such a task is neither
@@ -93,14 +93,14 @@ impl Pace {
         let read = || self.threads.iter().map(|tid| Counters::of(*tid));
         let before: Vec<_> = read().collect();
         loop {
-            std::thread::sleep(PROGRESS / self.rounds());
+            std::thread::sleep(PROGRESS_WINDOW / self.rounds());
             let pairs = before
                 .iter()
                 .zip(read())
                 .filter_map(|(before, now)| before.zip(now));
             let runnable: Vec<_> = pairs.filter(|(_, now)| now.may_spin()).collect();
             let has_run = runnable.iter().any(|(before, now)| before.ran(*now));
-            if has_run || runnable.is_empty() || self.deadline.left().is_zero() {
+            if has_run || runnable.is_empty() || self.deadline.remaining().is_zero() {
                 self.was_busy |= has_run;
                 (self.taken, self.idle) =
                     (self.taken + 1, self.idle + u32::from(runnable.is_empty()));
@@ -135,7 +135,7 @@ impl Unchanged {
             Some((tid, before.copied().unwrap_or_else(new)))
         };
         self.0 = pids
-            .flat_map(|pid| Proc::of(pid).threads().map(move |tid| (pid, tid)))
+            .flat_map(|pid| ProcDir::for_pid(pid).threads().map(move |tid| (pid, tid)))
             .filter_map(oldest)
             .collect();
     }

@@ -7,13 +7,13 @@ use std::os::unix::fs::FileExt;
 use std::thread;
 
 use peer_base::util::mutex::Mutex;
-use peer_base::util::timeouts::STOPPED;
+use peer_base::util::timeouts::THREAD_STOP_TIMEOUT;
 
 use crate::os::crash_notice::CrashNotice;
-use crate::os::procfs::{self, Fields};
-use crate::os::stack_copy::{ProcessCopy, Registers, ThreadSample};
+use crate::os::procfs::{self, ProcFields};
+use crate::os::stack_copy::{ProcessStackCopy, ThreadSample, UnwindRegisters};
 use crate::os::tracer;
-use crate::os::{Counters, Proc, RunState, run_state, waiting_at};
+use crate::os::{Counters, ProcDir, RunState, run_state, waiting_at};
 
 /// The maximum number of bytes copied from one stack, and from all stacks of a process.
 const STACK: usize = 256 << 10;
@@ -37,7 +37,7 @@ pub struct Sample {
     /// refer to that file.
     pub(super) executable: (String, File),
     /// The text of `/proc/PID/status`.
-    pub(super) status: Fields,
+    pub(super) status: ProcFields,
     /// Whether the tracer found the process stopped by a signal. `status` does not show this for a
     /// traced process.
     was_stopped: bool,
@@ -83,7 +83,7 @@ impl Sample {
         threads: Vec<ThreadSample>,
         maps: String,
         executable: (String, File),
-        status: Fields,
+        status: ProcFields,
     ) -> Self {
         let (awake, counters) = Default::default();
         Self {
@@ -100,12 +100,12 @@ impl Sample {
 
     /// Builds a sample from thread stacks that the process `pid` has copied by itself.
     pub(super) fn copied(pid: u32, mut threads: Vec<ThreadSample>) -> io::Result<Self> {
-        let (process, maps) = (Proc::of(pid), Proc::of(pid).maps()?);
+        let (process, maps) = (ProcDir::for_pid(pid), ProcDir::for_pid(pid).maps()?);
         threads.iter_mut().for_each(|thread| thread.trim(&maps));
         Ok(Self::new(
             threads,
             maps,
-            (process.executable_name()?, process.executable()?),
+            (process.executable_name()?, process.open_executable()?),
             process.status()?,
         ))
     }
@@ -113,43 +113,47 @@ impl Sample {
     /// Builds a sample from the stacks that a process on another host has copied. That process runs
     /// the same executable as the current process.
     pub(super) fn elsewhere(
-        ProcessCopy {
+        ProcessStackCopy {
             threads,
             maps,
             executable,
             status,
-        }: ProcessCopy,
+        }: ProcessStackCopy,
     ) -> io::Result<Self> {
         Ok(Self {
             is_here: false,
             ..Self::new(
                 threads,
                 maps,
-                (executable, Proc::Own.executable()?),
-                Fields(status),
+                (executable, ProcDir::Own.open_executable()?),
+                ProcFields(status),
             )
         })
     }
 
     /// Builds a sample from the stack of a process that ran on this machine, and that may have
     /// ended.
-    pub(super) fn of_blocked(copy: &ProcessCopy) -> io::Result<Self> {
+    pub(super) fn of_blocked(copy: &ProcessStackCopy) -> io::Result<Self> {
         let executable = (copy.executable.clone(), File::open(&copy.executable)?);
         Ok(Self::new(
             copy.threads.clone(),
             copy.maps.clone(),
             executable,
-            Fields(copy.status.clone()),
+            ProcFields(copy.status.clone()),
         ))
     }
 
     /// Samples the thread that crashes.
     pub(super) fn of_crash(pid: u32, CrashNotice { registers }: CrashNotice) -> io::Result<Self> {
         // Read the memory through `/proc`, because some containers forbid the tracing system calls.
-        let memory = Proc::of(pid).memory()?;
+        let memory = ProcDir::for_pid(pid).open_memory()?;
         Self::copied(
             pid,
-            vec![read_stack(&memory, Registers::at_crash(registers), STACK)],
+            vec![read_stack(
+                &memory,
+                UnwindRegisters::from_frame(registers),
+                STACK,
+            )],
         )
     }
 
@@ -169,13 +173,13 @@ impl Sample {
     }
 
     fn traced(pid: u32) -> io::Result<Self> {
-        let memory = Proc::of(pid).memory()?;
+        let memory = ProcDir::for_pid(pid).open_memory()?;
         // Read the process state first, before tracing stops the threads.
         let sample = Self::copied(pid, Vec::new())?;
-        let tids: Vec<u32> = Proc::of(pid).threads().collect();
+        let tids: Vec<u32> = ProcDir::for_pid(pid).threads().collect();
         let is_awake = |tid: &u32| run_state(*tid).is_some_and(|state| state != RunState::Sleeping);
         let awake = tids.iter().copied().filter(is_awake).collect();
-        let halt = tracer::halt(pid, &tids, STOPPED).ok_or(io::ErrorKind::TimedOut)?;
+        let halt = tracer::halt(pid, &tids, THREAD_STOP_TIMEOUT).ok_or(io::ErrorKind::TimedOut)?;
         if halt.threads.is_empty() && !sample.is_stopped() {
             return Err(io::ErrorKind::PermissionDenied.into());
         }
@@ -183,7 +187,7 @@ impl Sample {
             STACK.min(PROCESS / halt.threads.len().max(1)),
             halt.was_stopped,
         );
-        let copy = |(tid, at): &(u32, Registers)| ThreadSample {
+        let copy = |(tid, at): &(u32, UnwindRegisters)| ThreadSample {
             tid: Some(*tid),
             ..read_stack(&memory, *at, size)
         };
@@ -219,14 +223,14 @@ pub(super) fn read_blocked(memory: &File, tid: u32, size: usize) -> Option<Threa
         tid: Some(tid),
         ..read_stack(
             memory,
-            Registers::at_crash([pc, sp, UNKNOWN_FRAME, 0]),
+            UnwindRegisters::from_frame([pc, sp, UNKNOWN_FRAME, 0]),
             size,
         )
     })
 }
 
 /// Copies at most `size` bytes of a thread's stack from the memory of its process.
-fn read_stack(memory: &File, registers: Registers, size: usize) -> ThreadSample {
+fn read_stack(memory: &File, registers: UnwindRegisters, size: usize) -> ThreadSample {
     let mut stack = vec![0; size];
     // After a stack overflow, the stack pointer is below the lowest readable page.
     let pages = (0..GUARD).map(|page| registers.sp.next_multiple_of(PAGE) + page * PAGE);

@@ -9,7 +9,7 @@ use std::sync::OnceLock;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use peer_base::diag::hang::{Activity, Hang, Missing};
+use peer_base::diag::hang::{HangEvidence, MissingParties, PartyActivity};
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::timeouts;
 
@@ -26,7 +26,7 @@ use super::traffic::connections::Tracked;
 use super::traffic::snapshots::Past;
 use super::traffic::unanswered;
 use super::{module, unwind};
-use crate::view::{Connection, Functions, NodeStacks};
+use crate::view::{NodeStacks, ObservedConnection, RemoteFunctionPaths};
 
 pub(super) struct Node {
     pub(super) id: NodeId,
@@ -39,9 +39,9 @@ pub(super) struct Node {
 /// The results of inspecting all nodes.
 #[derive(Default)]
 pub(super) struct Found {
-    pub(super) hang: Hang,
+    pub(super) hang: HangEvidence,
     pub(super) nodes: Vec<NodeStacks>,
-    pub(super) connections: Vec<Connection>,
+    pub(super) connections: Vec<ObservedConnection>,
 }
 
 #[derive(Default)]
@@ -73,7 +73,12 @@ impl Sampled {
     }
 
     /// Inspects the nodes, which must still be running.
-    pub(super) fn inspect(&self, period: &Range<Instant>, budget: Duration, functions: &Functions) {
+    pub(super) fn inspect(
+        &self,
+        period: &Range<Instant>,
+        budget: Duration,
+        functions: &RemoteFunctionPaths,
+    ) {
         let failed_at = period.end;
         let pids: Vec<u32> = self.nodes.iter().filter_map(|node| node.pid).collect();
         let (connections, read_at) = if pids.is_empty() {
@@ -125,7 +130,7 @@ impl Sampled {
             let copied = age.filter(|_| node.earlier.is_some()).map(|age| {
                 format!(
                     "this node's async tasks are shown as they were {} before the failure",
-                    timeouts::tenths(age)
+                    timeouts::format_tenths(age)
                 )
             });
             NodeStacks {
@@ -178,7 +183,7 @@ impl Sampled {
     /// Finds missing threads and tasks by comparing nodes that run the same executable and were
     /// inspected completely. A node is not compared if it was sampled at a moment that hides some
     /// of its work.
-    fn missing(&self, states: &[NodeState<'_>], all: &[Inspection]) -> Vec<Missing> {
+    fn missing(&self, states: &[NodeState<'_>], all: &[Inspection]) -> Vec<MissingParties> {
         let mut executables = HashMap::<_, Vec<_>>::new();
         for (((node, threads), state), inspection) in self.threads().zip(states).zip(all) {
             let is_awake = |tid| node.sample.awake.contains(&tid);
@@ -226,15 +231,21 @@ fn framing((node, inspection): (&Node, &Inspection)) -> Framing {
 /// Returns whether the earlier heap copies reveal more about the unanswered requests than the
 /// current state does. Always returns false if the current state has more cycles or stalls, because
 /// a report that is based on the earlier copies would omit them.
-fn says_more(earlier: &Hang, now: &Hang) -> bool {
-    let shown = |hang: &Hang| -> usize {
+fn says_more(earlier: &HangEvidence, now: &HangEvidence) -> bool {
+    let shown = |hang: &HangEvidence| -> usize {
         let first = hang
             .requests
             .iter()
             .filter_map(|request| request.chain.parties.first());
         let is_held_up = hang.cycles.iter().any(|cycle| cycle.holds_up_request);
         first
-            .map(|party| if party.state == Activity::Moves { 1 } else { 2 })
+            .map(|party| {
+                if party.state == PartyActivity::Moves {
+                    1
+                } else {
+                    2
+                }
+            })
             .sum::<usize>()
             + usize::from(is_held_up)
     };
@@ -244,7 +255,12 @@ fn says_more(earlier: &Hang, now: &Hang) -> bool {
 
 /// Sets `age` on the requests and cycles that appear in the earlier heap copies but not in the
 /// current state. Such a request may have been `answered`, on a port and after a time.
-fn date(earlier: &mut Hang, now: &Hang, age: Option<Duration>, answered: Option<(u16, Duration)>) {
+fn date(
+    earlier: &mut HangEvidence,
+    now: &HangEvidence,
+    age: Option<Duration>,
+    answered: Option<(u16, Duration)>,
+) {
     for request in &mut earlier.requests {
         request.age = age.filter(|_| !now.requests.iter().any(|it| it.chain == request.chain));
         if let Some((port, waited)) = answered
@@ -268,13 +284,13 @@ fn date(earlier: &mut Hang, now: &Hang, age: Option<Duration>, answered: Option<
 }
 
 /// The connections of this process that lead to these nodes.
-fn of_test(nodes: &[NodeState<'_>], clients: Clients<'_>) -> Vec<Connection> {
+fn of_test(nodes: &[NodeState<'_>], clients: Clients<'_>) -> Vec<ObservedConnection> {
     let connection = |tracked @ Tracked { endpoint, seen, .. }| {
         let node = requests::server(nodes.iter().map(|node| node.sockets), endpoint)?;
         let unanswered_since = clients
             .last_request(&tracked, node, None)
             .and_then(|last| last.unanswered_since());
-        Some(Connection {
+        Some(ObservedConnection {
             node: nodes[node].id.clone(),
             port: endpoint.remote.port(),
             seen,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
 use std::os::fd::RawFd;
 
-use crate::os::procfs::{Proc, TcpRow, TcpState};
+use crate::os::procfs::{ProcDir, TcpRow, TcpState};
 
 /// One end of a connection. A listener has no remote address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -57,14 +57,14 @@ impl Sockets {
     pub(super) fn of_all(pids: &[u32]) -> HashMap<u32, Self> {
         let mut tables = HashMap::new();
         let of = |&pid: &u32| {
-            let descriptors = Proc::of(pid).sockets();
+            let descriptors = ProcDir::for_pid(pid).sockets();
             if descriptors.is_empty() {
                 return (pid, Self::default());
             }
-            let namespace = Proc::of(pid).network_namespace().map_err(|_| pid);
+            let namespace = ProcDir::for_pid(pid).network_namespace().map_err(|_| pid);
             let table = tables
                 .entry(namespace)
-                .or_insert_with(|| Proc::of(pid).tcp_table());
+                .or_insert_with(|| ProcDir::for_pid(pid).tcp_table());
             (pid, Self::read(&descriptors, table))
         };
         pids.iter().map(of).collect()
@@ -77,7 +77,7 @@ impl Sockets {
         // handshake goes on.
         let table = table
             .iter()
-            .filter(|row| row.inode != 0 || row.state != TcpState::Changing);
+            .filter(|row| row.inode != 0 || row.state != TcpState::Transitional);
         let rows: Vec<(u64, Socket)> = table.map(|row| (row.inode, socket(row))).collect();
         let by_inode: BTreeMap<u64, Socket> = rows.iter().copied().collect();
         let open = descriptors.iter().filter_map(|(descriptor, inode)| {
@@ -128,7 +128,7 @@ fn socket(
         ..
     }: &TcpRow,
 ) -> Socket {
-    let (is_listener, is_hung_up) = (state == TcpState::Listening, state == TcpState::HungUp);
+    let (is_listener, is_hung_up) = (state == TcpState::Listening, state == TcpState::CloseWait);
     // The kernel counts the end of the stream (FIN) as one queued byte.
     let has_unread_data = queued > u64::from(is_hung_up);
     Socket {
@@ -179,7 +179,7 @@ mod tests {
         let socket = socket(&TcpRow {
             local,
             remote,
-            state: TcpState::HungUp,
+            state: TcpState::CloseWait,
             queued: 1,
             inode: 47,
         });

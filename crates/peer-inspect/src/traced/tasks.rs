@@ -26,7 +26,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::{ControlFlow, Range};
 
 use addr2line::gimli::{self, Operation};
-use peer_base::diag::libraries::{Loss, Unrecognised, tokio};
+use peer_base::diag::libraries::{EvidenceLoss, UnrecognisedItem, tokio};
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::Deadline;
 
@@ -74,7 +74,7 @@ impl TaskTypes {
             .extend(recognition::missing_functions(&functions));
         let polls = functions
             .iter()
-            .filter(|(_, path)| path.starts_with(tokio::POLL.as_bytes()));
+            .filter(|(_, path)| path.starts_with(tokio::POLL_SYMBOL.as_bytes()));
         let layouts = polls.map(|(poll, _)| (*poll, None)).collect();
         Self {
             plans: Plans::new(types, root),
@@ -147,8 +147,8 @@ impl Tasks<'_> {
     pub(super) fn find(&self, deadline: Deadline, notes: &mut BTreeSet<String>) -> Vec<Task> {
         let mut note = |types: &mut TaskTypes, why| match why {
             Unreadable::NoTypes => notes.insert(NO_TYPES.to_owned()),
-            Unreadable::UnknownLayout => types.plans.types.unrecognised.insert(Unrecognised {
-                loss: Loss::Tasks,
+            Unreadable::UnknownLayout => types.plans.types.unrecognised.insert(UnrecognisedItem {
+                loss: EvidenceLoss::Tasks,
                 path: tokio::CELL,
             }),
         };
@@ -183,7 +183,7 @@ impl Tasks<'_> {
                     future,
                 }));
             }
-            if tasks.len() > TASKS || deadline.left().is_zero() {
+            if tasks.len() > TASKS || deadline.remaining().is_zero() {
                 ControlFlow::Break(())
             } else {
                 ControlFlow::Continue(())
@@ -200,7 +200,7 @@ impl Tasks<'_> {
 
     /// Returns the private names of libraries that were needed for the tasks read so far, and that
     /// the executable lacks.
-    pub(super) fn unrecognised(&self) -> Vec<Unrecognised> {
+    pub(super) fn unrecognised(&self) -> Vec<UnrecognisedItem> {
         self.types
             .lock()
             .plans
@@ -315,7 +315,7 @@ impl Tasks<'_> {
         let state = task
             .state
             .map_or(Some(0), |state| memory.word(task.address + state));
-        let Some(state) = state.filter(|state| state & tokio::COMPLETE == 0) else {
+        let Some(state) = state.filter(|state| state & tokio::STATE_COMPLETE == 0) else {
             return TaskSample::default();
         };
         let TaskTypes {
@@ -348,9 +348,9 @@ impl Tasks<'_> {
                 .first()
                 .is_some_and(|callee| callee.function.starts_with(tokio::YIELD))
         };
-        let is_scheduled = state & tokio::NOTIFIED != 0 || branches.iter().any(yields);
+        let is_scheduled = state & tokio::STATE_NOTIFIED != 0 || branches.iter().any(yields);
         TaskSample {
-            is_running: state & tokio::RUNNING != 0,
+            is_running: state & tokio::STATE_RUNNING != 0,
             is_scheduled,
             branches,
         }
@@ -377,7 +377,8 @@ fn headers(bytes: &[u8], layout: &TaskLayout, image: &Range<u64>) -> Vec<(u64, u
             let (start, vtable) = (at - byte - layout.vtable, word(at - byte));
             // The state word has flags in its low bits and a reference count above them. The range
             // check rejects freed tasks, into which the allocator writes pointers.
-            let is_live = |state| state & tokio::COMPLETE == 0 && (8..1 << 32).contains(&state);
+            let is_live =
+                |state| state & tokio::STATE_COMPLETE == 0 && (8..1 << 32).contains(&state);
             if image.contains(&vtable)
                 && is_live(word(start + layout.state))
                 && word(start + layout.owner) != 0

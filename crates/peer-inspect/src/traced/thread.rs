@@ -70,16 +70,16 @@ impl Thread {
     pub(super) fn actor(&self) -> Option<Actor> {
         let (inner, outer) = self
             .frames
-            .split_at(self.frames.iter().position(StackFrame::is_of_user)?);
+            .split_at(self.frames.iter().position(StackFrame::is_user_code)?);
         // Stop at the task boundary, because the code that started the runtime is not a caller of
         // the task.
         let callers = outer
             .iter()
-            .take_while(|frame| !frame.function.starts_with(tokio::TASK));
+            .take_while(|frame| !frame.function.starts_with(tokio::TASK_MODULE));
         let frames = inner
             .last()
             .into_iter()
-            .chain(callers.filter(|frame| frame.is_of_user()))
+            .chain(callers.filter(|frame| frame.is_user_code()))
             .cloned()
             .collect();
         let wait = inner
@@ -91,7 +91,7 @@ impl Thread {
         });
         let is_in_runtime = outer.iter().find_map(|frame| {
             let has = |parts: &[&str]| parts.iter().any(|part| frame.function.contains(part));
-            let may_block = has(&tokio::MAY_BLOCK);
+            let may_block = has(&tokio::BLOCKING_FUNCTIONS);
             (may_block || has(&tokio::SCHEDULERS)).then_some(!may_block)
         });
         let outermost = self.calls.iter().rfind(|call| call.users_line.is_some());
@@ -115,7 +115,7 @@ impl Thread {
     pub(super) fn hides_its_work(&self) -> bool {
         match self.actor() {
             Some(actor) => self.is_in("::block_on") && !actor.is_in_block_on(),
-            None => !self.is_in(tokio::RUNTIME),
+            None => !self.is_in(tokio::RUNTIME_MODULE),
         }
     }
 
@@ -139,7 +139,7 @@ impl Thread {
 
     /// Infers the kind of wait from `callee`, the function that the user code called.
     fn wait_in(&self, callee: &str) -> Option<WaitKind> {
-        let name = peer_base::diag::place::short_name(callee)
+        let name = peer_base::diag::user_frames::short_function_name(callee)
             .to_lowercase()
             .replace("blocking_", "");
         let has = |parts: &[&str]| parts.iter().any(|part| name.contains(part));
@@ -176,7 +176,9 @@ mod tests {
         };
         let frames = functions
             .iter()
-            .map(|it| StackFrame::at((*it).to_owned(), Location::parse(file(it)).unwrap(), ""))
+            .map(|it| {
+                StackFrame::with_location((*it).to_owned(), Location::parse(file(it)).unwrap(), "")
+            })
             .collect();
         let call = |function: &&str| PhysicalFrame {
             function: (*function).to_owned(),
@@ -207,7 +209,7 @@ mod tests {
 
     #[test]
     fn a_remote_function_is_found_by_its_path() {
-        let frames = vec![StackFrame::at(
+        let frames = vec![StackFrame::with_location(
             "bank::transfer::{{closure}}".to_owned(),
             Location::parse("src/bank.rs:1:5").unwrap(),
             "",

@@ -39,7 +39,7 @@ const LIBRARIES: [&str; 7] = [
     "std::",
     "core::",
     "alloc::",
-    tokio::ROOT,
+    tokio::PATH_PREFIX,
     "mio::",
     "parking_lot",
     "rustix::",
@@ -163,7 +163,7 @@ pub(super) fn threads(sample: &Sample, lines: Lines) -> Vec<Thread> {
                 continue;
             };
             let inlined = module.frames(address.wrapping_sub(base), lines);
-            if let Some(frame) = inlined.last().filter(|frame| frame.is_of_user())
+            if let Some(frame) = inlined.last().filter(|frame| frame.is_user_code())
                 && let Some(call) = calls
                     .iter_mut()
                     .find(|call| (call.address, call.registers) == (*address, *registers))
@@ -240,7 +240,7 @@ fn is_parked(calls: &[PhysicalFrame]) -> bool {
     };
     // The optimizer may inline user code into these functions, so a thread that is inside one of
     // them may be running user code.
-    let runs = [tokio::TASK, "core::ops::function"];
+    let runs = [tokio::TASK_MODULE, "core::ops::function"];
     let is_library = |call: &PhysicalFrame| {
         !call.function.contains("::")
             || own_code::starts_with(call.function.trim_start_matches(['<', '&']), "")
@@ -253,7 +253,7 @@ fn is_parked(calls: &[PhysicalFrame]) -> bool {
     let is_running =
         |call: &PhysicalFrame| has(call, &runs) || own_code::mentions(&call.function, "node::call");
     let is_parked = |call: &PhysicalFrame| {
-        has(call, &tokio::PARKED)
+        has(call, &tokio::PARK_FUNCTIONS)
             || OWN_PARKED
                 .iter()
                 .any(|it| own_code::mentions(&call.function, it))

@@ -5,7 +5,7 @@ use std::io::{self, IoSliceMut};
 use std::mem::MaybeUninit;
 use std::os::fd::OwnedFd;
 
-use peer_node::protocol::wire::frame::{Item, Stream};
+use peer_node::protocol::wire::frame::{FrameStream, StreamItem};
 use peer_node::protocol::wire::message;
 use rustix::event::{PollFd, PollFlags};
 use rustix::net::{
@@ -14,28 +14,28 @@ use rustix::net::{
 use serde::Serialize;
 
 use crate::os;
-use crate::wire::{DESCRIPTORS, LIMIT, ToKeeper};
+use crate::wire::{KEEPER_FRAME_LIMIT, SPAWN_DESCRIPTOR_COUNT, ToKeeper};
 
 /// The descriptors that came with a request; `None` if this process had reached its limit of open
 /// files.
-pub(super) type Descriptors = Option<[OwnedFd; DESCRIPTORS]>;
+pub(super) type SpawnDescriptors = Option<[OwnedFd; SPAWN_DESCRIPTOR_COUNT]>;
 
-pub(super) struct Request {
+pub(super) struct OriginRequest {
     pub(super) message: ToKeeper,
-    pub(super) descriptors: Descriptors,
+    pub(super) descriptors: SpawnDescriptors,
 }
 
-pub(super) enum Received {
-    Some(Vec<Request>),
+pub(super) enum ReceiveOutcome {
+    Requests(Vec<OriginRequest>),
     Nothing,
-    End,
+    Closed,
 }
 
 pub(super) struct OriginSocket {
     socket: OwnedFd,
-    stream: Stream,
+    stream: FrameStream,
     /// The received descriptors of requests whose frames have not fully arrived yet.
-    descriptors: VecDeque<Descriptors>,
+    descriptors: VecDeque<SpawnDescriptors>,
     /// Outgoing bytes that the socket has not accepted yet. They are buffered because the origin
     /// may be stopped and not reading.
     outgoing: Vec<u8>,
@@ -49,13 +49,13 @@ impl OriginSocket {
         rustix::stdio::dup2_stdin(rustix::stdio::stdout())?;
         Ok(Self {
             socket,
-            stream: Stream::frames(LIMIT),
+            stream: FrameStream::frames(KEEPER_FRAME_LIMIT),
             descriptors: VecDeque::new(),
             outgoing: Vec::new(),
         })
     }
 
-    pub(super) fn awaited(&self) -> PollFd<'_> {
+    pub(super) fn poll_fd(&self) -> PollFd<'_> {
         let more = if self.outgoing.is_empty() {
             PollFlags::empty()
         } else {
@@ -65,21 +65,22 @@ impl OriginSocket {
     }
 
     /// Reads the requests that have arrived, without blocking.
-    pub(super) fn receive(&mut self) -> io::Result<Received> {
-        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(DESCRIPTORS))];
+    pub(super) fn receive(&mut self) -> io::Result<ReceiveOutcome> {
+        let mut space =
+            [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(SPAWN_DESCRIPTOR_COUNT))];
         let mut control = RecvAncillaryBuffer::new(&mut space);
-        let flags = os::RECEIVE_PRIVATELY | RecvFlags::DONTWAIT;
+        let flags = os::RECV_CLOSE_ON_EXEC | RecvFlags::DONTWAIT;
         let received = recvmsg(
             &self.socket,
-            &mut [IoSliceMut::new(self.stream.spare())],
+            &mut [IoSliceMut::new(self.stream.unfilled_mut())],
             &mut control,
             flags,
         );
         let received = match received {
-            Ok(received) if received.bytes == 0 => return Ok(Received::End),
+            Ok(received) if received.bytes == 0 => return Ok(ReceiveOutcome::Closed),
             Ok(received) => received,
             Err(rustix::io::Errno::AGAIN | rustix::io::Errno::INTR) => {
-                return Ok(Received::Nothing);
+                return Ok(ReceiveOutcome::Nothing);
             }
             Err(error) => return Err(error.into()),
         };
@@ -96,9 +97,9 @@ impl OriginSocket {
             // has reached its limit of open files.
             self.descriptors.push_back(came.try_into().ok());
         }
-        self.stream.filled(received.bytes);
+        self.stream.mark_filled(received.bytes);
         let mut requests = Vec::new();
-        while let Some(Item::Frame(frame)) = self.stream.next().map_err(io::Error::other)? {
+        while let Some(StreamItem::Frame(frame)) = self.stream.next().map_err(io::Error::other)? {
             let message = message::decode::<ToKeeper>(frame)
                 .map_err(io::Error::other)?
                 .0;
@@ -108,12 +109,12 @@ impl OriginSocket {
             } else {
                 None
             };
-            requests.push(Request {
+            requests.push(OriginRequest {
                 message,
                 descriptors,
             });
         }
-        Ok(Received::Some(requests))
+        Ok(ReceiveOutcome::Requests(requests))
     }
 
     /// Sends a message, or queues it until the origin reads. Fails if the origin has ended.
@@ -124,13 +125,13 @@ impl OriginSocket {
 
     /// Queues a message, which is sent together with the next one.
     pub(super) fn queue<M: Serialize>(&mut self, message: &M) {
-        self.outgoing.extend_from_slice(&message::small(message));
+        self.outgoing.extend_from_slice(&message::to_frame(message));
     }
 
     pub(super) fn flush(&mut self) -> io::Result<()> {
         let mut sent = 0;
         while sent < self.outgoing.len() {
-            match send(&self.socket, &self.outgoing[sent..], os::SEND_QUIETLY) {
+            match send(&self.socket, &self.outgoing[sent..], os::SEND_NO_SIGPIPE) {
                 Ok(written) => sent += written,
                 Err(rustix::io::Errno::INTR) => {}
                 Err(rustix::io::Errno::AGAIN) => break,

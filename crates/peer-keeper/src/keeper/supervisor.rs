@@ -13,40 +13,40 @@ mod grace;
 mod leftovers;
 mod pausing;
 
-use self::grace::Grace;
-use self::leftovers::{BETWEEN_LOOKS, Leftovers};
-use super::origin_socket::{Descriptors, OriginSocket, Received};
+use self::grace::GracePeriod;
+use self::leftovers::{IDLE_SCAN_INTERVAL, LeftoverResources};
+use super::origin_socket::{OriginSocket, ReceiveOutcome, SpawnDescriptors};
 use super::spawn;
 use crate::os::process_tag::ProcessTag;
-use crate::os::tree::{self, Found, Roots, Search, SubtreeKill};
-use crate::os::{self, Interceptor, NameLease, Orphans, SignalFd};
+use crate::os::tree::{self, FoundProcess, SearchRoots, SubtreeKill, SubtreeSearch};
+use crate::os::{self, NameLease, OrphanTracker, PreExecHookFactory, SignalFd};
 use crate::wire::{
-    CrashedChild, Exit, FromKeeper, LeakedProcess, ProcessEvent, Spawn, SpawnFailure, Step,
-    ToKeeper,
+    ChildExit, CrashedChild, FromKeeper, LeakedProcess, ProcessEvent, SpawnFailure, SpawnMessage,
+    SpawnStep, ToKeeper,
 };
 use peer_base::diag::reason::Reason;
-use peer_base::util::timeouts::{Deadline, LOOK_AGAIN, UNLIMITED};
+use peer_base::util::timeouts::{CONDITION_POLL_INTERVAL, Deadline, UNLIMITED};
 
 /// How long an exiting keeper waits for its guards, the child processes that remove containers,
 /// pods and jobs. A guard's own time-out is shorter.
-const GUARDS: Duration = Duration::from_secs(90);
+const GUARD_EXIT_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The maximum number of children to reap, or of searches to repeat, before the keeper handles
 /// other events.
-const AT_ONCE: usize = 1000;
+const MAX_BATCH_SIZE: usize = 1000;
 
-struct Child {
+struct SupervisedChild {
     pid: u32,
     is_guard: bool,
     /// Set once the child has exited. Holds the progress of killing the child's descendants, and
     /// the grace before the killing starts.
-    ending: Option<(SubtreeKill, Grace)>,
+    ending: Option<(SubtreeKill, GracePeriod)>,
     /// Set while a pause is in progress: its deadline, and the number of the request.
     pausing: Option<(Deadline, u32)>,
     /// The processes that a pause has stopped, by pid and start time.
     paused: HashSet<(u32, u64)>,
     /// Reserves the child's peer name, if it has one, until all its descendants have exited.
-    _name: Option<NameLease>,
+    _name_lease: Option<NameLease>,
 }
 
 pub(super) struct Supervisor {
@@ -55,51 +55,51 @@ pub(super) struct Supervisor {
     signals: SignalFd,
     /// The nice value that the keeper gives to its children.
     nice: i32,
-    interceptor: Interceptor,
-    search: Search,
-    children: HashMap<ProcessTag, Child>,
-    tags: HashMap<u32, ProcessTag>,
+    interceptor: PreExecHookFactory,
+    search: SubtreeSearch,
+    children: HashMap<ProcessTag, SupervisedChild>,
+    tags_by_pid: HashMap<u32, ProcessTag>,
     /// The tags of the guards that clean up while the keeper exits. Their descendants are not
     /// killed as orphans.
-    spared: HashSet<ProcessTag>,
-    inherited: Orphans,
-    leftovers: Leftovers,
+    spared_guards: HashSet<ProcessTag>,
+    orphan_tracker: OrphanTracker,
+    leftovers: LeftoverResources,
 }
 
 impl Supervisor {
     pub(super) fn new(
         socket: OriginSocket,
         signals: SignalFd,
-        inherited: Orphans,
+        inherited: OrphanTracker,
         nice: i32,
-        interceptor: Interceptor,
+        interceptor: PreExecHookFactory,
     ) -> Self {
         Self {
             socket,
             signals,
             nice,
             interceptor,
-            search: Search::default(),
+            search: SubtreeSearch::default(),
             children: HashMap::new(),
-            tags: HashMap::new(),
-            spared: HashSet::new(),
-            inherited,
-            leftovers: Leftovers::default(),
+            tags_by_pid: HashMap::new(),
+            spared_guards: HashSet::new(),
+            orphan_tracker: inherited,
+            leftovers: LeftoverResources::default(),
         }
     }
 
     /// Returns the descriptors to poll: one for requests from the origin, and one for child exits.
-    pub(super) fn awaited(&self) -> (PollFd<'_>, PollFd<'_>) {
+    pub(super) fn poll_fds(&self) -> (PollFd<'_>, PollFd<'_>) {
         (
-            self.socket.awaited(),
+            self.socket.poll_fd(),
             PollFd::new(&self.signals, PollFlags::IN),
         )
     }
 
     /// Reads the requests that have arrived, and records the directories that they name.
-    pub(super) fn receive(&mut self) -> io::Result<Received> {
+    pub(super) fn receive(&mut self) -> io::Result<ReceiveOutcome> {
         let received = self.socket.receive()?;
-        if let Received::Some(requests) = &received {
+        if let ReceiveOutcome::Requests(requests) = &received {
             for request in requests {
                 if let ToKeeper::RemoveAtExit(directory) = &request.message {
                     self.leftovers.directories.insert(directory.into());
@@ -110,24 +110,29 @@ impl Supervisor {
     }
 
     /// Tells the origin about the segments that descendants have created since the last call.
-    fn look_for_segments(&mut self) {
-        for (child, segment) in self.leftovers.new_segments(&mut self.inherited) {
+    fn report_new_segments(&mut self) {
+        for (child, segment) in self.leftovers.new_segments(&mut self.orphan_tracker) {
             if let Some(tag) = self
-                .tags
+                .tags_by_pid
                 .get(&child)
                 .copied()
-                .or_else(|| self.inherited.tag(child))
+                .or_else(|| self.orphan_tracker.tag(child))
             {
-                self.socket.queue(&FromKeeper::Created { tag, segment });
+                self.socket
+                    .queue(&FromKeeper::SegmentCreated { tag, segment });
             }
         }
     }
 
-    pub(super) fn spawn(&mut self, spawn: &Spawn, descriptors: Descriptors) -> io::Result<()> {
+    pub(super) fn spawn(
+        &mut self,
+        spawn: &SpawnMessage,
+        descriptors: SpawnDescriptors,
+    ) -> io::Result<()> {
         // An older segment must be known before the new process can get the pid of its creator.
-        self.look_for_segments();
+        self.report_new_segments();
         let spawned = match &descriptors {
-            Some(descriptors) => spawn::hold_name(spawn).and_then(|name| {
+            Some(descriptors) => spawn::reserve_name(spawn).and_then(|name| {
                 Ok((
                     name,
                     spawn::spawn(
@@ -140,23 +145,23 @@ impl Supervisor {
                 ))
             }),
             None => Err(SpawnFailure {
-                step: Step::Fork,
+                step: SpawnStep::Fork,
                 errno: Errno::MFILE.raw_os_error(),
             }),
         };
         let outcome = spawned.map(|(name, pid)| {
-            let child = Child {
+            let child = SupervisedChild {
                 pid,
                 is_guard: spawn.is_guard,
                 ending: None,
                 pausing: None,
                 paused: HashSet::new(),
-                _name: name,
+                _name_lease: name,
             };
             self.children.insert(spawn.tag, child);
-            self.tags.insert(pid, spawn.tag);
+            self.tags_by_pid.insert(pid, spawn.tag);
             let stderr = descriptors.map(|[.., stderr]| stderr);
-            self.inherited
+            self.orphan_tracker
                 .track(pid, spawn.tag, stderr.filter(|_| spawn.has_own_stderr));
             pid
         });
@@ -167,70 +172,71 @@ impl Supervisor {
     }
 
     /// The pid of a child that is not reaped yet.
-    fn running(&self, tag: ProcessTag) -> Option<u32> {
+    fn unreaped_pid(&self, tag: ProcessTag) -> Option<u32> {
         let child = self.children.get(&tag)?;
         // Check that the pid still maps to this tag, because a reaped child's pid may have been
         // reused.
-        (self.tags.get(&child.pid) == Some(&tag)).then_some(child.pid)
+        (self.tags_by_pid.get(&child.pid) == Some(&tag)).then_some(child.pid)
     }
 
     pub(super) fn kill(&mut self, tag: ProcessTag) {
-        if let Some(pid) = self.running(tag) {
-            self.inherited.record_before_kill(pid);
-            self.look_for_segments();
+        if let Some(pid) = self.unreaped_pid(tag) {
+            self.orphan_tracker.record_before_kill(pid);
+            self.report_new_segments();
             kill_group(pid);
-            signal(pid, Signal::KILL);
+            signal_child(pid, Signal::KILL);
         }
     }
 
     pub(super) fn release(&self, tag: ProcessTag) {
-        if let Some(pid) = self.running(tag) {
-            signal(pid, Signal::CONT);
+        if let Some(pid) = self.unreaped_pid(tag) {
+            signal_child(pid, Signal::CONT);
         }
     }
 
     /// Signals the child's descendant `pid`, or the child itself if it has no such descendant.
     pub(super) fn signal(&mut self, tag: ProcessTag, pid: u32, number: i32) {
-        let Some((child, which)) = self.running(tag).zip(Signal::from_named_raw(number)) else {
+        let Some((child, which)) = self.unreaped_pid(tag).zip(Signal::from_named_raw(number))
+        else {
             return;
         };
-        self.inherited.record();
-        self.look_for_segments();
+        self.orphan_tracker.record_descendants();
+        self.report_new_segments();
         // The node may be a descendant of the child, if a wrapper command such as `strace` started
         // it.
         let below = if pid == child {
             None
         } else {
-            self.below(tag)
+            self.find_subtree(tag)
                 .into_iter()
-                .find(|found| found.seen.pid == pid)
+                .find(|found| found.stat.pid == pid)
         };
         match below {
             // Signalling fails if the process has already exited.
-            Some(found) => drop(tree::signal(&found.seen, which)),
-            None => signal(child, which),
+            Some(found) => drop(tree::signal(&found.stat, which)),
+            None => signal_child(child, which),
         }
     }
 
     /// Reaps children that have ended, and continues unfinished kills and pauses. Returns how long
     /// the caller may wait before the next call.
     pub(super) fn poll_children(&mut self) -> io::Result<Duration> {
-        self.inherited.record_every(BETWEEN_LOOKS);
-        self.look_for_segments();
+        self.orphan_tracker.record_if_older_than(IDLE_SCAN_INTERVAL);
+        self.report_new_segments();
         self.socket.flush()?;
         // Drain the signal descriptor and ignore its content, since `waitid` reports which child
         // has exited. The read fails if no signal is pending.
         let _ = rustix::io::read(&self.signals, &mut [0; 128]);
         let (mut more, mut handled) = (true, 0);
-        while handled < AT_ONCE {
-            let Some((pid, exit)) = os::next_ended() else {
+        while handled < MAX_BATCH_SIZE {
+            let Some((pid, exit)) = os::peek_exited_child() else {
                 more = false;
                 break;
             };
-            match self.tags.get(&pid) {
-                Some(tag) => self.exited(*tag, pid, exit)?,
+            match self.tags_by_pid.get(&pid) {
+                Some(tag) => self.handle_child_exit(*tag, pid, exit)?,
                 None => {
-                    let orphans = self.orphans();
+                    let orphans = self.list_orphans();
                     handled += self.reap(orphans.into_iter().chain([pid])).len();
                 }
             }
@@ -256,27 +262,28 @@ impl Supervisor {
             .any(|child| child.ending.is_some() || child.pausing.is_some());
         Ok(match (more, undone) {
             (true, _) => Duration::ZERO,
-            (false, true) => LOOK_AGAIN,
+            (false, true) => CONDITION_POLL_INTERVAL,
             (false, false) if self.children.is_empty() => UNLIMITED,
-            (false, false) => BETWEEN_LOOKS,
+            (false, false) => IDLE_SCAN_INTERVAL,
         })
     }
 
-    fn exited(&mut self, tag: ProcessTag, pid: u32, exit: Exit) -> io::Result<()> {
-        let orphans = self.inherited_from(Some(tag));
+    fn handle_child_exit(&mut self, tag: ProcessTag, pid: u32, exit: ChildExit) -> io::Result<()> {
+        let orphans = self.running_orphans(Some(tag));
         if orphans.is_empty() {
             // Kill the process group before reaping the child, because until then the group id
             // cannot be reused.
             kill_group(pid);
             self.reap([pid]);
             self.children.remove(&tag);
-            self.socket.queue(&event(tag, ProcessEvent::Exited(exit)));
-            return self.is_gone(tag, Vec::new());
+            self.socket
+                .queue(&event_message(tag, ProcessEvent::Exited(exit)));
+            return self.handle_subtree_gone(tag, Vec::new());
         }
         // If the child exited by itself rather than by a signal, give its descendants time to
         // notice and exit too.
-        let is_orderly = matches!(exit, Exit::Status(_));
-        let grace = Grace::new(if is_orderly { orphans } else { Vec::new() });
+        let is_orderly = matches!(exit, ChildExit::Status(_));
+        let grace = GracePeriod::new(if is_orderly { orphans } else { Vec::new() });
         if let Some(child) = self.children.get_mut(&tag) {
             child.pausing = None;
             child.ending = Some((SubtreeKill::new(Some(pid)), grace));
@@ -284,15 +291,16 @@ impl Supervisor {
         if !is_orderly {
             // Run one kill step before killing the process group. The step records the command
             // lines of leaked processes, which cannot be read after the kill.
-            self.step(tag);
+            self.step_subtree_kill(tag);
             kill_group(pid);
         }
         self.reap([pid]);
-        self.socket.send(&event(tag, ProcessEvent::Exited(exit)))
+        self.socket
+            .send(&event_message(tag, ProcessEvent::Exited(exit)))
     }
 
     /// Performs one step of killing a child's descendants. Returns true if no descendants remain.
-    fn step(&mut self, tag: ProcessTag) -> bool {
+    fn step_subtree_kill(&mut self, tag: ProcessTag) -> bool {
         let Some(child) = self.children.get_mut(&tag) else {
             return true;
         };
@@ -302,11 +310,11 @@ impl Supervisor {
         let done = if grace.is_over() {
             let find = || {
                 self.stop_groups(Some(tag));
-                self.below(tag)
+                self.find_subtree(tag)
             };
             ending.step(find).is_empty()
         } else {
-            self.below(tag).is_empty()
+            self.find_subtree(tag).is_empty()
         };
         if let Some(child) = self.children.get_mut(&tag) {
             child.ending = Some((ending, grace));
@@ -315,7 +323,7 @@ impl Supervisor {
     }
 
     fn continue_ending(&mut self, tag: ProcessTag) -> io::Result<()> {
-        let done = self.step(tag);
+        let done = self.step_subtree_kill(tag);
         let overdue = self.children[&tag]
             .ending
             .as_ref()
@@ -331,23 +339,27 @@ impl Supervisor {
         self.reap(
             ending
                 .pids()
-                .filter(|pid| !self.tags.contains_key(pid))
+                .filter(|pid| !self.tags_by_pid.contains_key(pid))
                 .collect::<Vec<_>>(),
         );
-        self.is_gone(tag, ending.leaked())
+        self.handle_subtree_gone(tag, ending.into_leaked())
     }
 
-    fn is_gone(&mut self, tag: ProcessTag, leaked: Vec<LeakedProcess>) -> io::Result<()> {
-        self.inherited.untrack(tag);
+    fn handle_subtree_gone(
+        &mut self,
+        tag: ProcessTag,
+        leaked: Vec<LeakedProcess>,
+    ) -> io::Result<()> {
+        self.orphan_tracker.untrack(tag);
         self.socket
-            .send(&event(tag, ProcessEvent::Gone { leaked }))?;
+            .send(&event_message(tag, ProcessEvent::Gone { leaked }))?;
         if self.children.is_empty() {
             // All spawned children are gone, so any remaining orphan is left over from one of them,
             // even if its tag is unknown. Kill these orphans. Run only one step, so that an
             // unkillable process cannot block the keeper.
             SubtreeKill::new(None).step(|| {
                 self.stop_groups(None);
-                self.find(|supervisor| supervisor.inherited_from(None))
+                self.find_from_roots(|supervisor| supervisor.running_orphans(None))
             });
         }
         Ok(())
@@ -363,10 +375,10 @@ impl Supervisor {
     fn stop_groups(&mut self, tag: Option<ProcessTag>) {
         let own = rustix::process::getpgrp();
         let mut known = HashSet::from([own]);
-        let inherited = self.orphans();
+        let inherited = self.list_orphans();
         // The newest orphans are the most likely to have running processes in their groups.
         for pid in inherited.into_iter().rev() {
-            let group = tree::pid(pid)
+            let group = tree::checked_pid(pid)
                 .ok()
                 .and_then(|pid| rustix::process::getpgid(Some(pid)).ok());
             // Signalling a whole group cannot affect another peer: each peer has a session of its
@@ -374,7 +386,7 @@ impl Supervisor {
             let Some(group) = group.filter(|group| !known.contains(group)) else {
                 continue;
             };
-            if tag.is_none() || self.inherited.tag(pid) == tag {
+            if tag.is_none() || self.orphan_tracker.tag(pid) == tag {
                 known.insert(group);
                 // Ignore errors: the group may be empty, or belong to another user.
                 let _ = rustix::process::kill_process_group(group, Signal::STOP);
@@ -382,28 +394,28 @@ impl Supervisor {
         }
     }
 
-    fn orphans(&mut self) -> Vec<u32> {
-        let mut orphans = self.inherited.list();
-        orphans.retain(|pid| !self.tags.contains_key(pid));
-        if !self.spared.is_empty() {
+    fn list_orphans(&mut self) -> Vec<u32> {
+        let mut orphans = self.orphan_tracker.list();
+        orphans.retain(|pid| !self.tags_by_pid.contains_key(pid));
+        if !self.spared_guards.is_empty() {
             orphans.retain(|pid| {
-                self.inherited
+                self.orphan_tracker
                     .tag(*pid)
-                    .is_none_or(|tag| !self.spared.contains(&tag))
+                    .is_none_or(|tag| !self.spared_guards.contains(&tag))
             });
         }
         orphans
     }
 
     /// Returns the running orphans with `tag`, or all running orphans if `tag` is `None`.
-    fn inherited_from(&mut self, tag: Option<ProcessTag>) -> Vec<u32> {
-        for _ in 0..AT_ONCE {
-            let mut from = self.orphans();
+    fn running_orphans(&mut self, tag: Option<ProcessTag>) -> Vec<u32> {
+        for _ in 0..MAX_BATCH_SIZE {
+            let mut from = self.list_orphans();
             // Reap exited orphans first, which is cheap. A process that keeps forking leaves many
             // of them.
             let ended = self.reap(from.iter().copied());
             from.retain(|pid| !ended.contains(pid));
-            from.retain(|pid| tag.is_none() || self.inherited.tag(*pid) == tag);
+            from.retain(|pid| tag.is_none() || self.orphan_tracker.tag(*pid) == tag);
             // If nothing was found but an orphan has just exited, search again. That orphan may
             // have left new orphans.
             if !from.is_empty() || ended.is_empty() {
@@ -414,11 +426,11 @@ impl Supervisor {
     }
 
     /// A child and all its descendants.
-    fn below(&mut self, tag: ProcessTag) -> Vec<Found> {
-        let itself = self.running(tag);
-        self.find(|supervisor| {
+    fn find_subtree(&mut self, tag: ProcessTag) -> Vec<FoundProcess> {
+        let itself = self.unreaped_pid(tag);
+        self.find_from_roots(|supervisor| {
             supervisor
-                .inherited_from(Some(tag))
+                .running_orphans(Some(tag))
                 .into_iter()
                 .chain(itself)
                 .collect()
@@ -426,16 +438,16 @@ impl Supervisor {
     }
 
     /// The descendants of `roots`, which are children of this process.
-    fn find(&mut self, roots: impl Fn(&mut Self) -> Vec<u32>) -> Vec<Found> {
-        for _ in 0..AT_ONCE {
+    fn find_from_roots(&mut self, roots: impl Fn(&mut Self) -> Vec<u32>) -> Vec<FoundProcess> {
+        for _ in 0..MAX_BATCH_SIZE {
             let mut roots = roots(self);
-            let found = self.search.below(&Roots::Pids(roots.clone()));
+            let found = self.search.find_subtrees(&SearchRoots::Pids(roots.clone()));
             // If nothing was found but an orphan has just exited, search again. That orphan may
             // have left new orphans.
-            roots.retain(|pid| !self.tags.contains_key(pid));
+            roots.retain(|pid| !self.tags_by_pid.contains_key(pid));
             let ended = !self.reap(roots).is_empty();
             if !found.is_empty() || !ended {
-                self.look_for_segments();
+                self.report_new_segments();
                 return found;
             }
         }
@@ -446,21 +458,21 @@ impl Supervisor {
     pub(super) fn end_all(&mut self, origin_goes_on: bool) {
         // Forget the tags of all children except guards, so that those children are killed as
         // orphans.
-        self.tags
+        self.tags_by_pid
             .retain(|_, tag| self.children.get(tag).is_some_and(|child| child.is_guard));
-        if !self.tags.is_empty() {
-            self.spared = self.tags.values().copied().collect();
-            self.tags
+        if !self.tags_by_pid.is_empty() {
+            self.spared_guards = self.tags_by_pid.values().copied().collect();
+            self.tags_by_pid
                 .keys()
-                .for_each(|guard| signal(*guard, Signal::TERM));
+                .for_each(|guard| signal_child(*guard, Signal::TERM));
             self.kill_orphans();
             self.wait_for_guards();
-            self.tags.clear();
-            self.spared.clear();
+            self.tags_by_pid.clear();
+            self.spared_guards.clear();
         }
         self.kill_orphans();
         // The origin may have named a directory just before it was killed.
-        while matches!(self.receive(), Ok(Received::Some(_))) {}
+        while matches!(self.receive(), Ok(ReceiveOutcome::Requests(_))) {}
         if origin_goes_on {
             // Its scopes still use their directories.
             self.leftovers.directories.clear();
@@ -471,17 +483,20 @@ impl Supervisor {
     fn kill_orphans(&mut self) {
         SubtreeKill::new(None).finish(|| {
             self.stop_groups(None);
-            self.find(|supervisor| supervisor.inherited_from(None))
+            self.find_from_roots(|supervisor| supervisor.running_orphans(None))
         });
     }
 
     fn wait_for_guards(&mut self) {
-        let deadline = Deadline::after(GUARDS);
-        while !self.tags.is_empty() && !deadline.left().is_zero() {
-            match os::next_ended() {
+        let deadline = Deadline::after(GUARD_EXIT_TIMEOUT);
+        while !self.tags_by_pid.is_empty() && !deadline.remaining().is_zero() {
+            match os::peek_exited_child() {
                 Some((pid, _)) => drop(self.reap([pid])),
                 // Sleep before the next check. An error only shortens the sleep.
-                None => drop(poll(&mut [], Timespec::try_from(LOOK_AGAIN).ok().as_ref())),
+                None => drop(poll(
+                    &mut [],
+                    Timespec::try_from(CONDITION_POLL_INTERVAL).ok().as_ref(),
+                )),
             }
         }
     }
@@ -491,7 +506,7 @@ impl Supervisor {
         if let Some(signal) = signal
             && Reason::Killed(signal).is_crash_signal()
             && let Some(tag) = self
-                .inherited
+                .orphan_tracker
                 .tag(pid)
                 .filter(|tag| self.children.contains_key(tag))
         {
@@ -500,7 +515,7 @@ impl Supervisor {
                 signal,
             };
             self.socket
-                .queue(&event(tag, ProcessEvent::ChildCrashed(child)));
+                .queue(&event_message(tag, ProcessEvent::ChildCrashed(child)));
         }
     }
 
@@ -508,7 +523,7 @@ impl Supervisor {
     fn reap(&mut self, pids: impl IntoIterator<Item = u32>) -> HashSet<u32> {
         let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
         let end_of = |pid| {
-            let id = tree::pid(pid).ok()?;
+            let id = tree::checked_pid(pid).ok()?;
             // Fails for a process that is not a child of this one.
             Some((
                 pid,
@@ -523,19 +538,19 @@ impl Supervisor {
         let ended: BTreeMap<_, _> = pids.into_iter().filter_map(end_of).collect();
         if !ended.is_empty() {
             // One look is enough, because none of them can create another segment.
-            self.look_for_segments();
+            self.report_new_segments();
         }
         let mut reaped = HashSet::new();
         for (pid, (id, signal)) in ended {
-            if !self.tags.contains_key(&pid) {
+            if !self.tags_by_pid.contains_key(&pid) {
                 self.report_crash_of_orphan(pid, signal);
             }
             if matches!(
                 rustix::process::waitpid(Some(id), WaitOptions::NOHANG),
                 Ok(Some(_))
             ) {
-                self.inherited.reaped(pid);
-                self.tags.remove(&pid);
+                self.orphan_tracker.forget_reaped(pid);
+                self.tags_by_pid.remove(&pid);
                 reaped.insert(pid);
             }
         }
@@ -543,12 +558,12 @@ impl Supervisor {
     }
 }
 
-fn event(tag: ProcessTag, event: ProcessEvent) -> FromKeeper {
+fn event_message(tag: ProcessTag, event: ProcessEvent) -> FromKeeper {
     FromKeeper::Process { tag, event }
 }
 
 fn kill_group(leader: u32) {
-    if let Ok(group) = tree::pid(leader) {
+    if let Ok(group) = tree::checked_pid(leader) {
         // The group may be empty.
         let _ = rustix::process::kill_process_group(group, Signal::KILL);
     }
@@ -556,8 +571,8 @@ fn kill_group(leader: u32) {
 
 /// Signals a child. The child must not have been reaped yet, which guarantees that its pid has not
 /// been reused.
-fn signal(pid: u32, signal: Signal) {
-    if let Ok(pid) = tree::pid(pid) {
+fn signal_child(pid: u32, signal: Signal) {
+    if let Ok(pid) = tree::checked_pid(pid) {
         // This fails for another user's process. The wait for that process to exit then times out.
         let _ = rustix::process::kill_process(pid, signal);
     }

@@ -10,14 +10,14 @@ use super::process_tag::ProcessTag;
 
 /// Prepares the interception of a new process's system calls, for a disk or a clock. It runs in the
 /// keeper, and only it knows the format of its argument.
-pub type Interceptor = fn(&[u8]) -> io::Result<Interception>;
+pub type PreExecHookFactory = fn(&[u8]) -> io::Result<PreExecHook>;
 
 /// Runs in the new process before that executes its program. It must not allocate, lock or unwind.
-pub type Interception = Box<dyn Fn() -> io::Result<()>>;
+pub type PreExecHook = Box<dyn Fn() -> io::Result<()>>;
 
 /// The ids with which a process runs in place of those of its origin.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Credentials {
+pub struct UserCredentials {
     pub uid: u32,
     pub gid: u32,
     /// The supplementary groups.
@@ -32,17 +32,17 @@ pub(crate) struct SpawnPlan<'a> {
     pub(crate) args: &'a [CString],
     pub(crate) env: &'a [CString],
     pub(crate) directory: BorrowedFd<'a>,
-    pub(crate) directory_matters: bool,
+    pub(crate) is_directory_required: bool,
     /// The standard input, output and error of the new process. None of these descriptors may be
     /// numbered 0, 1 or 2.
-    pub(crate) standard: [BorrowedFd<'a>; 3],
+    pub(crate) stdio: [BorrowedFd<'a>; 3],
     pub(crate) tag: ProcessTag,
     pub(crate) nice: i32,
-    pub(crate) user: Option<&'a Credentials>,
+    pub(crate) user: Option<&'a UserCredentials>,
     /// The umask of the new process. With `None`, it inherits the keeper's umask.
     pub(crate) umask: Option<u32>,
     /// The soft limit on open files of the new process.
-    pub(crate) open_files: u64,
+    pub(crate) open_files_limit: u64,
     /// The paths of the namespaces that the new process joins.
     #[cfg_attr(not(linux_backend), allow(dead_code, reason = "there are no networks"))]
     pub(crate) namespaces: &'a [String],
@@ -50,19 +50,19 @@ pub(crate) struct SpawnPlan<'a> {
         not(linux_backend),
         allow(dead_code, reason = "the origin refuses disks there")
     )]
-    pub(crate) interception: Option<Interception>,
+    pub(crate) interception: Option<PreExecHook>,
     /// Whether the new process stops before the first instruction of its program, until it receives
     /// SIGCONT.
     #[cfg_attr(
         not(linux_backend),
         allow(dead_code, reason = "no process is traced there")
     )]
-    pub(crate) is_held: bool,
+    pub(crate) stops_at_exec: bool,
 }
 
 /// The step at which a spawn failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Step {
+pub enum SpawnStep {
     Name,
     Fork,
     Directory,
@@ -73,14 +73,14 @@ pub enum Step {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Exit {
+pub enum ChildExit {
     Status(i32),
     Signal(i32),
 }
 
 /// Returns the pid and exit status of a child that has exited but is not yet reaped. Neither blocks
 /// nor reaps the child.
-pub(crate) fn next_ended() -> Option<(u32, Exit)> {
+pub(crate) fn peek_exited_child() -> Option<(u32, ChildExit)> {
     loop {
         // SAFETY: all zeroes is a valid `siginfo_t`. The fields that are read are those that
         // `waitid` fills in for a child.
@@ -93,7 +93,7 @@ pub(crate) fn next_ended() -> Option<(u32, Exit)> {
             // Keep only the low 8 bits, since macOS reports all bits of the argument of `exit`.
             let (pid, status) = (info.si_pid().unsigned_abs(), info.si_status() & 0xff);
             match info.si_code {
-                libc::CLD_EXITED => return Some((pid, Exit::Status(status))),
+                libc::CLD_EXITED => return Some((pid, ChildExit::Status(status))),
                 // macOS may report a stopped child even without `WSTOPPED`, and repeats the report
                 // until a wait consumes it.
                 libc::CLD_STOPPED => libc::waitid(
@@ -102,7 +102,7 @@ pub(crate) fn next_ended() -> Option<(u32, Exit)> {
                     &raw mut info,
                     libc::WSTOPPED | libc::WNOHANG,
                 ),
-                _ => return Some((pid, Exit::Signal(status))),
+                _ => return Some((pid, ChildExit::Signal(status))),
             };
         }
     }

@@ -1,8 +1,8 @@
 //! The back end for Linux with the GNU C library.
 
 mod clone;
+mod exec_stop;
 mod handle;
-mod hold;
 mod leases;
 mod namespaces;
 mod orphans;
@@ -12,14 +12,14 @@ mod user;
 pub(crate) use clone::spawn;
 pub use handle::ProcessHandle;
 pub use leases::NameLease;
-pub(crate) use orphans::Orphans;
-pub use orphans::{has_tag, is_below_a_peer, kill_unkept, listed_children, new_tag};
+pub(crate) use orphans::OrphanTracker;
+pub use orphans::{descends_from_peer, has_tag, kill_after_keeper_loss, listed_children, new_tag};
 pub(crate) use signals::{SignalFd, block_signals, close_from};
-pub(crate) use user::acting_as;
+pub(crate) use user::with_effective_user;
 
 /// Children do not inherit descriptors that are received with this flag.
-pub(crate) const RECEIVE_PRIVATELY: rustix::net::RecvFlags = rustix::net::RecvFlags::CMSG_CLOEXEC;
+pub(crate) const RECV_CLOSE_ON_EXEC: rustix::net::RecvFlags = rustix::net::RecvFlags::CMSG_CLOEXEC;
 
 /// Closes the descriptors that this process has inherited by accident. There are none on Linux,
 /// where a descriptor has its close-on-exec flag from the start.
-pub fn close_inherited(_: &peer_base::os::Start) {}
+pub fn close_inherited(_: &peer_base::os::BeforeMain) {}

@@ -18,22 +18,23 @@ const REMAINDER: ProcessTag = 312;
 
 /// The minimum number of tags that must fit below the hard limit. With fewer, an unused tag would
 /// be hard to find.
-const FEWEST: ProcessTag = 10_000;
+const MIN_TAG_COUNT: ProcessTag = 10_000;
 
 /// Tags above this value come from a range so large that they can be treated as unique on this
 /// machine.
-pub const UNIQUE: ProcessTag = 1 << 32;
+pub const UNIQUE_TAG_THRESHOLD: ProcessTag = 1 << 32;
 
 /// The exclusive upper bound of all tags.
-const END: ProcessTag = ProcessTag::MAX >> 2;
+const TAG_RANGE_END: ProcessTag = ProcessTag::MAX >> 2;
 
 /// Makes a tag from any number. `hard` is the hard limit of `RLIMIT_LOCKS`. If too few tags fit
 /// below that limit, the returned tag exceeds the limit, and the kernel will refuse to set the tag.
-pub(crate) fn make(number: u64, hard: Option<ProcessTag>) -> ProcessTag {
-    let low = hard.filter(|hard| *hard / DIVISOR > FEWEST);
-    let (first, end) = low.map_or((UNIQUE / DIVISOR + 1, END / DIVISOR), |hard| {
-        (1, hard.min(END) / DIVISOR)
-    });
+pub(crate) fn from_number(number: u64, hard: Option<ProcessTag>) -> ProcessTag {
+    let low = hard.filter(|hard| *hard / DIVISOR > MIN_TAG_COUNT);
+    let (first, end) = low.map_or(
+        (UNIQUE_TAG_THRESHOLD / DIVISOR + 1, TAG_RANGE_END / DIVISOR),
+        |hard| (1, hard.min(TAG_RANGE_END) / DIVISOR),
+    );
     (first + number % (end - first)) * DIVISOR + REMAINDER
 }
 
@@ -41,7 +42,7 @@ pub(crate) fn make(number: u64, hard: Option<ProcessTag>) -> ProcessTag {
 #[cfg(any(test, linux_backend))]
 pub(crate) fn is_tag(soft: Option<ProcessTag>, hard: Option<ProcessTag>) -> bool {
     soft.is_some_and(|soft| {
-        soft % DIVISOR == REMAINDER && hard.map_or(soft > UNIQUE, |hard| soft < hard)
+        soft % DIVISOR == REMAINDER && hard.map_or(soft > UNIQUE_TAG_THRESHOLD, |hard| soft < hard)
     })
 }
 
@@ -53,22 +54,31 @@ mod tests {
     fn tags_are_recognised_below_every_limit() {
         for hard in [
             None,
-            Some(DIVISOR * (FEWEST + 1)),
+            Some(DIVISOR * (MIN_TAG_COUNT + 1)),
             Some(1 << 32),
             Some(1 << 62),
             Some(ProcessTag::MAX - 1),
         ] {
-            for number in [0, 1, 4711, FEWEST, u64::MAX / 3, u64::MAX - 1, u64::MAX] {
-                let tag = make(number, hard);
+            for number in [
+                0,
+                1,
+                4711,
+                MIN_TAG_COUNT,
+                u64::MAX / 3,
+                u64::MAX - 1,
+                u64::MAX,
+            ] {
+                let tag = from_number(number, hard);
                 assert!(is_tag(Some(tag), hard), "{tag} below {hard:?}");
                 assert!(
-                    tag < END + DIVISOR && hard.is_none_or(|hard| tag < hard),
+                    tag < TAG_RANGE_END + DIVISOR && hard.is_none_or(|hard| tag < hard),
                     "{tag} below {hard:?}"
                 );
-                assert!(hard.is_some() || tag > UNIQUE, "{tag}");
+                assert!(hard.is_some() || tag > UNIQUE_TAG_THRESHOLD, "{tag}");
             }
         }
-        let different = (0..FEWEST).map(|number| make(number, Some(DIVISOR * (FEWEST + 1))));
+        let different = (0..MIN_TAG_COUNT)
+            .map(|number| from_number(number, Some(DIVISOR * (MIN_TAG_COUNT + 1))));
         assert_eq!(
             different.collect::<std::collections::HashSet<_>>().len(),
             10_000

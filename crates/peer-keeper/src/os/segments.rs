@@ -12,42 +12,44 @@ mod rows;
 
 use std::time::Duration;
 
-use peer_base::util::timeouts::{Deadline, LOOK_AGAIN};
+use peer_base::util::timeouts::{CONDITION_POLL_INTERVAL, Deadline};
 
-use crate::os::processes::Seen;
+use crate::os::processes::ProcessTableEntry;
 #[cfg(target_os = "linux")]
-pub(crate) use linux::Table;
+pub(crate) use linux::SegmentTable;
 #[cfg(target_os = "linux")]
 use linux::semaphore_sets;
 #[cfg(target_os = "macos")]
 pub(crate) use macos::Table;
 #[cfg(target_os = "macos")]
 use macos::semaphore_sets;
-pub use rows::{Listed, Segment};
+pub use rows::{SegmentRow, SharedMemorySegment};
 
 /// How long a removal waits for attached segments. A program that is reading the command line of a
 /// process, such as `ps`, keeps the segments of that process attached, even after the process has
 /// been reaped.
-const DETACHED: Duration = Duration::from_millis(500);
+const DETACH_TIMEOUT: Duration = Duration::from_millis(500);
 
-pub fn list() -> Vec<Listed> {
-    Table::read().unwrap_or_default().rows()
+pub fn list() -> Vec<SegmentRow> {
+    SegmentTable::read().unwrap_or_default().rows()
 }
 
 /// Removes those of `segments` that still exist, and that no process keeps attached. It may wait
 /// briefly for a segment whose creator is gone.
-pub fn remove_unattached(segments: &[Segment]) {
+pub fn remove_unattached(segments: &[SharedMemorySegment]) {
     if segments.is_empty() {
         return;
     }
-    let is_abandoned = |segment: &Segment| Seen::read(segment.pid).is_none_or(|it| it.has_ended());
+    let is_abandoned = |segment: &SharedMemorySegment| {
+        ProcessTableEntry::read(segment.creator_pid).is_none_or(|it| it.has_ended())
+    };
     let abandoned = Vec::from_iter(segments.iter().copied().filter(is_abandoned));
-    let table = when_detached(&abandoned, Deadline::after(DETACHED), list);
+    let table = wait_until_detached(&abandoned, Deadline::after(DETACH_TIMEOUT), list);
     let sets = semaphore_sets();
 
     // Ignore errors: the object may just have been removed, or a set-user-ID program may have
     // created it.
-    for row in removable(&table, segments) {
+    for row in removable_rows(&table, segments) {
         if is_abandoned(&row.segment) {
             for set in &sets {
                 let _ = removal::remove_if_signed(set, &row);
@@ -58,13 +60,13 @@ pub fn remove_unattached(segments: &[Segment]) {
 }
 
 /// Returns the first table in which none of `own` is attached, or else the table at the deadline.
-fn when_detached(
-    own: &[Segment],
+fn wait_until_detached(
+    own: &[SharedMemorySegment],
     deadline: Deadline,
-    mut list: impl FnMut() -> Vec<Listed>,
-) -> Vec<Listed> {
+    mut list: impl FnMut() -> Vec<SegmentRow>,
+) -> Vec<SegmentRow> {
     loop {
-        let (is_last, table) = (deadline.left().is_zero(), list());
+        let (is_last, table) = (deadline.remaining().is_zero(), list());
         if is_last
             || !table
                 .iter()
@@ -76,11 +78,14 @@ fn when_detached(
             clippy::disallowed_methods,
             reason = "the kernel has no event for the detaching of a segment"
         )]
-        std::thread::sleep(LOOK_AGAIN);
+        std::thread::sleep(CONDITION_POLL_INTERVAL);
     }
 }
 
-fn removable(table: &[Listed], own: &[Segment]) -> impl Iterator<Item = Listed> {
+fn removable_rows(
+    table: &[SegmentRow],
+    own: &[SharedMemorySegment],
+) -> impl Iterator<Item = SegmentRow> {
     table
         .iter()
         .filter(|row| !row.is_attached && own.contains(&row.segment))
@@ -103,14 +108,14 @@ mod tests {
 
     #[test]
     fn an_attached_segment_and_a_reused_id_stay() {
-        let own = [7, 8, 9].map(|id| Segment {
+        let own = [7, 8, 9].map(|id| SharedMemorySegment {
             id,
             size: 56,
-            pid: 41,
-            uid: 3,
+            creator_pid: 41,
+            creator_uid: 3,
         });
         assert_eq!(
-            removable(&parse(TABLE), &own)
+            removable_rows(&parse(TABLE), &own)
                 .map(|row| row.segment)
                 .collect::<Vec<_>>(),
             own[..1]
@@ -121,16 +126,16 @@ mod tests {
     fn a_removal_waits_only_for_its_own_segments_and_until_its_deadline() {
         let removed = |id, limit, tables: &[&str]| {
             let (own, mut tables) = (
-                [Segment {
+                [SharedMemorySegment {
                     id,
                     size: 56,
-                    pid: 41,
-                    uid: 3,
+                    creator_pid: 41,
+                    creator_uid: 3,
                 }],
                 tables.iter(),
             );
-            removable(
-                &when_detached(&own, Deadline::after(limit), || {
+            removable_rows(
+                &wait_until_detached(&own, Deadline::after(limit), || {
                     parse(tables.next().unwrap())
                 }),
                 &own,
@@ -154,6 +159,10 @@ mod tests {
         let (row, at) = (parse(TABLE)[0], |seconds| {
             SystemTime::UNIX_EPOCH + Duration::from_secs(seconds)
         });
-        assert!(row.is_of(41, at(1000)) && !row.is_of(41, at(1002)) && !row.is_of(42, at(1000)));
+        assert!(
+            row.was_created_by(41, at(1000))
+                && !row.was_created_by(41, at(1002))
+                && !row.was_created_by(42, at(1000))
+        );
     }
 }

@@ -1,14 +1,14 @@
 //! Finds the descendants of a process and kills them, even if they keep forking.
 
 mod kill;
-mod member;
+mod process;
 mod search;
 #[cfg(test)]
 #[cfg(linux_backend)]
 mod tests;
 
-pub use kill::{KEEPER, LeakedProcess, SubtreeKill};
-pub(crate) use member::signal;
-pub use search::{Found, Roots, Search};
+pub use kill::{KEEPER_ARGUMENT, LeakedProcess, SubtreeKill};
+pub(crate) use process::signal;
+pub use search::{FoundProcess, SearchRoots, SubtreeSearch};
 
-pub(crate) use crate::os::processes::{Seen, pid};
+pub(crate) use crate::os::processes::{ProcessTableEntry, checked_pid};

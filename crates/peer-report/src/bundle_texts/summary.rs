@@ -3,10 +3,10 @@
 
 use std::time::SystemTime;
 
+use peer_base::diag::history_evidence::{OperationSpan, TransactionDependency, WorkloadPeriod};
 use peer_base::diag::location::Location;
 use peer_base::diag::node_id::NodeId;
-use peer_base::diag::span::{Dependency, Period, Span};
-use peer_base::diag::stacks::Stack;
+use peer_base::diag::stacks::StackGroup;
 use peer_base::text::sanitize;
 
 use super::node_facts;
@@ -213,7 +213,7 @@ fn earlier<'a>(earlier: &Earlier<'_>) -> Object<'a> {
 }
 
 fn operation(
-    Span {
+    OperationSpan {
         kind,
         begin,
         end,
@@ -221,7 +221,7 @@ fn operation(
         label,
         text,
         note,
-    }: &Span,
+    }: &OperationSpan,
 ) -> Object<'_> {
     Object::default()
         .with("kind", kind.name())
@@ -238,12 +238,12 @@ fn unless_empty<'a>(objects: impl Iterator<Item = Object<'a>>) -> Option<Vec<Obj
 }
 
 fn dependency(
-    Dependency {
+    TransactionDependency {
         from,
         to,
         kind,
         text,
-    }: &Dependency,
+    }: &TransactionDependency,
 ) -> Object<'_> {
     Object::default()
         .with("from", from.as_str())
@@ -252,8 +252,8 @@ fn dependency(
         .with("text", plain(text))
 }
 
-fn workload((history, periods): &(String, Vec<Period>)) -> Object<'_> {
-    let period = |&Period {
+fn workload((history, periods): &(String, Vec<WorkloadPeriod>)) -> Object<'_> {
+    let period = |&WorkloadPeriod {
                       at,
                       took,
                       ok,
@@ -261,7 +261,7 @@ fn workload((history, periods): &(String, Vec<Period>)) -> Object<'_> {
                       unknown,
                       median,
                       slowest,
-                  }: &Period| {
+                  }: &WorkloadPeriod| {
         Object::default()
             .with("at", at.as_secs_f64())
             .with("took", took.as_secs_f64())
@@ -276,7 +276,7 @@ fn workload((history, periods): &(String, Vec<Period>)) -> Object<'_> {
         .with_all("periods", periods.iter().map(period))
 }
 
-fn stack(stack: &Stack) -> Object<'_> {
+fn stack(stack: &StackGroup) -> Object<'_> {
     let frames = stack.frames.iter().map(|frame| {
         Object::default()
             .with("function", frame.function.as_str())

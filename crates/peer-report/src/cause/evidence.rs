@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use peer_base::diag::hang::{Chain, Hang};
+use peer_base::diag::hang::{HangEvidence, WaitChain};
 use peer_base::diag::location::Location;
 use peer_base::diag::node_id::NodeId;
 use serde::{Deserialize, Serialize};
@@ -20,7 +20,7 @@ pub struct Evidence {
     pub panics: Vec<Panic>,
     /// The errors that the test may not have received, oldest first.
     pub lost_errors: Vec<LostError>,
-    pub hang: Hang,
+    pub hang: HangEvidence,
     pub calls: Vec<Call>,
     pub facts: NodeFacts,
     /// The barrier whose time-out the failure reports.
@@ -38,7 +38,7 @@ impl Evidence {
             claims: scene.claims,
             connections: scene.connections,
         };
-        let Hang {
+        let HangEvidence {
             requests,
             stalls,
             suspects,
@@ -190,7 +190,7 @@ pub struct Call {
     pub place: Place,
     /// The wait chain of the thread or task that runs the function. Empty if that thread or task
     /// was not found.
-    pub chain: Chain,
+    pub chain: WaitChain,
     /// Whether a caller is waiting for the result. If false, a cast started the function, which may
     /// be a long-running server.
     pub is_awaited: bool,

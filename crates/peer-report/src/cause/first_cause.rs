@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use peer_base::diag::hang::{Chain, Child, Cycle, End, Missing, Party, Request};
+use peer_base::diag::hang::{
+    ChainEnd, MissingParties, ServingChild, UnansweredRequest, WaitChain, WaitCycle, WaitParty,
+};
 use peer_base::diag::location::Location;
 use peer_base::diag::node_id::NodeId;
 
@@ -23,7 +25,7 @@ pub struct FirstCause {
     /// Possible causes. If `proofs` is not empty, then this field, `missing` and `facts` are all
     /// empty.
     pub candidates: Vec<Counted>,
-    pub missing: Option<Missing>,
+    pub missing: Option<MissingParties>,
     pub facts: NodeFacts,
 }
 
@@ -43,11 +45,11 @@ pub enum Finding {
     LostError(LostError),
     /// The node is suspended by a signal such as SIGSTOP.
     Stopped(NodeId),
-    Cycle(Cycle),
+    Cycle(WaitCycle),
     /// A wait chain that starts at a suspicious thread or task: one that spins, blocks its runtime,
     /// or waits where a healthy server rarely waits for long.
-    Chain(Chain),
-    Request(Request),
+    Chain(WaitChain),
+    Request(UnansweredRequest),
     Call(Call),
     /// The node has not arrived at the barrier with this name. The call, if there is one, shows
     /// where the node is.
@@ -107,7 +109,7 @@ impl Finding {
             | Self::Panic(Panic { node, .. })
             | Self::Stopped(node)
             | Self::Absent(node, ..)
-            | Self::Request(Request { node, .. })
+            | Self::Request(UnansweredRequest { node, .. })
             | Self::Call(Call { node, .. }) => Some(node),
             Self::Cycle(_) | Self::Chain(_) => self.parties().first().map(|party| &party.node),
             Self::LostError(lost) => lost.node.as_ref(),
@@ -124,11 +126,11 @@ impl Finding {
     }
 
     /// The threads and tasks in the finding's wait chain or cycle, in order.
-    pub fn parties(&self) -> &[Party] {
+    pub fn parties(&self) -> &[WaitParty] {
         match self {
             Self::Cycle(cycle) => &cycle.members,
             Self::Chain(chain)
-            | Self::Request(Request { chain, .. })
+            | Self::Request(UnansweredRequest { chain, .. })
             | Self::Call(Call { chain, .. })
             | Self::Absent(.., Some(Call { chain, .. })) => &chain.parties,
             _ => &[],
@@ -136,11 +138,13 @@ impl Finding {
     }
 
     /// The busy child process at which the chain of a request or a call ends.
-    pub(crate) fn child(&self) -> Option<&Child> {
-        let (Self::Request(Request { chain, .. }) | Self::Call(Call { chain, .. })) = self else {
+    pub(crate) fn child(&self) -> Option<&ServingChild> {
+        let (Self::Request(UnansweredRequest { chain, .. }) | Self::Call(Call { chain, .. })) =
+            self
+        else {
             return None;
         };
-        if let End::Child(child) = &chain.end {
+        if let ChainEnd::Child(child) = &chain.end {
             Some(child).filter(|child| child.is_busy)
         } else {
             None
@@ -148,27 +152,27 @@ impl Finding {
     }
 
     /// The threads and tasks that the finding lists besides its chain or cycle.
-    fn unordered(&self) -> &[Party] {
+    fn unordered(&self) -> &[WaitParty] {
         match self {
-            Self::Cycle(Cycle {
+            Self::Cycle(WaitCycle {
                 waiters: parties, ..
             })
-            | Self::Chain(Chain {
-                end: End::AnyOf(parties),
+            | Self::Chain(WaitChain {
+                end: ChainEnd::AnyOf(parties),
                 ..
             })
-            | Self::Request(Request {
+            | Self::Request(UnansweredRequest {
                 chain:
-                    Chain {
-                        end: End::AnyOf(parties),
+                    WaitChain {
+                        end: ChainEnd::AnyOf(parties),
                         ..
                     },
                 ..
             })
             | Self::Call(Call {
                 chain:
-                    Chain {
-                        end: End::AnyOf(parties),
+                    WaitChain {
+                        end: ChainEnd::AnyOf(parties),
                         ..
                     },
                 ..
@@ -178,11 +182,11 @@ impl Finding {
     }
 
     /// Whether the finding includes this thread or task, or an equivalent one.
-    pub(super) fn shows(&self, party: &Party) -> bool {
+    pub(super) fn shows(&self, party: &WaitParty) -> bool {
         self.parties()
             .iter()
             .chain(self.unordered())
-            .any(|it| it.is_alike(party))
+            .any(|it| it.has_same_node_and_trace(party))
     }
 
     /// Returns the finding without its list of a lock's possible holders, if the `earlier` findings
@@ -190,14 +194,14 @@ impl Finding {
     pub(crate) fn without_repeated_holders(&self, earlier: &[&Self]) -> Self {
         let mut finding = self.clone();
         if let Self::Chain(chain)
-        | Self::Request(Request { chain, .. })
+        | Self::Request(UnansweredRequest { chain, .. })
         | Self::Call(Call { chain, .. }) = &mut finding
-            && let End::AnyOf(holders) = &chain.end
+            && let ChainEnd::AnyOf(holders) = &chain.end
             && holders
                 .iter()
                 .all(|holder| earlier.iter().any(|it| it.shows(holder)))
         {
-            chain.end = End::Unknown;
+            chain.end = ChainEnd::Unknown;
         }
         finding
     }
@@ -243,7 +247,7 @@ impl Finding {
             .into_iter()
             .map(|location| (self.node(), location))
             .collect();
-        for Party { node, trace, .. } in self.parties().iter().chain(self.unordered()) {
+        for WaitParty { node, trace, .. } in self.parties().iter().chain(self.unordered()) {
             all.extend(
                 trace
                     .frames

@@ -28,7 +28,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use peer_base::diag::hang::Child;
+use peer_base::diag::hang::ServingChild;
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::sort;
 use serde::Serialize;
@@ -72,7 +72,7 @@ pub struct NodeFacts {
     /// The declared ports on which nothing listens.
     pub closed: Vec<(NodeId, Port)>,
     /// The sessions of databases that stand out, and to which no chain of waits leads.
-    pub sessions: Vec<Child>,
+    pub sessions: Vec<ServingChild>,
     pub logs: LogFacts,
     /// The newest faults, oldest first.
     pub faults: Vec<Fault>,

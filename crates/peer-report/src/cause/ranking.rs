@@ -41,7 +41,10 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use peer_base::diag::hang::{Activity, Chain, Cycle, End, Missing, Party, Request, WayOut};
+use peer_base::diag::hang::{
+    ChainEnd, CycleEscape, MissingParties, PartyActivity, UnansweredRequest, WaitChain, WaitCycle,
+    WaitParty,
+};
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::sort;
 
@@ -197,7 +200,7 @@ pub(crate) fn rank(evidence: &Evidence) -> Diagnosis {
 
 /// Whether a request was held up until shortly before the failure, and has ended since.
 fn is_slow(path: &Finding) -> bool {
-    matches!(path, Finding::Request(Request { age: Some(age), waited: Some(waited), .. }) if age <= waited)
+    matches!(path, Finding::Request(UnansweredRequest { age: Some(age), waited: Some(waited), .. }) if age <= waited)
 }
 
 /// Whether a defect can explain the failure that the test saw. `has_request` is true if the test is
@@ -216,7 +219,7 @@ fn may_explain(evidence: &Evidence, proof: &Finding, has_request: bool) -> bool 
             let may_be_work = stall
                 .parties
                 .first()
-                .is_some_and(|it| it.is_thread && it.state == Activity::Spins);
+                .is_some_and(|it| it.is_thread && it.state == PartyActivity::Spins);
             let is_uninvolved =
                 has_request || !symptom.has_waited && (may_be_work || !symptom.nodes.is_empty());
             is_named || is_awaited(evidence, stall) || !is_uninvolved
@@ -240,7 +243,7 @@ fn may_explain(evidence: &Evidence, proof: &Finding, has_request: bool) -> bool 
 
 /// Returns a kind of task that a node lacks. A node that lacks several kinds probably has another
 /// role.
-fn lone_missing(all: &[Missing]) -> Option<&Missing> {
+fn lone_missing(all: &[MissingParties]) -> Option<&MissingParties> {
     all.iter().find(|missing| {
         all.iter()
             .filter(|other| other.node == missing.node)
@@ -286,12 +289,17 @@ fn proofs(evidence: &Evidence) -> Vec<Finding> {
     // A stall is a thread or task that spins or blocks its runtime. It may be only a consequence of
     // another defect. So omit a stall whose wait chain leads into a deadlock, and sort a stall that
     // waits for another stall after the others.
-    let is_stall = |party: &Party| matches!(party.state, Activity::Spins | Activity::BlocksRuntime);
-    let is_in_deadlock = |party: &Party| {
+    let is_stall = |party: &WaitParty| {
+        matches!(
+            party.state,
+            PartyActivity::Spins | PartyActivity::BlocksRuntime
+        )
+    };
+    let is_in_deadlock = |party: &WaitParty| {
         cycles
             .iter()
             .flat_map(|it| &it.members)
-            .any(|it| it.is_alike(party))
+            .any(|it| it.has_same_node_and_trace(party))
     };
     let mut stalls: Vec<_> = hang
         .stalls
@@ -301,7 +309,7 @@ fn proofs(evidence: &Evidence) -> Vec<Finding> {
     sort::by_key(&mut stalls, |chain| {
         chain.parties.iter().filter(|party| is_stall(party)).count()
     });
-    let (awaited, other): (Vec<&Chain>, _) = stalls
+    let (awaited, other): (Vec<&WaitChain>, _) = stalls
         .into_iter()
         .partition(|chain| is_awaited(evidence, chain));
     all.extend(awaited.into_iter().cloned().map(Finding::Chain));
@@ -355,22 +363,22 @@ fn is_lost_cause(Evidence { symptom, .. }: &Evidence, lost: &LostError) -> bool 
 
 /// Whether a wait cycle counts as a deadlock. Not every cycle does: if a timeout or another event
 /// outside the cycle can end one of its waits, the program may wait like this by design.
-fn is_deadlock(cycle: &Cycle, has_waited: bool) -> bool {
+fn is_deadlock(cycle: &WaitCycle, has_waited: bool) -> bool {
     let lasts = match cycle.way_out {
         None => true,
-        Some(WayOut::Timer) => has_waited,
-        Some(WayOut::Other) => false,
+        Some(CycleEscape::Timer) => has_waited,
+        Some(CycleEscape::Other) => false,
     };
     cycle.holds_up_request || lasts && cycle.age.is_none()
 }
 
 /// Rotates a cycle so that it starts on the node that the test sent its request to.
-fn from_named_node(evidence: &Evidence, cycle: &Cycle) -> Cycle {
+fn from_named_node(evidence: &Evidence, cycle: &WaitCycle) -> WaitCycle {
     let request = evidence
         .hang
         .requests
         .iter()
-        .find(|request| request.chain.end == End::Cycle);
+        .find(|request| request.chain.end == ChainEnd::Cycle);
     let asked = evidence
         .symptom
         .nodes
@@ -387,13 +395,13 @@ fn from_named_node(evidence: &Evidence, cycle: &Cycle) -> Cycle {
 /// Whether a request or a call is waiting, directly or indirectly, for the node on which `stall`
 /// occurs. This compares nodes rather than tasks, because a blocked runtime never starts a task for
 /// the request.
-fn is_awaited(evidence: &Evidence, stall: &Chain) -> bool {
-    let Some(Party { node, .. }) = stall.parties.first() else {
+fn is_awaited(evidence: &Evidence, stall: &WaitChain) -> bool {
+    let Some(WaitParty { node, .. }) = stall.parties.first() else {
         return false;
     };
-    let reaches = |chain: &Chain| {
+    let reaches = |chain: &WaitChain| {
         chain.parties.iter().any(|party| party.node == *node)
-            || matches!(&chain.end, End::Unaccepted(it) | End::Unread(it) | End::Unseen(it) if it == node)
+            || matches!(&chain.end, ChainEnd::Unaccepted(it) | ChainEnd::Unread(it) | ChainEnd::Unseen(it) if it == node)
     };
     evidence
         .hang

@@ -3,10 +3,13 @@
 
 use std::time::Duration;
 
-use peer_base::diag::hang::{Activity, Chain, Cycle, End, Hang, Party, Request, WaitKind, WayOut};
+use peer_base::diag::hang::{
+    ChainEnd, CycleEscape, HangEvidence, PartyActivity, UnansweredRequest, WaitChain, WaitCycle,
+    WaitKind, WaitParty,
+};
 use peer_base::diag::location::Location;
 use peer_base::diag::node_id::NodeId;
-use peer_base::diag::trace::{Trace, UserFrame};
+use peer_base::diag::trace::{UserFrame, UserTrace};
 
 use super::evidence::{Call, Evidence, Exit, Panic, Relation, Role, Symptom};
 use crate::facts::place::Place;
@@ -19,15 +22,15 @@ fn line(line: u32) -> Location {
     }
 }
 
-pub(crate) fn party(node: &str, at: u32, state: Activity) -> Party {
-    let trace = Trace {
+pub(crate) fn party(node: &str, at: u32, state: PartyActivity) -> WaitParty {
+    let trace = UserTrace {
         callee: None,
         frames: vec![UserFrame {
             function: String::new(),
             location: Some(line(at)),
         }],
     };
-    Party {
+    WaitParty {
         node: NodeId::named(node),
         is_thread: false,
         trace,
@@ -37,15 +40,15 @@ pub(crate) fn party(node: &str, at: u32, state: Activity) -> Party {
     }
 }
 
-pub(crate) fn chain(node: &str, at: u32, state: Activity) -> Chain {
-    Chain {
+pub(crate) fn chain(node: &str, at: u32, state: PartyActivity) -> WaitChain {
+    WaitChain {
         parties: vec![party(node, at, state)],
-        end: End::Unknown,
+        end: ChainEnd::Unknown,
     }
 }
 
-pub(crate) fn request(node: &str, chain: Chain) -> Request {
-    Request {
+pub(crate) fn request(node: &str, chain: WaitChain) -> UnansweredRequest {
+    UnansweredRequest {
         node: NodeId::named(node),
         port: 80,
         port_name: None,
@@ -57,9 +60,9 @@ pub(crate) fn request(node: &str, chain: Chain) -> Request {
     }
 }
 
-pub(crate) fn cycle(node: &str, at: u32, way_out: Option<WayOut>) -> Cycle {
-    let members = vec![party(node, at, Activity::Waits(Some(WaitKind::Lock)))];
-    Cycle {
+pub(crate) fn cycle(node: &str, at: u32, way_out: Option<CycleEscape>) -> WaitCycle {
+    let members = vec![party(node, at, PartyActivity::Waits(Some(WaitKind::Lock)))];
+    WaitCycle {
         members,
         waiters: Vec::new(),
         way_out,
@@ -100,7 +103,7 @@ pub(crate) fn crash(node: &str, at: u32) -> Exit {
     }
 }
 
-pub(crate) fn time_out(hang: Hang) -> Evidence {
+pub(crate) fn time_out(hang: HangEvidence) -> Evidence {
     Evidence {
         symptom: Symptom {
             has_waited: true,
@@ -111,19 +114,19 @@ pub(crate) fn time_out(hang: Hang) -> Evidence {
     }
 }
 
-pub(crate) fn long_poll() -> Hang {
-    Hang {
+pub(crate) fn long_poll() -> HangEvidence {
+    HangEvidence {
         requests: vec![request(
             "a",
-            chain("a", 70, Activity::Waits(Some(WaitKind::Message))),
+            chain("a", 70, PartyActivity::Waits(Some(WaitKind::Message))),
         )],
-        ..Hang::default()
+        ..HangEvidence::default()
     }
 }
 
 /// A call of `get` that has timed out.
 pub(crate) fn call(node: &str, at: u32) -> Call {
-    let chain = chain(node, at, Activity::Waits(None));
+    let chain = chain(node, at, PartyActivity::Waits(None));
     let place = Place::of(&chain.parties[0].trace);
     Call {
         node: NodeId::named(node),

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use peer_base::diag::NOTE;
+use peer_base::diag::CONSOLE_PREFIX;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,7 +34,7 @@ pub enum LineKind {
 impl Line {
     /// The text of a note, without its prefix.
     pub fn note(&self) -> &str {
-        self.text.strip_prefix(NOTE).unwrap_or(&self.text)
+        self.text.strip_prefix(CONSOLE_PREFIX).unwrap_or(&self.text)
     }
 
     /// The number of lines that this one stands for.

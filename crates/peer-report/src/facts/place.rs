@@ -1,7 +1,7 @@
 //! Where a test or a remote function waits.
 
 use peer_base::diag::location::Location;
-use peer_base::diag::trace::Trace;
+use peer_base::diag::trace::UserTrace;
 use serde::Serialize;
 
 use crate::foreign::places;
@@ -27,15 +27,15 @@ pub struct RunningFunction {
 }
 
 impl Place {
-    pub fn of(trace: &Trace) -> Self {
+    pub fn of(trace: &UserTrace) -> Self {
         let locations = trace
             .frames
             .iter()
             .filter_map(|frame| frame.location.clone())
             .collect();
         Self {
-            innermost: trace.place(),
-            path: trace.path(),
+            innermost: trace.format_location(),
+            path: trace.format_with_callers(),
             location: trace.location().cloned(),
             locations,
         }

@@ -1,8 +1,8 @@
 //! Cuts the backtraces in a text to the frames of the user's code.
 
 use peer_base::diag::location::Location;
-use peer_base::diag::place::short_name;
 use peer_base::diag::stack_frame::StackFrame;
+use peer_base::diag::user_frames::short_function_name;
 
 /// The maximum number of frames that are kept of one backtrace.
 const FRAMES: usize = 4;
@@ -44,21 +44,21 @@ impl Cutter {
             (self.next, self.function) = (Some(number.saturating_add(1)), Some(name.to_owned()));
             return None;
         } else if let Some((function, file)) = function.zip(text.strip_prefix("at ")) {
-            let frame = StackFrame::at(
+            let frame = StackFrame::with_location(
                 function,
                 Location::parse(file.trim_start_matches("./"))?,
                 "",
             );
-            self.kept += usize::from(frame.is_of_user());
+            self.kept += usize::from(frame.is_user_code());
             let location = frame
                 .location
                 .as_ref()
-                .filter(|_| frame.is_of_user() && self.kept <= FRAMES)?;
+                .filter(|_| frame.is_user_code() && self.kept <= FRAMES)?;
             return Some(format!(
                 "{:1$}  at {location} (`{2}`)",
                 "",
                 self.indent,
-                short_name(&frame.function)
+                short_function_name(&frame.function)
             ));
         } else if text.starts_with("note: ") && text.contains("RUST_BACKTRACE=") {
             return None;

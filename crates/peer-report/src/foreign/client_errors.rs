@@ -27,7 +27,7 @@ const TIMEOUTS: [&str; 15] = [
 ];
 
 pub fn mentions_timeout(text: &str) -> bool {
-    let text = truncate::text(text).to_lowercase();
+    let text = truncate::omit_middle(text).to_lowercase();
     // Ignore the values that a failed assertion prints, unless they are errors. Also ignore
     // identifiers such as `election_timeout`.
     let is_value = |line: &&str| {

@@ -122,7 +122,7 @@ fn level(entry: &LogEntry<'_>) -> Level {
 
 /// Removes colours. Also masks secrets, which the parsers might take apart.
 fn plain(line: &str) -> Cow<'_, str> {
-    let line = truncate::start(line, READ);
+    let line = truncate::prefix(line, READ);
     if line.contains('\x1b') {
         let line = anstream::adapter::strip_str(line).to_string();
         secrets::mask(&line).into_owned().into()

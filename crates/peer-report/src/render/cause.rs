@@ -84,7 +84,7 @@ impl Cause {
             Problem::TimedOut(limit) => Self::new(
                 format!(
                     "test `{name}` is still running after {}",
-                    timeouts::display(*limit)
+                    timeouts::format_duration(*limit)
                 ),
                 "",
             ),
@@ -331,10 +331,10 @@ fn of_body(report: &Report, test: &Declaration, problem: Option<&Problem>) -> Ca
         }
         Some(Problem::TimedOut(limit)) => bare(format!(
             "({place}) timed out after {}",
-            timeouts::display(*limit)
+            timeouts::format_duration(*limit)
         )),
         Some(Problem::GraceExpired(limit)) => {
-            let limit = timeouts::display(*limit);
+            let limit = timeouts::format_duration(*limit);
             bare(format!(
                 "({place}) was still running {limit} after the interrupt"
             ))
@@ -399,7 +399,7 @@ fn backtrace(problem: &Problem) -> Option<String> {
 
 /// Truncates `text` if it is too long, and indents each line.
 fn indent(text: &str) -> String {
-    truncate::text(text)
+    truncate::omit_middle(text)
         .lines()
         .map(|line| format!("  {line}"))
         .collect::<Vec<_>>()

@@ -217,7 +217,7 @@ fn logged(
         "{} {verb}{times} at {}{mark}: {}{owners}",
         subject(nodes),
         seconds(*first),
-        sanitize::for_job(&text)
+        sanitize::escape_workflow_commands(&text)
     )
 }
 

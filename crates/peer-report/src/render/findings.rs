@@ -2,8 +2,8 @@
 
 use std::fmt::Write;
 
-use peer_base::diag::hang::{Chain, End, Missing, Request};
-use peer_base::util::timeouts::tenths;
+use peer_base::diag::hang::{ChainEnd, MissingParties, UnansweredRequest, WaitChain};
+use peer_base::util::timeouts::format_tenths;
 
 use super::facts::{self, more_nodes};
 use super::waits;
@@ -39,7 +39,7 @@ pub(crate) fn block(cause: &FirstCause) -> String {
                 .proofs
                 .iter()
                 .flat_map(|it| it.finding.parties())
-                .any(|it| it.is_alike(party))
+                .any(|it| it.has_same_node_and_trace(party))
         };
         parts.push(match (&path.finding, path.finding.parties()) {
             (Finding::Request(request), [only]) if is_shown(only) => {
@@ -93,36 +93,40 @@ pub(crate) fn summary(cause: &FirstCause) -> Option<String> {
         return Some(format!("{UNPROVEN}: {}", all_facts(cause).first()?));
     }
     let line = match cause.head()? {
-        Finding::Request(Request {
+        Finding::Request(UnansweredRequest {
             node,
-            chain: Chain {
-                end: End::Child(child),
-                ..
-            },
+            chain:
+                WaitChain {
+                    end: ChainEnd::Child(child),
+                    ..
+                },
             ..
         }) if child.is_busy => {
             format!("a request to {node} waited for {}", waits::child(child))
         }
-        Finding::Request(Request {
+        Finding::Request(UnansweredRequest {
             node,
             chain:
-                Chain {
+                WaitChain {
                     parties,
-                    end: End::Unaccepted(_),
+                    end: ChainEnd::Unaccepted(_),
                 },
             ..
         }) if parties.is_empty() => {
             format!("{node} did not accept the connection of a request")
         }
         Finding::Cycle(cycle) => waits::cycle_in_one_line(cycle),
-        Finding::Request(Request { node, chain, .. }) => match chain.parties.last() {
+        Finding::Request(UnansweredRequest { node, chain, .. }) => match chain.parties.last() {
             Some(last) if last.node == *node => {
-                format!("a request to {node} waited {}", last.trace.place())
+                format!(
+                    "a request to {node} waited {}",
+                    last.trace.format_location()
+                )
             }
             Some(last) => format!(
                 "a request to {node} waited on {} {}",
                 last.node,
-                last.trace.place()
+                last.trace.format_location()
             ),
             None => format!("a request to {node} got no answer"),
         },
@@ -174,7 +178,7 @@ fn begins_with_fact(cause: &FirstCause) -> bool {
     let is_vague = match cause.head() {
         None | Some(Finding::Test(_)) => true,
         Some(head) if head.child().is_some() => false,
-        Some(Finding::Request(Request {
+        Some(Finding::Request(UnansweredRequest {
             chain, is_answered, ..
         })) if *is_answered || chain.parties.is_empty() => {
             cause
@@ -226,7 +230,7 @@ fn counted(Counted { finding, others }: &Counted, with_time: bool) -> String {
 fn text(finding: &Finding, with_time: bool) -> String {
     let before = finding.before().filter(|_| with_time);
     let when = before
-        .map(|before| format!(" ({} before the failure)", tenths(before)))
+        .map(|before| format!(" ({} before the failure)", format_tenths(before)))
         .unwrap_or_default();
     match finding {
         Finding::Exit(exit) => format!("{} {}{when}", exit.node, exit.what),
@@ -243,7 +247,7 @@ fn text(finding: &Finding, with_time: bool) -> String {
                 format!(
                     "{}; this was the request's chain of waits {} before the failure:{steps}",
                     unanswered(request),
-                    tenths(age)
+                    format_tenths(age)
                 )
             }
             (steps, None) => format!("{}:{steps}", unanswered(request)),
@@ -317,7 +321,7 @@ fn lost_error(
 }
 
 fn unanswered(
-    Request {
+    UnansweredRequest {
         node,
         port,
         port_name,
@@ -326,29 +330,29 @@ fn unanswered(
         is_answered,
         chain,
         ..
-    }: &Request,
+    }: &UnansweredRequest,
 ) -> String {
     let port = port_name
         .as_ref()
         .map_or_else(|| port.to_string(), |name| format!("{port}, {name:?}"));
     let until = ended
-        .map(|ended| format!(", until {} before the failure", tenths(ended)))
+        .map(|ended| format!(", until {} before the failure", format_tenths(ended)))
         .unwrap_or_default();
     let line = match waited {
         Some(waited) if *is_answered => {
             format!(
                 "a request to {node} (port {port}) was slow: it took more than {}",
-                tenths(*waited)
+                format_tenths(*waited)
             )
         }
         Some(waited) => format!(
             "a request to {node} (port {port}) had no answer for {}{until}",
-            tenths(*waited)
+            format_tenths(*waited)
         ),
         None => format!("a client of {node} (port {port}) may not have received an answer"),
     };
     match &chain.end {
-        End::Child(child) if child.is_busy => {
+        ChainEnd::Child(child) if child.is_busy => {
             format!("{line}, behind `{}` in {}", child.title, child.node)
         }
         _ => line,
@@ -367,11 +371,11 @@ fn runs(
 }
 
 fn missing(
-    Missing {
+    MissingParties {
         node,
         counts: [own, usual],
         example,
-    }: &Missing,
+    }: &MissingParties,
 ) -> String {
     // Describe the task by its outermost named function, preferring one other than `main`. If the
     // task is a closure or an async block, the function that it calls describes it better than the
@@ -389,7 +393,7 @@ fn missing(
     let function = function
         .map(|it| format!(" in `{}`", it.function))
         .unwrap_or_default();
-    let (kind, place) = (example.kind(), example.trace.place());
+    let (kind, place) = (example.kind(), example.trace.format_location());
     let has = match own {
         0 => format!("lacks a {kind}{function} that all other nodes have"),
         _ => format!("has only {own} of the {usual} {kind}s{function} that every other node has"),

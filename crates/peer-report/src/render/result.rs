@@ -379,7 +379,7 @@ pub fn blocked(Blocked { hook, after }: &Blocked) -> String {
         || "its thread".to_owned(),
         |hook| format!("the thread of `{hook}`"),
     );
-    let after = timeouts::display(*after);
+    let after = timeouts::format_duration(*after);
     format!(
         "{thread} was still blocked after {after} and was abandoned: it can no longer start or \
          call nodes"
@@ -402,7 +402,10 @@ pub fn word(verdict: &TestVerdict) -> String {
         TestVerdict::Flaky { attempt } => format!("ok (flaky: passed on attempt {attempt})"),
         TestVerdict::Failed => "FAILED".to_owned(),
         TestVerdict::TimedOut(limit) => {
-            format!("FAILED (timed out after {})", timeouts::display(*limit))
+            format!(
+                "FAILED (timed out after {})",
+                timeouts::format_duration(*limit)
+            )
         }
         TestVerdict::Infrastructure => "FAILED (infrastructure)".to_owned(),
         TestVerdict::Leaked => "FAILED (leaked)".to_owned(),

@@ -41,7 +41,7 @@ pub(super) fn message(text: &str) -> String {
 }
 
 pub(super) fn line(text: &str) -> String {
-    let start = truncate::start(text, LONGEST);
+    let start = truncate::prefix(text, LONGEST);
     if start.len() < text.len() {
         format!("{start} ..")
     } else {

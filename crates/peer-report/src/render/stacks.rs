@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use peer_base::diag::stack_frame::StackFrame;
-use peer_base::diag::stacks::{NodeStacks, Stack};
+use peer_base::diag::stacks::{NodeStacks, StackGroup};
 
 use crate::facts::place::RunningFunction;
 
@@ -20,7 +20,7 @@ pub fn listing(nodes: &[NodeStacks], awaits: &[RunningFunction]) -> String {
 
 fn text(all @ NodeStacks { node, stacks, .. }: &NodeStacks) -> String {
     let mut text = format!("{node}\n");
-    for Stack {
+    for StackGroup {
         kind,
         count,
         evidence,
@@ -42,7 +42,10 @@ fn text(all @ NodeStacks { node, stacks, .. }: &NodeStacks) -> String {
             _ => write!(
                 text,
                 "  {which}{why}:\n{}",
-                frames.iter().map(StackFrame::listed).collect::<String>()
+                frames
+                    .iter()
+                    .map(StackFrame::format_for_listing)
+                    .collect::<String>()
             ),
         };
     }

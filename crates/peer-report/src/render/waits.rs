@@ -2,16 +2,19 @@
 
 use std::fmt::Write;
 
-use peer_base::diag::hang::{Activity, Chain, Child, Cycle, End, Link, Party, WaitKind, WayOut};
+use peer_base::diag::hang::{
+    ChainEnd, ChainLink, CycleEscape, PartyActivity, ServingChild, WaitChain, WaitCycle, WaitKind,
+    WaitParty,
+};
 use peer_base::diag::node_id::NodeId;
-use peer_base::util::timeouts::tenths;
+use peer_base::util::timeouts::format_tenths;
 
 /// The maximum number of cycle members that are shown, and the maximum number of names in a list.
 const MEMBERS: usize = 12;
 const NAMES: usize = 5;
 
 /// Renders a wait chain: a thread or a task, followed by the threads and tasks that it waits for.
-pub(super) fn chain(chain: &Chain) -> String {
+pub(super) fn chain(chain: &WaitChain) -> String {
     let Some(first) = chain.parties.first() else {
         return String::new();
     };
@@ -19,14 +22,14 @@ pub(super) fn chain(chain: &Chain) -> String {
     format!(
         "{} has a {kind} that {does}, {}{}",
         first.node,
-        first.trace.path(),
+        first.trace.format_with_callers(),
         steps(chain, 1)
     )
 }
 
 /// Renders the members of a wait chain from index `from` onwards, and then how the chain ends. Each
 /// line is preceded by a newline.
-pub(super) fn steps(chain: &Chain, from: usize) -> String {
+pub(super) fn steps(chain: &WaitChain, from: usize) -> String {
     let mut text = String::new();
     for (at, party) in chain.parties.iter().enumerate().skip(from) {
         let (kind, does) = (party.kind(), does(party));
@@ -38,41 +41,44 @@ pub(super) fn steps(chain: &Chain, from: usize) -> String {
         } else {
             format!("a {kind}")
         };
-        let line = match party.link.filter(|link| at > 0 || *link == Link::Listener) {
+        let line = match party
+            .link
+            .filter(|link| at > 0 || *link == ChainLink::Listener)
+        {
             Some(link) => format!("{} {who} that {does}", lead(link)),
             None => format!("{who} {does}"),
         };
         add(&mut text, &line, party);
     }
     let _ = match &chain.end {
-        End::Unknown
+        ChainEnd::Unknown
             if chain
                 .parties
                 .last()
-                .is_some_and(|last| last.state == Activity::Waits(Some(WaitKind::Reply))) =>
+                .is_some_and(|last| last.state == PartyActivity::Waits(Some(WaitKind::Reply))) =>
         {
             write!(
                 text,
                 "\n  the chain is lost here: no thread or task was found that owes this reply"
             )
         }
-        End::Unknown | End::Cycle | End::Socket(_) => Ok(()),
-        End::Child(it) => write!(text, "\n  the connection leads to {}", child(it)),
-        End::Unseen(_) if chain.parties.is_empty() => Ok(()),
-        End::Loop => write!(
+        ChainEnd::Unknown | ChainEnd::Cycle | ChainEnd::Socket(_) => Ok(()),
+        ChainEnd::Child(it) => write!(text, "\n  the connection leads to {}", child(it)),
+        ChainEnd::Unseen(_) if chain.parties.is_empty() => Ok(()),
+        ChainEnd::Loop => write!(
             text,
             "\n  the last thread or task waits for one of those above"
         ),
-        End::Unaccepted(node) => write!(text, "\n  {node} has not accepted the connection"),
-        End::Unread(node) => write!(
+        ChainEnd::Unaccepted(node) => write!(text, "\n  {node} has not accepted the connection"),
+        ChainEnd::Unread(node) => write!(
             text,
             "\n  {node} has not read what was sent on the connection"
         ),
-        End::Unseen(node) => write!(text, "\n  the connection leads to {node}"),
-        End::NoPermit => {
+        ChainEnd::Unseen(node) => write!(text, "\n  the connection leads to {node}"),
+        ChainEnd::NoPermit => {
             write!(text, "\n  no thread or task was found that holds a permit")
         }
-        End::AnyOf(parties) => {
+        ChainEnd::AnyOf(parties) => {
             text.push_str(
                 "\n  the lock's holder is unknown; these threads and tasks refer to the lock \
                  (unordered):",
@@ -80,7 +86,7 @@ pub(super) fn steps(chain: &Chain, from: usize) -> String {
             for party in parties {
                 add(
                     &mut text,
-                    &format!("a {} that {}", party.kind(), party.state.words()),
+                    &format!("a {} that {}", party.kind(), party.state.verb_phrase()),
                     party,
                 );
             }
@@ -92,21 +98,21 @@ pub(super) fn steps(chain: &Chain, from: usize) -> String {
 
 /// Says what a thread or a task was seen to do. A long computation cannot be told from an endless
 /// loop.
-fn does(party: &Party) -> String {
+fn does(party: &WaitParty) -> String {
     party.computed.map_or_else(
-        || party.state.words().to_owned(),
-        |time| format!("has computed for {}", tenths(time)),
+        || party.state.verb_phrase().to_owned(),
+        |time| format!("has computed for {}", format_tenths(time)),
     )
 }
 
 /// Names the node of a child process, with the titles of its processes.
 pub(super) fn child(
-    Child {
+    ServingChild {
         node,
         title,
         others,
         ..
-    }: &Child,
+    }: &ServingChild,
 ) -> String {
     let others = Vec::from_iter(others.iter().map(|title| format!("`{title}`")));
     match &others[..] {
@@ -119,31 +125,31 @@ pub(super) fn child(
     }
 }
 
-fn add(text: &mut String, line: &str, party: &Party) {
+fn add(text: &mut String, line: &str, party: &WaitParty) {
     let _ = write!(
         text,
         "\n  {line}, {}",
-        party.trace.path().replace('\n', "\n  ")
+        party.trace.format_with_callers().replace('\n', "\n  ")
     );
 }
 
-fn lead(link: Link) -> &'static str {
+fn lead(link: ChainLink) -> &'static str {
     match link {
-        Link::Holds(WaitKind::FullChannel) => "the receiver is in",
-        Link::Holds(WaitKind::Permit) => "a permit is held by",
-        Link::Holds(WaitKind::Reply) => "the reply is due from",
-        Link::Holds(WaitKind::Join | WaitKind::JoinAny) => "it waits for the end of",
-        Link::Holds(_) => "the lock is held by",
-        Link::MayHold(WaitKind::Join) => "it probably waits for the end of",
-        Link::MayHold(_) => "the lock is probably held by",
-        Link::Connection => "the connection leads to",
-        Link::Listener => "the connection is not accepted yet; the listener is in",
+        ChainLink::Holds(WaitKind::FullChannel) => "the receiver is in",
+        ChainLink::Holds(WaitKind::Permit) => "a permit is held by",
+        ChainLink::Holds(WaitKind::Reply) => "the reply is due from",
+        ChainLink::Holds(WaitKind::Join | WaitKind::JoinAny) => "it waits for the end of",
+        ChainLink::Holds(_) => "the lock is held by",
+        ChainLink::MayHold(WaitKind::Join) => "it probably waits for the end of",
+        ChainLink::MayHold(_) => "the lock is probably held by",
+        ChainLink::Connection => "the connection leads to",
+        ChainLink::Listener => "the connection is not accepted yet; the listener is in",
     }
 }
 
-pub(super) fn cycle(cycle: &Cycle) -> String {
+pub(super) fn cycle(cycle: &WaitCycle) -> String {
     let (mut text, is_distributed) = (title(cycle), nodes(cycle).len() > 1);
-    let who = |party: &Party| match is_distributed {
+    let who = |party: &WaitParty| match is_distributed {
         true => format!("a {} of {}", party.kind(), party.node),
         false => format!("a {}", party.kind()),
     };
@@ -151,8 +157,8 @@ pub(super) fn cycle(cycle: &Cycle) -> String {
         let next = &cycle.members[(at + 1) % cycle.members.len()];
         let does = match member.state {
             _ if next.node != member.node => format!("waits for {}", next.node),
-            Activity::BlocksRuntime => "waits and blocks its async runtime".to_owned(),
-            state => state.words().to_owned(),
+            PartyActivity::BlocksRuntime => "waits and blocks its async runtime".to_owned(),
+            state => state.verb_phrase().to_owned(),
         };
         add(&mut text, &format!("{} {does}", who(member)), member);
     }
@@ -164,23 +170,23 @@ pub(super) fn cycle(cycle: &Cycle) -> String {
             text,
             "\n  {} also waits for such a lock, {}",
             who(waiter),
-            waiter.trace.place()
+            waiter.trace.format_location()
         );
     }
     if let Some(age) = cycle.age {
         let _ = write!(
             text,
             "\n  this is the state {} before the failure; it lasted until a client gave up",
-            tenths(age)
+            format_tenths(age)
         );
     }
-    if cycle.way_out == Some(WayOut::Timer) {
+    if cycle.way_out == Some(CycleEscape::Timer) {
         text.push_str("\n  a time-out in the server would end one of these waits");
     }
     text
 }
 
-pub(super) fn cycle_in_one_line(cycle: &Cycle) -> String {
+pub(super) fn cycle_in_one_line(cycle: &WaitCycle) -> String {
     let mut places: Vec<String> = Vec::new();
     for location in cycle
         .members
@@ -199,7 +205,7 @@ pub(super) fn cycle_in_one_line(cycle: &Cycle) -> String {
     }
 }
 
-fn title(cycle: &Cycle) -> String {
+fn title(cycle: &WaitCycle) -> String {
     let nodes = nodes(cycle);
     let ([first, others @ ..], [member, ..]) = (&nodes[..], &cycle.members[..]) else {
         return String::new();
@@ -212,7 +218,7 @@ fn title(cycle: &Cycle) -> String {
     };
     // Use the cautious wording "may have" if the cycle might not be a deadlock. That is the case if
     // something other than a timer could end the cycle, and the cycle blocks no known request.
-    let what = if cycle.way_out == Some(WayOut::Other) && !cycle.holds_up_request {
+    let what = if cycle.way_out == Some(CycleEscape::Other) && !cycle.holds_up_request {
         "may have"
     } else {
         "has"
@@ -222,7 +228,7 @@ fn title(cycle: &Cycle) -> String {
             "{first} {what} a deadlock with {}: their {kinds} wait for each other",
             list(others)
         ),
-        (_, 1, Activity::Waits(Some(WaitKind::Permit))) => {
+        (_, 1, PartyActivity::Waits(Some(WaitKind::Permit))) => {
             format!(
                 "{first} {what} a deadlock: the {kinds} that hold the permits of a semaphore wait \
                  for one more permit"
@@ -234,7 +240,7 @@ fn title(cycle: &Cycle) -> String {
 }
 
 /// The nodes that take part in a cycle, without duplicates.
-fn nodes(cycle: &Cycle) -> Vec<&NodeId> {
+fn nodes(cycle: &WaitCycle) -> Vec<&NodeId> {
     let mut nodes = Vec::new();
     for member in &cycle.members {
         if !nodes.contains(&&member.node) {

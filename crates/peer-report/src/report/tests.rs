@@ -1,5 +1,5 @@
+use peer_base::diag::history_evidence::{OperationSpan, OperationSpanKind};
 use peer_base::diag::node_id::NodeId;
-use peer_base::diag::span::{Span, SpanKind};
 
 use super::*;
 use crate::bundle_texts::{self, Run};
@@ -283,7 +283,7 @@ fn an_invalid_history_shows_the_time_before_its_wrong_reply() {
         &lines,
     );
     let (attempt, time) = (&mut report.attempts[0], Duration::from_secs);
-    let row = |(kind, at)| Span {
+    let row = |(kind, at)| OperationSpan {
         kind,
         begin: time(at),
         end: time(at),
@@ -292,7 +292,9 @@ fn an_invalid_history_shows_the_time_before_its_wrong_reply() {
         text: String::new(),
         note: String::new(),
     };
-    attempt.bundle.violation.rows = [(SpanKind::Ok, 25), (SpanKind::Wrong, 45)].map(row).into();
+    attempt.bundle.violation.rows = [(OperationSpanKind::Ok, 25), (OperationSpanKind::Wrong, 45)]
+        .map(row)
+        .into();
     let band = |at| BandSpan {
         text: format!("cut {at}"),
         nodes: Vec::new(),

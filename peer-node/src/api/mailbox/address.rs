@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 use crate::term::Term;
 
 /// The id of the root scope's mailbox table. It is the same in every process.
-pub(crate) const ROOT: u64 = 0;
+pub(crate) const ROOT_TABLE_ID: u64 = 0;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Target {
+pub enum MessageTarget {
     /// The mailbox of this name at the other end of the connection.
     Name(String),
     /// A specific mailbox, which may be in any process. `home` is the id of that process, and
@@ -25,7 +25,7 @@ pub enum Target {
     Term(Term),
 }
 
-impl Target {
+impl MessageTarget {
     pub fn name(&self) -> &str {
         match self {
             Self::Name(name) | Self::Address { name, .. } => name,
@@ -50,7 +50,7 @@ pub struct Recipient(#[doc(hidden)] pub Destination);
 
 #[derive(Clone, Debug)]
 pub struct Destination {
-    pub target: Target,
+    pub target: MessageTarget,
     /// The build id of the mailbox's process, if the recipient is an address.
     pub build: Option<u128>,
 }
@@ -64,7 +64,7 @@ impl From<&str> for Recipient {
 impl From<String> for Recipient {
     fn from(name: String) -> Self {
         Self(Destination {
-            target: Target::Name(name),
+            target: MessageTarget::Name(name),
             build: None,
         })
     }
@@ -111,8 +111,8 @@ pub struct Address<T> {
 
 impl<T> Address<T> {
     #[doc(hidden)]
-    pub fn target(&self) -> Target {
-        Target::Address {
+    pub fn target(&self) -> MessageTarget {
+        MessageTarget::Address {
             home: self.home,
             table: self.table,
             name: self.name.clone(),

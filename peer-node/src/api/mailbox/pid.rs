@@ -3,19 +3,19 @@
 
 use peer_base::util::mutex::Mutex;
 
-use super::address::{Address, Destination, Recipient, Target};
+use super::address::{Address, Destination, MessageTarget, Recipient};
 use crate::term::{Atom, Pid, Term};
 
 /// The mailboxes that were given an Erlang pid. The id of each pid is the index of its mailbox in
 /// this list.
-static PIDS: Mutex<Vec<Target>> = Mutex::new(Vec::new());
+static MAILBOXES_BY_PID: Mutex<Vec<MessageTarget>> = Mutex::new(Vec::new());
 
-impl Target {
+impl MessageTarget {
     /// Converts a term from an Erlang node to a recipient. If the term is a pid that was assigned
     /// to a mailbox, the recipient is that mailbox.
-    pub fn of(term: Term) -> Self {
+    pub fn from_term(term: Term) -> Self {
         match &term {
-            Term::Pid(pid) if pid.creation == 0 => PIDS
+            Term::Pid(pid) if pid.creation == 0 => MAILBOXES_BY_PID
                 .lock()
                 .get(pid.id as usize)
                 .cloned()
@@ -38,7 +38,7 @@ impl<T> Address<T> {
     /// ```
     pub fn pid(&self) -> Pid {
         let target = self.target();
-        let mut pids = PIDS.lock();
+        let mut pids = MAILBOXES_BY_PID.lock();
         let at = pids
             .iter()
             .position(|known| *known == target)
@@ -60,7 +60,7 @@ impl<T> Address<T> {
 impl From<Pid> for Recipient {
     fn from(pid: Pid) -> Self {
         Self(Destination {
-            target: Target::Term(Term::Pid(pid)),
+            target: MessageTarget::Term(Term::Pid(pid)),
             build: None,
         })
     }

@@ -2,7 +2,7 @@
 
 use peer_base::text::truncate;
 
-use super::token::{Input, Token, tag};
+use super::token::{TokenCursor, ValueToken, tag};
 
 /// A description ends after about this many bytes.
 const MAX_LENGTH: usize = 1000;
@@ -17,18 +17,18 @@ pub fn is_err(bytes: &[u8]) -> bool {
 
 /// Whether the value is `false`, `None` or an `Err`, also inside `Ok` and `Some`.
 pub fn is_negative(bytes: &[u8]) -> bool {
-    let mut input = Input(bytes);
+    let mut input = TokenCursor(bytes);
     while !is_err(input.0) {
-        match input.token() {
+        match input.read_token() {
             Ok(
-                Token::Some
-                | Token::Variant {
+                ValueToken::Some
+                | ValueToken::Variant {
                     index: 0,
                     name: "Ok",
                     has_value: true,
                 },
             ) => {}
-            token => return matches!(token, Ok(Token::Bool(false) | Token::None)),
+            token => return matches!(token, Ok(ValueToken::Bool(false) | ValueToken::None)),
         }
     }
     true
@@ -36,36 +36,36 @@ pub fn is_negative(bytes: &[u8]) -> bool {
 
 /// Shows the value in one line, much as `Debug` would. A long value ends with `..`.
 pub fn describe(bytes: &[u8]) -> String {
-    let mut description = Description {
-        input: Input(bytes),
+    let mut description = ValueFormatter {
+        input: TokenCursor(bytes),
         text: String::new(),
     };
-    if description.value(0).is_none() || description.text.len() > MAX_LENGTH {
-        return format!("{}..", truncate::start(&description.text, MAX_LENGTH));
+    if description.append_value(0).is_none() || description.text.len() > MAX_LENGTH {
+        return format!("{}..", truncate::prefix(&description.text, MAX_LENGTH));
     }
     description.text
 }
 
-struct Description<'de> {
-    input: Input<'de>,
+struct ValueFormatter<'de> {
+    input: TokenCursor<'de>,
     text: String,
 }
 
-impl Description<'_> {
+impl ValueFormatter<'_> {
     /// Appends the next value. Returns `None` if the description ends before the value does.
-    fn value(&mut self, level: usize) -> Option<()> {
+    fn append_value(&mut self, level: usize) -> Option<()> {
         if level > MAX_LEVELS {
             return None;
         }
 
-        let item = |this: &mut Self| this.value(level + 1);
+        let item = |this: &mut Self| this.append_value(level + 1);
         let entry = |this: &mut Self| {
             item(this)?;
             this.text.push_str(": ");
             item(this)
         };
         let field = |this: &mut Self| {
-            let Some(name) = this.input.field().ok()? else {
+            let Some(name) = this.input.read_field_name().ok()? else {
                 this.text.push('_');
                 return Some(());
             };
@@ -73,27 +73,27 @@ impl Description<'_> {
             item(this)
         };
 
-        let scalar = match self.input.token().ok()? {
-            Token::Some => return self.list("Some(", 1, item, ")"),
-            Token::Seq(count) => return self.list("[", count, item, "]"),
-            Token::Map(count) => return self.list("{", count, entry, "}"),
-            Token::Struct { count, .. } => return self.list("{ ", count, field, " }"),
-            Token::Variant {
+        let scalar = match self.input.read_token().ok()? {
+            ValueToken::Some => return self.append_list("Some(", 1, item, ")"),
+            ValueToken::Seq(count) => return self.append_list("[", count, item, "]"),
+            ValueToken::Map(count) => return self.append_list("{", count, entry, "}"),
+            ValueToken::Struct { count, .. } => return self.append_list("{ ", count, field, " }"),
+            ValueToken::Variant {
                 name,
                 has_value: true,
                 ..
-            } => return self.list(&format!("{name}("), 1, item, ")"),
-            Token::Variant { name, .. } => name.to_owned(),
-            Token::Unit => "()".to_owned(),
-            Token::None => "None".to_owned(),
-            Token::Bool(value) => value.to_string(),
-            Token::Unsigned { value, .. } => value.to_string(),
-            Token::Signed { value, .. } => value.to_string(),
-            Token::F32(value) => format!("{value:?}"),
-            Token::F64(value) => format!("{value:?}"),
-            Token::Char(value) => format!("{value:?}"),
-            Token::Str(text) => format!("{:?}", truncate::start(text, 2 * MAX_LENGTH)),
-            Token::Bytes(bytes) | Token::ByteList(bytes) => {
+            } => return self.append_list(&format!("{name}("), 1, item, ")"),
+            ValueToken::Variant { name, .. } => name.to_owned(),
+            ValueToken::Unit => "()".to_owned(),
+            ValueToken::None => "None".to_owned(),
+            ValueToken::Bool(value) => value.to_string(),
+            ValueToken::Unsigned { value, .. } => value.to_string(),
+            ValueToken::Signed { value, .. } => value.to_string(),
+            ValueToken::F32(value) => format!("{value:?}"),
+            ValueToken::F64(value) => format!("{value:?}"),
+            ValueToken::Char(value) => format!("{value:?}"),
+            ValueToken::Str(text) => format!("{:?}", truncate::prefix(text, 2 * MAX_LENGTH)),
+            ValueToken::Bytes(bytes) | ValueToken::ByteList(bytes) => {
                 format!("{:?}", &bytes[..bytes.len().min(MAX_LENGTH)])
             }
         };
@@ -101,7 +101,7 @@ impl Description<'_> {
         Some(())
     }
 
-    fn list(
+    fn append_list(
         &mut self,
         open: &str,
         count: usize,

@@ -6,12 +6,12 @@ use peer_base::os::byte_vec;
 use serde::de::{Deserializer, Visitor};
 
 use super::error::{Result, ValueError};
-use super::token::{Input, MAX_DEPTH, Token, damaged, tag, too_deep};
+use super::token::{MAX_DEPTH, TokenCursor, ValueToken, damaged_error, tag, too_deep_error};
 
 mod parts;
 mod scalars;
 
-use parts::{Layout, Names, Parts, Variant};
+use parts::{CompoundLayout, CompoundReader, ExpectedNames, VariantReader};
 
 /// serde_json's `RawValue` writes a struct of this name, and asks for a newtype struct to read it.
 const RAW_JSON: &str = "$serde_json::private::RawValue";
@@ -37,7 +37,7 @@ pub(super) enum Presentation {
 
 /// The reasons why another presentation could give another value.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) struct Doubts {
+pub(super) struct Ambiguities {
     /// The type has left it to the reader which kind of value comes next.
     pub(super) has_untyped_read: bool,
     /// The type could not identify a field or a variant by its name.
@@ -47,7 +47,7 @@ pub(super) struct Doubts {
     pub(super) may_be_shifted: bool,
 }
 
-impl Doubts {
+impl Ambiguities {
     pub(super) const NONE: Self = Self {
         has_untyped_read: false,
         has_unknown_name: false,
@@ -55,15 +55,15 @@ impl Doubts {
     };
 }
 
-pub(super) struct Reader<'de> {
-    input: Input<'de>,
+pub(super) struct ValueReader<'de> {
+    input: TokenCursor<'de>,
     /// A token that comes before the input.
-    pending: Option<Token<'de>>,
+    pending: Option<ValueToken<'de>>,
     presentation: Presentation,
     depth: usize,
     /// Whether the next value is the key of a map, which JSON has as a string.
     is_json_key: bool,
-    doubts: Doubts,
+    ambiguities: Ambiguities,
     /// The visitors of the options that get `None` for `Some(None)`. See [`retry`](Self::retry).
     flat_options: Vec<&'static str>,
     /// The visitor of the first option that has no use for `Some(None)`.
@@ -72,26 +72,26 @@ pub(super) struct Reader<'de> {
     has_stray_none: bool,
 }
 
-impl<'de> Reader<'de> {
+impl<'de> ValueReader<'de> {
     pub(super) fn new(bytes: &'de [u8], presentation: Presentation) -> Self {
         Self {
-            input: Input(bytes),
+            input: TokenCursor(bytes),
             pending: None,
             presentation,
             depth: 0,
             is_json_key: false,
-            doubts: Doubts::NONE,
+            ambiguities: Ambiguities::NONE,
             flat_options: Vec::new(),
             refusing_option: None,
             has_stray_none: false,
         }
     }
 
-    pub(super) fn finish(&self) -> Result<Doubts> {
+    pub(super) fn finish(&self) -> Result<Ambiguities> {
         if self.input.0.is_empty() {
-            Ok(self.doubts)
+            Ok(self.ambiguities)
         } else {
-            Err(damaged())
+            Err(damaged_error())
         }
     }
 
@@ -122,20 +122,20 @@ impl<'de> Reader<'de> {
         matches!(self.presentation, Presentation::ByPosition)
     }
 
-    fn next_with_some(&mut self) -> Result<Token<'de>> {
+    fn next_with_some(&mut self) -> Result<ValueToken<'de>> {
         let Some(token) = self.pending else {
-            return self.input.token();
+            return self.input.read_token();
         };
         self.pending = None;
         Ok(token)
     }
 
     /// Reads the next token, without the `Some`s that this presentation leaves out.
-    fn next(&mut self) -> Result<Token<'de>> {
+    fn next(&mut self) -> Result<ValueToken<'de>> {
         let mut token = self.next_with_some();
-        if matches!(token, Ok(Token::Some)) && self.hides_some() {
-            while matches!(token, Ok(Token::Some)) {
-                token = self.input.token();
+        if matches!(token, Ok(ValueToken::Some)) && self.hides_some() {
+            while matches!(token, Ok(ValueToken::Some)) {
+                token = self.input.read_token();
             }
         }
         token
@@ -151,7 +151,7 @@ impl<'de> Reader<'de> {
 
     fn nested<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         if self.depth >= MAX_DEPTH {
-            return Err(too_deep());
+            return Err(too_deep_error());
         }
         self.depth += 1;
         let result = read(self);
@@ -160,24 +160,26 @@ impl<'de> Reader<'de> {
     }
 
     /// Passes the value that begins with `token` to the visitor.
-    fn visit<V: Visitor<'de>>(&mut self, token: Token<'de>, visitor: V) -> Result<V::Value> {
-        self.has_stray_none = matches!(token, Token::None);
+    fn visit<V: Visitor<'de>>(&mut self, token: ValueToken<'de>, visitor: V) -> Result<V::Value> {
+        self.has_stray_none = matches!(token, ValueToken::None);
         let (layout, count) = match token {
-            Token::Some => return self.nested(|reader| visitor.visit_some(reader)),
-            Token::Seq(count) => (Layout::Items, count),
-            Token::ByteList(bytes) => (Layout::Bytes(bytes), bytes.len()),
-            Token::Bytes(bytes) if self.is_json() => (Layout::Bytes(bytes), bytes.len()),
-            Token::Map(count) => (Layout::Entries, count),
-            Token::Struct { count, .. } => (Layout::Fields, count),
-            Token::Variant {
+            ValueToken::Some => return self.nested(|reader| visitor.visit_some(reader)),
+            ValueToken::Seq(count) => (CompoundLayout::Items, count),
+            ValueToken::ByteList(bytes) => (CompoundLayout::Bytes(bytes), bytes.len()),
+            ValueToken::Bytes(bytes) if self.is_json() => {
+                (CompoundLayout::Bytes(bytes), bytes.len())
+            }
+            ValueToken::Map(count) => (CompoundLayout::Entries, count),
+            ValueToken::Struct { count, .. } => (CompoundLayout::Fields, count),
+            ValueToken::Variant {
                 name,
                 has_value: true,
                 ..
-            } => (Layout::Variant(name), 1),
+            } => (CompoundLayout::Variant(name), 1),
             _ if self.is_json() => return scalars::visit_as_json(token, visitor),
             _ => return scalars::visit(token, visitor),
         };
-        Parts::new(self, layout, count).visit(visitor)
+        CompoundReader::new(self, layout, count).visit(visitor)
     }
 
     fn visit_untyped<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value> {
@@ -193,19 +195,21 @@ impl<'de> Reader<'de> {
 
     fn visit_sequence<V: Visitor<'de>>(
         &mut self,
-        token: Token<'de>,
+        token: ValueToken<'de>,
         visitor: V,
     ) -> Result<V::Value> {
         match token {
-            Token::Bytes(bytes) | Token::ByteList(bytes) if byte_vec::is_visitor::<V>() => {
+            ValueToken::Bytes(bytes) | ValueToken::ByteList(bytes)
+                if byte_vec::is_visitor::<V>() =>
+            {
                 byte_vec::visit::<V, _>(bytes)
             }
-            Token::Bytes(bytes) => self.visit(Token::ByteList(bytes), visitor),
-            Token::Struct {
+            ValueToken::Bytes(bytes) => self.visit(ValueToken::ByteList(bytes), visitor),
+            ValueToken::Struct {
                 count,
                 has_skips: false,
             } if self.is_by_position() => {
-                Parts::new(self, Layout::FieldValues(&[]), count).visit(visitor)
+                CompoundReader::new(self, CompoundLayout::FieldValues(&[]), count).visit(visitor)
             }
             _ => self.visit(token, visitor),
         }
@@ -217,7 +221,7 @@ macro_rules! read_scalars {
     ($($method:ident => $visit:ident,)*) => {$(
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
             match self.next() {
-                Ok(Token::Str(text)) if self.is_json_key => match text.parse() {
+                Ok(ValueToken::Str(text)) if self.is_json_key => match text.parse() {
                     Ok(key) => visitor.$visit(key),
                     Err(_) => visitor.visit_borrowed_str(text),
                 },
@@ -228,7 +232,7 @@ macro_rules! read_scalars {
     )*};
 }
 
-impl<'de> Deserializer<'de> for &mut Reader<'de> {
+impl<'de> Deserializer<'de> for &mut ValueReader<'de> {
     type Error = ValueError;
 
     read_scalars! {
@@ -248,12 +252,12 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        self.doubts.has_untyped_read = true;
+        self.ambiguities.has_untyped_read = true;
         self.visit_untyped(visitor)
     }
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        self.doubts.has_unknown_name = true;
+        self.ambiguities.has_unknown_name = true;
         self.deserialize_unit(visitor)
     }
 
@@ -277,7 +281,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
 
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         // Each field of each struct comes here, so its name takes a short way.
-        if let Some(Token::Str(name)) = self.pending {
+        if let Some(ValueToken::Str(name)) = self.pending {
             self.pending = None;
             return visitor.visit_borrowed_str(name);
         }
@@ -286,9 +290,9 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
 
     fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         match self.next()? {
-            Token::Bytes(bytes) => visitor.visit_borrowed_bytes(bytes),
-            Token::ByteList(bytes) if !self.is_json() => visitor.visit_borrowed_bytes(bytes),
-            Token::Str(text) => visitor.visit_borrowed_bytes(text.as_bytes()),
+            ValueToken::Bytes(bytes) => visitor.visit_borrowed_bytes(bytes),
+            ValueToken::ByteList(bytes) if !self.is_json() => visitor.visit_borrowed_bytes(bytes),
+            ValueToken::Str(text) => visitor.visit_borrowed_bytes(text.as_bytes()),
             token => self.visit(token, visitor),
         }
     }
@@ -300,18 +304,18 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         let mut is_some_none = false;
         match self.next_with_some()? {
-            Token::None | Token::Unit => return visitor.visit_none(),
-            Token::Some => is_some_none = matches!(self.input.0, [tag::NONE, ..]),
+            ValueToken::None | ValueToken::Unit => return visitor.visit_none(),
+            ValueToken::Some => is_some_none = matches!(self.input.0, [tag::NONE, ..]),
             // The value was written without an option.
             token => {
-                self.doubts.may_be_shifted |= self.is_by_position();
+                self.ambiguities.may_be_shifted |= self.is_by_position();
                 self.pending = Some(token);
             }
         }
 
         if is_some_none && self.flat_options.contains(&type_name::<V>()) {
-            self.doubts.has_untyped_read = true;
-            self.input.token()?;
+            self.ambiguities.has_untyped_read = true;
+            self.input.read_token()?;
             return visitor.visit_none();
         }
 
@@ -370,19 +374,19 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     fn deserialize_struct<V: Visitor<'de>>(
         self,
         name: &str,
-        fields: Names,
+        fields: ExpectedNames,
         visitor: V,
     ) -> Result<V::Value> {
         match self.next()? {
-            Token::Struct { count, has_skips } if self.is_by_position() => {
-                self.doubts.may_be_shifted |= self.input.is_tag_of(name);
+            ValueToken::Struct { count, has_skips } if self.is_by_position() => {
+                self.ambiguities.may_be_shifted |= self.input.is_tag_of(name);
                 let is_complete = !has_skips && count == fields.len();
                 let layout = if is_complete {
-                    Layout::FieldValues(fields)
+                    CompoundLayout::FieldValues(fields)
                 } else {
-                    Layout::RenamedFields(fields)
+                    CompoundLayout::RenamedFields(fields)
                 };
-                Parts::new(self, layout, count).visit(visitor)
+                CompoundReader::new(self, layout, count).visit(visitor)
             }
             token => self.visit(token, visitor),
         }
@@ -391,11 +395,11 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     fn deserialize_enum<V: Visitor<'de>>(
         self,
         _: &str,
-        variants: Names,
+        variants: ExpectedNames,
         visitor: V,
     ) -> Result<V::Value> {
         let token = self.next()?;
-        match Variant::begin(self, token, variants)? {
+        match VariantReader::begin(self, token, variants)? {
             Some(variant) => visitor.visit_enum(variant),
             None => self.visit(token, visitor),
         }

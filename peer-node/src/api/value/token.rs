@@ -21,7 +21,7 @@ use super::error::{Result, ValueError};
 /// unoptimized build within the 2 MiB of a thread's stack.
 pub const MAX_DEPTH: usize = 512;
 
-pub(super) fn too_deep() -> ValueError {
+pub(super) fn too_deep_error() -> ValueError {
     ValueError::new(format_args!(
         "the value is nested more than {MAX_DEPTH} levels deep"
     ))
@@ -60,7 +60,7 @@ pub(super) mod tag {
 
 /// A whole scalar, or the beginning of a value that contains others.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Token<'de> {
+pub(super) enum ValueToken<'de> {
     Unit,
     None,
     Some,
@@ -98,60 +98,62 @@ pub(super) enum Token<'de> {
 
 /// The bytes that are still to be read.
 #[derive(Clone, Copy)]
-pub(super) struct Input<'de>(pub(super) &'de [u8]);
+pub(super) struct TokenCursor<'de>(pub(super) &'de [u8]);
 
-impl<'de> Input<'de> {
-    pub(super) fn token(&mut self) -> Result<Token<'de>> {
+impl<'de> TokenCursor<'de> {
+    pub(super) fn read_token(&mut self) -> Result<ValueToken<'de>> {
         let &[tag, ref rest @ ..] = self.0 else {
-            return Err(damaged());
+            return Err(damaged_error());
         };
         self.0 = rest;
 
         Ok(match tag {
-            tag::UNIT => Token::Unit,
-            tag::NONE => Token::None,
-            tag::SOME => Token::Some,
-            tag::FALSE => Token::Bool(false),
-            tag::TRUE => Token::Bool(true),
-            tag::U8..=tag::U128 => Token::Unsigned {
-                value: self.number()?,
+            tag::UNIT => ValueToken::Unit,
+            tag::NONE => ValueToken::None,
+            tag::SOME => ValueToken::Some,
+            tag::FALSE => ValueToken::Bool(false),
+            tag::TRUE => ValueToken::Bool(true),
+            tag::U8..=tag::U128 => ValueToken::Unsigned {
+                value: self.read_number()?,
                 tag,
             },
-            tag::I8..=tag::I128 => Token::Signed {
-                value: from_zigzag(self.number()?),
+            tag::I8..=tag::I128 => ValueToken::Signed {
+                value: from_zigzag(self.read_number()?),
                 tag,
             },
-            tag::F32 => Token::F32(f32::from_le_bytes(self.array()?)),
-            tag::F64 => Token::F64(f64::from_le_bytes(self.array()?)),
-            tag::CHAR => Token::Char(char::from_u32(narrow(self.number()?)?).ok_or_else(damaged)?),
-            tag::STR => Token::Str(self.text()?),
-            tag::BYTES => Token::Bytes(self.bytes()?),
-            tag::BYTE_LIST => Token::ByteList(self.bytes()?),
-            tag::SEQ => Token::Seq(self.count()?),
-            tag::MAP => Token::Map(self.count()?),
-            tag::STRUCT => Token::Struct {
-                count: self.count()?,
+            tag::F32 => ValueToken::F32(f32::from_le_bytes(self.read_array()?)),
+            tag::F64 => ValueToken::F64(f64::from_le_bytes(self.read_array()?)),
+            tag::CHAR => ValueToken::Char(
+                char::from_u32(narrow(self.read_number()?)?).ok_or_else(damaged_error)?,
+            ),
+            tag::STR => ValueToken::Str(self.read_str()?),
+            tag::BYTES => ValueToken::Bytes(self.read_bytes()?),
+            tag::BYTE_LIST => ValueToken::ByteList(self.read_bytes()?),
+            tag::SEQ => ValueToken::Seq(self.read_count()?),
+            tag::MAP => ValueToken::Map(self.read_count()?),
+            tag::STRUCT => ValueToken::Struct {
+                count: self.read_count()?,
                 has_skips: false,
             },
-            tag::STRUCT_WITH_SKIPS => Token::Struct {
-                count: self.count()?,
+            tag::STRUCT_WITH_SKIPS => ValueToken::Struct {
+                count: self.read_count()?,
                 has_skips: true,
             },
             tag::UNIT_VARIANT | tag::VARIANT => {
-                let index = narrow(self.number()?)?;
-                Token::Variant {
+                let index = narrow(self.read_number()?)?;
+                ValueToken::Variant {
                     index,
-                    name: self.text()?,
+                    name: self.read_str()?,
                     has_value: tag == tag::VARIANT,
                 }
             }
-            _ => return Err(damaged()),
+            _ => return Err(damaged_error()),
         })
     }
 
     /// Reads the name of a field. Returns `None` for a skipped field, which has no value.
-    pub(super) fn field(&mut self) -> Result<Option<&'de str>> {
-        let name = self.text()?;
+    pub(super) fn read_field_name(&mut self) -> Result<Option<&'de str>> {
+        let name = self.read_str()?;
         if let [tag::SKIPPED, rest @ ..] = self.0 {
             self.0 = rest;
             return Ok(None);
@@ -161,8 +163,10 @@ impl<'de> Input<'de> {
 
     /// Whether the next field is the one that `#[serde(tag)]` adds to the struct `name`.
     pub(super) fn is_tag_of(mut self, name: &str) -> bool {
-        matches!(self.field(), Ok(Some(_)))
-            && self.token().is_ok_and(|value| value == Token::Str(name))
+        matches!(self.read_field_name(), Ok(Some(_)))
+            && self
+                .read_token()
+                .is_ok_and(|value| value == ValueToken::Str(name))
     }
 
     /// Whether JSON would write the next value as `null`: it is `None` or `()`, inside any number
@@ -175,7 +179,7 @@ impl<'de> Input<'de> {
         matches!(rest, [tag::NONE | tag::UNIT, ..])
     }
 
-    fn number(&mut self) -> Result<u128> {
+    fn read_number(&mut self) -> Result<u128> {
         let mut number = 0;
         let mut shift = 0;
         while shift < u128::BITS
@@ -188,40 +192,40 @@ impl<'de> Input<'de> {
             }
             shift += 7;
         }
-        Err(damaged())
+        Err(damaged_error())
     }
 
     /// Each item takes at least one byte, so a damaged count cannot cause a large allocation.
-    fn count(&mut self) -> Result<usize> {
-        let count = u32::from_le_bytes(self.array()?) as usize;
+    fn read_count(&mut self) -> Result<usize> {
+        let count = u32::from_le_bytes(self.read_array()?) as usize;
         if count <= self.0.len() {
             Ok(count)
         } else {
-            Err(damaged())
+            Err(damaged_error())
         }
     }
 
-    fn array<const N: usize>(&mut self) -> Result<[u8; N]> {
+    fn read_array<const N: usize>(&mut self) -> Result<[u8; N]> {
         let Some((array, rest)) = self.0.split_first_chunk() else {
-            return Err(damaged());
+            return Err(damaged_error());
         };
         self.0 = rest;
         Ok(*array)
     }
 
-    fn bytes(&mut self) -> Result<&'de [u8]> {
-        match self.number() {
+    fn read_bytes(&mut self) -> Result<&'de [u8]> {
+        match self.read_number() {
             Ok(length) if length <= self.0.len() as u128 => {
                 let (bytes, rest) = self.0.split_at(length as usize);
                 self.0 = rest;
                 Ok(bytes)
             }
-            _ => Err(damaged()),
+            _ => Err(damaged_error()),
         }
     }
 
-    fn text(&mut self) -> Result<&'de str> {
-        std::str::from_utf8(self.bytes()?).map_err(|_| damaged())
+    fn read_str(&mut self) -> Result<&'de str> {
+        std::str::from_utf8(self.read_bytes()?).map_err(|_| damaged_error())
     }
 }
 
@@ -236,9 +240,9 @@ fn from_zigzag(number: u128) -> i128 {
 
 /// Converts a number to the type that it was written as.
 pub(super) fn narrow<T: TryFrom<N>, N>(number: N) -> Result<T> {
-    T::try_from(number).map_err(|_| damaged())
+    T::try_from(number).map_err(|_| damaged_error())
 }
 
-pub(super) fn damaged() -> ValueError {
+pub(super) fn damaged_error() -> ValueError {
     ValueError::new("the encoded value is damaged")
 }

@@ -5,19 +5,19 @@ use peer_base::util::buffers;
 use serde::{Serialize, Serializer, ser};
 
 use super::error::{Result, ValueError};
-use super::token::{MAX_DEPTH, tag, to_zigzag, too_deep};
+use super::token::{MAX_DEPTH, tag, to_zigzag, too_deep_error};
 
-pub(super) struct Writer<'out> {
+pub(super) struct ValueWriter<'out> {
     out: &'out mut Vec<u8>,
     depth: usize,
 }
 
-impl<'out> Writer<'out> {
+impl<'out> ValueWriter<'out> {
     pub(super) fn new(out: &'out mut Vec<u8>) -> Self {
         Self { out, depth: 0 }
     }
 
-    fn number(&mut self, mut number: u128) {
+    fn write_number(&mut self, mut number: u128) {
         while number >= 0x80 {
             self.out.push(number as u8 | 0x80);
             number >>= 7;
@@ -25,40 +25,40 @@ impl<'out> Writer<'out> {
         self.out.push(number as u8);
     }
 
-    fn integer(&mut self, tag: u8, number: u128) -> Result<()> {
+    fn write_integer(&mut self, tag: u8, number: u128) -> Result<()> {
         self.out.push(tag);
-        self.number(number);
+        self.write_number(number);
         Ok(())
     }
 
-    fn bytes(&mut self, tag: u8, bytes: &[u8]) -> Result<()> {
+    fn write_bytes(&mut self, tag: u8, bytes: &[u8]) -> Result<()> {
         self.out.push(tag);
-        self.number(bytes.len() as u128);
+        self.write_number(bytes.len() as u128);
         buffers::extend(self.out, bytes);
         Ok(())
     }
 
     fn name(&mut self, name: &str) {
-        self.number(name.len() as u128);
+        self.write_number(name.len() as u128);
         self.out.extend_from_slice(name.as_bytes());
     }
 
-    fn variant(&mut self, tag: u8, index: u32, name: &str) {
+    fn write_variant(&mut self, tag: u8, index: u32, name: &str) {
         self.out.push(tag);
-        self.number(index.into());
+        self.write_number(index.into());
         self.name(name);
     }
 
     fn descend(&mut self, levels: usize) -> Result<()> {
         self.depth += levels;
         if self.depth > MAX_DEPTH {
-            Err(too_deep())
+            Err(too_deep_error())
         } else {
             Ok(())
         }
     }
 
-    fn nested<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
+    fn write_nested<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
         self.descend(1)?;
         value.serialize(&mut *self)?;
         self.depth -= 1;
@@ -66,7 +66,7 @@ impl<'out> Writer<'out> {
     }
 
     /// Begins a sequence, a map or a struct. That of a variant takes two `levels`.
-    fn begin(&mut self, tag: u8, levels: usize) -> Result<Compound<'_, 'out>> {
+    fn begin_compound(&mut self, tag: u8, levels: usize) -> Result<Compound<'_, 'out>> {
         self.descend(levels)?;
         let start = self.out.len();
         self.out.extend_from_slice(&[tag, 0, 0, 0, 0]);
@@ -79,7 +79,7 @@ impl<'out> Writer<'out> {
     }
 }
 
-impl<'a, 'out> Serializer for &'a mut Writer<'out> {
+impl<'a, 'out> Serializer for &'a mut ValueWriter<'out> {
     type Ok = ();
     type Error = ValueError;
     type SerializeSeq = Compound<'a, 'out>;
@@ -96,43 +96,43 @@ impl<'a, 'out> Serializer for &'a mut Writer<'out> {
     }
 
     fn serialize_u8(self, value: u8) -> Result<()> {
-        self.integer(tag::U8, value.into())
+        self.write_integer(tag::U8, value.into())
     }
 
     fn serialize_i8(self, value: i8) -> Result<()> {
-        self.integer(tag::I8, to_zigzag(value.into()))
+        self.write_integer(tag::I8, to_zigzag(value.into()))
     }
 
     fn serialize_u16(self, value: u16) -> Result<()> {
-        self.integer(tag::U16, value.into())
+        self.write_integer(tag::U16, value.into())
     }
 
     fn serialize_i16(self, value: i16) -> Result<()> {
-        self.integer(tag::I16, to_zigzag(value.into()))
+        self.write_integer(tag::I16, to_zigzag(value.into()))
     }
 
     fn serialize_u32(self, value: u32) -> Result<()> {
-        self.integer(tag::U32, value.into())
+        self.write_integer(tag::U32, value.into())
     }
 
     fn serialize_i32(self, value: i32) -> Result<()> {
-        self.integer(tag::I32, to_zigzag(value.into()))
+        self.write_integer(tag::I32, to_zigzag(value.into()))
     }
 
     fn serialize_u64(self, value: u64) -> Result<()> {
-        self.integer(tag::U64, value.into())
+        self.write_integer(tag::U64, value.into())
     }
 
     fn serialize_i64(self, value: i64) -> Result<()> {
-        self.integer(tag::I64, to_zigzag(value.into()))
+        self.write_integer(tag::I64, to_zigzag(value.into()))
     }
 
     fn serialize_u128(self, value: u128) -> Result<()> {
-        self.integer(tag::U128, value)
+        self.write_integer(tag::U128, value)
     }
 
     fn serialize_i128(self, value: i128) -> Result<()> {
-        self.integer(tag::I128, to_zigzag(value))
+        self.write_integer(tag::I128, to_zigzag(value))
     }
 
     fn serialize_f32(self, value: f32) -> Result<()> {
@@ -148,15 +148,15 @@ impl<'a, 'out> Serializer for &'a mut Writer<'out> {
     }
 
     fn serialize_char(self, value: char) -> Result<()> {
-        self.integer(tag::CHAR, value.into())
+        self.write_integer(tag::CHAR, value.into())
     }
 
     fn serialize_str(self, text: &str) -> Result<()> {
-        self.bytes(tag::STR, text.as_bytes())
+        self.write_bytes(tag::STR, text.as_bytes())
     }
 
     fn serialize_bytes(self, bytes: &[u8]) -> Result<()> {
-        self.bytes(tag::BYTES, bytes)
+        self.write_bytes(tag::BYTES, bytes)
     }
 
     fn serialize_none(self) -> Result<()> {
@@ -166,7 +166,7 @@ impl<'a, 'out> Serializer for &'a mut Writer<'out> {
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<()> {
         self.out.push(tag::SOME);
-        self.nested(value)
+        self.write_nested(value)
     }
 
     fn serialize_unit(self) -> Result<()> {
@@ -183,7 +183,7 @@ impl<'a, 'out> Serializer for &'a mut Writer<'out> {
     }
 
     fn serialize_unit_variant(self, _: &str, index: u32, name: &str) -> Result<()> {
-        self.variant(tag::UNIT_VARIANT, index, name);
+        self.write_variant(tag::UNIT_VARIANT, index, name);
         Ok(())
     }
 
@@ -194,8 +194,8 @@ impl<'a, 'out> Serializer for &'a mut Writer<'out> {
         name: &str,
         value: &T,
     ) -> Result<()> {
-        self.variant(tag::VARIANT, index, name);
-        self.nested(value)
+        self.write_variant(tag::VARIANT, index, name);
+        self.write_nested(value)
     }
 
     fn serialize_tuple_variant(
@@ -205,8 +205,8 @@ impl<'a, 'out> Serializer for &'a mut Writer<'out> {
         name: &str,
         _: usize,
     ) -> Result<Compound<'a, 'out>> {
-        self.variant(tag::VARIANT, index, name);
-        self.begin(tag::SEQ, 2)
+        self.write_variant(tag::VARIANT, index, name);
+        self.begin_compound(tag::SEQ, 2)
     }
 
     fn serialize_struct_variant(
@@ -216,36 +216,36 @@ impl<'a, 'out> Serializer for &'a mut Writer<'out> {
         name: &str,
         _: usize,
     ) -> Result<Compound<'a, 'out>> {
-        self.variant(tag::VARIANT, index, name);
-        self.begin(tag::STRUCT, 2)
+        self.write_variant(tag::VARIANT, index, name);
+        self.begin_compound(tag::STRUCT, 2)
     }
 
     fn serialize_seq(self, _: Option<usize>) -> Result<Compound<'a, 'out>> {
-        self.begin(tag::SEQ, 1)
+        self.begin_compound(tag::SEQ, 1)
     }
 
     fn serialize_tuple(self, _: usize) -> Result<Compound<'a, 'out>> {
-        self.begin(tag::SEQ, 1)
+        self.begin_compound(tag::SEQ, 1)
     }
 
     fn serialize_tuple_struct(self, _: &str, _: usize) -> Result<Compound<'a, 'out>> {
-        self.begin(tag::SEQ, 1)
+        self.begin_compound(tag::SEQ, 1)
     }
 
     fn serialize_map(self, _: Option<usize>) -> Result<Compound<'a, 'out>> {
-        self.begin(tag::MAP, 1)
+        self.begin_compound(tag::MAP, 1)
     }
 
     fn serialize_struct(self, _: &str, _: usize) -> Result<Compound<'a, 'out>> {
-        self.begin(tag::STRUCT, 1)
+        self.begin_compound(tag::STRUCT, 1)
     }
 
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Result<()> {
-        if let Some(bytes) = byte_vec::bytes(&items) {
-            return self.bytes(tag::BYTE_LIST, bytes);
+        if let Some(bytes) = byte_vec::as_bytes(&items) {
+            return self.write_bytes(tag::BYTE_LIST, bytes);
         }
 
-        let mut sequence = self.begin(tag::SEQ, 1)?;
+        let mut sequence = self.begin_compound(tag::SEQ, 1)?;
         for item in items {
             sequence.item(&item)?;
         }
@@ -256,7 +256,7 @@ impl<'a, 'out> Serializer for &'a mut Writer<'out> {
 /// A sequence, a map or a struct that is being written. Its count is filled in at the end, because
 /// a type need not know it before.
 pub(super) struct Compound<'a, 'out> {
-    writer: &'a mut Writer<'out>,
+    writer: &'a mut ValueWriter<'out>,
     /// The position of the tag, which the count follows.
     start: usize,
     levels: usize,

@@ -4,23 +4,23 @@ use std::backtrace::Backtrace;
 use std::ffi::OsString;
 use std::sync::Arc;
 
-use peer_base::diag::backtrace::{parse, text};
+use peer_base::diag::backtrace::{format_for_report, parse};
 use peer_base::diag::stack_frame::StackFrame;
 
 /// The stack frames of a panic. Capturing them takes microseconds. Function names are resolved only
 /// when the text is read. The first resolution in a process takes up to a second, and blocks all
 /// other captures.
 #[derive(Clone, Debug)]
-pub struct Frames(Arc<Backtrace>);
+pub struct PanicFrames(Arc<Backtrace>);
 
-impl Frames {
+impl PanicFrames {
     pub fn capture() -> Self {
         Self(Arc::new(Backtrace::force_capture()))
     }
 
     /// The frames of the user's code.
-    pub(super) fn own(&self) -> String {
-        text(&self.0.to_string(), false)
+    pub(super) fn format_user_frames(&self) -> String {
+        format_for_report(&self.0.to_string(), false)
     }
 
     /// Whether the user's code caught the panic, that is, whether it called the innermost
@@ -32,8 +32,9 @@ impl Frames {
 
     /// The backtrace in the style that `RUST_BACKTRACE` requests, or `None` if the variable does
     /// not request one.
-    pub fn asked(&self) -> Option<String> {
-        asked().map(|asked| text(&self.0.to_string(), asked == "full"))
+    pub fn format_if_requested(&self) -> Option<String> {
+        requested_backtrace_style()
+            .map(|asked| format_for_report(&self.0.to_string(), asked == "full"))
     }
 }
 
@@ -54,11 +55,11 @@ fn is_caught(frames: &[StackFrame]) -> bool {
     let caller = frames[catch..]
         .iter()
         .find(|frame| frame.location.as_ref().is_some_and(|it| !is_std(&it.file)));
-    caller.is_some_and(StackFrame::is_of_user)
+    caller.is_some_and(StackFrame::is_user_code)
 }
 
 /// The value of `RUST_BACKTRACE`, if it requests backtraces.
-pub(super) fn asked() -> Option<OsString> {
+pub(super) fn requested_backtrace_style() -> Option<OsString> {
     std::env::var_os("RUST_BACKTRACE").filter(|value| value != "0")
 }
 
@@ -73,8 +74,8 @@ mod tests {
         let std = "/rustc/1/library/std/src/panic.rs:1:1";
         let frames = |frames: &[(&str, &str)]| {
             let frame = |(function, location): &(&str, &str)| match *location {
-                "" => StackFrame::of_library((*function).to_owned()),
-                _ => StackFrame::at(
+                "" => StackFrame::in_library((*function).to_owned()),
+                _ => StackFrame::with_location(
                     (*function).to_owned(),
                     Location::parse(location).unwrap(),
                     "",

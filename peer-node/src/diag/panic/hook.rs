@@ -13,55 +13,58 @@ use peer_base::os::true_time;
 use peer_base::text::secrets;
 use peer_base::util::mutex::{Condvar, Mutex};
 use peer_base::util::threads;
-use peer_base::util::timeouts::BACKTRACE;
+use peer_base::util::timeouts::BACKTRACE_TIMEOUT;
 
-use super::default_hook::{self, Hook};
-use super::frames::{self, Frames};
-use super::list::{LIST, Listed};
+use super::default_hook::{self, BoxedPanicHook};
+use super::frames::{self, PanicFrames};
+use super::list::{LIST_ALL_PANICS, PanicListEntry};
 use super::payload;
 use crate::diag::failure;
 
 /// The maximum number of panic records to keep. Records are needed by calls in progress, and by an
 /// origin that may still request a backtrace.
-const REMEMBERED: usize = 256;
+const MAX_RECORDS: usize = 256;
 
-pub(super) const UNKNOWN: &str = "unknown place";
+pub(super) const UNKNOWN_LOCATION: &str = "unknown place";
 
 /// The messages of the standard library for a panic that aborts the process.
-pub const ABORTING: [&str; 2] = [IN_CLEANUP, "panic in a function that cannot unwind"];
+pub const ABORT_MESSAGES: [&str; 2] = [
+    CLEANUP_ABORT_MESSAGE,
+    "panic in a function that cannot unwind",
+];
 
 /// The standard library's abort message for a panic during another panic.
-pub const IN_CLEANUP: &str = "panic in a destructor during cleanup";
+pub const CLEANUP_ABORT_MESSAGE: &str = "panic in a destructor during cleanup";
 
 /// A panic as the hook saw it.
 #[derive(Clone)]
-pub struct Record {
+pub struct PanicRecord {
     /// The sequence number of the panic in this process, starting at 1.
     pub(super) number: u64,
     pub(super) at: SystemTime,
     thread: ThreadId,
     pub message: String,
     pub location: String,
-    pub frames: Frames,
+    pub frames: PanicFrames,
     is_caught: bool,
 }
 
-static RECORDS: Mutex<VecDeque<Record>> = Mutex::new(VecDeque::new());
+static RECORDS: Mutex<VecDeque<PanicRecord>> = Mutex::new(VecDeque::new());
 
 /// How many panics there have been.
-static HAPPENED: AtomicU64 = AtomicU64::new(0);
+static PANIC_COUNT: AtomicU64 = AtomicU64::new(0);
 
-pub fn have_happened() -> bool {
-    HAPPENED.load(Ordering::Relaxed) > 0
+pub fn any_recorded() -> bool {
+    PANIC_COUNT.load(Ordering::Relaxed) > 0
 }
 
 /// Among the recorded panics that have this message and are not yet marked as caught, finds the
 /// newest one and marks it as caught. A panic of the calling thread takes precedence over those of
 /// other threads.
-pub(super) fn catch(message: &str) -> Option<Record> {
+pub(super) fn mark_caught(message: &str) -> Option<PanicRecord> {
     let own = thread::current().id();
     let mut records = RECORDS.lock();
-    let found = |record: &Record| record.message == message && !record.is_caught;
+    let found = |record: &PanicRecord| record.message == message && !record.is_caught;
     let of_own = records
         .iter()
         .rposition(|record| record.thread == own && found(record));
@@ -72,12 +75,12 @@ pub(super) fn catch(message: &str) -> Option<Record> {
 }
 
 /// Marks a panic with this message as caught, and returns when and where it happened.
-pub fn when_and_where(message: &str) -> Option<(SystemTime, String)> {
-    catch(message).map(|record| (record.at, record.location))
+pub fn mark_caught_and_locate(message: &str) -> Option<(SystemTime, String)> {
+    mark_caught(message).map(|record| (record.at, record.location))
 }
 
 /// Describes the most recent panic, with its source location and its message.
-pub fn last() -> Option<String> {
+pub fn describe_last() -> Option<String> {
     RECORDS
         .lock()
         .back()
@@ -85,13 +88,13 @@ pub fn last() -> Option<String> {
 }
 
 /// The backtrace of the panic with this number, or an empty string if newer panics have evicted its
-/// record. If `number` is [`LIST`], returns a list of all recorded panics instead.
+/// record. If `number` is [`LIST_ALL_PANICS`], returns a list of all recorded panics instead.
 pub fn backtrace(number: u64) -> String {
-    if number == LIST {
+    if number == LIST_ALL_PANICS {
         return RECORDS
             .lock()
             .iter()
-            .map(|it| Listed::line(it.number, it.at, &it.location, &it.message))
+            .map(|it| PanicListEntry::format_line(it.number, it.at, &it.location, &it.message))
             .collect();
     }
     let frames = RECORDS
@@ -99,7 +102,9 @@ pub fn backtrace(number: u64) -> String {
         .iter()
         .find(|record| record.number == number)
         .map(|record| record.frames.clone());
-    frames.map(|frames| frames.own()).unwrap_or_default()
+    frames
+        .map(|frames| frames.format_user_frames())
+        .unwrap_or_default()
 }
 
 /// Whether the user's code caught the most recent panic at `location`, and continued to run.
@@ -119,7 +124,7 @@ pub enum PanicOutput {
     Print,
     /// Passes the panic to this function. If the function returns true, it has stored the panic,
     /// and nothing is printed. Otherwise the default hook prints the panic.
-    Capture(fn(&Record) -> bool),
+    Capture(fn(&PanicRecord) -> bool),
 }
 
 /// Records every panic of this process from now on. Only the `output` of the first call takes
@@ -129,12 +134,12 @@ pub fn record_panics(output: PanicOutput) {
     RECORDING.call_once(|| RecordingHook::install(output));
 }
 
-static AFTERWARDS: OnceLock<fn()> = OnceLock::new();
+static AFTER_PRINT_HOOK: OnceLock<fn()> = OnceLock::new();
 
 /// Sets a function that a panicking thread calls once its panic is printed. Only the first call has
 /// an effect.
-pub fn after_printing(act: fn()) {
-    AFTERWARDS.get_or_init(|| act);
+pub fn set_after_print_hook(act: fn()) {
+    AFTER_PRINT_HOOK.get_or_init(|| act);
 }
 
 /// The panic hook that records panics. It wraps the previous hook.
@@ -143,7 +148,7 @@ pub fn after_printing(act: fn()) {
 /// `RecordingHook` that wraps the user's hook.
 struct RecordingHook {
     output: PanicOutput,
-    previous: Hook,
+    previous: BoxedPanicHook,
     /// Whether the previous hook is the standard library's default hook.
     is_default: bool,
 }
@@ -153,41 +158,41 @@ impl RecordingHook {
         if matches!(output, PanicOutput::Capture(_)) {
             default_hook::start_masking();
         }
-        let (previous, is_default) = default_hook::take();
+        let (previous, is_default) = default_hook::take_current_hook();
         let hook = Self {
             output,
             previous,
             is_default,
         };
-        set_hook(Box::new(move |info| hook.panicked(info)));
+        set_hook(Box::new(move |info| hook.on_panic(info)));
     }
 
-    fn panicked(&self, info: &PanicHookInfo<'_>) {
+    fn on_panic(&self, info: &PanicHookInfo<'_>) {
         // Call the callback of `failure::observe` first, so that it sees the state at the time of
         // the panic. Capturing the backtrace may block, and the state could change meanwhile.
-        failure::met();
-        let (number, at) = (HAPPENED.fetch_add(1, Ordering::Relaxed) + 1, true_time());
+        failure::notify_observer();
+        let (number, at) = (PANIC_COUNT.fetch_add(1, Ordering::Relaxed) + 1, true_time());
         let location = info
             .location()
-            .map_or_else(|| UNKNOWN.to_owned(), ToString::to_string);
+            .map_or_else(|| UNKNOWN_LOCATION.to_owned(), ToString::to_string);
         let message = payload::message(info.payload());
         let is_printed = self.is_default && matches!(self.output, PanicOutput::Print);
-        let has_backtrace = is_printed && frames::asked().is_some();
+        let has_backtrace = is_printed && frames::requested_backtrace_style().is_some();
         if has_backtrace {
-            // Increment `PRINTING` before printing the panic message. Another process may react to
+            // Increment `PENDING_BACKTRACES` before printing the panic message. Another process may react to
             // the message by making this process exit, and the exit must wait for the backtrace.
-            *PRINTING.lock() += 1;
+            *PENDING_BACKTRACES.lock() += 1;
         }
         if is_printed {
             // Print the message first, because capturing the backtrace may block.
             let thread = thread::current();
-            print(&format!(
+            write_stderr(&format!(
                 "thread '{}' panicked at {location}:\n{message}\n",
                 thread.name().unwrap_or("<unnamed>")
             ));
         }
-        let frames = Frames::capture();
-        let record = Record {
+        let frames = PanicFrames::capture();
+        let record = PanicRecord {
             number,
             at,
             thread: thread::current().id(),
@@ -198,19 +203,19 @@ impl RecordingHook {
         };
         // In these cases the process aborts right after this hook, so no failure report can show
         // the panic.
-        let aborts = cfg!(panic = "abort") || ABORTING.contains(&&*record.message);
+        let aborts = cfg!(panic = "abort") || ABORT_MESSAGES.contains(&&*record.message);
         let is_kept = matches!(self.output, PanicOutput::Capture(keep) if !aborts && keep(&record));
         if aborts && !is_printed {
             print_panics_before(&record);
         }
         let (location, frames) = (record.location.clone(), record.frames.clone());
-        remember(record);
+        store_record(record);
         if has_backtrace {
             print_backtrace(location, frames, aborts);
         } else if !(is_printed || self.is_default && is_kept) {
             (self.previous)(info);
         }
-        AFTERWARDS.get().inspect(|act| act());
+        AFTER_PRINT_HOOK.get().inspect(|act| act());
     }
 }
 
@@ -225,9 +230,9 @@ impl Drop for RecordingHook {
     }
 }
 
-fn remember(record: Record) {
+fn store_record(record: PanicRecord) {
     let mut records = RECORDS.lock();
-    if records.len() == REMEMBERED {
+    if records.len() == MAX_RECORDS {
         records.pop_front();
     }
     records.push_back(record);
@@ -235,48 +240,51 @@ fn remember(record: Record) {
 
 /// Prints the earlier uncaught panics of a thread that is about to abort the process. No failure
 /// report will show them.
-fn print_panics_before(last: &Record) {
-    let of_thread = |panic: &&Record| panic.thread == last.thread && !panic.is_caught;
-    let text = |panic: &Record| format!("panicked at {}:\n{}\n", panic.location, panic.message);
+fn print_panics_before(last: &PanicRecord) {
+    let of_thread = |panic: &&PanicRecord| panic.thread == last.thread && !panic.is_caught;
+    let text =
+        |panic: &PanicRecord| format!("panicked at {}:\n{}\n", panic.location, panic.message);
     // Unlock `RECORDS` before printing. Another thread may hold the standard error lock while it
     // waits for `RECORDS`.
     let text: String = RECORDS.lock().iter().filter(of_thread).map(text).collect();
-    print(&secrets::mask(&text));
+    write_stderr(&secrets::mask(&text));
 }
 
-fn print(text: &str) {
+fn write_stderr(text: &str) {
     // Fails if standard error is closed.
     let _ = std::io::stderr().lock().write_all(text.as_bytes());
 }
 
 /// The prefix of the first line of a printed backtrace. The panic's source location and a colon
 /// follow it.
-pub const BACKTRACE_OF: &str = "backtrace of the panic at ";
+pub const BACKTRACE_HEADING: &str = "backtrace of the panic at ";
 
 /// How many backtraces are being printed.
-static PRINTING: Mutex<usize> = Mutex::new(0);
-static PRINTED: Condvar = Condvar::new();
+static PENDING_BACKTRACES: Mutex<usize> = Mutex::new(0);
+static BACKTRACE_PRINTED: Condvar = Condvar::new();
 
-/// Prints a backtrace, and then decrements [`PRINTING`]. Unless the process is about to abort, a
+/// Prints a backtrace, and then decrements [`PENDING_BACKTRACES`]. Unless the process is about to abort, a
 /// separate thread does the printing, so that the panicking thread can continue.
-fn print_backtrace(location: String, frames: Frames, aborts: bool) {
+fn print_backtrace(location: String, frames: PanicFrames, aborts: bool) {
     let run = move || {
-        print(&format!(
-            "{BACKTRACE_OF}{location}:\n{}\n",
-            frames.asked().unwrap_or_default()
+        write_stderr(&format!(
+            "{BACKTRACE_HEADING}{location}:\n{}\n",
+            frames.format_if_requested().unwrap_or_default()
         ));
-        *PRINTING.lock() -= 1;
-        PRINTED.notify_all();
+        *PENDING_BACKTRACES.lock() -= 1;
+        BACKTRACE_PRINTED.notify_all();
     };
     if aborts {
         run();
         finish_printing();
     } else if threads::spawn("peer-backtrace", run).is_err() {
-        *PRINTING.lock() -= 1;
+        *PENDING_BACKTRACES.lock() -= 1;
     }
 }
 
 /// Waits until all backtraces are printed. Runs at the end of the process.
 pub(crate) extern "C" fn finish_printing() {
-    PRINTED.wait_while_for(PRINTING.lock(), BACKTRACE, |printing| *printing > 0);
+    BACKTRACE_PRINTED.wait_while_for(PENDING_BACKTRACES.lock(), BACKTRACE_TIMEOUT, |printing| {
+        *printing > 0
+    });
 }

@@ -8,13 +8,13 @@ use peer_base::text::truncate;
 
 /// A reserved panic number. A backtrace request for this number returns the list of all panics. A
 /// node with an older version of this library returns an empty reply.
-pub const LIST: u64 = 0;
+pub const LIST_ALL_PANICS: u64 = 0;
 
 /// The maximum length of a message in the list, in bytes.
-const LONGEST: usize = 300;
+const MAX_MESSAGE_BYTES: usize = 300;
 
 /// A panic in the list.
-pub struct Listed<'a> {
+pub struct PanicListEntry<'a> {
     pub number: u64,
     /// The time since the panic.
     pub age: Duration,
@@ -23,14 +23,22 @@ pub struct Listed<'a> {
     pub message: &'a str,
 }
 
-impl<'a> Listed<'a> {
-    pub(super) fn line(number: u64, at: SystemTime, location: &str, message: &str) -> String {
+impl<'a> PanicListEntry<'a> {
+    pub(super) fn format_line(
+        number: u64,
+        at: SystemTime,
+        location: &str,
+        message: &str,
+    ) -> String {
         let [at, now] = [at, true_time()].map(|time| {
             time.duration_since(UNIX_EPOCH)
                 .unwrap_or_default()
                 .as_micros()
         });
-        let message = truncate::start(message.lines().next().unwrap_or_default(), LONGEST);
+        let message = truncate::prefix(
+            message.lines().next().unwrap_or_default(),
+            MAX_MESSAGE_BYTES,
+        );
         format!("{number}\t{at}\t{now}\t{location}\t{message}\n")
     }
 

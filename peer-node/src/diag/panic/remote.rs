@@ -9,11 +9,11 @@ use std::time::SystemTime;
 use peer_base::os::true_time;
 use serde::{Deserialize, Serialize};
 
-use super::hook::{self, UNKNOWN};
-use super::payload::{message, quietly};
+use super::hook::{self, UNKNOWN_LOCATION};
+use super::payload::{ignore_drop_panic, message};
 
 /// The line before the backtrace in the text of a remote panic.
-pub const REMOTE_BACKTRACE: &str = "remote backtrace:";
+pub const REMOTE_BACKTRACE_HEADING: &str = "remote backtrace:";
 
 /// A panic in a remote function: its message, location and backtrace. In OTP, a remote exception is
 /// instead raised again in the caller.
@@ -118,25 +118,25 @@ impl fmt::Display for RemotePanic {
         write!(f, "panicked at {}:\n{}", self.location, self.message)?;
         match self.backtrace() {
             "" => Ok(()),
-            backtrace => write!(f, "\n{REMOTE_BACKTRACE}\n{backtrace}"),
+            backtrace => write!(f, "\n{REMOTE_BACKTRACE_HEADING}\n{backtrace}"),
         }
     }
 }
 
 /// Converts a caught panic payload to a `RemotePanic`. The source location comes from the newest
 /// record with the same message.
-pub fn caught(payload: Box<dyn Any + Send>) -> RemotePanic {
-    caught_at(payload).0
+pub fn from_payload(payload: Box<dyn Any + Send>) -> RemotePanic {
+    from_payload_with_time(payload).0
 }
 
-/// Like [`caught`], but also returns the time of the panic.
-pub fn caught_at(payload: Box<dyn Any + Send>) -> (RemotePanic, SystemTime) {
+/// Like [`from_payload`], but also returns the time of the panic.
+pub fn from_payload_with_time(payload: Box<dyn Any + Send>) -> (RemotePanic, SystemTime) {
     let message = message(&*payload);
-    quietly(|| drop(payload));
+    ignore_drop_panic(|| drop(payload));
     // There is no record after `resume_unwind`, which runs no hook.
-    let (location, number, at) = match hook::catch(&message) {
+    let (location, number, at) = match hook::mark_caught(&message) {
         Some(record) => (record.location, Some(record.number), record.at),
-        None => (UNKNOWN.to_owned(), None, true_time()),
+        None => (UNKNOWN_LOCATION.to_owned(), None, true_time()),
     };
     (
         RemotePanic {

@@ -8,7 +8,7 @@ use std::io::{self, Read};
 use std::net::TcpStream;
 use std::sync::Arc;
 
-use peer_base::os::Arrivals;
+use peer_base::os::StreamReadiness;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
 use tokio::sync::oneshot;
@@ -16,11 +16,11 @@ use tokio::sync::oneshot;
 use crate::diag::panic;
 
 /// How many bytes are read at once.
-const CHUNK: usize = 64 << 10;
+const READ_BUFFER_SIZE: usize = 64 << 10;
 
 /// A callback that consumes received bytes. If it returns an error, the connection is closed with
 /// that text as the reason.
-pub(crate) type Consumer = Box<dyn FnMut(&[u8]) -> Result<(), String> + Send>;
+pub(crate) type ByteConsumer = Box<dyn FnMut(&[u8]) -> Result<(), String> + Send>;
 
 thread_local! {
     static MAY_DEFER: Cell<bool> = const { Cell::new(false) };
@@ -28,32 +28,35 @@ thread_local! {
 }
 
 /// Whether this thread is one of the two reader threads, and may run a function now.
-pub(crate) fn may_defer() -> bool {
+pub(crate) fn can_run_on_reader() -> bool {
     MAY_DEFER.get()
 }
 
 /// Schedules `call` to run on this thread, after the thread has handled all the data that it has
-/// read. [`may_defer`] must be true.
-pub(crate) fn defer(call: Box<dyn FnOnce()>) {
+/// read. [`can_run_on_reader`] must be true.
+pub(crate) fn run_after_reading(call: Box<dyn FnOnce()>) {
     MAY_DEFER.set(false);
     DEFERRED.set(Some(call));
 }
 
-struct Readers {
+struct ReaderThreads {
     stream: Arc<TcpStream>,
-    arrivals: Arrivals,
+    arrivals: StreamReadiness,
     /// The consumer, and the channel that reports why the connection ended. `None` after the
     /// connection has ended.
-    consumer: Mutex<Option<(Consumer, oneshot::Sender<String>)>>,
+    consumer: Mutex<Option<(ByteConsumer, oneshot::Sender<String>)>>,
     /// A lock that a reader thread holds while it runs a function.
     busy: Mutex<()>,
 }
 
 /// Reads the non-blocking `stream` until it ends or is shut down. Returns why it ended.
-pub(crate) async fn read(stream: Arc<TcpStream>, consumer: Consumer) -> io::Result<String> {
-    let arrivals = Arrivals::new(&stream)?;
+pub(crate) async fn read_until_closed(
+    stream: Arc<TcpStream>,
+    consumer: ByteConsumer,
+) -> io::Result<String> {
+    let arrivals = StreamReadiness::new(&stream)?;
     let (ended, why) = oneshot::channel();
-    let readers = Arc::new(Readers {
+    let readers = Arc::new(ReaderThreads {
         stream,
         arrivals,
         consumer: Mutex::new(Some((consumer, ended))),
@@ -65,9 +68,9 @@ pub(crate) async fn read(stream: Arc<TcpStream>, consumer: Consumer) -> io::Resu
     why.await.map_err(io::Error::other)
 }
 
-impl Readers {
+impl ReaderThreads {
     fn run(&self) {
-        let mut chunk = vec![0; CHUNK];
+        let mut chunk = vec![0; READ_BUFFER_SIZE];
         loop {
             let Ok(is_ending) = self.arrivals.wait(&self.stream) else {
                 continue;
@@ -76,11 +79,11 @@ impl Readers {
             MAY_DEFER.set(busy.is_some());
             let read = self.consume(&mut chunk);
             MAY_DEFER.set(false);
-            if read.is_none_or(|bytes| bytes == CHUNK) || is_ending {
-                self.arrivals.repeat(&self.stream);
+            if read.is_none_or(|bytes| bytes == READ_BUFFER_SIZE) || is_ending {
+                self.arrivals.rearm(&self.stream);
             }
             if let Some(call) = DEFERRED.take() {
-                panic::quietly(call);
+                panic::ignore_drop_panic(call);
             }
             if read.is_none() {
                 return;

@@ -11,18 +11,21 @@ use std::sync::{Arc, Weak};
 
 use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
-use peer_base::util::timeouts::{ACCEPT_AGAIN, Deadline, EPMD};
+use peer_base::util::timeouts::{ACCEPT_RETRY_DELAY, Deadline, EPMD_TIMEOUT};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
-use super::{FIND, FOUND, LIST, REGISTER, REGISTERED, REGISTERED_SHORT, VERSION};
+use super::{
+    HANDSHAKE_VERSION, NAMES_REQUEST, PORT_REQUEST, PORT_RESPONSE, REGISTER_REQUEST,
+    REGISTER_RESPONSE, SHORT_REGISTER_RESPONSE,
+};
 use crate::distribution::{handshake, socket};
 
 /// An EPMD server on a free port of the loopback interface. Dropping this value stops the server.
 #[derive(Debug)]
 pub(crate) struct Server {
     pub(crate) port: u16,
-    names: Names,
+    names: RegisteredNodes,
     /// The IP addresses on which the server listens.
     addresses: tokio::sync::Mutex<Vec<IpAddr>>,
     stop: watch::Sender<bool>,
@@ -36,19 +39,23 @@ struct RegisteredNode {
     rest: Vec<u8>,
 }
 
-type Names = Arc<Mutex<HashMap<Vec<u8>, RegisteredNode>>>;
+type RegisteredNodes = Arc<Mutex<HashMap<Vec<u8>, RegisteredNode>>>;
 
-static SHARED: Mutex<Weak<Server>> = Mutex::new(Weak::new());
+static SHARED_SERVER: Mutex<Weak<Server>> = Mutex::new(Weak::new());
 
 /// Makes the shared EPMD also listen on `ip`, because Erlang looks for a node's EPMD at the address
 /// of the node's host. Does nothing if `port` is not the port of the shared EPMD.
-pub(crate) async fn extend(port: u16, ip: IpAddr) -> io::Result<()> {
-    let Some(server) = SHARED.lock().upgrade().filter(|server| server.port == port) else {
+pub(crate) async fn also_listen_on(port: u16, ip: IpAddr) -> io::Result<()> {
+    let Some(server) = SHARED_SERVER
+        .lock()
+        .upgrade()
+        .filter(|server| server.port == port)
+    else {
         return Ok(());
     };
     let mut addresses = server.addresses.lock().await;
     if !addresses.contains(&ip) {
-        accept(&server, TcpListener::bind((ip, port)).await?);
+        spawn_accept_loop(&server, TcpListener::bind((ip, port)).await?);
         addresses.push(ip);
     }
     Ok(())
@@ -56,12 +63,12 @@ pub(crate) async fn extend(port: u16, ip: IpAddr) -> io::Result<()> {
 
 /// Returns the EPMD that all nodes of this process share, and starts it if necessary. Must be
 /// called on the I/O thread.
-pub(crate) async fn shared() -> io::Result<Arc<Server>> {
-    if let Some(server) = SHARED.lock().upgrade() {
+pub(crate) async fn get_or_start_shared() -> io::Result<Arc<Server>> {
+    if let Some(server) = SHARED_SERVER.lock().upgrade() {
         return Ok(server);
     }
     let started = Arc::new(start().await?);
-    let mut shared = SHARED.lock();
+    let mut shared = SHARED_SERVER.lock();
     // Another node may have started a shared EPMD in the meantime.
     Ok(shared.upgrade().unwrap_or_else(|| {
         *shared = Arc::downgrade(&started);
@@ -75,15 +82,15 @@ pub(crate) async fn start() -> io::Result<Server> {
     let addresses = vec![Ipv4Addr::LOCALHOST.into()].into();
     let server = Server {
         port,
-        names: Names::default(),
+        names: RegisteredNodes::default(),
         addresses,
         stop: watch::channel(false).0,
     };
-    accept(&server, listener);
+    spawn_accept_loop(&server, listener);
     Ok(server)
 }
 
-fn accept(server: &Server, listener: TcpListener) {
+fn spawn_accept_loop(server: &Server, listener: TcpListener) {
     let (port, names, stopped) = (
         server.port,
         Arc::clone(&server.names),
@@ -93,19 +100,19 @@ fn accept(server: &Server, listener: TcpListener) {
         let mut until = stopped.clone();
         loop {
             let accepted = tokio::select! {
-                () = io_thread::is_set(&mut until) => return,
+                () = io_thread::wait_until_set(&mut until) => return,
                 accepted = listener.accept() => accepted,
             };
             let Ok((stream, _)) = accepted else {
                 // `accept` most likely failed because this process is out of file descriptors, so
                 // wait before retrying.
-                Deadline::after(ACCEPT_AGAIN).passed().await;
+                Deadline::after(ACCEPT_RETRY_DELAY).wait().await;
                 continue;
             };
             let (names, mut until) = (names.clone(), stopped.clone());
             io_thread::spawn(async move {
                 tokio::select! {
-                    () = io_thread::is_set(&mut until) => {}
+                    () = io_thread::wait_until_set(&mut until) => {}
                     // Ignore errors: a client that has disconnected needs no answer.
                     _ = serve(&stream, port, &names) => {}
                 }
@@ -114,21 +121,29 @@ fn accept(server: &Server, listener: TcpListener) {
     });
 }
 
-async fn serve(stream: &TcpStream, port: u16, names: &Names) -> io::Result<()> {
-    let Some(request) = io_thread::within(Deadline::after(EPMD), socket::read(stream)).await else {
+async fn serve(stream: &TcpStream, port: u16, names: &RegisteredNodes) -> io::Result<()> {
+    let Some(request) =
+        io_thread::within(Deadline::after(EPMD_TIMEOUT), socket::read_message(stream)).await
+    else {
         return Ok(());
     };
     let request = request?;
     match request.split_first() {
-        Some((&REGISTER, registration)) => return register(stream, registration, names).await,
-        Some((&FIND, name)) => {
-            let answer = names
-                .lock()
-                .get(name)
-                .map(|node| [&[FOUND, 0][..], &node.port.to_be_bytes(), &node.rest].concat());
-            socket::write_all(stream, &answer.unwrap_or_else(|| vec![FOUND, 1])).await
+        Some((&REGISTER_REQUEST, registration)) => {
+            return register(stream, registration, names).await;
         }
-        Some((&LIST, _)) => {
+        Some((&PORT_REQUEST, name)) => {
+            let answer = names.lock().get(name).map(|node| {
+                [
+                    &[PORT_RESPONSE, 0][..],
+                    &node.port.to_be_bytes(),
+                    &node.rest,
+                ]
+                .concat()
+            });
+            socket::write_all(stream, &answer.unwrap_or_else(|| vec![PORT_RESPONSE, 1])).await
+        }
+        Some((&NAMES_REQUEST, _)) => {
             let mut answer = u32::from(port).to_be_bytes().to_vec();
             for (name, node) in &*names.lock() {
                 answer.extend(
@@ -147,15 +162,19 @@ async fn serve(stream: &TcpStream, port: u16, names: &Names) -> io::Result<()> {
 }
 
 /// Registers a node name, and keeps it registered until the client closes the connection.
-async fn register(stream: &TcpStream, registration: &[u8], names: &Names) -> io::Result<()> {
+async fn register(
+    stream: &TcpStream,
+    registration: &[u8],
+    names: &RegisteredNodes,
+) -> io::Result<()> {
     let Some((name, node)) = parse_registration(registration) else {
         return Ok(());
     };
-    let creation = handshake::creation();
+    let creation = handshake::random_creation();
     let is_long = node
         .rest
         .get(2..4)
-        .is_some_and(|highest| highest >= &VERSION.to_be_bytes()[..]);
+        .is_some_and(|highest| highest >= &HANDSHAKE_VERSION.to_be_bytes()[..]);
     let is_free = {
         let mut names = names.lock();
         let is_free = !names.contains_key(&name);
@@ -166,13 +185,13 @@ async fn register(stream: &TcpStream, registration: &[u8], names: &Names) -> io:
     };
     let result = u8::from(!is_free);
     let answer = if is_long {
-        [&[REGISTERED, result][..], &creation.to_be_bytes()].concat()
+        [&[REGISTER_RESPONSE, result][..], &creation.to_be_bytes()].concat()
     } else {
-        vec![REGISTERED_SHORT, result, 0, 1]
+        vec![SHORT_REGISTER_RESPONSE, result, 0, 1]
     };
     let mut ended = socket::write_all(stream, &answer).await;
     while is_free && ended.is_ok() {
-        ended = socket::fill(stream, &mut [0]).await;
+        ended = socket::read_exact(stream, &mut [0]).await;
     }
     if is_free {
         names.lock().remove(&name);
@@ -208,11 +227,11 @@ mod tests {
             let first = epmd::register(address, "first", 1234).await?.unwrap();
             assert!(first.creation > 3);
             assert!(epmd::register(address, "first", 1235).await?.is_none());
-            assert_eq!(epmd::find(address, "first").await?, Some(1234));
-            assert_eq!(epmd::find(address, "second").await?, None);
+            assert_eq!(epmd::find_port(address, "first").await?, Some(1234));
+            assert_eq!(epmd::find_port(address, "second").await?, None);
             assert_eq!(epmd::names(address).await?, ["first"]);
             drop(first);
-            while epmd::find(address, "first").await?.is_some() {}
+            while epmd::find_port(address, "first").await?.is_some() {}
             assert!(epmd::register(address, "first", 1235).await?.is_some());
             Ok::<(), io::Error>(())
         };
@@ -223,7 +242,11 @@ mod tests {
 
     #[test]
     fn broken_registrations_are_refused() {
-        let whole = [&[1, 2, epmd::HIDDEN, 0, 0, 6, 0, 6, 0, 1][..], b"a\0\0"].concat();
+        let whole = [
+            &[1, 2, epmd::HIDDEN_NODE_TYPE, 0, 0, 6, 0, 6, 0, 1][..],
+            b"a\0\0",
+        ]
+        .concat();
         assert_eq!(parse_registration(&whole).unwrap().0, b"a");
         for cut in 0..11 {
             assert!(parse_registration(&whole[..cut]).is_none());

@@ -7,28 +7,28 @@ use std::path::Path;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 
-use crate::distribution::flags::{Flag, is_flag};
-use crate::protocol::wire::message::Connect;
+use crate::distribution::flags::{ErlFlag, is_flag};
+use crate::protocol::wire::message::ControlTransport;
 use crate::term::{Pid, Term};
 
 /// The parsed command line of a peer that OTP started.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct CommandLine {
+pub(super) struct OtpCommandLine {
     /// The flags of `erl`.
-    pub(super) flags: Vec<Flag>,
-    pub(super) connect: Connect,
+    pub(super) flags: Vec<ErlFlag>,
+    pub(super) connect: ControlTransport,
     /// The pid of the controlling Erlang process in the origin. Set only if the control connection
     /// uses Erlang distribution as its transport.
-    pub(super) control: Option<Pid>,
+    pub(super) control_pid: Option<Pid>,
     /// The arguments that are meant for this executable, not for `erl`.
     pub(super) args: Vec<OsString>,
     /// The positions of the arguments that are meant for `erl`. They are hidden from main.
-    pub(super) consumed: Vec<usize>,
+    pub(super) erl_arg_positions: Vec<usize>,
 }
 
 /// The known flags of `erl` that take a fixed number of values, each with that number. Unknown
 /// flags are passed on to main.
-const FIXED: [(&str, usize); 18] = [
+const FIXED_ARITY_FLAGS: [(&str, usize); 18] = [
     ("-detached", 0),
     ("-hidden", 0),
     ("-init_debug", 0),
@@ -49,9 +49,9 @@ const FIXED: [(&str, usize); 18] = [
     ("-env", 2),
 ];
 
-impl CommandLine {
+impl OtpCommandLine {
     /// Parses the process arguments. Returns `None` if they do not start an OTP peer.
-    pub(super) fn find(args: &[OsString]) -> Option<Self> {
+    pub(super) fn parse(args: &[OsString]) -> Option<Self> {
         let text = |at: usize| args.get(at).and_then(|arg| arg.to_str());
         let user = (1..args.len())
             .rev()
@@ -60,10 +60,10 @@ impl CommandLine {
         let (flags, program, consumed) = Default::default();
         let mut found = Self {
             flags,
-            connect: Connect::StandardIo,
-            control: None,
+            connect: ControlTransport::StandardIo,
+            control_pid: None,
             args: program,
-            consumed,
+            erl_arg_positions: consumed,
         };
         let mut at = 1;
         while at < args.len() {
@@ -82,18 +82,18 @@ impl CommandLine {
                     1 + words_from(at + 2).take_while(is_code).count()
                 }
                 "-extra" if at > user => {
-                    found.consumed.push(at);
+                    found.erl_arg_positions.push(at);
                     found.args.extend_from_slice(&args[at + 1..]);
                     break;
                 }
                 "-origin" => {
                     let port = text(at + 2).and_then(|port| port.parse().ok());
                     let value = text(at + 1).unwrap_or_default();
-                    found.control = pid(value);
-                    match port.filter(|_| found.control.is_none()) {
+                    found.control_pid = decode_pid(value);
+                    match port.filter(|_| found.control_pid.is_none()) {
                         Some(port) => {
-                            found.connect = Connect::Tcp {
-                                addresses: addresses(value, port),
+                            found.connect = ControlTransport::Tcp {
+                                addresses: parse_addresses(value, port),
                                 heartbeat: false,
                             };
                             2
@@ -101,7 +101,7 @@ impl CommandLine {
                         None => 1,
                     }
                 }
-                _ => match FIXED.iter().find(|(fixed, _)| *fixed == flag) {
+                _ => match FIXED_ARITY_FLAGS.iter().find(|(fixed, _)| *fixed == flag) {
                     Some((_, values)) => *values,
                     None => {
                         found.args.push(args[at].clone());
@@ -115,11 +115,11 @@ impl CommandLine {
                 .iter()
                 .map(|value| value.to_string_lossy().into_owned())
                 .collect();
-            found.flags.push(Flag {
+            found.flags.push(ErlFlag {
                 name: flag.to_owned(),
                 values,
             });
-            found.consumed.extend(at..end);
+            found.erl_arg_positions.extend(at..end);
             at = end;
         }
         Some(found)
@@ -127,7 +127,7 @@ impl CommandLine {
 }
 
 /// Decodes a pid from a base64-encoded Erlang term.
-fn pid(text: &str) -> Option<Pid> {
+fn decode_pid(text: &str) -> Option<Pid> {
     Term::from_binary(&BASE64_STANDARD.decode(text).ok()?)
         .ok()?
         .get()
@@ -136,7 +136,7 @@ fn pid(text: &str) -> Option<Pid> {
 
 /// Parses the origin's comma-separated list of IP addresses, and adds `port` to each. Entries that
 /// are not valid IP addresses are skipped.
-fn addresses(list: &str, port: u16) -> Vec<SocketAddr> {
+fn parse_addresses(list: &str, port: u16) -> Vec<SocketAddr> {
     let ips = list.split(',').filter_map(|ip| ip.parse::<IpAddr>().ok());
     ips.map(|ip| SocketAddr::new(ip, port)).collect()
 }
@@ -145,8 +145,8 @@ fn addresses(list: &str, port: u16) -> Vec<SocketAddr> {
 mod tests {
     use super::*;
 
-    fn found(line: &str) -> Option<CommandLine> {
-        CommandLine::find(&line.split(' ').map(OsString::from).collect::<Vec<_>>())
+    fn found(line: &str) -> Option<OtpCommandLine> {
+        OtpCommandLine::parse(&line.split(' ').map(OsString::from).collect::<Vec<_>>())
     }
 
     #[test]
@@ -161,18 +161,18 @@ mod tests {
         ];
         assert_eq!(
             tcp.connect,
-            Connect::Tcp {
+            ControlTransport::Tcp {
                 addresses,
                 heartbeat: false
             }
         );
         assert_eq!(tcp.args, ["--port", "5", "x"]);
         assert_eq!(tcp.flags[5].values, ["A", "b"]);
-        assert_eq!(tcp.consumed, (1..13).collect::<Vec<_>>());
+        assert_eq!(tcp.erl_arg_positions, (1..13).collect::<Vec<_>>());
         let standard_io = found("db -user peer -setcookie c").unwrap();
         assert_eq!(
             (standard_io.connect, standard_io.args.len()),
-            (Connect::StandardIo, 0)
+            (ControlTransport::StandardIo, 0)
         );
         assert_eq!(standard_io.flags[1].values, ["c"]);
         let lists = found(
@@ -184,7 +184,7 @@ mod tests {
         let dist =
             found("db -sname x -user peer -origin g1h3A2FAYgAAAAUAAAAAAAAAAQ== -setcookie c")
                 .unwrap();
-        assert_eq!(dist.control.unwrap().to_string(), "<a@b.5.0>");
+        assert_eq!(dist.control_pid.unwrap().to_string(), "<a@b.5.0>");
     }
 
     #[test]

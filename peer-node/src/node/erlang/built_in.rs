@@ -7,18 +7,18 @@ use std::time::Instant;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
 
-use super::exception::{self, Raised, refused};
+use super::exception::{self, EncodedException, encode_refusal};
 use crate::distribution;
 use crate::node::erlang_origin::cluster;
-use crate::node::erlang_origin::settings::{JoinError, full_name};
+use crate::node::erlang_origin::settings::{ClusterJoinError, full_name};
 use crate::node::halt;
 use crate::node::runtime::NodeRuntime;
-use crate::protocol::wire::message::{Function, Refusal};
+use crate::protocol::wire::message::{CallRefusal, FunctionRef};
 use crate::term::reader::Reader;
 use crate::term::{Atom, Charlist, Term, tag};
 
 /// The Erlang modules that contain the emulated functions.
-const MODULES: [&str; 10] = [
+const EMULATED_MODULES: [&str; 10] = [
     "application",
     "code",
     "cover",
@@ -32,8 +32,8 @@ const MODULES: [&str; 10] = [
 ];
 
 /// The application environment, as entries of application, parameter name and value.
-static ENVIRONMENT: Mutex<Vec<(Term, Term, Term)>> = Mutex::new(Vec::new());
-static BEGUN: LazyLock<Instant> = LazyLock::new(Instant::now);
+static APPLICATION_ENV: Mutex<Vec<(Term, Term, Term)>> = Mutex::new(Vec::new());
+static WALL_CLOCK_START: LazyLock<Instant> = LazyLock::new(Instant::now);
 
 fn atom(name: &'static str) -> Term {
     Term::Atom(Atom::new(name))
@@ -57,40 +57,40 @@ fn text(term: &Term) -> Option<String> {
 }
 
 /// Runs an emulated Erlang function. Returns `None` if this node does not emulate `function`.
-pub(super) fn built_in(
+pub(super) fn run_built_in(
     node: &'static NodeRuntime,
-    function: &Function<'_>,
+    function: &FunctionRef<'_>,
     arguments: &[u8],
-) -> Option<Result<Term, Raised>> {
-    let Function::Named { module, name, .. } = function else {
+) -> Option<Result<Term, EncodedException>> {
+    let FunctionRef::Named { module, name, .. } = function else {
         return None;
     };
-    if !MODULES.contains(module) {
+    if !EMULATED_MODULES.contains(module) {
         return None; // The common case: a call to a Rust function.
     }
     let Ok(Term::List(args)) = Term::decode(arguments) else {
         return None;
     };
-    let badarg = || Err(refused(Refusal::BadArg, "", function, arguments));
+    let badarg = || Err(encode_refusal(CallRefusal::BadArg, "", function, arguments));
     if let Some(answer) =
-        cluster(node).and_then(|cluster| cluster.member().about_nodes(module, name, &args))
+        cluster(node).and_then(|cluster| cluster.member().run_node_function(module, name, &args))
     {
         return Some(Ok(
             Term::decode(&threads::block_on(answer)).unwrap_or_else(|_| atom("ok"))
         ));
     }
     Some(Ok(match (*module, *name, &args[..]) {
-        ("erlang", "halt", []) | ("init", "stop", []) => end(node, *name == "halt", 0),
+        ("erlang", "halt", []) | ("init", "stop", []) => stop_node(node, *name == "halt", 0),
         ("erlang", "halt", [Term::Integer(status), ..])
         | ("init", "stop", [Term::Integer(status)]) => {
-            end(node, *name == "halt", i32::try_from(*status).unwrap_or(1))
+            stop_node(node, *name == "halt", i32::try_from(*status).unwrap_or(1))
         }
         ("erlang", "halt", [slogan, ..]) => {
-            node.note(&text(slogan).unwrap_or_else(|| slogan.to_string()));
-            end(node, true, 1)
+            node.print_note(&text(slogan).unwrap_or_else(|| slogan.to_string()));
+            stop_node(node, true, 1)
         }
         ("erlang", "throw" | "exit" | "error", [reason]) => {
-            return Some(Err(exception::raised(
+            return Some(Err(exception::encode_raised(
                 name,
                 reason.clone(),
                 function,
@@ -111,14 +111,14 @@ pub(super) fn built_in(
         },
         ("erlang", "nodes", [kinds]) => {
             return Some(
-                distribution::nodes(kinds, &Atom::new(node.name.clone()), Vec::new())
+                distribution::nodes_of_kinds(kinds, &Atom::new(node.name.clone()), Vec::new())
                     .map_or_else(badarg, Ok),
             );
         }
         ("erlang", "nodes", []) => Term::List(Vec::new()),
         ("erlang", "whereis", [_]) => atom("undefined"),
         ("erlang", "statistics", [Term::Atom(what)]) if what == "wall_clock" => {
-            pair(integer(BEGUN.elapsed().as_millis()), integer(0))
+            pair(integer(WALL_CLOCK_START.elapsed().as_millis()), integer(0))
         }
         ("erlang", "system_info", [Term::Atom(what)]) => match what.as_str() {
             "otp_release" => string("rust"),
@@ -145,13 +145,13 @@ pub(super) fn built_in(
         ("application", "ensure_all_started", _) => pair(atom("ok"), Term::List(Vec::new())),
         ("application", "ensure_started" | "start", _) => atom("ok"),
         ("application", "set_env", [app, name, value, ..]) => {
-            let mut all = ENVIRONMENT.lock();
+            let mut all = APPLICATION_ENV.lock();
             all.retain(|(its_app, its_name, _)| (its_app, its_name) != (app, name));
             all.push((app.clone(), name.clone(), value.clone()));
             atom("ok")
         }
         ("application", "get_env", [app, name, default @ ..]) => {
-            let all = ENVIRONMENT.lock();
+            let all = APPLICATION_ENV.lock();
             match all
                 .iter()
                 .find(|(its_app, its_name, _)| (its_app, its_name) == (app, name))
@@ -168,14 +168,18 @@ pub(super) fn built_in(
         // Send the format string and the values in the I/O request, as an Erlang node does. The
         // origin then formats the text.
         ("io", "format" | "fwrite", [format]) => {
-            return Some(Ok(print(node, format.clone(), Term::List(Vec::new()))));
+            return Some(Ok(io_format(node, format.clone(), Term::List(Vec::new()))));
         }
         (
             "io",
             "format" | "fwrite",
             [format, Term::List(values)] | [_, format, Term::List(values)],
         ) => {
-            return Some(Ok(print(node, format.clone(), Term::List(values.clone()))));
+            return Some(Ok(io_format(
+                node,
+                format.clone(),
+                Term::List(values.clone()),
+            )));
         }
         _ => return None,
     }))
@@ -190,13 +194,13 @@ fn become_distributed(
     node: &'static NodeRuntime,
     name: &str,
     is_long: bool,
-) -> Result<Term, JoinError> {
+) -> Result<Term, ClusterJoinError> {
     let Some(erlang) = node
         .erlang
         .as_ref()
         .filter(|erlang| erlang.cluster.get().is_none())
     else {
-        return Err(JoinError::AlreadyJoined);
+        return Err(ClusterJoinError::AlreadyJoined);
     };
     let joined = cluster::join(&full_name(name, is_long, None)?, &erlang.settings)?;
     let pid = Term::Pid(joined.process().pid().clone());
@@ -204,16 +208,16 @@ fn become_distributed(
     erlang
         .cluster
         .set(joined)
-        .map_err(|_| JoinError::AlreadyJoined)?;
+        .map_err(|_| ClusterJoinError::AlreadyJoined)?;
     Ok(pid)
 }
 
-fn print(node: &'static NodeRuntime, format: Term, values: Term) -> Term {
+fn io_format(node: &'static NodeRuntime, format: Term, values: Term) -> Term {
     let Some(erlang) = &node.erlang else {
         return atom("ok");
     };
     // Send the node's pending output first, to keep the order.
-    erlang.console.print(&node.out);
+    erlang.console.queue_output(&node.out);
     let request = vec![
         atom("put_chars"),
         atom("unicode"),
@@ -221,7 +225,9 @@ fn print(node: &'static NodeRuntime, format: Term, values: Term) -> Term {
         atom("format"),
         Term::List(vec![format, values]),
     ];
-    let answer = erlang.console.request(&node.out, &Term::Tuple(request));
+    let answer = erlang
+        .console
+        .queue_io_request(&node.out, &Term::Tuple(request));
     node.out.flush();
     let answer = threads::block_on(answer).unwrap_or_default();
     Term::decode(&answer).unwrap_or_else(|_| atom("ok"))
@@ -229,7 +235,7 @@ fn print(node: &'static NodeRuntime, format: Term, values: Term) -> Term {
 
 /// Ends the node, either at once or after running its stop hooks. The hooks run on another thread,
 /// so that this thread can still send the reply to the Erlang caller.
-fn end(node: &'static NodeRuntime, at_once: bool, status: i32) -> Term {
+fn stop_node(node: &'static NodeRuntime, at_once: bool, status: i32) -> Term {
     if at_once || threads::spawn("peer-stop", move || halt::shut_down(node, status)).is_err() {
         halt::halt(status);
     }
@@ -237,15 +243,15 @@ fn end(node: &'static NodeRuntime, at_once: bool, status: i32) -> Term {
 }
 
 /// A module, a function and encoded arguments.
-type Applied = (String, String, Vec<u8>);
+type ResolvedApply = (String, String, Vec<u8>);
 
 /// Resolves a call to `erlang:apply` into the function to call and its arguments. Returns a
 /// `badfun` exception for a fun that only Erlang can run.
-pub(super) fn applied(
-    function: &Function<'_>,
+pub(super) fn resolve_apply(
+    function: &FunctionRef<'_>,
     arguments: &[u8],
-) -> Option<Result<Applied, Raised>> {
-    let Function::Named {
+) -> Option<Result<ResolvedApply, EncodedException>> {
+    let FunctionRef::Named {
         module: "erlang",
         name: "apply",
         ..
@@ -260,11 +266,11 @@ pub(super) fn applied(
         [Term::Atom(module), Term::Atom(name), list] => {
             (module.as_str().to_owned(), name.as_str().to_owned(), list)
         }
-        [Term::Function(fun), list] => match exported(fun) {
+        [Term::Function(fun), list] => match parse_external_fun(fun) {
             Some((module, name)) => (module, name, list),
             None => {
                 let reason = pair(atom("badfun"), Term::Function(fun.clone()));
-                return Some(Err(exception::error(reason, function, arguments)));
+                return Some(Err(exception::encode_error(reason, function, arguments)));
             }
         },
         _ => return None,
@@ -276,7 +282,7 @@ pub(super) fn applied(
 
 /// The module and the name of an external fun, `fun M:F/A`. Returns `None` for other funs, whose
 /// code only Erlang can run.
-fn exported(fun: &[u8]) -> Option<(String, String)> {
+fn parse_external_fun(fun: &[u8]) -> Option<(String, String)> {
     let mut reader = Reader::new(fun.strip_prefix(&[tag::EXPORT])?);
     Some((
         reader.atom().ok()?.into_owned(),

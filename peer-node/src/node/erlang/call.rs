@@ -9,48 +9,48 @@ use peer_base::os;
 use peer_base::util::buffers;
 use peer_base::util::mutex::Mutex;
 
-use super::built_in::{applied, built_in};
-use super::exception::{Raise, Raised, arity, panicked, refused};
+use super::built_in::{resolve_apply, run_built_in};
+use super::exception::{EncodedException, RaisePayload, arity, encode_panic, encode_refusal};
 use crate::api::codec::Encoding;
 use crate::diag::panic::{self, PanicOutput};
-use crate::distribution::{self, Class, Done, Functions, Invocation};
+use crate::distribution::{self, Class, RpcCall, RpcHandler, RpcResponder};
 use crate::node::async_call::{self, AsyncCall};
 use crate::node::async_runtime;
 use crate::node::runtime::{self, NodeRuntime};
 use crate::protocol::registry::{self, EncodedCall, Handler};
-use crate::protocol::wire::message::{Function, Refusal, ToOrigin};
+use crate::protocol::wire::message::{CallRefusal, FunctionRef, ToOrigin};
 use crate::term::reader::Reader;
 
 /// An upper bound on the number of bytes that a reply message adds to the result.
-const MARGIN: usize = 64;
+const MAX_REPLY_OVERHEAD: usize = 64;
 
 /// The encoded result of a function, or its exception.
-pub(in crate::node) type ResultOrException = Result<Vec<u8>, Raised>;
+pub(in crate::node) type ResultOrException = Result<Vec<u8>, EncodedException>;
 
 /// Runs a function for the origin, and queues its reply. Returns false if the reply must be sent at
 /// once.
 pub(in crate::node) fn run(
     node: &'static NodeRuntime,
     seq: Option<u64>,
-    function: &Function<'_>,
+    function: &FunctionRef<'_>,
     arguments: &[u8],
 ) -> bool {
     call(Some(node), function, arguments, move |outcome| {
         if let Some(erlang) = &node.erlang {
             // Send the function's output before its result.
-            erlang.console.print(&node.out);
+            erlang.console.queue_output(&node.out);
         }
         let Some(seq) = seq else { return };
         let length = outcome
             .as_ref()
             .map_or_else(|(_, exception)| exception.len(), Vec::len);
         match outcome {
-            _ if length + MARGIN > node.limit() => {
+            _ if length + MAX_REPLY_OVERHEAD > node.frame_limit() => {
                 let text = "the function's result or exception exceeds the message size limit";
                 node.queue(
                     &ToOrigin::Refused {
                         seq,
-                        refusal: Refusal::TooLarge,
+                        refusal: CallRefusal::TooLarge,
                         text,
                     },
                     &[],
@@ -63,17 +63,17 @@ pub(in crate::node) fn run(
             Err((class, exception)) => node.queue(&ToOrigin::Raised { seq, class }, &exception),
         }
     });
-    node.out.hold(|_| {})
+    node.out.enqueue(|_| {})
 }
 
 /// Serves the remote functions of this executable to other nodes in an Erlang cluster.
-pub(super) struct Served;
+pub(super) struct ServedFunctions;
 
-impl Functions for Served {
-    fn run(&self, invocation: Invocation, done: Done) {
+impl RpcHandler for ServedFunctions {
+    fn run(&self, invocation: RpcCall, done: RpcResponder) {
         // If the runtime cannot start, return without a reply. The caller then sees the call as
         // killed.
-        let Ok(runtime) = async_runtime::get() else {
+        let Ok(runtime) = async_runtime::get_or_start() else {
             return;
         };
         // Install the hook that records the source locations of panics. This does nothing in a node
@@ -81,13 +81,13 @@ impl Functions for Served {
         panic::record_panics(PanicOutput::Print);
         let run = move || {
             let _entered = runtime.enter();
-            let Invocation {
+            let RpcCall {
                 module,
                 function,
                 arguments,
                 ..
             } = invocation;
-            let function = Function::Named {
+            let function = FunctionRef::Named {
                 module: module.as_str(),
                 name: function.as_str(),
                 signature: "",
@@ -97,19 +97,19 @@ impl Functions for Served {
                 if let Some((node, erlang)) =
                     node.and_then(|node| Some((node, node.erlang.as_ref()?)))
                 {
-                    erlang.console.print(&node.out);
+                    erlang.console.queue_output(&node.out);
                     node.out.flush_if_idle();
                 }
                 done.send(match outcome {
-                    Ok(result) => distribution::Outcome::Returned(result),
-                    Err((class, exception)) => raised(class, &exception),
+                    Ok(result) => distribution::RpcOutcome::Returned(result),
+                    Err((class, exception)) => exception_outcome(class, &exception),
                 });
             });
             buffers::recycle(arguments);
         };
-        if distribution::may_defer() {
-            thread_local!(static WATCHED: () = os::watch_this_thread());
-            WATCHED.with(|()| distribution::defer(Box::new(run)));
+        if distribution::can_run_on_reader() {
+            thread_local!(static WATCHED: () = os::install_signal_stack());
+            WATCHED.with(|()| distribution::run_after_reading(Box::new(run)));
         } else {
             runtime.spawn_blocking(run);
         }
@@ -118,16 +118,16 @@ impl Functions for Served {
 
 /// Converts an exception to a distribution outcome, splitting the encoded `{Reason, Stack}` into
 /// two terms.
-fn raised(class: &str, exception: &[u8]) -> distribution::Outcome {
+fn exception_outcome(class: &str, exception: &[u8]) -> distribution::RpcOutcome {
     let mut parts = Reader::new(exception);
     let class = Class::of(class);
     match (parts.tuple(), parts.skip(), parts.skip()) {
-        (Ok(_), Ok(reason), Ok(stack)) => distribution::Outcome::Raised {
+        (Ok(_), Ok(reason), Ok(stack)) => distribution::RpcOutcome::Raised {
             class,
             reason: reason.into(),
             stack: stack.into(),
         },
-        _ => distribution::Outcome::error("badarg"),
+        _ => distribution::RpcOutcome::error("badarg"),
     }
 }
 
@@ -135,15 +135,15 @@ fn raised(class: &str, exception: &[u8]) -> distribution::Outcome {
 /// outcome to `done`, which may run on another thread.
 pub(super) fn call(
     node: Option<&'static NodeRuntime>,
-    function: &Function<'_>,
+    function: &FunctionRef<'_>,
     arguments: &[u8],
     done: impl FnOnce(ResultOrException) + Send + 'static,
 ) {
-    match applied(function, arguments) {
+    match resolve_apply(function, arguments) {
         Some(Ok((module, name, arguments))) => {
             return call(
                 node,
-                &Function::Named {
+                &FunctionRef::Named {
                     module: &module,
                     name: &name,
                     signature: "",
@@ -155,31 +155,31 @@ pub(super) fn call(
         Some(Err(exception)) => return done(Err(exception)),
         None => {}
     }
-    if let Some(outcome) = node.and_then(|node| built_in(node, function, arguments)) {
+    if let Some(outcome) = node.and_then(|node| run_built_in(node, function, arguments)) {
         return done(outcome.map(|result| {
             let mut encoded = Vec::new();
             result.append(&mut encoded);
             encoded
         }));
     }
-    let refuse = |refusal: Refusal, text: &str| {
+    let refuse = |refusal: CallRefusal, text: &str| {
         // Erlang's `badarg` and `undef` exceptions cannot carry a message, so print the explanation
         // as a note.
-        if matches!(refusal, Refusal::BadArg | Refusal::Undef) {
+        if matches!(refusal, CallRefusal::BadArg | CallRefusal::Undef) {
             let note = format!("call to `{function}`: {text}");
             match node {
-                Some(node) => node.note(&note),
+                Some(node) => node.print_note(&note),
                 // Fails if standard error is closed.
                 None => drop(writeln!(std::io::stderr(), "[peer] {note}")),
             }
         }
-        refused(refusal, text, function, arguments)
+        encode_refusal(refusal, text, function, arguments)
     };
     let found = match registry::find(function) {
         Ok(found) if found.arity == arity(arguments) => found,
         Ok(found) => {
             return done(Err(refuse(
-                Refusal::Undef,
+                CallRefusal::Undef,
                 &format!("it is defined as {}", found.signature),
             )));
         }
@@ -190,9 +190,9 @@ pub(super) fn call(
         arguments,
         out: Vec::new(),
     };
-    let failed = |payload: Box<dyn std::any::Any + Send>| match payload.downcast::<Raise>() {
-        Ok(raise) => raise.encoded(function, arguments),
-        Err(payload) => panicked(&panic::caught(payload), function, arguments),
+    let failed = |payload: Box<dyn std::any::Any + Send>| match payload.downcast::<RaisePayload>() {
+        Ok(raise) => raise.encode(function, arguments),
+        Err(payload) => encode_panic(&panic::from_payload(payload), function, arguments),
     };
     match &found.handler {
         Handler::Sync(handler) => match catch_unwind(AssertUnwindSafe(|| handler(request))) {
@@ -205,14 +205,14 @@ pub(super) fn call(
                 Ok(Err((refusal, text))) => return done(Err(refuse(refusal, &text))),
                 Err(payload) => return done(Err(failed(payload))),
             };
-            let runtime = match async_runtime::get() {
+            let runtime = match async_runtime::get_or_start() {
                 Ok(runtime) => runtime,
-                Err(why) => return done(Err(refuse(Refusal::NotRun, &why))),
+                Err(why) => return done(Err(refuse(CallRefusal::NotRun, &why))),
             };
             let raised = Arc::default();
             let call = AsyncCall::new(
                 function.to_string(),
-                until_raise(future, Arc::clone(&raised)),
+                catch_raise(future, Arc::clone(&raised)),
             );
             let ([module, name], arguments) = (
                 function.module_and_name().map(str::to_owned),
@@ -220,17 +220,18 @@ pub(super) fn call(
             );
             runtime.spawn(async move {
                 let outcome = std::future::poll_fn(|cx| call.poll(cx)).await;
-                let function = Function::Named {
+                let function = FunctionRef::Named {
                     module: &module,
                     name: &name,
                     signature: "",
                 };
                 let raised = raised.lock().take();
                 done(match (raised, outcome) {
-                    (Some(raise), _) => Err(raise.encoded(&function, &arguments)),
-                    (None, Ok(outcome)) => outcome
-                        .map_err(|(refusal, text)| refused(refusal, &text, &function, &arguments)),
-                    (None, Err(panic)) => Err(panicked(&panic, &function, &arguments)),
+                    (Some(raise), _) => Err(raise.encode(&function, &arguments)),
+                    (None, Ok(outcome)) => outcome.map_err(|(refusal, text)| {
+                        encode_refusal(refusal, &text, &function, &arguments)
+                    }),
+                    (None, Err(panic)) => Err(encode_panic(&panic, &function, &arguments)),
                 });
                 if let Some(node) = node {
                     node.out.flush_if_idle();
@@ -242,10 +243,10 @@ pub(super) fn call(
 
 /// Wraps `future`. If the future raises an Erlang exception, the wrapper stores the exception in
 /// `raised` and completes. Ordinary panics propagate.
-fn until_raise(
-    mut future: async_call::Future,
-    raised: Arc<Mutex<Option<Raise>>>,
-) -> async_call::Future {
+fn catch_raise(
+    mut future: async_call::BoxedCallFuture,
+    raised: Arc<Mutex<Option<RaisePayload>>>,
+) -> async_call::BoxedCallFuture {
     Box::pin(std::future::poll_fn(move |cx| {
         catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(cx))).unwrap_or_else(|payload| {
             let raise = payload

@@ -7,12 +7,12 @@ use peer_base::diag::location::Location;
 
 use crate::diag::error::Class;
 use crate::diag::panic::RemotePanic;
-use crate::protocol::wire::message::{Function, Refusal};
+use crate::protocol::wire::message::{CallRefusal, FunctionRef};
 use crate::term::reader::{Reader, Token};
 use crate::term::{Atom, Term};
 
 /// The unwind payload with which [`raise`] passes an exception to the caller.
-pub(super) struct Raise {
+pub(super) struct RaisePayload {
     class: Class,
     reason: Term,
 }
@@ -40,13 +40,13 @@ pub fn raise(class: Class, reason: &impl Serialize) -> ! {
         Term::new(reason).unwrap_or_else(|error| Term::Binary(error.to_string().into_bytes()));
     // Use `resume_unwind`, which skips the panic hook. This is not a panic to report, because the
     // Erlang caller handles the exception.
-    std::panic::resume_unwind(Box::new(Raise { class, reason }))
+    std::panic::resume_unwind(Box::new(RaisePayload { class, reason }))
 }
 
 /// The name of an exception class, and the encoded `{Reason, Stack}`.
-pub(super) type Raised = (&'static str, Vec<u8>);
+pub(super) type EncodedException = (&'static str, Vec<u8>);
 
-fn encoded(class: Class, reason: Term, stack: Vec<Term>) -> Raised {
+fn encode_exception(class: Class, reason: Term, stack: Vec<Term>) -> EncodedException {
     let mut payload = Vec::new();
     Term::Tuple(vec![reason, Term::List(stack)]).append(&mut payload);
     (class.name(), payload)
@@ -58,7 +58,7 @@ fn atom(name: impl Into<String>) -> Term {
 
 /// Builds an Erlang stack frame: the module, the function, its arity or arguments, and the source
 /// location.
-fn frame(function: &Function<'_>, arguments: Term, place: Vec<Term>) -> Term {
+fn stack_frame(function: &FunctionRef<'_>, arguments: Term, place: Vec<Term>) -> Term {
     let [module, name] = function.module_and_name();
     Term::Tuple(vec![atom(module), atom(name), arguments, Term::List(place)])
 }
@@ -72,23 +72,27 @@ pub(super) fn arity(arguments: &[u8]) -> usize {
     }
 }
 
-fn counted(arguments: &[u8]) -> Term {
+fn arity_term(arguments: &[u8]) -> Term {
     Term::Integer(i64::try_from(arity(arguments)).unwrap_or_default())
 }
 
-impl Raise {
-    pub(super) fn encoded(self, function: &Function<'_>, arguments: &[u8]) -> Raised {
-        encoded(
+impl RaisePayload {
+    pub(super) fn encode(self, function: &FunctionRef<'_>, arguments: &[u8]) -> EncodedException {
+        encode_exception(
             self.class,
             self.reason,
-            vec![frame(function, counted(arguments), Vec::new())],
+            vec![stack_frame(function, arity_term(arguments), Vec::new())],
         )
     }
 }
 
 /// Builds the exception for a Rust panic: `{rust_panic, Message}`, with the panic's source location
 /// in the stack.
-pub(super) fn panicked(panic: &RemotePanic, function: &Function<'_>, arguments: &[u8]) -> Raised {
+pub(super) fn encode_panic(
+    panic: &RemotePanic,
+    function: &FunctionRef<'_>,
+    arguments: &[u8],
+) -> EncodedException {
     let place = match Location::parse(panic.location()) {
         Some(Location { file, line, .. }) => {
             let file = file
@@ -108,52 +112,56 @@ pub(super) fn panicked(panic: &RemotePanic, function: &Function<'_>, arguments: 
         atom("rust_panic"),
         Term::Binary(panic.message().as_bytes().to_vec()),
     ]);
-    encoded(
+    encode_exception(
         Class::Error,
         reason,
-        vec![frame(function, counted(arguments), place)],
+        vec![stack_frame(function, arity_term(arguments), place)],
     )
 }
 
 /// Builds the exception that a call to `erlang:throw`, `erlang:exit` or `erlang:error` raises.
-pub(super) fn raised(
+pub(super) fn encode_raised(
     class: &str,
     reason: Term,
-    function: &Function<'_>,
+    function: &FunctionRef<'_>,
     arguments: &[u8],
-) -> Raised {
-    encoded(
+) -> EncodedException {
+    encode_exception(
         Class::of(class),
         reason,
-        vec![frame(function, counted(arguments), Vec::new())],
+        vec![stack_frame(function, arity_term(arguments), Vec::new())],
     )
 }
 
-pub(super) fn error(reason: Term, function: &Function<'_>, arguments: &[u8]) -> Raised {
-    encoded(
+pub(super) fn encode_error(
+    reason: Term,
+    function: &FunctionRef<'_>,
+    arguments: &[u8],
+) -> EncodedException {
+    encode_exception(
         Class::Error,
         reason,
-        vec![frame(function, counted(arguments), Vec::new())],
+        vec![stack_frame(function, arity_term(arguments), Vec::new())],
     )
 }
 
 /// Builds the exception for a refused call. The reason is `undef` or `badarg` as in Erlang, or
 /// `{peer, Text}` for any other refusal.
-pub(super) fn refused(
-    refusal: Refusal,
+pub(super) fn encode_refusal(
+    refusal: CallRefusal,
     text: &str,
-    function: &Function<'_>,
+    function: &FunctionRef<'_>,
     arguments: &[u8],
-) -> Raised {
+) -> EncodedException {
     let reason = match refusal {
-        Refusal::Undef => atom("undef"),
-        Refusal::BadArg => atom("badarg"),
+        CallRefusal::Undef => atom("undef"),
+        CallRefusal::BadArg => atom("badarg"),
         _ => Term::Tuple(vec![atom("peer"), Term::Binary(text.as_bytes().to_vec())]),
     };
-    let arguments = Term::decode(arguments).unwrap_or_else(|_| counted(arguments));
-    encoded(
+    let arguments = Term::decode(arguments).unwrap_or_else(|_| arity_term(arguments));
+    encode_exception(
         Class::Error,
         reason,
-        vec![frame(function, arguments, Vec::new())],
+        vec![stack_frame(function, arguments, Vec::new())],
     )
 }

@@ -2,15 +2,15 @@
 
 use std::ffi::OsString;
 
-use peer_base::os::Start;
+use peer_base::os::BeforeMain;
 
-use crate::node::boot::Prepared;
+use crate::node::boot::PreparedNode;
 use crate::node::runtime::NodeRuntime;
-use crate::protocol::wire::message::{Function, ToPeer};
+use crate::protocol::wire::message::{FunctionRef, ToPeer};
 
 pub(crate) fn offer_functions() {}
 
-pub fn prepare(_: &[OsString], _: &Start) -> Option<Prepared> {
+pub fn prepare(_: &[OsString], _: &BeforeMain) -> Option<PreparedNode> {
     None
 }
 
@@ -20,6 +20,6 @@ pub(super) fn intercept(_: &NodeRuntime, _: &ToPeer<'_>, _: &[u8]) -> bool {
     false
 }
 
-pub(super) fn run(_: &NodeRuntime, _: Option<u64>, _: &Function<'_>, _: &[u8]) -> bool {
+pub(super) fn run(_: &NodeRuntime, _: Option<u64>, _: &FunctionRef<'_>, _: &[u8]) -> bool {
     true
 }

@@ -6,28 +6,28 @@ use std::sync::Arc;
 
 use peer_base::util::io_thread;
 use peer_base::util::threads;
-use peer_base::util::timeouts::{CALL, Deadline};
+use peer_base::util::timeouts::{CALL_TIMEOUT, Deadline};
 
-use super::settings::{JoinError, Settings};
+use super::settings::{ClusterJoinError, ErlSettings};
 use crate::diag::error::Error;
-use crate::distribution::{self, Event, Item, Member, Process, encoded};
-use crate::protocol::erlang::packets::Packets;
+use crate::distribution::{self, InboxEvent, LocalNodeHandle, PidOrName, Process, encoded};
+use crate::protocol::erlang::term_socket::TermSocket;
 use crate::term::reader::Reader;
 use crate::term::{Pid, Term};
 
 /// Joins the cluster of the origin.
 pub(in crate::node) fn join(
     name: &str,
-    settings: &Settings,
-) -> Result<Arc<distribution::Node>, JoinError> {
-    threads::block_on(settings.options(name)?.start())
+    settings: &ErlSettings,
+) -> Result<Arc<distribution::Node>, ClusterJoinError> {
+    threads::block_on(settings.node_options(name)?.start())
         .map(Arc::new)
-        .map_err(JoinError::Start)
+        .map_err(ClusterJoinError::Start)
 }
 
 /// Relays the control connection between this node and the Erlang process `origin`. Calls `lost`
 /// when either side ends.
-pub(in crate::node) fn carry(
+pub(in crate::node) fn spawn_control_relay(
     node: Arc<distribution::Node>,
     origin: Pid,
     socket: UnixStream,
@@ -49,12 +49,17 @@ async fn relay(node: &distribution::Node, origin: &Pid, socket: UnixStream) -> R
             format!("{error}"),
         )
     };
-    let mut socket = Packets::new(socket).map_err(failed)?;
+    let mut socket = TermSocket::new(socket).map_err(failed)?;
     let (member, mut process) = (node.member(), node.process());
     process.monitor(origin).await?;
     let request = encoded::atom("group_leader");
     let leader = process
-        .ask(&origin.node, &Item::Pid(origin.clone()), &request, CALL)
+        .ask(
+            &origin.node,
+            &PidOrName::Pid(origin.clone()),
+            &request,
+            CALL_TIMEOUT,
+        )
         .await?;
     let leader = match Term::decode(&leader) {
         Ok(Term::Pid(leader)) => leader,
@@ -67,12 +72,12 @@ async fn relay(node: &distribution::Node, origin: &Pid, socket: UnixStream) -> R
                 None => return Ok(()),
             },
             event = process.next(Deadline::at(None), |_| true) => match event {
-                Some(Event::Message(message)) => {
-                    if let Some(reply) = io_reply(&message) {
+                Some(InboxEvent::Message(message)) => {
+                    if let Some(reply) = convert_io_reply(&message) {
                         socket.send(&reply).await.map_err(failed)?;
                     }
                 }
-                Some(Event::Down { .. }) | None => return Ok(()),
+                Some(InboxEvent::Down { .. }) | None => return Ok(()),
                 Some(_) => {}
             }
         }
@@ -81,7 +86,13 @@ async fn relay(node: &distribution::Node, origin: &Pid, socket: UnixStream) -> R
 
 /// Forwards a term from the node: a `started` notice, an I/O request, or a message. As in Erlang,
 /// the term is lost if the destination node cannot be reached.
-async fn forward(member: &Member, process: &Process, origin: &Pid, leader: &Pid, term: &[u8]) {
+async fn forward(
+    member: &LocalNodeHandle,
+    process: &Process,
+    origin: &Pid,
+    leader: &Pid,
+    term: &[u8],
+) {
     let Ok(Term::Tuple(mut parts)) = Term::decode(term) else {
         return;
     };
@@ -110,7 +121,7 @@ async fn forward(member: &Member, process: &Process, origin: &Pid, leader: &Pid,
 
 /// Converts `{io_reply, ReplyAs, Reply}` to the form that the node expects, which has an extra
 /// element for the requesting process.
-fn io_reply(message: &[u8]) -> Option<Vec<u8>> {
+fn convert_io_reply(message: &[u8]) -> Option<Vec<u8>> {
     let mut parts = Reader::new(message);
     if parts.tuple().ok()? != 3 || parts.atom().ok()? != "io_reply" {
         return None;

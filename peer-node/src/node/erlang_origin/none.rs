@@ -2,29 +2,29 @@
 
 use std::io;
 
-use crate::protocol::link::blocking::Outgoing;
-use crate::protocol::wire::frame::Stream;
+use crate::protocol::link::blocking::ControlWriter;
+use crate::protocol::wire::frame::FrameStream;
 
 pub(super) enum ErlangOrigin {}
 
 impl ErlangOrigin {
-    pub(super) fn translate(&self, _: &Outgoing) {
+    pub(super) fn install_encoder(&self, _: &ControlWriter) {
         match *self {}
     }
 
-    pub(super) fn print(&self, _: &Outgoing) {
+    pub(super) fn queue_output(&self, _: &ControlWriter) {
         match *self {}
     }
 
-    pub(super) fn note(&self, _: &Outgoing, _: &str) {
+    pub(super) fn note(&self, _: &ControlWriter, _: &str) {
         match *self {}
     }
 
-    pub(super) fn stream(&self) -> Stream {
+    pub(super) fn new_frame_stream(&self) -> FrameStream {
         match *self {}
     }
 
-    pub(super) fn join(&self, _: fn() -> !) -> io::Result<()> {
+    pub(super) fn join_cluster(&self, _: fn() -> !) -> io::Result<()> {
         match *self {}
     }
 }

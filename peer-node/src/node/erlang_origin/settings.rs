@@ -15,14 +15,14 @@ use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
 
 use crate::diag::error::Error;
-use crate::distribution::flags::{self, Flag, FlagsError};
+use crate::distribution::flags::{self, ErlFlag, FlagsError};
 use crate::distribution::{self, EPMD_PORT, NodeOptions};
 
 const COOKIE_FILE: &str = ".erlang.cookie";
 
 /// Why this node cannot join a cluster.
 #[derive(Debug, thiserror::Error)]
-pub(in crate::node) enum JoinError {
+pub(in crate::node) enum ClusterJoinError {
     #[error("`{flag} {value}` has an invalid value")]
     InvalidValue { flag: String, value: String },
     #[error("a Rust node does not support `{flag} {other}`, only `{only}`")]
@@ -45,52 +45,57 @@ pub(in crate::node) enum JoinError {
     Start(Error),
 }
 
-pub(in crate::node) struct Settings {
+pub(in crate::node) struct ErlSettings {
     /// The flags from all sources, in the order in which `erl` reads them.
-    flags: Vec<Flag>,
+    flags: Vec<ErlFlag>,
     /// The flags of the command line alone.
-    given: Vec<Flag>,
+    command_line_flags: Vec<ErlFlag>,
 }
 
-impl Settings {
+impl ErlSettings {
     /// Combines the command line flags with the flags from environment variables and argument
     /// files.
-    pub(in crate::node) fn read(given: Vec<Flag>) -> Result<Self, FlagsError> {
+    pub(in crate::node) fn read(given: Vec<ErlFlag>) -> Result<Self, FlagsError> {
         let variable = |name| flags::parse(&std::env::var(name).unwrap_or_default(), name);
-        let [before, after, last] = flags::VARIABLES.map(variable);
+        let [before, after, last] = flags::FLAG_VARIABLES.map(variable);
         Ok(Self {
-            flags: flags::expand([before?, given.clone(), after?, last?].concat())?,
-            given,
+            flags: flags::expand_args_files([before?, given.clone(), after?, last?].concat())?,
+            command_line_flags: given,
         })
     }
 
     /// The values of each occurrence of a flag.
-    pub(in crate::node) fn all(&self, name: &str) -> impl Iterator<Item = &[String]> {
+    pub(in crate::node) fn occurrences(&self, name: &str) -> impl Iterator<Item = &[String]> {
         self.flags
             .iter()
             .filter(move |flag| flag.name == name)
             .map(|flag| &flag.values[..])
     }
 
-    pub(in crate::node) fn has(&self, name: &str) -> bool {
-        self.all(name).next().is_some()
+    pub(in crate::node) fn has_flag(&self, name: &str) -> bool {
+        self.occurrences(name).next().is_some()
     }
 
     /// Returns the value of a flag or a kernel parameter. If it occurs several times, the first
     /// value wins, as in `erl`. The exception is `net_ticktime`: it has a default in `erl`, so its
     /// last value wins.
-    fn value<T: FromStr>(&self, name: &str) -> Result<Option<T>, JoinError> {
-        let parameters = self.all("-kernel").flat_map(|values| values.as_chunks().0);
+    fn value<T: FromStr>(&self, name: &str) -> Result<Option<T>, ClusterJoinError> {
+        let parameters = self
+            .occurrences("-kernel")
+            .flat_map(|values| values.as_chunks().0);
         let parameters = parameters
             .filter(|[key, _]| key == name)
             .map(|[_, value]| value);
-        let mut values = self.all(name).filter_map(<[_]>::first).chain(parameters);
+        let mut values = self
+            .occurrences(name)
+            .filter_map(<[_]>::first)
+            .chain(parameters);
         let value = if name == "net_ticktime" {
             values.last()
         } else {
             values.next()
         };
-        let invalid = |value: &str| JoinError::InvalidValue {
+        let invalid = |value: &str| ClusterJoinError::InvalidValue {
             flag: name.to_owned(),
             value: value.to_owned(),
         };
@@ -101,14 +106,17 @@ impl Settings {
 
     /// Returns the full name of the node, or `None` if the node starts without distribution.
     /// `origin` is the name of the origin, if it is known.
-    pub(in crate::node) fn name(&self, origin: Option<&str>) -> Result<Option<String>, JoinError> {
+    pub(in crate::node) fn node_name(
+        &self,
+        origin: Option<&str>,
+    ) -> Result<Option<String>, ClusterJoinError> {
         let flag = self
-            .given
+            .command_line_flags
             .iter()
             .chain(&self.flags)
             .find(|flag| matches!(&*flag.name, "-sname" | "-name"));
         match flag {
-            Some(Flag { name: flag, values })
+            Some(ErlFlag { name: flag, values })
                 if self.value("start_distribution")? != Some(false) =>
             {
                 full_name(
@@ -123,18 +131,21 @@ impl Settings {
     }
 
     /// The options with which the node joins its cluster.
-    pub(in crate::node) fn options(&self, name: &str) -> Result<NodeOptions, JoinError> {
+    pub(in crate::node) fn node_options(
+        &self,
+        name: &str,
+    ) -> Result<NodeOptions, ClusterJoinError> {
         for (flag, only) in [
             ("-proto_dist", "inet_tcp"),
             ("-epmd_module", "erl_epmd"),
             ("epmd_module", "erl_epmd"),
         ] {
             if let Some(other) = self.value::<String>(flag)?.filter(|value| value != only) {
-                return Err(JoinError::Unsupported { flag, other, only });
+                return Err(ClusterJoinError::Unsupported { flag, other, only });
             }
         }
-        if self.has("-no_epmd") {
-            return Err(JoinError::NoEpmd(name.to_owned()));
+        if self.has_flag("-no_epmd") {
+            return Err(ClusterJoinError::NoEpmd(name.to_owned()));
         }
         let epmd_port = std::env::var("ERL_EPMD_PORT")
             .ok()
@@ -147,7 +158,7 @@ impl Settings {
         if let Some(seconds) = self.value::<u32>("net_ticktime")? {
             options = options.ticktime(Duration::from_secs(seconds.into()).max(SHORTEST_TICKTIME));
         }
-        for values in self.all("-setcookie") {
+        for values in self.occurrences("-setcookie") {
             if let [node, cookie] = values {
                 options.cookies.push((node.clone(), cookie.clone()));
             }
@@ -156,7 +167,7 @@ impl Settings {
         listen.is_off = self.value("-dist_listen")? == Some(false);
         listen.interface = self
             .value("inet_dist_use_interface")?
-            .map(|Interface(ip)| ip.into());
+            .map(|ListenInterface(ip)| ip.into());
         let last = self.value("inet_dist_listen_max")?;
         listen.ports = self
             .value("inet_dist_listen_min")?
@@ -168,20 +179,25 @@ impl Settings {
         Ok(options)
     }
 
-    fn cookie(&self) -> Result<String, JoinError> {
-        let is_cookie = |flag: &&Flag| flag.name == "-setcookie" && flag.values.len() == 1;
-        match self.flags.iter().chain(&self.given).rfind(is_cookie) {
+    fn cookie(&self) -> Result<String, ClusterJoinError> {
+        let is_cookie = |flag: &&ErlFlag| flag.name == "-setcookie" && flag.values.len() == 1;
+        match self
+            .flags
+            .iter()
+            .chain(&self.command_line_flags)
+            .rfind(is_cookie)
+        {
             Some(flag) => Ok(flag.values[0].clone()),
-            None if self.has("-nocookie") => Ok("nocookie".to_owned()),
-            None => cookie_of_user(),
+            None if self.has_flag("-nocookie") => Ok("nocookie".to_owned()),
+            None => read_or_create_user_cookie(),
         }
     }
 }
 
 /// An address as Erlang writes it: `{127,0,0,1}`, `loopback` or `any`.
-struct Interface(Ipv4Addr);
+struct ListenInterface(Ipv4Addr);
 
-impl FromStr for Interface {
+impl FromStr for ListenInterface {
     type Err = std::net::AddrParseError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -202,12 +218,12 @@ pub(in crate::node) fn full_name(
     name: &str,
     is_long: bool,
     origin: Option<&str>,
-) -> Result<String, JoinError> {
+) -> Result<String, ClusterJoinError> {
     let (name, host) = name.split_once('@').unwrap_or((name, ""));
     let host = match host {
-        _ if name == "undefined" => return Err(JoinError::DynamicName),
-        "" if is_long => qualified_host(origin).ok_or(JoinError::NoDomain)?,
-        "" => name::short_host(),
+        _ if name == "undefined" => return Err(ClusterJoinError::DynamicName),
+        "" if is_long => qualified_host(origin).ok_or(ClusterJoinError::NoDomain)?,
+        "" => name::short_host_name(),
         host => host.to_owned(),
     };
     Ok(format!("{name}@{host}"))
@@ -215,7 +231,7 @@ pub(in crate::node) fn full_name(
 
 /// The name of this machine with its domain.
 fn qualified_host(origin: Option<&str>) -> Option<String> {
-    let short = name::short_host();
+    let short = name::short_host_name();
     let lines = |path| -> Vec<Vec<String>> {
         let words = |line: &str| {
             line.split_whitespace()
@@ -244,7 +260,7 @@ fn qualified_host(origin: Option<&str>) -> Option<String> {
     let candidates = [
         of_origin.filter(|host| host.starts_with(&format!("{short}."))),
         second_word("/etc/resolv.conf", "domain").map(|domain| format!("{short}.{domain}")),
-        Some(name::full_host()),
+        Some(name::full_host_name()),
         second_word("/etc/hosts", &short),
     ];
     candidates
@@ -255,7 +271,7 @@ fn qualified_host(origin: Option<&str>) -> Option<String> {
 
 /// Reads the user's default Erlang cookie from `.erlang.cookie`. Creates the file if it does not
 /// exist yet.
-fn cookie_of_user() -> Result<String, JoinError> {
+fn read_or_create_user_cookie() -> Result<String, ClusterJoinError> {
     let directory = |name| {
         std::env::var_os(name)
             .filter(|path| !path.is_empty())
@@ -278,19 +294,19 @@ fn cookie_of_user() -> Result<String, JoinError> {
     {
         // Creating the file fails if another node created it first, or if the home directory is
         // read-only. If no file exists afterwards, only this node knows the random cookie.
-        let _ = create_whole(file, &random);
+        let _ = create_atomically(file, &random);
     }
     let Some(file) = files.iter().find(|file| file.exists()) else {
         return Ok(random);
     };
     let cookie =
-        fs::read_to_string(file).map_err(|error| JoinError::Cookie(file.clone(), error))?;
+        fs::read_to_string(file).map_err(|error| ClusterJoinError::Cookie(file.clone(), error))?;
     Ok(cookie.trim().to_owned())
 }
 
 /// Atomically creates a file that only its owner can read, so that no other node sees it half
 /// written.
-fn create_whole(file: &Path, text: &str) -> io::Result<()> {
+fn create_atomically(file: &Path, text: &str) -> io::Result<()> {
     let draft = file.with_extension(name::random_name("cookie"));
     let mut opened = fs::OpenOptions::new()
         .write(true)

@@ -10,19 +10,19 @@ use std::os::unix::net::UnixStream as Blocking;
 use peer_base::util::timeouts::Deadline;
 use tokio::net::UnixStream;
 
-use super::packets::write_all;
-use crate::distribution::{Event, Member, Process};
-use crate::protocol::link::reader::Reader;
+use super::term_socket::write_all;
+use crate::distribution::{InboxEvent, LocalNodeHandle, Process};
+use crate::protocol::link::reader::AsyncFdReader;
 use crate::term::reader::{self, Token};
 use crate::term::{Pid, writer};
 
 /// The maximum number of bytes in one message.
-const CHUNK: usize = 64 << 10;
+const CHUNK_BYTES: usize = 64 << 10;
 
 /// Forwards the bytes from `socket` to the process `to`. When the socket reaches end of file,
 /// closes this direction of the tunnel.
-pub async fn send(socket: Blocking, member: &Member, to: &Pid) -> io::Result<()> {
-    let (socket, mut buffer) = (Reader::new(socket.into())?, vec![0; CHUNK]);
+pub async fn send(socket: Blocking, member: &LocalNodeHandle, to: &Pid) -> io::Result<()> {
+    let (socket, mut buffer) = (AsyncFdReader::new(socket.into())?, vec![0; CHUNK_BYTES]);
     while let bytes @ 1.. = socket.read(&mut buffer).await? {
         send_binary(&buffer[..bytes], member, to).await;
         // Yield, so that a node that sends without pause cannot monopolise the I/O thread.
@@ -32,7 +32,7 @@ pub async fn send(socket: Blocking, member: &Member, to: &Pid) -> io::Result<()>
     Ok(())
 }
 
-async fn send_binary(bytes: &[u8], member: &Member, to: &Pid) {
+async fn send_binary(bytes: &[u8], member: &LocalNodeHandle, to: &Pid) {
     let mut message = Vec::new();
     writer::binary(&mut message, bytes);
     member.send_and_flush(to, message).await;
@@ -42,7 +42,8 @@ async fn send_binary(bytes: &[u8], member: &Member, to: &Pid) {
 /// direction of the tunnel. Fails if the remote process that `process` monitors goes down.
 pub async fn receive(socket: &Blocking, process: &mut Process) -> io::Result<()> {
     let socket = UnixStream::from_std(socket.try_clone()?)?;
-    while let Some(Event::Message(message)) = process.next(Deadline::at(None), |_| true).await {
+    while let Some(InboxEvent::Message(message)) = process.next(Deadline::at(None), |_| true).await
+    {
         match reader::Reader::new(&message).next() {
             Ok(Token::Binary([])) => return Ok(()),
             Ok(Token::Binary(bytes)) => write_all(&socket, bytes).await?,

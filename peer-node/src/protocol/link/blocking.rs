@@ -14,26 +14,26 @@ use peer_base::util::threads;
 use peer_base::util::timeouts::Deadline;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-use crate::protocol::wire::dialect::Encode;
-use crate::protocol::wire::frame::{Item, Stream};
+use crate::protocol::wire::dialect::DialectEncoder;
+use crate::protocol::wire::frame::{FrameStream, StreamItem};
 
 /// Replies are held back for batching only until the send queue reaches this many bytes.
-const HELD: usize = 64 << 10;
+const MAX_BATCH_BYTES: usize = 64 << 10;
 
 #[derive(Debug)]
-pub(crate) struct Incoming {
+pub(crate) struct ControlReader {
     pub fd: OwnedFd,
-    pub stream: Stream,
+    pub stream: FrameStream,
 }
 
-impl Incoming {
+impl ControlReader {
     /// Reads more bytes, and returns how many were read. Returns 0 at the end of the connection or
     /// after an error.
     pub(crate) fn fill(&mut self) -> usize {
         loop {
-            match rustix::io::read(&self.fd, self.stream.spare()) {
+            match rustix::io::read(&self.fd, self.stream.unfilled_mut()) {
                 Ok(bytes) => {
-                    self.stream.filled(bytes);
+                    self.stream.mark_filled(bytes);
                     return bytes;
                 }
                 Err(rustix::io::Errno::INTR) => {}
@@ -46,18 +46,18 @@ impl Incoming {
     /// delays its next message until the previous message is acknowledged. This is needed only for
     /// messages that get no reply, because a reply carries the acknowledgement.
     pub(crate) fn acknowledge(&self) {
-        if self.stream.is_delayed() {
-            os::acknowledge(&self.fd);
+        if self.stream.sender_awaits_acks() {
+            os::send_tcp_ack_now(&self.fd);
         }
     }
 
     /// Waits for the next frame. Returns `None` at the end of the connection, and after bytes that
     /// are not a frame.
-    pub(crate) fn frame(&mut self) -> Option<Vec<u8>> {
+    pub(crate) fn read_frame(&mut self) -> Option<Vec<u8>> {
         loop {
             match self.stream.next() {
-                Ok(Some(Item::Frame(frame))) => return Some(frame.to_vec()),
-                Ok(Some(Item::Console(_))) | Err(_) => return None,
+                Ok(Some(StreamItem::Frame(frame))) => return Some(frame.to_vec()),
+                Ok(Some(StreamItem::Console(_))) | Err(_) => return None,
                 Ok(None) => {}
             }
             if self.fill() == 0 {
@@ -70,20 +70,20 @@ impl Incoming {
 /// The node's sending end of the connection. If several threads send at the same time, the first
 /// thread writes the data of all of them.
 #[derive(Debug)]
-pub struct Outgoing {
+pub struct ControlWriter {
     fd: OwnedFd,
-    state: Mutex<SendQueue>,
+    state: Mutex<ControlSendQueue>,
     /// Notified when a thread stops sending.
     idle: Condvar,
     /// Called when the connection is lost.
-    lost: fn() -> !,
+    on_lost: fn() -> !,
     /// The encoder for outgoing frames. Set only if the origin uses another protocol, such as that
     /// of OTP's `peer` module.
-    dialect: OnceLock<Box<dyn Encode>>,
+    dialect: OnceLock<Box<dyn DialectEncoder>>,
 }
 
 #[derive(Debug, Default)]
-struct SendQueue {
+struct ControlSendQueue {
     queue: Vec<u8>,
     sending: bool,
     /// The number of threads that are waiting for `sending` to become false.
@@ -92,11 +92,11 @@ struct SendQueue {
     finished: bool,
 }
 
-impl Outgoing {
+impl ControlWriter {
     pub fn new(fd: OwnedFd, lost: fn() -> !) -> Self {
         Self {
             fd,
-            lost,
+            on_lost: lost,
             state: Mutex::default(),
             idle: Condvar::new(),
             dialect: OnceLock::new(),
@@ -104,19 +104,19 @@ impl Outgoing {
     }
 
     /// Makes `encoder` translate all frames that are sent from now on.
-    pub fn translate(&self, encoder: impl Encode + 'static) {
+    pub fn set_encoder(&self, encoder: impl DialectEncoder + 'static) {
         // `set` cannot fail: this method is called once, before anything is sent.
         let _ = self.dialect.set(Box::new(encoder));
     }
 
     /// Queues the bytes that `write` appends, for the next [`flush`](Self::flush) to send. Returns
     /// false if the queue is now so long that it should be flushed at once.
-    pub(crate) fn hold(&self, write: impl FnOnce(&mut Vec<u8>)) -> bool {
+    pub(crate) fn enqueue(&self, write: impl FnOnce(&mut Vec<u8>)) -> bool {
         let mut state = self.state.lock();
         if !state.finished {
             write(&mut state.queue);
         }
-        state.queue.len() < HELD
+        state.queue.len() < MAX_BATCH_BYTES
     }
 
     pub fn is_empty(&self) -> bool {
@@ -128,7 +128,7 @@ impl Outgoing {
     /// reads.
     pub fn flush(&self) {
         let mut state = self.state.lock();
-        while state.sending && state.queue.len() > HELD {
+        while state.sending && state.queue.len() > MAX_BATCH_BYTES {
             state = self.wait_idle(state);
         }
         self.send_all(state);
@@ -157,7 +157,7 @@ impl Outgoing {
     /// Sends as much as the socket accepts at once, and leaves the rest to a new thread. An OTP
     /// origin does not read while its own write blocks, so a blocking write here could deadlock
     /// both sides.
-    fn flush_without_blocking(&'static self, encoder: &dyn Encode) {
+    fn flush_without_blocking(&'static self, encoder: &dyn DialectEncoder) {
         let mut state = self.state.lock();
         if state.sending || state.finished || state.queue.is_empty() {
             return;
@@ -180,7 +180,7 @@ impl Outgoing {
             self.flush_if_idle();
         };
         if threads::spawn("peer-send", send_rest).is_err() {
-            (self.lost)();
+            (self.on_lost)();
         }
     }
 
@@ -198,13 +198,13 @@ impl Outgoing {
         if threads::spawn("peer-last", || self.drain()).is_err() {
             self.drain();
         }
-        let is_busy = |state: &mut SendQueue| state.sending || !state.queue.is_empty();
+        let is_busy = |state: &mut ControlSendQueue| state.sending || !state.queue.is_empty();
         self.idle
-            .wait_while_for(self.state.lock(), deadline.left(), is_busy);
+            .wait_while_for(self.state.lock(), deadline.remaining(), is_busy);
         // Wait until the kernel has sent everything. If a process exits with unread input, the
         // kernel resets the TCP connection and discards unsent data.
-        if os::be_writable_when_sent(&self.fd) {
-            let left = Timespec::try_from(deadline.left()).ok();
+        if os::set_writable_only_when_sent(&self.fd) {
+            let left = Timespec::try_from(deadline.remaining()).ok();
             // The node ends in any case.
             let _ = poll(&mut [PollFd::new(&self.fd, PollFlags::OUT)], left.as_ref());
         }
@@ -224,7 +224,10 @@ impl Outgoing {
         }
     }
 
-    fn wait_idle<'a>(&self, mut state: MutexGuard<'a, SendQueue>) -> MutexGuard<'a, SendQueue> {
+    fn wait_idle<'a>(
+        &self,
+        mut state: MutexGuard<'a, ControlSendQueue>,
+    ) -> MutexGuard<'a, ControlSendQueue> {
         state.waiting += 1;
         state = self.idle.wait(state);
         state.waiting -= 1;
@@ -233,7 +236,7 @@ impl Outgoing {
 
     /// Sends until the queue is empty, or until a waiting thread can take over. Does nothing if
     /// another thread is already sending.
-    fn send_all<'a>(&'a self, mut state: MutexGuard<'a, SendQueue>) {
+    fn send_all<'a>(&'a self, mut state: MutexGuard<'a, ControlSendQueue>) {
         if state.sending || state.queue.is_empty() {
             return;
         }
@@ -279,7 +282,7 @@ impl Outgoing {
             match rustix::io::write(&self.fd, bytes) {
                 Ok(written) => bytes = &bytes[written..],
                 Err(rustix::io::Errno::INTR) => {}
-                Err(_) => (self.lost)(),
+                Err(_) => (self.on_lost)(),
             }
         }
     }
@@ -297,7 +300,7 @@ pub fn connect(
         // Divide the remaining time among the remaining addresses, so that an unreachable address
         // cannot use all of it.
         let others = u32::try_from(addresses.len() - index).unwrap_or(1);
-        match TcpStream::connect_timeout(address, deadline.left() / others) {
+        match TcpStream::connect_timeout(address, deadline.remaining() / others) {
             Ok(stream) => {
                 stream.set_nodelay(true)?;
                 stream.set_read_timeout(silence)?;

@@ -9,21 +9,21 @@ use tokio::io::unix::AsyncFd;
 
 /// A non-blocking descriptor that the I/O thread reads.
 #[derive(Debug)]
-pub struct Reader {
+pub struct AsyncFdReader {
     fd: AsyncFd<OwnedFd>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub enum Read {
+pub enum TryReadOutcome {
     Bytes(usize),
-    Nothing,
+    WouldBlock,
     End,
 }
 
-impl Reader {
+impl AsyncFdReader {
     pub fn new(fd: OwnedFd) -> io::Result<Self> {
         Ok(Self {
-            fd: os::watch(fd, Interest::READABLE)?,
+            fd: os::register_async_fd(fd, Interest::READABLE)?,
         })
     }
 
@@ -51,18 +51,18 @@ impl Reader {
 
     /// Sends the TCP acknowledgement for the received data; see [`os::acknowledge`].
     pub fn acknowledge(&self) {
-        os::acknowledge(self.fd.get_ref());
+        os::send_tcp_ack_now(self.fd.get_ref());
     }
 
     /// Reads what has arrived, without waiting.
-    pub fn read_now(&self, buffer: &mut [u8]) -> Read {
+    pub fn try_read(&self, buffer: &mut [u8]) -> TryReadOutcome {
         loop {
             return match rustix::io::read(&self.fd, &mut *buffer) {
-                Ok(0) => Read::End,
-                Ok(bytes) => Read::Bytes(bytes),
+                Ok(0) => TryReadOutcome::End,
+                Ok(bytes) => TryReadOutcome::Bytes(bytes),
                 Err(rustix::io::Errno::INTR) => continue,
-                Err(rustix::io::Errno::AGAIN) => Read::Nothing,
-                Err(_) => Read::End,
+                Err(rustix::io::Errno::AGAIN) => TryReadOutcome::WouldBlock,
+                Err(_) => TryReadOutcome::End,
             };
         }
     }

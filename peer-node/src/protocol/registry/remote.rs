@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 use crate::api::codec::{self, CodecError, Encoding};
 use crate::api::value::{self, ValueError};
 use crate::diag::failure::Failure;
-use crate::protocol::wire::message::Refusal;
+use crate::protocol::wire::message::CallRefusal;
 use crate::term;
 
 /// A function that can be called remotely with the argument tuple `A`. `M` is a marker type that
@@ -170,9 +170,9 @@ pub struct EncodedCall<'a> {
 
 /// On success, the request's `out` buffer with the encoded result appended. On failure, the reason
 /// why the call has no result.
-pub(crate) type CallResult = Result<Vec<u8>, (Refusal, String)>;
+pub(crate) type CallResult = Result<Vec<u8>, (CallRefusal, String)>;
 pub(crate) type AsyncCallResult =
-    Result<Pin<Box<dyn Future<Output = CallResult> + Send>>, (Refusal, String)>;
+    Result<Pin<Box<dyn Future<Output = CallResult> + Send>>, (CallRefusal, String)>;
 
 /// Runs a sync function.
 pub fn answer<F, A, M>(function: F, request: EncodedCall<'_>) -> CallResult
@@ -180,8 +180,8 @@ where
     F: ReadArguments<A, Output: RemoteResult<M>>,
     A: Arguments,
 {
-    let arguments = decode(&request)?;
-    encode(request.encoding, request.out, function.run(arguments))
+    let arguments = decode_arguments(&request)?;
+    encode_result(request.encoding, request.out, function.run(arguments))
 }
 
 /// Decodes the arguments of an async function. The future runs the function and encodes its result.
@@ -190,29 +190,33 @@ where
     F: ReadArguments<A, Output: Future<Output: RemoteResult<M>> + Send + 'static> + Send + 'static,
     A: Arguments + Send + 'static,
 {
-    let arguments: A = decode(&request)?;
+    let arguments: A = decode_arguments(&request)?;
     let EncodedCall { encoding, out, .. } = request;
     // Call the function inside the future. A panic before the function's first `await` is then also
     // reported as a panic of the remote call.
     Ok(Box::pin(async move {
-        encode(encoding, out, function.run(arguments).await)
+        encode_result(encoding, out, function.run(arguments).await)
     }))
 }
 
-fn decode<A: Arguments>(request: &EncodedCall<'_>) -> Result<A, (Refusal, String)> {
+fn decode_arguments<A: Arguments>(request: &EncodedCall<'_>) -> Result<A, (CallRefusal, String)> {
     let bytes = request.arguments;
     let arguments = match request.encoding {
         Encoding::MessagePack => codec::from_message_pack(bytes),
         Encoding::Term => codec::from_term(bytes),
         _ => value::decode(bytes).map_err(CodecError::Value),
     };
-    arguments.map_err(|problem| (Refusal::BadArg, problem.to_string()))
+    arguments.map_err(|problem| (CallRefusal::BadArg, problem.to_string()))
 }
 
-fn encode<R: RemoteResult<M>, M>(encoding: Encoding, mut out: Vec<u8>, result: R) -> CallResult {
+fn encode_result<R: RemoteResult<M>, M>(
+    encoding: Encoding,
+    mut out: Vec<u8>,
+    result: R,
+) -> CallResult {
     let result = result.sent().map_err(|failure| {
         (
-            Refusal::Returned,
+            CallRefusal::Returned,
             format!("it returned an error: {failure:?}"),
         )
     })?;
@@ -224,7 +228,7 @@ fn encode<R: RemoteResult<M>, M>(encoding: Encoding, mut out: Vec<u8>, result: R
     match encoded {
         Ok(()) => Ok(out),
         Err(problem) => Err((
-            Refusal::Codec,
+            CallRefusal::Codec,
             format!("cannot encode its result: {problem}"),
         )),
     }

@@ -5,10 +5,10 @@
 
 use std::fmt::Debug;
 
-use super::item::{Item, TooLong};
+use super::item::{FrameTooLong, StreamItem};
 
 /// Translates what this process receives into the frames of this crate.
-pub trait Decode: Debug + Send + Sync {
+pub trait DialectDecoder: Debug + Send + Sync {
     /// Whether the incoming bytes can contain console text as well as messages.
     fn has_text(&self) -> bool;
 
@@ -21,11 +21,11 @@ pub trait Decode: Debug + Send + Sync {
         &'a mut self,
         bytes: &'a [u8],
         limit: usize,
-    ) -> Result<(usize, Option<Item<'a>>), TooLong>;
+    ) -> Result<(usize, Option<StreamItem<'a>>), FrameTooLong>;
 }
 
 /// Translates the frames that this process sends.
-pub trait Encode: Debug + Send + Sync {
+pub trait DialectEncoder: Debug + Send + Sync {
     /// Translates complete frames of this crate into the dialect.
     fn encode(&self, frames: &[u8]) -> Vec<u8>;
 

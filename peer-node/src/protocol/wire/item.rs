@@ -4,7 +4,7 @@
 /// consist of frames.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error("a frame of {length} bytes exceeds the limit of {limit}; it starts with {start:?}")]
-pub struct TooLong {
+pub struct FrameTooLong {
     pub length: usize,
     pub limit: usize,
     /// The first bytes as text, which helps to recognise program output that arrived instead of a
@@ -13,7 +13,7 @@ pub struct TooLong {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub enum Item<'a> {
+pub enum StreamItem<'a> {
     /// Text for the console.
     Console(&'a [u8]),
     Frame(&'a [u8]),

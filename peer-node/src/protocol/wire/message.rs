@@ -11,9 +11,9 @@ use peer_base::util::buffers;
 use serde::{Deserialize, Serialize};
 
 use super::frame;
-use crate::api::barrier::{BarrierOutcome, Members};
+use crate::api::barrier::{BarrierMembers, BarrierOutcome};
 use crate::api::codec::{self, Encoding};
-use crate::api::mailbox::Target;
+use crate::api::mailbox::MessageTarget;
 use crate::diag::panic::RemotePanic;
 
 /// The boot specification: what a peer needs to know before anything else.
@@ -27,16 +27,16 @@ pub struct BootSpec {
     pub origin: String,
     /// With this token, the peer proves that it is the process that the origin started.
     pub token: [u8; 32],
-    pub connect: Connect,
+    pub transport: ControlTransport,
     pub build: u128,
     pub frame_limit: u32,
     /// The pid of the process whose terminal the node keeps using, or `None` if the origin relays
     /// the console.
-    pub terminal: Option<u32>,
-    pub input: bool,
+    pub terminal_pid: Option<u32>,
+    pub has_input: bool,
     /// Whether the node notifies the origin of a crash, so that the origin can inspect the node
     /// before it exits.
-    pub is_watched: bool,
+    pub announces_crashes: bool,
     /// Whether the console shows the steps of the boot.
     pub debug: bool,
     /// The path of the node's directory, inside the directory of its scope. The node creates the
@@ -55,7 +55,7 @@ impl fmt::Debug for BootSpec {
 
 /// How the node reaches its origin.
 #[derive(Clone, Debug, Serialize, Deserialize, PartialEq, Eq)]
-pub enum Connect {
+pub enum ControlTransport {
     /// Over standard input and output.
     StandardIo,
     /// Over TCP, to the first address that answers. `heartbeat` is set if the connection can become
@@ -74,7 +74,7 @@ pub enum Connect {
 
 /// The function that a call or a cast names.
 #[derive(Clone, Debug, Serialize, Deserialize, PartialEq, Eq)]
-pub enum Function<'a> {
+pub enum FunctionRef<'a> {
     /// Identifies the function by its type name. Used between identical builds.
     Typed(&'a str),
     /// Identifies the function by module and name. `signature` is the signature that the caller
@@ -86,7 +86,7 @@ pub enum Function<'a> {
     },
 }
 
-impl Function<'_> {
+impl FunctionRef<'_> {
     /// The encoding of the payload of a `Call` or a `Cast`.
     pub(crate) fn encoding(&self) -> Encoding {
         match self {
@@ -105,7 +105,7 @@ impl Function<'_> {
     }
 }
 
-impl fmt::Display for Function<'_> {
+impl fmt::Display for FunctionRef<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Typed(name) => f.write_str(name),
@@ -122,16 +122,16 @@ pub enum ToPeer<'a> {
     Call {
         seq: u64,
         #[serde(borrow)]
-        function: Function<'a>,
+        function: FunctionRef<'a>,
     },
     /// A call without a reply.
     Cast {
         #[serde(borrow)]
-        function: Function<'a>,
+        function: FunctionRef<'a>,
     },
     /// Delivers a message to a mailbox. The payload is the encoded message.
     Message {
-        to: Target,
+        to: MessageTarget,
         type_name: &'a str,
         encoding: Encoding,
     },
@@ -153,13 +153,13 @@ pub enum ToPeer<'a> {
     Backtrace { seq: u64, panic: u64 },
     /// Asks where async functions are waiting. The reply's payload holds the name and source
     /// location of each function.
-    Places { seq: u64 },
+    AwaitLocations { seq: u64 },
     /// Asks whether the node's code caught the most recent panic at `location`. The reply's payload
     /// is non-empty if the panic was caught.
     IsCaught { seq: u64, location: &'a str },
     /// Tells a crashing node that the origin has copied the stack of the crashing thread, so the
     /// node may exit.
-    Seen,
+    CrashSeen,
     /// Asks for the stacks of all threads. The reply's payload holds the stacks.
     Stacks { seq: u64 },
     /// The origin's answer to a [`ToOrigin::IoRequest`], a request in Erlang's I/O protocol. The
@@ -170,13 +170,13 @@ pub enum ToPeer<'a> {
     Apply {
         seq: u64,
         #[serde(borrow)]
-        function: Function<'a>,
+        function: FunctionRef<'a>,
     },
 }
 
 /// Why a call has no result.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize, PartialEq, Eq)]
-pub enum Refusal {
+pub enum CallRefusal {
     Undef,
     BadArg,
     TooLarge,
@@ -206,12 +206,12 @@ pub enum ToOrigin<'a> {
     /// The function was not run, or it produced no result that can be sent.
     Refused {
         seq: u64,
-        refusal: Refusal,
+        refusal: CallRefusal,
         text: &'a str,
     },
     /// Delivers a message to a mailbox. The payload is the encoded message.
     Message {
-        to: Target,
+        to: MessageTarget,
         type_name: &'a str,
         encoding: Encoding,
     },
@@ -225,7 +225,7 @@ pub enum ToOrigin<'a> {
     Arrive {
         id: u64,
         name: &'a str,
-        members: Members,
+        members: BarrierMembers,
         timeout: Duration,
     },
     /// Cancels the wait at a barrier that the `Arrive` message with this `id` began.
@@ -242,14 +242,14 @@ pub enum ToOrigin<'a> {
 /// The error for a frame that does not contain a valid message.
 #[derive(Debug, thiserror::Error)]
 #[error("an invalid message of {length} bytes ({problem})")]
-pub struct NoMessage {
+pub struct InvalidMessage {
     length: usize,
     problem: postcard::Error,
 }
 
 /// Decodes the content of a frame into its message and its payload.
-pub fn decode<'a, M: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(M, &'a [u8]), NoMessage> {
-    postcard::take_from_bytes(bytes).map_err(|problem| NoMessage {
+pub fn decode<'a, M: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(M, &'a [u8]), InvalidMessage> {
+    postcard::take_from_bytes(bytes).map_err(|problem| InvalidMessage {
         length: bytes.len(),
         problem,
     })
@@ -264,20 +264,20 @@ pub fn append<M: Serialize>(
     payload: &[u8],
 ) -> Result<(), usize> {
     frame::append(out, limit, |out| {
-        header(message, out);
+        append_header(message, out);
         buffers::extend(out, payload);
     })
 }
 
 /// Appends the header of `message`; the payload follows it.
-pub fn header<M: Serialize>(message: &M, out: &mut Vec<u8>) {
+pub fn append_header<M: Serialize>(message: &M, out: &mut Vec<u8>) {
     // Cannot fail: encodes this crate's own types into memory.
     codec::to_postcard(message, out).unwrap_or_else(|error| unreachable!("a header: {error}"));
 }
 
 /// Encodes a message that has no payload, and returns the frame. The frame limit is not checked, so
 /// the message must fit within the smallest allowed limit.
-pub fn small<M: Serialize>(message: &M) -> Vec<u8> {
+pub fn to_frame<M: Serialize>(message: &M) -> Vec<u8> {
     let mut out = Vec::new();
     match append(&mut out, u32::MAX as usize, message, &[]) {
         Ok(()) => out,

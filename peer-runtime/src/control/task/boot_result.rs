@@ -4,19 +4,19 @@ use std::time::Duration;
 
 use peer_base::diag::reason::Reason;
 use peer_base::util::setting;
-use peer_base::util::timeouts::BOOT;
+use peer_base::util::timeouts::BOOT_TIMEOUT;
 use peer_node::diag::error::Error;
 use tokio::sync::oneshot;
 
 use crate::options::BootNotify;
-use crate::options::kind::PeerKind;
+use crate::options::peer_kind::PeerKind;
 use crate::process::launch;
-use crate::readiness::Readiness;
-use crate::snapshot::command_line;
+use crate::readiness::ReadinessMonitor;
+use crate::snapshot::quoted_command_line;
 use crate::state::boot_failure::{BootFailure, BootPhase};
 use crate::state::incarnation::Incarnation;
 use crate::util::cargo;
-use crate::verdicts::ending::Ending;
+use crate::verdicts::ending::ProcessEnding;
 
 pub(crate) enum BootWaiter {
     Start {
@@ -28,9 +28,9 @@ pub(crate) enum BootWaiter {
 
 impl BootWaiter {
     pub(crate) fn timeout(&self) -> Duration {
-        setting::extended(match self {
+        setting::extend_limit(match self {
             Self::Start { timeout, .. } => *timeout,
-            Self::Notify(_) => BOOT,
+            Self::Notify(_) => BOOT_TIMEOUT,
         })
     }
 
@@ -39,25 +39,34 @@ impl BootWaiter {
     }
 
     /// Reports a failed boot. `readiness` is the `ready` condition that was still unmet, if any.
-    pub(super) fn fail(self, peer: &Incarnation, readiness: Option<&Readiness>, reason: &Reason) {
+    pub(super) fn fail(
+        self,
+        peer: &Incarnation,
+        readiness: Option<&ReadinessMonitor>,
+        reason: &Reason,
+    ) {
         let failure = BootFailure::Down {
-            phase: phase(peer, readiness),
+            phase: reached_phase(peer, readiness),
             reason: reason.clone(),
             explanation: peer.explanation(reason),
-            by_kill: peer.life.ending.get().is_some_and(Ending::is_by_kill),
+            by_kill: peer
+                .lifecycle
+                .ending
+                .get()
+                .is_some_and(ProcessEnding::is_by_kill),
             timeout: self.timeout(),
-            command_line: command_line(peer),
-            outdated: cargo::outdated(&peer.identity.command_line),
+            command_line: quoted_command_line(peer),
+            outdated: cargo::outdated_warning(&peer.identity.command_line),
         };
         let output = readiness
-            .and_then(Readiness::undisturbed_output)
+            .and_then(ReadinessMonitor::undisturbed_output)
             .unwrap_or_else(|| peer.console.last_lines());
         let error = failure.into_error().on(peer.identity.node()).output(output);
         let error = readiness
             .and_then(|readiness| readiness.port_hint(peer))
             .into_iter()
             .fold(error, Error::hint);
-        peer.incidents().start_failed(&error);
+        peer.incidents().record_failed_start(&error);
         self.send(peer, Err(error));
     }
 
@@ -79,7 +88,7 @@ impl BootWaiter {
 }
 
 /// Returns the phase that the boot had reached when it failed.
-fn phase(peer: &Incarnation, readiness: Option<&Readiness>) -> BootPhase {
+fn reached_phase(peer: &Incarnation, readiness: Option<&ReadinessMonitor>) -> BootPhase {
     if let Some(problem) = peer.erlang.boot_problem() {
         return BootPhase::Erlang(problem);
     }
@@ -90,14 +99,16 @@ fn phase(peer: &Incarnation, readiness: Option<&Readiness>) -> BootPhase {
     );
     let has_exec = kind == PeerKind::Server;
     match (readiness, kind) {
-        (Some(readiness), _) if has_hello || kind.dialect().is_none() => readiness.phase(),
+        (Some(readiness), _) if has_hello || kind.dialect().is_none() => readiness.boot_phase(),
         (_, PeerKind::Erlang)
             if peer.identity.options.connection.is_distribution() && output.is_empty() =>
         {
-            BootPhase::Joining
+            BootPhase::JoiningCluster
         }
-        _ if has_hello => BootPhase::Entered { has_exec },
-        (_, PeerKind::Server) if output.contains(launch::FLAG) => BootPhase::Refused,
-        _ => BootPhase::Hello { has_exec },
+        _ if has_hello => BootPhase::AwaitingStarted { has_exec },
+        (_, PeerKind::Server) if output.contains(launch::NODE_FLAG_NAME) => {
+            BootPhase::NodeFlagRejected
+        }
+        _ => BootPhase::AwaitingHello { has_exec },
     }
 }

@@ -3,21 +3,21 @@
 use std::sync::Arc;
 
 use peer_base::text::{sanitize, truncate};
-use peer_base::util::timeouts::{Deadline, EXIT_REPORT, GONE};
+use peer_base::util::timeouts::{DESCENDANTS_EXIT_TIMEOUT, Deadline, EXIT_REPORT_TIMEOUT};
 use peer_base::util::{interrupt, io_thread};
 use peer_keeper::wire::LeakedProcess;
 use peer_report::facts::leak::Leak;
 
-use crate::options::kind::PeerKind;
+use crate::options::peer_kind::PeerKind;
 use crate::state::incarnation::Incarnation;
 use crate::verdicts::incident::Incident;
 
 /// Helper processes that an Erlang node starts for itself. They detect the node's exit on their
 /// own, so they are not leaks.
-const HELPERS: [&str; 2] = ["erl_child_setup", "inet_gethost"];
+const ERLANG_HELPERS: [&str; 2] = ["erl_child_setup", "inet_gethost"];
 
 /// The longest command line that is reported, in bytes.
-const COMMAND: usize = 300;
+const MAX_COMMAND_BYTES: usize = 300;
 
 /// Waits until all descendants of the process have exited, and reports the leaked ones. Returns
 /// whether it named any.
@@ -31,13 +31,19 @@ pub(super) async fn reap_descendants(peer: &Incarnation, orderly: bool) -> bool 
     if !peer.process.has_ended() {
         return false;
     }
-    let leaked = match peer.process.is_here() {
-        true => io_thread::within(Deadline::after(GONE), peer.process.gone()).await,
-        false => interrupt::within(EXIT_REPORT, peer.process.gone()).await,
+    let leaked = match peer.process.is_local() {
+        true => {
+            io_thread::within(
+                Deadline::after(DESCENDANTS_EXIT_TIMEOUT),
+                peer.process.gone(),
+            )
+            .await
+        }
+        false => interrupt::within(EXIT_REPORT_TIMEOUT, peer.process.gone()).await,
     };
     let Some(leaked) = leaked else {
         // The relay does not know of the interrupt, and may only be symbolizing a crash.
-        if !peer.process.is_here() && interrupt::has_happened() {
+        if !peer.process.is_local() && interrupt::has_happened() {
             return false;
         }
         let text = "processes that this peer started are still running; check whether peer's \
@@ -59,20 +65,20 @@ pub(super) async fn reap_descendants(peer: &Incarnation, orderly: bool) -> bool 
             continue;
         }
         if peer.identity.kind == PeerKind::Erlang
-            && HELPERS.iter().any(|helper| command.contains(helper))
+            && ERLANG_HELPERS.iter().any(|helper| command.contains(helper))
         {
             continue;
         }
         let ancestors: String = ancestors
             .iter()
-            .map(|(pid, command)| format!(", below os pid {pid} `{}`", shortened(command)))
+            .map(|(pid, command)| format!(", below os pid {pid} `{}`", truncate_command(command)))
             .collect();
         let end = if alive {
             "`peer` could not kill it, perhaps because another user owns it"
         } else {
             "killed"
         };
-        let command = shortened(&command);
+        let command = truncate_command(&command);
         let node = peer.identity.os_pid();
         report(
             peer,
@@ -85,17 +91,17 @@ pub(super) async fn reap_descendants(peer: &Incarnation, orderly: bool) -> bool 
     has_leaked
 }
 
-fn shortened(command: &str) -> String {
-    if command.len() <= COMMAND {
+fn truncate_command(command: &str) -> String {
+    if command.len() <= MAX_COMMAND_BYTES {
         return command.to_owned();
     }
-    format!("{}…", truncate::start(command, COMMAND))
+    format!("{}…", truncate::prefix(command, MAX_COMMAND_BYTES))
 }
 
 /// Removes the container, pod or job of a peer that is down. If the removal fails, reports a leak.
 pub(crate) async fn remove_host(peer: Arc<Incarnation>) {
     if let Some(lease) = peer.identity.host_lease()
-        && let Err(failure) = lease.try_leave().await
+        && let Err(failure) = lease.try_release().await
     {
         report(&peer, failure);
     }

@@ -4,30 +4,30 @@ use std::time::Instant;
 
 use peer_base::diag::reason::Reason;
 use peer_base::util::interrupt;
-use peer_base::util::timeouts::BACKTRACE;
+use peer_base::util::timeouts::BACKTRACE_TIMEOUT;
 use peer_inspect as stacks;
 
-use crate::options::kind::{Dialect, PeerKind};
+use crate::options::peer_kind::{Dialect, PeerKind};
 use crate::options::{Exec, ReadyCondition};
 use crate::state::address;
 use crate::state::incarnation::Incarnation;
-use crate::verdicts::ending::{Cause, Ending, KILLED};
+use crate::verdicts::ending::{ExitCause, KILLED_BY_SIGKILL, ProcessEnding};
 
 const SEGFAULT: Reason = Reason::Killed(rustix::process::Signal::SEGV.as_raw());
-const OUT_OF_MEMORY: &str = "memory ran out, so the kernel probably killed it";
-const CLOSED: &str = "the process kept running; if the server makes the `exec` system call or \
+const OUT_OF_MEMORY_HINT: &str = "memory ran out, so the kernel probably killed it";
+const CONNECTION_CLOSED_HINT: &str = "the process kept running; if the server makes the `exec` system call or \
                       closes descriptors that it did not open, start it with the option `program`";
-const UNHANDLED: &str = "no crash handler ran, which can happen after a stack overflow in a C \
+const NO_CRASH_HANDLER_HINT: &str = "no crash handler ran, which can happen after a stack overflow in a C \
                          library's thread; run with PEER_TRACE=1 to see the source line of the \
                          crash";
 
 /// Determines why a peer has exited, and stores the result in `peer.crash_site`. Call this once the
 /// peer is gone. `is_watched` is true if the peer has a crash handler that reports crashes to the
 /// origin.
-pub(crate) async fn examine(peer: &Incarnation, ending: &Ending, is_watched: bool) {
+pub(crate) async fn diagnose_exit(peer: &Incarnation, ending: &ProcessEnding, is_watched: bool) {
     let (site, kind, exit) = (&peer.crash_site, peer.identity.kind, &ending.exit);
-    mention_probe(peer);
-    site.wait(BACKTRACE).await;
+    note_readiness_probe(peer);
+    site.wait_until_resolved(BACKTRACE_TIMEOUT).await;
     // The exit status of a command-line tool is a normal result, so do not spend time reading debug
     // information for it.
     let is_result = kind == PeerKind::Tool && exit.is_own_status();
@@ -35,8 +35,8 @@ pub(crate) async fn examine(peer: &Incarnation, ending: &Ending, is_watched: boo
         .requests
         .stop
         .as_ref()
-        .is_some_and(|stop| stop.exceeded.is_some());
-    if site.is_known() || is_result || is_overdue || ending.cause() == Cause::Requested {
+        .is_some_and(|stop| stop.exceeded_limit.is_some());
+    if site.is_known() || is_result || is_overdue || ending.cause() == ExitCause::Requested {
         return;
     }
     let has_launcher = peer
@@ -47,13 +47,15 @@ pub(crate) async fn examine(peer: &Incarnation, ending: &Ending, is_watched: boo
         .and_then(Exec::launcher)
         .is_some();
     match (peer.process.crash_report(exit).await, exit, kind) {
-        (Some(report), ..) => site.set(report),
-        (_, &KILLED, _) if peer.process.ran_out_of_memory() => site.set_explanation(OUT_OF_MEMORY),
+        (Some(report), ..) => site.set_report(report),
+        (_, &KILLED_BY_SIGKILL, _) if peer.process.ran_out_of_memory() => {
+            site.set_explanation(OUT_OF_MEMORY_HINT)
+        }
         (_, Reason::ConnectionClosed, PeerKind::Server) if !has_launcher => {
-            site.set_explanation(CLOSED)
+            site.set_explanation(CONNECTION_CLOSED_HINT)
         }
         (_, &SEGFAULT, PeerKind::Node) if is_watched && !site.was_announced() => {
-            site.set_explanation(UNHANDLED)
+            site.set_explanation(NO_CRASH_HANDLER_HINT)
         }
         _ => {}
     }
@@ -61,7 +63,7 @@ pub(crate) async fn examine(peer: &Incarnation, ending: &Ending, is_watched: boo
 
 /// Notes the empty connection of the readiness probe, if the server's first error may be its
 /// reaction to that.
-fn mention_probe(peer: &Incarnation) {
+fn note_readiness_probe(peer: &Incarnation) {
     let probe = match peer
         .identity
         .options
@@ -74,7 +76,7 @@ fn mention_probe(peer: &Incarnation) {
         Some(ReadyCondition::Unix(_)) => "Ready::Unix",
         _ => return,
     };
-    if peer.life.ready_at.get().is_some()
+    if peer.lifecycle.ready_at.get().is_some()
         && peer.console.announcements.lock().has_survived_first_error()
     {
         peer.console.note(&format!(
@@ -86,7 +88,7 @@ fn mention_probe(peer: &Incarnation) {
 
 /// Records where the main thread of a server is stuck after its boot has timed out. Call this
 /// before the server is killed.
-pub(super) async fn find_hang(peer: &Incarnation) {
+pub(super) async fn record_hung_boot(peer: &Incarnation) {
     // Skip a process that is not traced with ptrace. Such a process either runs none of the user's
     // code, or does not allow its stack to be sampled.
     if !peer.process.is_traced() {
@@ -94,7 +96,7 @@ pub(super) async fn find_hang(peer: &Incarnation) {
     }
     let pid = peer.process.pid;
     let place = tokio::task::spawn_blocking(move || stacks::place_of_main(pid));
-    if let Some(Ok(Some(place))) = interrupt::within(BACKTRACE, place).await {
+    if let Some(Ok(Some(place))) = interrupt::within(BACKTRACE_TIMEOUT, place).await {
         peer.crash_site
             .set_explanation(&format!("its main thread was {place}"));
     }
@@ -102,7 +104,7 @@ pub(super) async fn find_hang(peer: &Incarnation) {
 
 /// Records the threads and tasks of a Rust process whose stop has timed out. Call this just before
 /// it is killed.
-pub(super) async fn find_hung_stop(peer: &Incarnation) {
+pub(super) async fn record_hung_stop(peer: &Incarnation) {
     let is_rust = peer.identity.kind.dialect() == Some(Dialect::Rust) || peer.process.is_traced();
     let Some(pid) = address::local_pid(peer).filter(|_| stacks::CAN_INSPECT && is_rust) else {
         return;
@@ -118,7 +120,7 @@ pub(super) async fn find_hung_stop(peer: &Incarnation) {
                 None,
                 Instant::now(),
                 true,
-                &stacks::Functions {
+                &stacks::RemoteFunctionPaths {
                     remote: Vec::new(),
                     in_flight: Vec::new(),
                 },
@@ -127,7 +129,7 @@ pub(super) async fn find_hung_stop(peer: &Incarnation) {
         };
         tokio::task::spawn_blocking(sampled).await.ok()?
     };
-    if let Some(Some(node)) = interrupt::within(BACKTRACE, look).await {
-        peer.crash_site.hung.get_or_init(|| node);
+    if let Some(Some(node)) = interrupt::within(BACKTRACE_TIMEOUT, look).await {
+        peer.crash_site.hung_stacks.get_or_init(|| node);
     }
 }

@@ -3,33 +3,35 @@
 use peer_base::diag::reason::Reason;
 use peer_node::protocol::wire::message::{self, ToPeer};
 
-use crate::calls::backtraces;
+use crate::calls::node_queries;
 use crate::options::{Shutdown, Signal};
-use crate::state::condition;
-use crate::state::identity::Identity;
+use crate::state::exit_detection;
+use crate::state::identity::PeerIdentity;
 use crate::state::incarnation::Incarnation;
-use crate::verdicts::caveat::{Doubt, Escalation};
-use crate::verdicts::ending::{KILLED, deaths_by};
+use crate::verdicts::ending::{KILLED_BY_SIGKILL, exits_for_signal};
+use crate::verdicts::pending_warning::{StopEscalation, WarningMessage};
 
 /// The programs that exit with another status than 0 after an orderly stop by SIGTERM.
-const HABITS: [(&str, i32); 1] = [("nats-server", 1)];
+const KNOWN_STOP_STATUSES: [(&str, i32); 1] = [("nats-server", 1)];
 
 /// Returns the exits of a healthy process after a stop, besides status 0 and SIGTERM.
-pub(super) fn usual_exits(identity: &Identity) -> Vec<Reason> {
+pub(super) fn usual_exits(identity: &PeerIdentity) -> Vec<Reason> {
     let runs = |program| {
         identity
             .command_line
             .iter()
-            .any(|word| names(&word.to_string_lossy(), program))
+            .any(|word| names_program(&word.to_string_lossy(), program))
     };
-    let habits = HABITS
+    let habits = KNOWN_STOP_STATUSES
         .into_iter()
         .filter(|(program, _)| runs(*program))
         .map(|(_, status)| Reason::Exited(status));
     let of_shutdown = match identity.options.given.shutdown {
-        Shutdown::Signal(signal, _) => Some(deaths_by(signal)),
+        Shutdown::Signal(signal, _) => Some(exits_for_signal(signal)),
         // A node that loses its origin exits with status 1, or kills its whole process group.
-        Shutdown::Close if identity.kind.dialect().is_some() => Some([Reason::Exited(1), KILLED]),
+        Shutdown::Close if identity.kind.dialect().is_some() => {
+            Some([Reason::Exited(1), KILLED_BY_SIGKILL])
+        }
         _ => None,
     };
     habits.chain(of_shutdown.into_iter().flatten()).collect()
@@ -37,21 +39,21 @@ pub(super) fn usual_exits(identity: &Identity) -> Vec<Reason> {
 
 /// Whether this part of a command line is the path of `program`, or a script that has this path as
 /// a word.
-fn names(text: &str, program: &str) -> bool {
+fn names_program(text: &str, program: &str) -> bool {
     text.split([' ', '\n', '"', '\''])
         .any(|word| !word.starts_with('-') && word.rsplit('/').next() == Some(program))
 }
 
 /// Asks the process to stop for the reason `why`. Returns whether the request could be sent.
-pub(crate) async fn ask(peer: &Incarnation, why: &Reason) -> bool {
+pub(crate) async fn send_stop_request(peer: &Incarnation, why: &Reason) -> bool {
     // Resume the node first, because a paused node cannot act on the request.
-    peer.undo_pause().await;
-    backtraces::fetch_all(peer).await;
+    peer.resume_if_paused().await;
+    node_queries::fetch_pending_backtraces(peer).await;
     // An ending scope has done this for all its peers, before it stopped the first one.
     if *why != Reason::ScopeEnded {
-        condition::await_unheard_work(&[peer]).await;
-        condition::come_to_rest(&[peer]).await;
-        peer.history.add_stop();
+        exit_detection::wait_for_detached_calls(&[peer]).await;
+        exit_detection::wait_until_idle(&[peer]).await;
+        peer.activities.add_stop();
     }
     peer.record_end_request();
     let by_signal = |signal: Signal| {
@@ -70,17 +72,17 @@ pub(crate) async fn ask(peer: &Incarnation, why: &Reason) -> bool {
         (Shutdown::Signal(signal, _), _) => by_signal(signal),
         (_, None) => by_signal(Signal::Term),
         (Shutdown::Halt | Shutdown::HaltWithin(_), _) => {
-            peer.link.outbox.send(&message::small(&ToPeer::Halt))
+            peer.link.outbox.send(&message::to_frame(&ToPeer::Halt))
         }
-        (Shutdown::Graceful(_), _) => peer.link.outbox.send(&message::small(&ToPeer::Shutdown)),
+        (Shutdown::Graceful(_), _) => peer.link.outbox.send(&message::to_frame(&ToPeer::Shutdown)),
     }
 }
 
 /// Reports that a stop had to be escalated to SIGKILL.
-pub(super) fn report_escalation(peer: &Incarnation, why: Escalation) {
+pub(super) fn report_escalation(peer: &Incarnation, why: StopEscalation) {
     peer.console.note(&format!("{why}: killed"));
     let place = peer.crash_site.explain_hang().map(|hang| hang.text);
-    peer.incidents().raise(Doubt::Killed {
+    peer.incidents().raise_warning(WarningMessage::Killed {
         node: peer.identity.name.to_string(),
         why,
         place,
@@ -93,7 +95,7 @@ mod tests {
 
     #[test]
     fn only_the_program_itself_has_its_habit() {
-        let is_nats = |text| names(text, "nats-server");
+        let is_nats = |text| names_program(text, "nats-server");
         assert_eq!(
             [
                 "nats-server",

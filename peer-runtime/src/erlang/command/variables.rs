@@ -6,7 +6,7 @@ use std::ffi::OsString;
 use crate::options::EnvValue;
 
 /// Returns the value that the environment variable `name` will have in the node.
-pub(crate) fn variable(changes: &[(OsString, EnvValue)], name: &str) -> Option<OsString> {
+pub(crate) fn node_env_var(changes: &[(OsString, EnvValue)], name: &str) -> Option<OsString> {
     match changes.iter().rfind(|(changed, _)| changed == name) {
         Some((_, EnvValue::Set(value))) => Some(value.clone()),
         Some(_) => None,

@@ -9,12 +9,12 @@ use std::path::Path;
 use peer_node::diag::error::Error;
 
 use super::flags;
-use crate::hosts::wire::{PORTABLE_RELAY, SPARE_DIRECTORY};
+use crate::hosts::wire::{FALLBACK_TEMP_DIR, PORTABLE_RELAY_FLAG};
 use crate::options::Host;
 use crate::os;
-use crate::os::loader::{EXECUTABLE, LOADER, PORTABLE};
+use crate::os::loader::{EXECUTABLE, LOADER, PORTABLE_SUFFIX};
 
-pub(super) fn check(host: &Host) -> Result<(), Error> {
+pub(super) fn check_args(host: &Host) -> Result<(), Error> {
     flags::refuse(
         host,
         &["--entrypoint"],
@@ -29,7 +29,7 @@ pub(super) fn check(host: &Host) -> Result<(), Error> {
 
 /// Builds the arguments of the `run` command. `folder` contains the portable copy of this
 /// executable.
-pub(super) fn args(
+pub(super) fn run_args(
     host: &Host,
     image: &OsStr,
     folder: &Path,
@@ -48,7 +48,7 @@ pub(super) fn args(
     let joins = flags::values(host, &["--network", "--net"])
         .iter()
         .any(|network| network.starts_with("container:"));
-    if !joins && !flags::has(host, &["--uts", "--pod"]) {
+    if !joins && !flags::has_any(host, &["--uts", "--pod"]) {
         // Use the container's name as its host name, since container networks resolve container
         // names. A host name is limited to 63 bytes.
         let chosen = flags::values(host, &["--name"])
@@ -59,33 +59,36 @@ pub(super) fn args(
     // The user's arguments override the defaults above, because the last value of a flag wins.
     args.extend(host.args.iter().cloned());
     args.push(format!("--label=peer.host={name}").into());
-    args.push(format!("--tmpfs={SPARE_DIRECTORY}:exec,mode=1777").into());
-    args.push(mount(folder, Path::new("/sys/fs/selinux/enforce").exists()));
-    let executable = format!("{PORTABLE}/{EXECUTABLE}");
-    if os::libraries().is_empty() {
+    args.push(format!("--tmpfs={FALLBACK_TEMP_DIR}:exec,mode=1777").into());
+    args.push(mount_flag(
+        folder,
+        Path::new("/sys/fs/selinux/enforce").exists(),
+    ));
+    let executable = format!("{PORTABLE_SUFFIX}/{EXECUTABLE}");
+    if os::loaded_libraries().is_empty() {
         args.extend([format!("--entrypoint={executable}").into(), image.into()]);
     } else {
         // Pass the library path to the loader as an argument, because `--env` would overwrite the
         // image's own library path.
         args.extend([
-            format!("--entrypoint={PORTABLE}/{LOADER}").into(),
+            format!("--entrypoint={PORTABLE_SUFFIX}/{LOADER}").into(),
             image.into(),
         ]);
-        args.extend(["--library-path", PORTABLE, &executable].map(OsString::from));
+        args.extend(["--library-path", PORTABLE_SUFFIX, &executable].map(OsString::from));
     }
-    args.push(PORTABLE_RELAY.into());
+    args.push(PORTABLE_RELAY_FLAG.into());
     args
 }
 
-fn mount(folder: &Path, has_selinux: bool) -> OsString {
+fn mount_flag(folder: &Path, has_selinux: bool) -> OsString {
     let (before, after) = match has_selinux {
         // Use `--volume`, because Docker relabels files for SELinux only with that flag.
-        true => ("--volume=".to_owned(), format!(":{PORTABLE}:ro,z")),
+        true => ("--volume=".to_owned(), format!(":{PORTABLE_SUFFIX}:ro,z")),
         // Without SELinux, use `--mount`, which gives a clear error if the daemon cannot see the
         // folder. The path is quoted because it may contain commas, which separate the fields of
         // this flag.
         false => (
-            format!("--mount=type=bind,readonly,target={PORTABLE},\"source="),
+            format!("--mount=type=bind,readonly,target={PORTABLE_SUFFIX},\"source="),
             "\"".to_owned(),
         ),
     };
@@ -101,7 +104,7 @@ mod tests {
     #[test]
     fn selinux_gets_a_shared_label() {
         assert_eq!(
-            mount(Path::new("/t/copy"), true),
+            mount_flag(Path::new("/t/copy"), true),
             "--volume=/t/copy:/peer-portable:ro,z"
         );
     }

@@ -24,7 +24,7 @@ pub(super) fn values<'a>(host: &'a Host, names: &[&str]) -> Vec<&'a str> {
         .collect()
 }
 
-pub(super) fn has(host: &Host, names: &[&str]) -> bool {
+pub(super) fn has_any(host: &Host, names: &[&str]) -> bool {
     !values(host, names).is_empty()
 }
 
@@ -32,7 +32,7 @@ pub(super) fn has(host: &Host, names: &[&str]) -> bool {
 pub(super) fn refuse(host: &Host, names: &[&str], why: &str) -> Result<(), Error> {
     names
         .iter()
-        .find(|name| has(host, &[name]))
+        .find(|name| has_any(host, &[name]))
         .map_or(Ok(()), |name| {
             Err(Error::option("on", host, format!("remove `{name}`: {why}")))
         })

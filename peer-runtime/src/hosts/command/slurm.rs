@@ -9,14 +9,14 @@ use crate::options::Host;
 
 /// The variables to unset for `srun`. They would alter or redirect the standard streams, which
 /// carry the connection to the job.
-pub(super) const UNSET: [&str; 4] = [
+pub(super) const VARIABLES_TO_UNSET: [&str; 4] = [
     "SLURM_LABELIO",
     "SLURM_STDINMODE",
     "SLURM_STDOUTMODE",
     "SLURM_STDERRMODE",
 ];
 
-pub(super) fn check(host: &Host) -> Result<(), Error> {
+pub(super) fn check_args(host: &Host) -> Result<(), Error> {
     for names in [["--ntasks", "-n"], ["--nodes", "-N"]] {
         if flags::values(host, &names)
             .iter()
@@ -38,7 +38,7 @@ pub(super) fn check(host: &Host) -> Result<(), Error> {
     )
 }
 
-pub(super) fn args(host: &Host, name: &str, script: &str) -> Vec<OsString> {
+pub(super) fn srun_args(host: &Host, name: &str, script: &str) -> Vec<OsString> {
     // Without `--unbuffered`, `srun` forwards only complete lines.
     let mut args: Vec<OsString> = [
         "--unbuffered",
@@ -51,7 +51,7 @@ pub(super) fn args(host: &Host, name: &str, script: &str) -> Vec<OsString> {
     .into();
     // Without `--overlap`, the first job step in an allocation would take all CPUs. `srun` rejects
     // `--overlap` together with `--exclusive`.
-    if !flags::has(host, &["--exclusive"]) && std::env::var_os("SLURM_EXCLUSIVE").is_none() {
+    if !flags::has_any(host, &["--exclusive"]) && std::env::var_os("SLURM_EXCLUSIVE").is_none() {
         args.push("--overlap".into());
     }
     // The user's arguments override the defaults above, because the last value of a flag wins.

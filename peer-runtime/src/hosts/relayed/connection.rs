@@ -11,98 +11,107 @@ use std::{fs, io};
 use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
-use peer_base::util::timeouts::{self, Deadline, GONE, KILLED, LEAVE, keeper_answer};
+use peer_base::util::timeouts::{
+    self, DESCENDANT_GRACE, DESCENDANTS_EXIT_TIMEOUT, Deadline, SIGKILL_TIMEOUT,
+    keeper_answer_timeout,
+};
 use peer_keeper::wire::{ProcessEvent, ProcessRequest};
 use peer_node::api::ip;
-use peer_node::protocol::link::reader::Reader;
-use peer_node::protocol::wire::frame::Stream;
+use peer_node::protocol::link::reader::AsyncFdReader;
+use peer_node::protocol::wire::frame::FrameStream;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
-use super::files::Files;
-use super::greeting::{self, Greeted};
+use super::file_transfer::PendingFileWrites;
+use super::handshake::{self, StartedRelay};
 use super::launcher::LauncherProcess;
+use super::multiplexer::{self, MultiplexerEnd, PipeMultiplexer};
 use super::network;
-use super::programs::Programs;
-use super::trunk::{self, Trunk, TrunkEnd};
+use super::programs::CopiedPrograms;
 use crate::hosts::command;
 use crate::hosts::failure::{HostFailure, HostProblem};
-use crate::hosts::placement::PLACEMENT;
-use crate::hosts::wire::{FarSpawn, FarSpawnFailure, FromRelay, Pipe, PipeId, RelayHello, ToRelay};
+use crate::hosts::placement::PLACEMENT_VARIABLE;
+use crate::hosts::wire::{
+    FromRelay, PipeId, RelayHello, RelaySpawnFailure, RelaySpawnRequest, RelayedPipe, ToRelay,
+};
 use crate::options::peer_ip::HostAddress;
 use crate::options::{EnvValue, Host};
 use crate::os::open_files;
 use crate::os::process_tag::ProcessTag;
-use crate::process::client::{Output, Process, ProcessKeeper, SpawnRequest, Spawned, Stdin};
-use crate::util::files::{self, CopiedFile, FetchedFile, Placed};
+use crate::process::client::{
+    OutputPipes, ProcessKeeper, SpawnRequest, SpawnedProcess, StdinMode, SupervisedProcess,
+};
+use crate::util::files::{self, CopiedFile, CopyOutcome, FetchedFile};
 
 /// The origin's environment variables with these prefixes are passed on to processes on other
 /// hosts.
-const PASSED_ON: [&str; 2] = ["RUST_", "PEER_"];
+const FORWARDED_VARIABLE_PREFIXES: [&str; 2] = ["RUST_", "PEER_"];
 
 /// A process on the host that has been requested or is running.
 #[derive(Debug)]
 struct HostProcessEntry {
     state: HostProcessState,
     /// The tasks that write the process's output to local pipes.
-    outputs: Vec<JoinHandle<()>>,
+    output_tasks: Vec<JoinHandle<()>>,
     /// Dropping this sender ends the task that forwards the process's input.
     _input: watch::Sender<bool>,
 }
 
 #[derive(Debug)]
 enum HostProcessState {
-    Requested(oneshot::Sender<io::Result<Arc<Process>>>),
-    Running(Arc<Process>),
+    Requested(oneshot::Sender<io::Result<Arc<SupervisedProcess>>>),
+    Running(Arc<SupervisedProcess>),
 }
 
 #[derive(Debug)]
 pub(crate) struct HostConnection {
     host: Host,
-    trunk: Arc<Trunk>,
+    multiplexer: Arc<PipeMultiplexer>,
     launcher: LauncherProcess,
     address: HostAddress,
     hello: RelayHello,
     /// Whether `finish` is waiting for the launcher's final output.
-    is_finishing: AtomicBool,
-    programs: Programs,
-    files: Files,
-    fetches: Mutex<HashMap<u64, oneshot::Sender<Vec<FetchedFile>>>>,
-    next: AtomicU64,
+    awaits_launcher_output: AtomicBool,
+    programs: CopiedPrograms,
+    files: PendingFileWrites,
+    pending_fetches: Mutex<HashMap<u64, oneshot::Sender<Vec<FetchedFile>>>>,
+    next_id: AtomicU64,
     /// The processes on the host, keyed by number. `None` once the connection is lost.
-    entries: Mutex<Option<HashMap<u64, HostProcessEntry>>>,
+    processes: Mutex<Option<HashMap<u64, HostProcessEntry>>>,
 }
 
 impl HostConnection {
     pub(super) async fn start(host: &Host, peer: &str) -> Result<Arc<Self>, HostFailure> {
-        let Greeted {
+        let StartedRelay {
             launcher,
             hello,
             input,
             output,
             stream,
-        } = greeting::greet(host, peer).await?;
-        let trunk = Arc::new(Trunk::new());
+        } = handshake::start_relay(host, peer).await?;
+        let trunk = Arc::new(PipeMultiplexer::new());
         let connection = Arc::new(Self {
             host: host.clone(),
-            trunk,
+            multiplexer: trunk,
             launcher,
-            address: network::address(host, &hello.network),
+            address: network::choose_host_address(host, &hello.network),
             hello,
-            is_finishing: AtomicBool::new(false),
-            programs: Programs::default(),
-            files: Files::default(),
-            fetches: Mutex::default(),
-            next: AtomicU64::new(1),
-            entries: Mutex::new(Some(HashMap::new())),
+            awaits_launcher_output: AtomicBool::new(false),
+            programs: CopiedPrograms::default(),
+            files: PendingFileWrites::default(),
+            pending_fetches: Mutex::default(),
+            next_id: AtomicU64::new(1),
+            processes: Mutex::new(Some(HashMap::new())),
         });
-        if connection.trunk.outbox.open(input).is_err() {
-            connection.trunk.close(); // The relay exits when its input closes.
+        if connection.multiplexer.outbox.open(input).is_err() {
+            connection.multiplexer.close(); // The relay exits when its input closes.
         }
         if !command::sets_directory(host)
             && let Ok(directory) = std::env::current_dir()
         {
-            connection.trunk.control(ToRelay::Enter(directory.into()));
+            connection
+                .multiplexer
+                .send_control(ToRelay::SetCurrentDir(directory.into()));
         }
         io_thread::spawn(Arc::clone(&connection).serve(output, stream));
         Ok(connection)
@@ -110,53 +119,62 @@ impl HostConnection {
 
     /// Handles incoming messages until the connection is lost, and then reports all processes on
     /// the host as lost.
-    async fn serve(self: Arc<Self>, output: Reader, mut stream: Stream) {
-        let upkeep = self.trunk.begin_upkeep();
+    async fn serve(self: Arc<Self>, output: AsyncFdReader, mut stream: FrameStream) {
+        let upkeep = self.multiplexer.spawn_sender();
         let end = self
-            .trunk
-            .receive(&output, &mut stream, |message| self.handle(message))
+            .multiplexer
+            .receive(&output, &mut stream, |message| self.handle_message(message))
             .await;
-        let entries = self.entries.lock().take().unwrap_or_default();
-        self.trunk.close();
-        self.files.close();
-        self.fetches.lock().clear();
+        let entries = self.processes.lock().take().unwrap_or_default();
+        self.multiplexer.close();
+        self.files.fail_all();
+        self.pending_fetches.lock().clear();
         io_thread::abort(&upkeep.abort_handle());
         let ended = match end {
-            TrunkEnd::Silent => None,
+            MultiplexerEnd::HeartbeatTimeout => None,
             // Give the launcher time to exit. If the host was created for a single peer, the
             // launcher is a guard process, which exits only after it has removed the host.
-            TrunkEnd::Closed => {
+            MultiplexerEnd::Closed => {
                 self.launcher
                     .ended_within(if self.host.is_per_peer() {
-                        LEAVE
+                        DESCENDANT_GRACE
                     } else {
-                        KILLED
+                        SIGKILL_TIMEOUT
                     })
                     .await
             }
         };
-        self.launcher.end();
-        if !self.is_finishing.load(Ordering::Acquire) {
-            self.launcher.stop_listening();
+        self.launcher.terminate();
+        if !self.awaits_launcher_output.load(Ordering::Acquire) {
+            self.launcher.stop_reading_stderr();
         }
-        let why = match (end, self.launcher.said.text().lines().last(), ended) {
-            (TrunkEnd::Silent, ..) => {
-                format!("no heartbeat for {}", timeouts::display(trunk::silence()))
+        let why = match (
+            end,
+            self.launcher.recent_output.text().lines().last(),
+            ended,
+        ) {
+            (MultiplexerEnd::HeartbeatTimeout, ..) => {
+                format!(
+                    "no heartbeat for {}",
+                    timeouts::format_duration(multiplexer::heartbeat_timeout())
+                )
             }
-            (TrunkEnd::Closed, Some(said), _) => said.to_owned(),
-            (TrunkEnd::Closed, None, ended) => {
+            (MultiplexerEnd::Closed, Some(said), _) => said.to_owned(),
+            (MultiplexerEnd::Closed, None, ended) => {
                 ended.unwrap_or(Reason::ConnectionClosed).to_string()
             }
         };
         for entry in entries.into_values() {
             match entry.state {
                 // The send fails if the caller has stopped waiting.
-                HostProcessState::Requested(answer) => drop(answer.send(Err(self.lost()))),
+                HostProcessState::Requested(answer) => {
+                    drop(answer.send(Err(self.connection_lost_error())))
+                }
                 HostProcessState::Running(process) => {
-                    process.lost(Reason::HostLost(format!("{}: {why}", self.host)));
-                    is_gone(
+                    process.record_keeper_loss(Reason::HostLost(format!("{}: {why}", self.host)));
+                    report_gone_after_output(
                         process,
-                        entry.outputs,
+                        entry.output_tasks,
                         ProcessEvent::Gone { leaked: Vec::new() },
                     );
                 }
@@ -169,33 +187,33 @@ impl HostConnection {
     }
 
     pub(crate) fn host_name(&self) -> &str {
-        &self.hello.network.host
+        &self.hello.network.host_name
     }
 
     pub(super) fn is_lost(&self) -> bool {
-        self.entries.lock().is_none()
+        self.processes.lock().is_none()
     }
 
     /// Builds the error for a peer whose process could not be spawned on this host.
-    pub(crate) fn failure(&self, program: String, error: &io::Error) -> HostFailure {
-        self.failed(HostProblem::Spawn {
+    pub(crate) fn spawn_failure(&self, program: String, error: &io::Error) -> HostFailure {
+        self.host_failure(HostProblem::Spawn {
             program,
             kind: error.kind(),
             error: error.to_string(),
         })
     }
 
-    fn failed(&self, problem: HostProblem) -> HostFailure {
-        let launcher = self.host.program().to_string_lossy().into_owned();
+    fn host_failure(&self, problem: HostProblem) -> HostFailure {
+        let launcher = self.host.launcher_program().to_string_lossy().into_owned();
         HostFailure {
             host: format!("`{}`", self.host),
             launcher,
             problem,
-            said: String::new(),
+            launcher_output: String::new(),
         }
     }
 
-    fn lost(&self) -> io::Error {
+    fn connection_lost_error(&self) -> io::Error {
         io::Error::new(
             io::ErrorKind::NotConnected,
             format!("the connection to host `{}` was lost", self.host),
@@ -216,10 +234,10 @@ impl HostConnection {
         &self,
         files: &[CopiedFile],
         directory: &Path,
-    ) -> Result<Vec<Placed>, HostFailure> {
+    ) -> Result<Vec<CopyOutcome>, HostFailure> {
         let copied = self.try_copy_files(files, directory).await;
         copied.map_err(|error| {
-            self.failed(HostProblem::Copy {
+            self.host_failure(HostProblem::Copy {
                 kind: error.kind(),
                 error: error.to_string(),
             })
@@ -230,13 +248,13 @@ impl HostConnection {
         &self,
         files: &[CopiedFile],
         directory: &Path,
-    ) -> io::Result<Vec<Placed>> {
-        let mut transfer = self.files.begin(&self.trunk);
+    ) -> io::Result<Vec<CopyOutcome>> {
+        let mut transfer = self.files.begin_transfer(&self.multiplexer);
         for CopiedFile {
             from,
             to,
-            adds,
-            link,
+            creates_if_missing: adds,
+            link_target: link,
         } in files
         {
             let (path, target) = (from.clone(), link.clone());
@@ -249,10 +267,10 @@ impl HostConnection {
                 .await
                 .map_err(io::Error::other)
                 .and_then(|read: io::Result<_>| read);
-            let (mode, content) = read.map_err(|error| files::with_path(from, &error))?;
-            let number = self.next.fetch_add(1, Ordering::Relaxed);
+            let (mode, content) = read.map_err(|error| files::error_with_path(from, &error))?;
+            let number = self.next_id.fetch_add(1, Ordering::Relaxed);
             transfer
-                .add(
+                .send_file(
                     number,
                     directory.join(to),
                     adds.then_some(mode),
@@ -265,13 +283,13 @@ impl HostConnection {
     }
 
     /// Requests the files in a directory on the host.
-    pub(super) fn fetch(&self, directory: &Path) -> oneshot::Receiver<Vec<FetchedFile>> {
+    pub(super) fn fetch_files(&self, directory: &Path) -> oneshot::Receiver<Vec<FetchedFile>> {
         let (number, (answer, files)) = (
-            self.next.fetch_add(1, Ordering::Relaxed),
+            self.next_id.fetch_add(1, Ordering::Relaxed),
             oneshot::channel(),
         );
-        self.fetches.lock().insert(number, answer);
-        self.trunk.control(ToRelay::Fetch {
+        self.pending_fetches.lock().insert(number, answer);
+        self.multiplexer.send_control(ToRelay::Fetch {
             number,
             directory: directory.into(),
         });
@@ -280,39 +298,42 @@ impl HostConnection {
 
     /// Removes a test's directory on the host, or marks it to be kept if `keeps` is true. `here` is
     /// the test's directory on this machine. Returns the path on the host.
-    pub(super) fn clear(&self, here: &Path, keeps: bool) -> PathBuf {
+    pub(super) fn clean_up_directory(&self, here: &Path, keeps: bool) -> PathBuf {
         let directory = here.file_name().unwrap_or_default().to_owned();
         let path = Path::new(&self.hello.directory).join(&directory);
-        self.trunk.control(ToRelay::Clear { directory, keeps });
+        self.multiplexer
+            .send_control(ToRelay::CleanUpDirectory { directory, keeps });
         path
     }
 
     /// Tells the relay to exit and to end all its descendants. Returns the pid of the local
     /// launcher, which exits with the relay.
-    pub(super) fn begin_to_finish(&self) -> u32 {
-        self.trunk.control(ToRelay::End);
-        self.trunk.outbox.finish();
+    pub(super) fn begin_shutdown(&self) -> u32 {
+        self.multiplexer.send_control(ToRelay::Shutdown);
+        self.multiplexer.outbox.finish();
         self.launcher.pid()
     }
 
     /// Shuts down the relay and all its descendants. Fails with the reason if the host's container,
     /// pod or job could not be removed.
-    pub(super) async fn finish(&self) -> Result<(), String> {
-        self.is_finishing.store(true, Ordering::Release);
-        self.begin_to_finish();
-        self.launcher.ended_within(KILLED).await;
-        self.launcher.finish(GONE).await;
-        self.launcher.failed_removal().map_or(Ok(()), Err)
+    pub(super) async fn try_shut_down(&self) -> Result<(), String> {
+        self.awaits_launcher_output.store(true, Ordering::Release);
+        self.begin_shutdown();
+        self.launcher.ended_within(SIGKILL_TIMEOUT).await;
+        self.launcher
+            .terminate_and_wait(DESCENDANTS_EXIT_TIMEOUT)
+            .await;
+        self.launcher.removal_error().map_or(Ok(()), Err)
     }
 
     /// Shuts down the relay like [`finish`](Self::finish), but a failure to remove the host is
     /// printed on standard error instead of being returned.
-    pub(super) async fn abandon(&self) {
-        self.begin_to_finish();
-        self.launcher.ended_within(KILLED).await;
-        self.launcher.stop_listening();
-        self.launcher.end();
-        self.launcher.ended_within(GONE).await;
+    pub(super) async fn shut_down(&self) {
+        self.begin_shutdown();
+        self.launcher.ended_within(SIGKILL_TIMEOUT).await;
+        self.launcher.stop_reading_stderr();
+        self.launcher.terminate();
+        self.launcher.ended_within(DESCENDANTS_EXIT_TIMEOUT).await;
     }
 
     /// Spawns a process on the host, with pipes to this process. If cargo built the program on this
@@ -323,59 +344,67 @@ impl HostConnection {
         mut request: SpawnRequest,
         name: Option<&str>,
         makes_dir: bool,
-    ) -> io::Result<Spawned> {
-        let number = self.next.fetch_add(2, Ordering::Relaxed);
-        let transfer = self.files.begin(&self.trunk);
+    ) -> io::Result<SpawnedProcess> {
+        let number = self.next_id.fetch_add(2, Ordering::Relaxed);
+        let transfer = self.files.begin_transfer(&self.multiplexer);
         self.programs
-            .copy(&mut request, transfer, number + 1, &self.hello)
+            .copy_to_host(&mut request, transfer, number + 1, &self.hello)
             .await?;
         let id = |pipe| PipeId {
             process: number,
             pipe,
         };
-        open_files::make_room();
-        let (input, stdin) = trunk::pipe()?;
-        let (console, console_end) = trunk::pipe()?;
-        let frames = if request.output == Output::Separate {
-            Some(trunk::pipe()?)
+        open_files::raise_if_needed();
+        let (input, stdin) = multiplexer::nonblocking_pipe()?;
+        let (console, console_end) = multiplexer::nonblocking_pipe()?;
+        let frames = if request.output == OutputPipes::Separate {
+            Some(multiplexer::nonblocking_pipe()?)
         } else {
             None
         };
         let (answer, spawned) = oneshot::channel();
         let (open, ending) = watch::channel(false);
         let frames = {
-            let mut entries = self.entries.lock();
-            let entries = entries.as_mut().ok_or_else(|| self.lost())?;
+            let mut entries = self.processes.lock();
+            let entries = entries
+                .as_mut()
+                .ok_or_else(|| self.connection_lost_error())?;
             // Set up the output pipes before sending the request, because output may arrive
             // together with the answer.
-            let mut outputs = vec![self.trunk.fill(id(Pipe::Console), console_end)];
+            let mut outputs = vec![
+                self.multiplexer
+                    .forward_to_fd(id(RelayedPipe::Console), console_end),
+            ];
             let frames = frames.map(|(frames, end)| {
-                outputs.push(self.trunk.fill(id(Pipe::Frames), end));
+                outputs.push(self.multiplexer.forward_to_fd(id(RelayedPipe::Frames), end));
                 frames
             });
             entries.insert(
                 number,
                 HostProcessEntry {
                     state: HostProcessState::Requested(answer),
-                    outputs,
+                    output_tasks: outputs,
                     _input: open,
                 },
             );
             frames
         };
-        let spawn = far(self, request, name, makes_dir, frames.is_some());
-        self.trunk.control(ToRelay::Spawn {
+        let spawn = to_relay_spawn(self, request, name, makes_dir, frames.is_some());
+        self.multiplexer.send_control(ToRelay::Spawn {
             process: number,
             spawn,
         });
         let process = tokio::select! {
-            spawned = spawned => spawned.map_err(|_| self.lost())??,
+            spawned = spawned => spawned.map_err(|_| self.connection_lost_error())??,
             // If the relay spawns the process after this time-out, the process is killed.
-            () = Deadline::after(keeper_answer()).passed() => return Err(self.silent()),
+            () = Deadline::after(keeper_answer_timeout()).wait() => return Err(self.timeout_error()),
         };
         // Start forwarding input only now that the relay is ready to accept it.
-        drop(self.trunk.drain(id(Pipe::Input), input, ending));
-        Ok(Spawned {
+        drop(
+            self.multiplexer
+                .forward_from_fd(id(RelayedPipe::Input), input, ending),
+        );
+        Ok(SpawnedProcess {
             process,
             stdin,
             frames,
@@ -383,7 +412,7 @@ impl HostConnection {
         })
     }
 
-    fn handle(self: &Arc<Self>, message: FromRelay) {
+    fn handle_message(self: &Arc<Self>, message: FromRelay) {
         match message {
             // The relay sends its hello only once, and `greeting` has already read it.
             FromRelay::Hello(_) => {}
@@ -391,8 +420,12 @@ impl HostConnection {
                 process: number,
                 outcome: Ok(pid),
             } => {
-                let process = Arc::new(Process::new(number, pid, Arc::<Self>::clone(self)));
-                let mut entries = self.entries.lock();
+                let process = Arc::new(SupervisedProcess::new(
+                    number,
+                    pid,
+                    Arc::<Self>::clone(self),
+                ));
+                let mut entries = self.processes.lock();
                 let Some(entry) = entries
                     .as_mut()
                     .and_then(|entries| entries.get_mut(&number))
@@ -416,13 +449,13 @@ impl HostConnection {
                 process,
                 outcome: Err(failure),
             } => {
-                self.trunk.forget(process);
+                self.multiplexer.discard_pipes_of(process);
                 if let Some(HostProcessEntry {
                     state: HostProcessState::Requested(answer),
                     ..
-                }) = self.forget(process)
+                }) = self.remove_process(process)
                 {
-                    let _ = answer.send(Err(error(failure))); // The caller may have given up.
+                    let _ = answer.send(Err(to_io_error(failure))); // The caller may have given up.
                 }
             }
             FromRelay::Process {
@@ -431,100 +464,104 @@ impl HostConnection {
             } => {
                 let Some(HostProcessEntry {
                     state: HostProcessState::Running(process),
-                    outputs,
+                    output_tasks: outputs,
                     ..
-                }) = self.forget(process)
+                }) = self.remove_process(process)
                 else {
                     return;
                 };
-                is_gone(process, outputs, event);
+                report_gone_after_output(process, outputs, event);
             }
             FromRelay::Process { process, event } => {
-                if let Some(process) = self.running(process) {
-                    process.happened(event);
+                if let Some(process) = self.running_process(process) {
+                    process.record_event(event);
                 }
             }
             FromRelay::Written { number, outcome } => {
-                self.trunk.close_window(PipeId {
+                self.multiplexer.close_window(PipeId {
                     process: number,
-                    pipe: Pipe::Input,
+                    pipe: RelayedPipe::Input,
                 });
-                self.files.is_written(number, outcome);
+                self.files.complete(number, outcome);
             }
             // The caller may have stopped waiting for the files, in which case they are dropped.
             FromRelay::Fetched { number, files } => drop(
-                self.fetches
+                self.pending_fetches
                     .lock()
                     .remove(&number)
                     .map(|answer| answer.send(files)),
             ),
             FromRelay::Crashed { process, report } => {
-                if let Some(process) = self.running(process) {
-                    process.crashed_on_host(report);
+                if let Some(process) = self.running_process(process) {
+                    process.record_relayed_crash(report);
                 }
             }
             FromRelay::OutOfMemory { process } => {
-                if let Some(process) = self.running(process) {
-                    process.host_ran_out_of_memory();
+                if let Some(process) = self.running_process(process) {
+                    process.record_relayed_oom_kill();
                 }
             }
         }
     }
 
-    fn running(&self, process: u64) -> Option<Arc<Process>> {
-        match &self.entries.lock().as_ref()?.get(&process)?.state {
+    fn running_process(&self, process: u64) -> Option<Arc<SupervisedProcess>> {
+        match &self.processes.lock().as_ref()?.get(&process)?.state {
             HostProcessState::Running(process) => Some(Arc::clone(process)),
             HostProcessState::Requested(_) => None,
         }
     }
 
-    fn forget(&self, process: u64) -> Option<HostProcessEntry> {
-        self.entries.lock().as_mut()?.remove(&process)
+    fn remove_process(&self, process: u64) -> Option<HostProcessEntry> {
+        self.processes.lock().as_mut()?.remove(&process)
     }
 }
 
 impl ProcessKeeper for HostConnection {
-    fn request(&self, tag: ProcessTag, request: ProcessRequest) {
-        self.trunk.control(ToRelay::Process {
+    fn send_process_request(&self, tag: ProcessTag, request: ProcessRequest) {
+        self.multiplexer.send_control(ToRelay::Process {
             process: tag,
             request,
         });
     }
 
-    fn silent(&self) -> io::Error {
-        let limit = timeouts::display(keeper_answer());
+    fn timeout_error(&self) -> io::Error {
+        let limit = timeouts::format_duration(keeper_answer_timeout());
         io::Error::new(
             io::ErrorKind::TimedOut,
             format!("host `{}` has not answered for {limit}", self.host),
         )
     }
 
-    fn address(&self) -> Option<HostAddress> {
+    fn remote_address(&self) -> Option<HostAddress> {
         Some(self.address)
     }
 
-    fn is_here(&self) -> bool {
+    fn is_local(&self) -> bool {
         false
     }
 }
 
 /// Reports the final event of a process, after all its output has been written to the local pipes.
-fn is_gone(process: Arc<Process>, outputs: Vec<JoinHandle<()>>, event: ProcessEvent) {
+fn report_gone_after_output(
+    process: Arc<SupervisedProcess>,
+    outputs: Vec<JoinHandle<()>>,
+    event: ProcessEvent,
+) {
     io_thread::spawn(async move {
         for output in outputs {
             let _ = output.await; // A task that panicked writes nothing more.
         }
-        process.happened(event);
+        process.record_event(event);
     });
 }
 
-fn far(
+fn to_relay_spawn(
     to: &HostConnection,
     request: SpawnRequest,
     name: Option<&str>,
     makes_dir: bool,
     has_frames: bool,
-) -> FarSpawn {
+) -> RelaySpawnRequest {
     let SpawnRequest {
         program,
         arg0,
@@ -535,7 +572,7 @@ fn far(
         ..
     } = request;
     let is_passed_on = |name: &OsString| {
-        PASSED_ON
+        FORWARDED_VARIABLE_PREFIXES
             .iter()
             .any(|prefix| name.as_encoded_bytes().starts_with(prefix.as_bytes()))
     };
@@ -545,14 +582,14 @@ fn far(
     let own = own.filter(|(name, _)| !command::sets_variable(&to.host, &name.to_string_lossy()));
     // Remove `PEER_PLACEMENT`, so that nodes on the host start their own peers on that same host.
     let own = own.chain([
-        (PLACEMENT.into(), None),
+        (PLACEMENT_VARIABLE.into(), None),
         (ip::VARIABLE.into(), Some(to.address.ip.to_string().into())),
     ]);
     let asked = env.into_iter().map(|(name, value)| match value {
         EnvValue::Set(value) => (name, Some(value)),
         EnvValue::Remove => (name, None),
     });
-    FarSpawn {
+    RelaySpawnRequest {
         name: name.map(str::to_owned),
         program: program.into(),
         arg0,
@@ -561,15 +598,17 @@ fn far(
         env: own.chain(asked).collect(),
         current_dir: current_dir.map(Into::into),
         makes_dir,
-        has_input: stdin == Stdin::Pipe,
+        has_input: stdin == StdinMode::Pipe,
         has_frames,
     }
 }
 
-fn error(failure: FarSpawnFailure) -> io::Error {
+fn to_io_error(failure: RelaySpawnFailure) -> io::Error {
     match failure {
-        FarSpawnFailure::Os(errno) => io::Error::from_raw_os_error(errno),
-        FarSpawnFailure::NotEntered(text) => io::Error::new(io::ErrorKind::NotADirectory, text),
-        FarSpawnFailure::Other(text) => io::Error::new(io::ErrorKind::NotConnected, text),
+        RelaySpawnFailure::Os(errno) => io::Error::from_raw_os_error(errno),
+        RelaySpawnFailure::WorkingDirectory(text) => {
+            io::Error::new(io::ErrorKind::NotADirectory, text)
+        }
+        RelaySpawnFailure::Other(text) => io::Error::new(io::ErrorKind::NotConnected, text),
     }
 }

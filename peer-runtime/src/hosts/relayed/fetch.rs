@@ -10,14 +10,14 @@ use crate::util::files::{FetchedFile, is_log};
 
 /// The size limits for one file and for a whole directory. All files travel in a single message,
 /// which blocks other messages while it is sent.
-const FILE_BYTES: u64 = 1 << 20;
-const ALL_BYTES: u64 = 4 << 20;
+const MAX_FILE_BYTES: u64 = 1 << 20;
+const MAX_TOTAL_BYTES: u64 = 4 << 20;
 /// The maximum number of directory entries to list.
-const LISTED: usize = 1_000;
+const MAX_ENTRIES: usize = 1_000;
 
 /// Reads the files in `directory`: logs first, and small files before large ones. Does not follow
 /// symbolic links inside `directory`.
-pub(super) fn read(directory: &Path) -> Vec<FetchedFile> {
+pub(super) fn read_directory(directory: &Path) -> Vec<FetchedFile> {
     let (mut folders, mut found, mut files, mut listed) =
         (VecDeque::from([PathBuf::new()]), Vec::new(), Vec::new(), 0);
     while let Some(folder) = folders.pop_front() {
@@ -28,8 +28,10 @@ pub(super) fn read(directory: &Path) -> Vec<FetchedFile> {
             .flatten()
         {
             listed += 1;
-            if listed > LISTED {
-                let content = Err(format!("the entries after the first {LISTED} of this node"));
+            if listed > MAX_ENTRIES {
+                let content = Err(format!(
+                    "the entries after the first {MAX_ENTRIES} of this node"
+                ));
                 files.push(FetchedFile {
                     path: folder.into(),
                     size: 0,
@@ -49,9 +51,9 @@ pub(super) fn read(directory: &Path) -> Vec<FetchedFile> {
         }
     }
     found.sort_by_cached_key(|(path, size)| (!is_log(path), *size));
-    let mut room = ALL_BYTES;
+    let mut room = MAX_TOTAL_BYTES;
     for (path, size) in found {
-        let content = tail(&directory.join(&path), size, room.min(FILE_BYTES))
+        let content = read_within_limit(&directory.join(&path), size, room.min(MAX_FILE_BYTES))
             .map_err(|error| error.to_string());
         room -= content.as_ref().map_or(0, |bytes| bytes.len() as u64);
         files.push(FetchedFile {
@@ -65,7 +67,7 @@ pub(super) fn read(directory: &Path) -> Vec<FetchedFile> {
 
 /// Reads the whole file if it fits into `limit` bytes. Otherwise reads the last `limit` bytes of a
 /// log, and fails for any other file.
-fn tail(path: &Path, size: u64, limit: u64) -> io::Result<Vec<u8>> {
+fn read_within_limit(path: &Path, size: u64, limit: u64) -> io::Result<Vec<u8>> {
     if size > limit && (limit == 0 || !is_log(path)) {
         return Err(io::Error::other(format!(
             "too large: the file exceeds the limit of {limit} bytes"

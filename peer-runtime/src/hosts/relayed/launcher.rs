@@ -16,26 +16,26 @@ use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::Deadline;
-use peer_node::protocol::link::reader::Reader;
+use peer_node::protocol::link::reader::AsyncFdReader;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use crate::hosts::command::NOT_REMOVED;
+use crate::hosts::command::REMOVAL_FAILURE_PREFIX;
 use crate::options::Signal;
-use crate::process::client::{self, Process, SpawnRequest, Spawned};
+use crate::process::client::{self, SpawnRequest, SpawnedProcess, SupervisedProcess};
 
 /// How many bytes of a launcher's most recent output are kept.
-pub(super) const KEPT: usize = 4 << 10;
+pub(super) const MAX_LAUNCHER_OUTPUT_BYTES: usize = 4 << 10;
 
 /// A running launcher. Dropping it ends the process.
 #[derive(Debug)]
 pub(super) struct LauncherProcess {
-    process: Arc<Process>,
+    process: Arc<SupervisedProcess>,
     is_guard: bool,
-    pub(super) said: Said,
-    listening: JoinHandle<()>,
+    pub(super) recent_output: LauncherOutput,
+    stderr_reader: JoinHandle<()>,
     /// Becomes true when the launcher's standard error has been read to the end.
-    is_read: watch::Receiver<bool>,
+    is_stderr_drained: watch::Receiver<bool>,
 }
 
 impl LauncherProcess {
@@ -43,13 +43,13 @@ impl LauncherProcess {
     pub(super) async fn spawn(
         request: SpawnRequest,
         is_guard: bool,
-    ) -> io::Result<(Self, OwnedFd, Reader)> {
+    ) -> io::Result<(Self, OwnedFd, AsyncFdReader)> {
         let spawned = if is_guard {
             client::spawn_guard(request).await
         } else {
             client::spawn(request, None).await
         };
-        let Spawned {
+        let SpawnedProcess {
             process,
             stdin,
             frames: Some(frames),
@@ -58,18 +58,18 @@ impl LauncherProcess {
         else {
             unreachable!("a launcher has separate outputs");
         };
-        let (said, (read, is_read)) = (Said::default(), watch::channel(false));
-        let listening = io_thread::spawn(said.clone().listen(console, read));
+        let (said, (read, is_read)) = (LauncherOutput::default(), watch::channel(false));
+        let listening = io_thread::spawn(said.clone().read_from(console, read));
         Ok((
             Self {
                 process,
                 is_guard,
-                said,
-                listening,
-                is_read,
+                recent_output: said,
+                stderr_reader: listening,
+                is_stderr_drained: is_read,
             },
             stdin,
-            Reader::new(frames)?,
+            AsyncFdReader::new(frames)?,
         ))
     }
 
@@ -78,7 +78,7 @@ impl LauncherProcess {
     }
 
     /// Kills the launcher. A guard gets SIGTERM instead, which makes it remove its host.
-    pub(super) fn end(&self) {
+    pub(super) fn terminate(&self) {
         if self.is_guard {
             self.process.signal(self.pid(), Signal::Term.number())
         } else {
@@ -92,25 +92,25 @@ impl LauncherProcess {
 
     /// Ends the launcher. Then waits up to `limit` until its descendants have exited and its
     /// remaining output has been read.
-    pub(super) async fn finish(&self, limit: Duration) {
-        self.end();
+    pub(super) async fn terminate_and_wait(&self, limit: Duration) {
+        self.terminate();
         let gone = async {
             self.process.gone().await;
-            io_thread::is_set(&mut self.is_read.clone()).await;
+            io_thread::wait_until_set(&mut self.is_stderr_drained.clone()).await;
         };
         io_thread::within(Deadline::after(limit), gone).await;
-        self.stop_listening();
+        self.stop_reading_stderr();
     }
 
     /// Stops reading the launcher's standard error. If a guard later fails to remove its host, it
     /// prints the error on this process's standard error instead.
-    pub(super) fn stop_listening(&self) {
-        io_thread::abort(&self.listening.abort_handle());
+    pub(super) fn stop_reading_stderr(&self) {
+        io_thread::abort(&self.stderr_reader.abort_handle());
     }
 
     /// Returns the error message if the guard could not remove its host. Call it after
-    /// [`finish`](Self::finish).
-    pub(super) fn failed_removal(&self) -> Option<String> {
+    /// [`terminate_and_wait`](Self::finish).
+    pub(super) fn removal_error(&self) -> Option<String> {
         if !self.process.has_ended() {
             return Some(
                 "the removal of the host's container, pod or job has timed out, and continues in \
@@ -118,29 +118,31 @@ impl LauncherProcess {
                     .to_owned(),
             );
         }
-        self.said
-            .text()
-            .lines()
-            .find_map(|line| Some(format!("cannot remove {}", line.strip_prefix(NOT_REMOVED)?)))
+        self.recent_output.text().lines().find_map(|line| {
+            Some(format!(
+                "cannot remove {}",
+                line.strip_prefix(REMOVAL_FAILURE_PREFIX)?
+            ))
+        })
     }
 }
 
 impl Drop for LauncherProcess {
     fn drop(&mut self) {
-        self.end();
-        self.stop_listening();
+        self.terminate();
+        self.stop_reading_stderr();
     }
 }
 
 /// The most recent output of the launcher and of the host's shell.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Said(Arc<Mutex<Vec<u8>>>);
+pub(super) struct LauncherOutput(Arc<Mutex<Vec<u8>>>);
 
-impl Said {
-    pub(super) fn add(&self, text: &[u8]) {
+impl LauncherOutput {
+    pub(super) fn append(&self, text: &[u8]) {
         let mut said = self.0.lock();
         said.extend_from_slice(text);
-        let excess = said.len().saturating_sub(KEPT);
+        let excess = said.len().saturating_sub(MAX_LAUNCHER_OUTPUT_BYTES);
         said.drain(..excess);
     }
 
@@ -152,12 +154,12 @@ impl Said {
         String::from_utf8_lossy(&self.0.lock()).trim().to_owned()
     }
 
-    async fn listen(self, console: OwnedFd, is_read: watch::Sender<bool>) {
-        let (console, mut buffer) = (Reader::new(console), [0; 1024]);
+    async fn read_from(self, console: OwnedFd, is_read: watch::Sender<bool>) {
+        let (console, mut buffer) = (AsyncFdReader::new(console), [0; 1024]);
         while let Ok(console) = &console
             && let Ok(bytes @ 1..) = console.read(&mut buffer).await
         {
-            self.add(&buffer[..bytes]);
+            self.append(&buffer[..bytes]);
             // Yield, so that a launcher that prints continuously cannot monopolize the I/O thread.
             tokio::task::yield_now().await;
         }

@@ -6,27 +6,27 @@ use std::{env, io};
 use peer_base::util::name;
 use peer_node::api::ip;
 
-use crate::hosts::wire::Network;
+use crate::hosts::wire::HostNetworkInfo;
 use crate::options::peer_ip::HostAddress;
 use crate::options::{Host, Launcher};
 use crate::os;
 
 /// Describes the network of this process.
-pub(super) fn describe() -> io::Result<Network> {
+pub(super) fn describe() -> io::Result<HostNetworkInfo> {
     // `SSH_CONNECTION` holds the client address, client port, server address and server port. Take
     // the server address.
     let ssh = env::var("SSH_CONNECTION")
         .ok()
         .and_then(|ends| ends.split(' ').nth(2)?.parse().ok());
-    let interfaces = os::interfaces();
+    let interfaces = os::interface_addresses();
     let ssh = ssh.map(|reached| prefer_ipv4(&interfaces, reached));
-    let chosen = ip::of_variable().map_err(io::Error::other)?;
-    Ok(Network {
-        host: name::full_host(),
+    let chosen = ip::from_env().map_err(io::Error::other)?;
+    Ok(HostNetworkInfo {
+        host_name: name::full_host_name(),
         namespace: os::network_identity(),
-        chosen,
-        ssh,
-        outward: outward(&interfaces, os::default_interface().as_deref()),
+        configured_ip: chosen,
+        ssh_server_ip: ssh,
+        external_ip: external_ip(&interfaces, os::default_interface().as_deref()),
     })
 }
 
@@ -45,27 +45,27 @@ fn prefer_ipv4(interfaces: &[(String, IpAddr)], reached: IpAddr) -> IpAddr {
 
 /// Returns the address that other machines can most likely reach, which is the address of the
 /// interface with the default route.
-fn outward(interfaces: &[(String, IpAddr)], default: Option<&str>) -> IpAddr {
+fn external_ip(interfaces: &[(String, IpAddr)], default: Option<&str>) -> IpAddr {
     let others = interfaces.iter().filter(|(_, ip)| !ip.is_loopback());
     others
         .min_by_key(|(name, ip)| (Some(&**name) != default, ip.is_ipv6()))
         .map_or_else(ip::own, |(_, ip)| *ip)
 }
 
-pub(super) fn address(host: &Host, there: &Network) -> HostAddress {
+pub(super) fn choose_host_address(host: &Host, there: &HostNetworkInfo) -> HostAddress {
     let has_own_loopback = there.namespace != os::network_identity();
-    let found = match (&host.launcher, there.ssh) {
+    let found = match (&host.launcher, there.ssh_server_ip) {
         // Use the address that `ssh` connected to, unless it is a loopback address, which indicates
         // a tunnel.
         (Launcher::Ssh(_), Some(reached)) if !reached.is_loopback() => reached,
         // Always use the external address for Slurm, because the next job may run on another
         // machine.
-        (Launcher::Srun, _) => there.outward,
-        _ if has_own_loopback => there.outward,
+        (Launcher::Srun, _) => there.external_ip,
+        _ if has_own_loopback => there.external_ip,
         _ => ip::own(),
     };
     HostAddress {
-        ip: there.chosen.unwrap_or(found),
+        ip: there.configured_ip.unwrap_or(found),
         has_own_loopback,
     }
 }
@@ -83,9 +83,9 @@ mod tests {
             ("eth0", "192.0.2.20"),
         ];
         let all = all.map(|(name, ip)| (name.to_owned(), ip.parse().unwrap()));
-        assert_eq!(outward(&all, Some("eth0")), all[3].1);
+        assert_eq!(external_ip(&all, Some("eth0")), all[3].1);
         assert_eq!(
-            [outward(&all, None), outward(&all[..2], None)],
+            [external_ip(&all, None), external_ip(&all[..2], None)],
             [all[2].1, all[1].1]
         );
         assert_eq!(

@@ -12,54 +12,58 @@ use tokio::sync::OnceCell;
 
 use super::connection::HostConnection;
 use crate::hosts::failure::HostFailure;
-use crate::options::resolved::Resolved;
+use crate::options::resolved::ResolvedOptions;
 use crate::options::{Host, Launcher};
 use crate::os::ProcessHandle;
-use crate::process::client::{self, SpawnRequest, Spawned};
+use crate::process::client::{self, SpawnRequest, SpawnedProcess};
 use crate::util::files::FetchedFile;
 
 /// How long an exiting process waits for its connections to other hosts to close.
-const DISCONNECT: Duration = Duration::from_secs(2);
+const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-type Connected = Result<Arc<HostConnection>, HostFailure>;
+type HostConnectResult = Result<Arc<HostConnection>, HostFailure>;
 
 /// Identifies a connection by its host, plus the peer's serial number if each peer gets a separate
 /// host.
 #[derive(Clone, Debug, PartialEq)]
-struct Key {
+struct HostConnectionKey {
     host: Host,
-    peer: Option<u64>,
+    peer_serial: Option<u64>,
 }
 
-impl Key {
+impl HostConnectionKey {
     /// Returns the connection key for a peer, or `None` if the peer runs on this machine.
-    fn of(options: &Resolved) -> Option<Self> {
+    fn from_options(options: &ResolvedOptions) -> Option<Self> {
         let host = options.on.clone()?;
         let peer = host.is_per_peer().then_some(options.serial);
-        Some(Self { host, peer })
+        Some(Self {
+            host,
+            peer_serial: peer,
+        })
     }
 }
 
-static HOSTS: Mutex<Vec<(Key, Arc<OnceCell<Connected>>)>> = Mutex::new(Vec::new());
+static CONNECTIONS: Mutex<Vec<(HostConnectionKey, Arc<OnceCell<HostConnectResult>>)>> =
+    Mutex::new(Vec::new());
 
-/// The pid of the process that owns the connections in `HOSTS`.
-static OWNER: AtomicU32 = AtomicU32::new(0);
+/// The pid of the process that owns the connections in `CONNECTIONS`.
+static OWNER_PID: AtomicU32 = AtomicU32::new(0);
 
 /// Returns the connection to the host of the peer `name`, and connects first if necessary. Returns
 /// `None` if the peer runs on this machine. Call it on the I/O thread.
 pub(crate) async fn connect(
     name: &str,
-    options: &Resolved,
+    options: &ResolvedOptions,
 ) -> Result<Option<Arc<HostConnection>>, HostFailure> {
-    let Some(key) = Key::of(options) else {
+    let Some(key) = HostConnectionKey::from_options(options) else {
         return Ok(None);
     };
     let host = &key.host.clone();
-    OWNER.store(std::process::id(), Ordering::Relaxed);
+    OWNER_PID.store(std::process::id(), Ordering::Relaxed);
     let cell = {
-        let mut hosts = HOSTS.lock();
+        let mut hosts = CONNECTIONS.lock();
         let is_usable =
-            |connected: &Connected| connected.as_ref().is_ok_and(|host| !host.is_lost());
+            |connected: &HostConnectResult| connected.as_ref().is_ok_and(|host| !host.is_lost());
         hosts.retain(|(_, cell)| cell.get().is_none_or(is_usable));
         match hosts.iter().find(|(known, _)| *known == key) {
             Some((_, cell)) => Arc::clone(cell),
@@ -71,13 +75,13 @@ pub(crate) async fn connect(
         }
     };
     // Peers that start concurrently share one connection attempt and its result, even if it fails.
-    cell.get_or_init(|| start(host, name))
+    cell.get_or_init(|| start_connection(host, name))
         .await
         .clone()
         .map(Some)
 }
 
-async fn start(host: &Host, peer: &str) -> Connected {
+async fn start_connection(host: &Host, peer: &str) -> HostConnectResult {
     if host.launcher != Launcher::Srun {
         return HostConnection::start(host, peer).await;
     }
@@ -94,8 +98,8 @@ async fn start(host: &Host, peer: &str) -> Connected {
     started
 }
 
-fn existing(key: &Key) -> Option<Arc<HostConnection>> {
-    let cell = HOSTS
+fn existing_connection(key: &HostConnectionKey) -> Option<Arc<HostConnection>> {
+    let cell = CONNECTIONS
         .lock()
         .iter()
         .find(|(known, _)| known == key)
@@ -104,10 +108,13 @@ fn existing(key: &Key) -> Option<Arc<HostConnection>> {
 }
 
 /// Spawns a process on the same host as the peer with these options, which may be this machine.
-pub(crate) async fn spawn_beside(options: &Resolved, request: SpawnRequest) -> io::Result<Spawned> {
-    match Key::of(options) {
+pub(crate) async fn spawn_on_peer_host(
+    options: &ResolvedOptions,
+    request: SpawnRequest,
+) -> io::Result<SpawnedProcess> {
+    match HostConnectionKey::from_options(options) {
         Some(key) => {
-            let connection = existing(&key).ok_or(io::ErrorKind::NotConnected)?;
+            let connection = existing_connection(&key).ok_or(io::ErrorKind::NotConnected)?;
             connection.spawn(request, None, false).await
         }
         None => client::spawn(request, None).await,
@@ -116,12 +123,12 @@ pub(crate) async fn spawn_beside(options: &Resolved, request: SpawnRequest) -> i
 
 /// Closes all connections cleanly, which makes the relays remove their directories. Waits a limited
 /// time for the launchers to exit. Runs when this process exits.
-pub extern "C" fn leave_all() {
+pub extern "C" fn disconnect_all() {
     // Do nothing in a forked child, because the connections belong to its parent.
-    if OWNER.load(Ordering::Relaxed) != std::process::id() {
+    if OWNER_PID.load(Ordering::Relaxed) != std::process::id() {
         return;
     }
-    let hosts = HOSTS
+    let hosts = CONNECTIONS
         .try_lock()
         .map(|mut hosts| std::mem::take(&mut *hosts))
         .unwrap_or_default();
@@ -129,7 +136,7 @@ pub extern "C" fn leave_all() {
         .iter()
         .filter_map(|(_, cell)| cell.get()?.as_ref().ok());
     let ending: Vec<u32> = connected
-        .map(|connection| connection.begin_to_finish())
+        .map(|connection| connection.begin_shutdown())
         .collect();
     let begin = Instant::now();
     for process in ending.into_iter().flat_map(ProcessHandle::open) {
@@ -137,7 +144,7 @@ pub extern "C" fn leave_all() {
         let _ = ProcessHandle::poll(
             &[&process],
             Vec::new(),
-            DISCONNECT.saturating_sub(begin.elapsed()),
+            DISCONNECT_TIMEOUT.saturating_sub(begin.elapsed()),
         );
     }
 }
@@ -146,41 +153,41 @@ pub extern "C" fn leave_all() {
 /// the peer's start until its test ends.
 #[derive(Clone, Debug)]
 pub struct HostLease {
-    key: Key,
+    key: HostConnectionKey,
     has_own_dir: bool,
 }
 
 impl HostLease {
     /// Returns the `HostLease` of the peer with these options, or `None` if the peer runs on this
     /// machine.
-    pub(crate) fn of(options: &Resolved) -> Option<Self> {
+    pub(crate) fn from_options(options: &ResolvedOptions) -> Option<Self> {
         Some(Self {
-            key: Key::of(options)?,
+            key: HostConnectionKey::from_options(options)?,
             has_own_dir: options.own_dir,
         })
     }
 
     /// Fetches the files in a directory on the peer's host. Returns `None` if the connection is
     /// lost.
-    pub async fn fetch(&self, directory: &Path) -> Option<Vec<FetchedFile>> {
-        existing(&self.key)
+    pub async fn fetch_files(&self, directory: &Path) -> Option<Vec<FetchedFile>> {
+        existing_connection(&self.key)
             .filter(|connection| !connection.is_lost())?
-            .fetch(directory)
+            .fetch_files(directory)
             .await
             .ok()
     }
 
     /// Like `try_leave`, but prints a failure on standard error. Used for peers that appear in no
     /// report.
-    pub(crate) async fn leave(self) {
-        if let Some(connection) = self.take_own_host() {
-            connection.abandon().await;
+    pub(crate) async fn release(self) {
+        if let Some(connection) = self.take_dedicated_connection() {
+            connection.shut_down().await;
         }
     }
 
-    fn take_own_host(&self) -> Option<Arc<HostConnection>> {
-        self.key.peer?;
-        let mut hosts = HOSTS.lock();
+    fn take_dedicated_connection(&self) -> Option<Arc<HostConnection>> {
+        self.key.peer_serial?;
+        let mut hosts = CONNECTIONS.lock();
         let at = hosts.iter().position(|(known, _)| *known == self.key)?;
         hosts.swap_remove(at).1.get()?.as_ref().ok().cloned()
     }
@@ -193,17 +200,17 @@ impl HostLease {
     }
 
     /// If a host was created just for this peer, removes that host and waits until it is gone.
-    pub(crate) async fn try_leave(self) -> Result<(), String> {
-        match self.take_own_host() {
-            Some(connection) => connection.finish().await,
+    pub(crate) async fn try_release(self) -> Result<(), String> {
+        match self.take_dedicated_connection() {
+            Some(connection) => connection.try_shut_down().await,
             None => Ok(()),
         }
     }
 
     /// Removes the test's directory from the host. If `keeps` is true, keeps it instead and returns
     /// its location, such as `ssh:db1:/tmp/...`. `here` is the test's directory on this machine.
-    pub(crate) fn clear(&self, here: &Path, keeps: bool) -> Option<PathBuf> {
-        let path = existing(&self.key)?.clear(here, keeps);
+    pub(crate) fn clean_up_directory(&self, here: &Path, keeps: bool) -> Option<PathBuf> {
+        let path = existing_connection(&self.key)?.clean_up_directory(here, keeps);
         keeps.then(|| PathBuf::from(format!("{}:{}", self.key.host, path.display())))
     }
 }

@@ -14,60 +14,62 @@ use std::sync::Arc;
 use peer_base::diag::reason::Reason;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::{io_thread, threads};
-use peer_keeper::wire::{Exit, ProcessEvent, ProcessRequest};
-use peer_node::protocol::link::reader::Reader;
-use peer_node::protocol::wire::frame::Stream;
-use peer_node::protocol::wire::{MAGIC, PROTOCOL};
+use peer_keeper::wire::{ChildExit, ProcessEvent, ProcessRequest};
+use peer_node::protocol::link::reader::AsyncFdReader;
+use peer_node::protocol::wire::frame::FrameStream;
+use peer_node::protocol::wire::{MAGIC, PROTOCOL_VERSION};
 use rustix::process::Signal;
 use rustix::stdio;
 use rustix::termios::{self, OptionalActions};
 use tokio::sync::watch;
 
-use super::directory::{self, Directory};
-use super::new_file::NewFile;
-use super::trunk::Trunk;
+use super::directory::{self, RelayDirectory};
+use super::incoming_file::IncomingFile;
+use super::multiplexer::PipeMultiplexer;
 use super::{fetch, network};
 use crate::hosts::wire::{
-    FarSpawn, FarSpawnFailure, FromRelay, LIMIT, PORTABLE_RELAY, PROBE, Pipe, PipeId, RELAY,
-    RelayHello, ToRelay,
+    FromRelay, MAX_RELAY_FRAME_BYTES, PORTABLE_RELAY_FLAG, PROBE_FLAG, PipeId, RELAY_FLAG,
+    RelayHello, RelaySpawnFailure, RelaySpawnRequest, RelayedPipe, ToRelay,
 };
 use crate::options::EnvValue;
-use crate::os::loader::{self, LIBRARY_PATH, PORTABLE};
+use crate::os::loader::{self, LIBRARY_PATH, PORTABLE_SUFFIX};
 use crate::os::{self, secure_dir};
-use crate::process::client::{self, Output, Process, SpawnRequest, Spawned, Stdin};
+use crate::process::client::{
+    self, OutputPipes, SpawnRequest, SpawnedProcess, StdinMode, SupervisedProcess,
+};
 use crate::resources;
 
 /// The lowest descriptor number for the connection. Lower numbers belong to the standard streams.
-const FIRST_FREE: i32 = 3;
+const FIRST_FREE_FD: i32 = 3;
 
 struct Relay {
-    trunk: Arc<Trunk>,
-    processes: Mutex<HashMap<u64, Arc<Process>>>,
+    multiplexer: Arc<PipeMultiplexer>,
+    processes: Mutex<HashMap<u64, Arc<SupervisedProcess>>>,
     /// The channel to the thread that writes incoming files.
-    files: std::sync::mpsc::Sender<NewFile>,
+    file_writer: std::sync::mpsc::Sender<IncomingFile>,
     /// The relay's directory. It becomes `None` when the relay shuts down.
-    directory: Mutex<Option<Directory>>,
+    directory: Mutex<Option<RelayDirectory>>,
 }
 
 /// Runs this process as a relay if its arguments request that. The relay serves the origin over
 /// standard input and output, and exits when the origin disconnects.
-pub(crate) fn serve_if_asked(args: &[OsString]) {
+pub(crate) fn run_relay_if_asked(args: &[OsString]) {
     let served = match args {
-        [_, flag] if flag == RELAY => {
+        [_, flag] if flag == RELAY_FLAG => {
             os::ignore_sigpipe();
             io_thread::handle()
                 .block_on(io_thread::run(run()))
                 .unwrap_or(Ok(()))
         }
-        [own, flag] if flag == PORTABLE_RELAY => {
-            let path = loader::library_path(PORTABLE, std::env::var_os(LIBRARY_PATH));
-            Err(client::replace(
+        [own, flag] if flag == PORTABLE_RELAY_FLAG => {
+            let path = loader::library_path(PORTABLE_SUFFIX, std::env::var_os(LIBRARY_PATH));
+            Err(client::replace_process(
                 own,
-                &[RELAY.into()],
+                &[RELAY_FLAG.into()],
                 &[(LIBRARY_PATH, &path)],
             ))
         }
-        [_, flag] if flag == PROBE => Ok(()),
+        [_, flag] if flag == PROBE_FLAG => Ok(()),
         _ => return,
     };
     if let Err(error) = served {
@@ -81,47 +83,47 @@ pub(crate) fn serve_if_asked(args: &[OsString]) {
 async fn run() -> io::Result<()> {
     let (input, output) = take_descriptors()?;
     let network = network::describe()?;
-    let directory = Directory::make()?;
-    let trunk = Arc::new(Trunk::new());
+    let directory = RelayDirectory::create()?;
+    let trunk = Arc::new(PipeMultiplexer::new());
     trunk.outbox.open(output)?;
     trunk.outbox.send(MAGIC);
-    let portable = loader::variable().map(|(_, folder)| folder.to_owned());
-    trunk.control(FromRelay::Hello(Box::new(RelayHello {
-        protocol: PROTOCOL,
+    let portable = loader::library_path_variable().map(|(_, folder)| folder.to_owned());
+    trunk.send_control(FromRelay::Hello(Box::new(RelayHello {
+        protocol: PROTOCOL_VERSION,
         directory: directory.path().into(),
-        portable,
-        programs: directory.programs().into(),
+        portable_folder: portable,
+        programs_directory: directory.programs_path().into(),
         library_path: std::env::var_os(LIBRARY_PATH),
         network,
     })));
     io_thread::spawn(directory::keep_build_cached());
-    let upkeep = trunk.begin_upkeep();
+    let upkeep = trunk.spawn_sender();
     let (files, new) = std::sync::mpsc::channel();
     let writes = Arc::clone(&trunk);
     // Write files on a separate thread, so that a slow disk cannot block the I/O thread.
     threads::spawn("peer-files", move || {
         new.into_iter()
-            .for_each(|file: NewFile| file.write(&writes))
+            .for_each(|file: IncomingFile| file.write(&writes))
     })?;
     let relay = Arc::new(Relay {
-        trunk,
+        multiplexer: trunk,
         processes: Mutex::default(),
-        files,
+        file_writer: files,
         directory: Mutex::new(Some(directory)),
     });
     relay
-        .trunk
+        .multiplexer
         .receive(
-            &Reader::new(input)?,
-            &mut Stream::frames(LIMIT),
-            |message| relay.obey(message),
+            &AsyncFdReader::new(input)?,
+            &mut FrameStream::frames(MAX_RELAY_FRAME_BYTES),
+            |message| relay.handle_message(message),
         )
         .await;
     io_thread::abort(&upkeep.abort_handle());
     // End all processes before removing the directory, because they may still be writing to it.
     client::end_keeper();
     let directory = relay.directory.lock().take();
-    directory.map_or(Ok(()), Directory::end)
+    directory.map_or(Ok(()), RelayDirectory::clean_up)
 }
 
 /// Moves the connection from standard input and output to new descriptors, and redirects both
@@ -138,8 +140,8 @@ fn take_descriptors() -> io::Result<(OwnedFd, OwnedFd)> {
         terminal.make_raw();
         termios::tcsetattr(stdio::stdout(), OptionalActions::Now, &terminal)?;
     }
-    let input = rustix::io::fcntl_dupfd_cloexec(stdio::stdin(), FIRST_FREE)?;
-    let output = rustix::io::fcntl_dupfd_cloexec(stdio::stdout(), FIRST_FREE)?;
+    let input = rustix::io::fcntl_dupfd_cloexec(stdio::stdin(), FIRST_FREE_FD)?;
+    let output = rustix::io::fcntl_dupfd_cloexec(stdio::stdout(), FIRST_FREE_FD)?;
     let null = std::fs::File::options()
         .read(true)
         .write(true)
@@ -153,22 +155,22 @@ fn take_descriptors() -> io::Result<(OwnedFd, OwnedFd)> {
 }
 
 impl Relay {
-    fn obey(self: &Arc<Self>, message: ToRelay) {
+    fn handle_message(self: &Arc<Self>, message: ToRelay) {
         match message {
             // Ignore the error if the host has no such directory.
-            ToRelay::Enter(directory) => drop(std::env::set_current_dir(directory)),
-            ToRelay::File {
+            ToRelay::SetCurrentDir(directory) => drop(std::env::set_current_dir(directory)),
+            ToRelay::WriteFile {
                 number,
                 path,
                 mode,
                 is_link,
             } => {
-                let content = self.trunk.arriving(PipeId {
+                let content = self.multiplexer.open_incoming(PipeId {
                     process: number,
-                    pipe: Pipe::Input,
+                    pipe: RelayedPipe::Input,
                 });
                 // Sending fails if the writer thread is not running. The origin then times out.
-                let _ = self.files.send(NewFile {
+                let _ = self.file_writer.send(IncomingFile {
                     number,
                     path: path.into(),
                     mode,
@@ -176,12 +178,12 @@ impl Relay {
                     content,
                 });
             }
-            ToRelay::Clear { directory, keeps } => {
+            ToRelay::CleanUpDirectory { directory, keeps } => {
                 let removed = self
                     .directory
                     .lock()
                     .as_mut()
-                    .and_then(|own| own.clear(directory, keeps));
+                    .and_then(|own| own.release_subdirectory(directory, keeps));
                 if let Some(removed) = removed {
                     // The removal fails if a process is still writing to the directory. The relay
                     // tries again when it exits.
@@ -191,18 +193,23 @@ impl Relay {
                 }
             }
             ToRelay::Fetch { number, directory } => {
-                let trunk = Arc::clone(&self.trunk);
+                let trunk = Arc::clone(&self.multiplexer);
                 tokio::task::spawn_blocking(move || {
-                    trunk.control(FromRelay::Fetched {
+                    trunk.send_control(FromRelay::Fetched {
                         number,
-                        files: fetch::read(directory.as_ref()),
+                        files: fetch::read_directory(directory.as_ref()),
                     })
                 });
             }
-            ToRelay::End => drop(self.directory.lock().as_mut().map(Directory::ends_in_order)),
-            ToRelay::Spawn { process, spawn } => {
-                drop(io_thread::spawn(Arc::clone(self).spawn(process, spawn)))
-            }
+            ToRelay::Shutdown => drop(
+                self.directory
+                    .lock()
+                    .as_mut()
+                    .map(RelayDirectory::mark_clean_shutdown),
+            ),
+            ToRelay::Spawn { process, spawn } => drop(io_thread::spawn(
+                Arc::clone(self).spawn_and_supervise(process, spawn),
+            )),
             ToRelay::Process {
                 process: id,
                 request,
@@ -216,8 +223,8 @@ impl Relay {
                     ProcessRequest::Release => {}
                     ProcessRequest::Examine(look) => {
                         let (condition, tracing_remark) =
-                            (process.condition(look), process.tracing_remark());
-                        self.report(
+                            (process.condition(look), process.tracing_note());
+                        self.report_event(
                             id,
                             ProcessEvent::Examined {
                                 condition,
@@ -228,17 +235,17 @@ impl Relay {
                     ProcessRequest::Kill => process.kill(),
                     ProcessRequest::Signal { pid, signal } => process.signal(pid, signal),
                     ProcessRequest::Pause { turn } => {
-                        self.change(id, turn, async move { process.pause().await })
+                        self.pause_or_resume(id, turn, async move { process.pause().await })
                     }
                     ProcessRequest::Resume { turn } => {
-                        self.change(id, turn, async move { process.resume().await })
+                        self.pause_or_resume(id, turn, async move { process.resume().await })
                     }
                 }
             }
         }
     }
 
-    fn change(
+    fn pause_or_resume(
         self: &Arc<Self>,
         process: u64,
         turn: u32,
@@ -252,23 +259,24 @@ impl Relay {
                 .await
                 .err()
                 .map(|error| error.raw_os_error().unwrap_or_default());
-            relay.report(process, ProcessEvent::Paused { turn, errno });
+            relay.report_event(process, ProcessEvent::Paused { turn, errno });
         });
     }
 
-    fn report(&self, process: u64, event: ProcessEvent) {
-        self.trunk.control(FromRelay::Process { process, event });
+    fn report_event(&self, process: u64, event: ProcessEvent) {
+        self.multiplexer
+            .send_control(FromRelay::Process { process, event });
     }
 
     /// Spawns a process, and reports its events to the origin until the process and all its
     /// descendants have exited.
-    async fn spawn(self: Arc<Self>, id: u64, spawn: FarSpawn) {
+    async fn spawn_and_supervise(self: Arc<Self>, id: u64, spawn: RelaySpawnRequest) {
         let name = spawn.name.clone();
-        let spawned = match request(spawn) {
+        let spawned = match prepare_spawn_request(spawn) {
             Ok(request) => client::spawn_relayed(request, name.as_deref()).await,
             Err(error) => Err(error),
         };
-        let Spawned {
+        let SpawnedProcess {
             process,
             stdin,
             frames,
@@ -276,40 +284,46 @@ impl Relay {
         } = match spawned {
             Ok(spawned) => spawned,
             Err(error) => {
-                return self.trunk.control(FromRelay::Spawned {
+                return self.multiplexer.send_control(FromRelay::Spawned {
                     process: id,
-                    outcome: Err(failure(&error)),
+                    outcome: Err(to_spawn_failure(&error)),
                 });
             }
         };
         self.processes.lock().insert(id, Arc::clone(&process));
         let (ended, ending) = watch::channel(false);
         let pipe = |pipe| PipeId { process: id, pipe };
-        let input = self.trunk.fill(pipe(Pipe::Input), stdin);
-        self.trunk.control(FromRelay::Spawned {
+        let input = self
+            .multiplexer
+            .forward_to_fd(pipe(RelayedPipe::Input), stdin);
+        self.multiplexer.send_control(FromRelay::Spawned {
             process: id,
             outcome: Ok(process.pid),
         });
-        let drain = |which, fd| self.trunk.drain(pipe(which), fd, ending.clone());
+        let drain = |which, fd| {
+            self.multiplexer
+                .forward_from_fd(pipe(which), fd, ending.clone())
+        };
         let outputs = [
-            frames.map(|fd| drain(Pipe::Frames, fd)),
-            console.map(|fd| drain(Pipe::Console, fd)),
+            frames.map(|fd| drain(RelayedPipe::Frames, fd)),
+            console.map(|fd| drain(RelayedPipe::Console, fd)),
         ];
         let exit = match process.ended().await {
-            Reason::Exited(status) => Exit::Status(status),
-            Reason::Killed(signal) => Exit::Signal(signal),
+            Reason::Exited(status) => ChildExit::Status(status),
+            Reason::Killed(signal) => ChildExit::Signal(signal),
             // The relay's keeper was lost, so the kernel has killed the process.
-            _ => Exit::Signal(Signal::KILL.as_raw()),
+            _ => ChildExit::Signal(Signal::KILL.as_raw()),
         };
-        if exit == Exit::Signal(Signal::KILL.as_raw()) && process.ran_out_of_memory() {
-            self.trunk.control(FromRelay::OutOfMemory { process: id });
+        if exit == ChildExit::Signal(Signal::KILL.as_raw()) && process.ran_out_of_memory() {
+            self.multiplexer
+                .send_control(FromRelay::OutOfMemory { process: id });
         }
         let failed = process
             .keeper_error()
             .map(|error| ProcessEvent::KeeperFailed(error.to_owned()));
-        self.report(id, failed.unwrap_or(ProcessEvent::Exited(exit)));
+        self.report_event(id, failed.unwrap_or(ProcessEvent::Exited(exit)));
         if let Some(report) = process.crash_report(&process.ended().await).await {
-            self.trunk.control(FromRelay::Crashed {
+            self.multiplexer.send_control(FromRelay::Crashed {
                 process: id,
                 report,
             });
@@ -318,7 +332,7 @@ impl Relay {
         process
             .crashed_children()
             .into_iter()
-            .for_each(|child| self.report(id, ProcessEvent::ChildCrashed(child)));
+            .for_each(|child| self.report_event(id, ProcessEvent::ChildCrashed(child)));
         self.processes.lock().remove(&id);
         // Tell the forwarding tasks to send the remaining output, which must precede the `Gone`
         // event. This send fails if those tasks have already finished.
@@ -327,12 +341,12 @@ impl Relay {
             let _ = output.await; // A task that panicked has nothing more to send.
         }
         io_thread::abort(&input.abort_handle());
-        self.report(id, ProcessEvent::Gone { leaked });
+        self.report_event(id, ProcessEvent::Gone { leaked });
     }
 }
 
-fn request(spawn: FarSpawn) -> io::Result<SpawnRequest> {
-    let FarSpawn {
+fn prepare_spawn_request(spawn: RelaySpawnRequest) -> io::Result<SpawnRequest> {
+    let RelaySpawnRequest {
         program,
         arg0,
         args,
@@ -361,11 +375,15 @@ fn request(spawn: FarSpawn) -> io::Result<SpawnRequest> {
         .into_iter()
         .map(|(name, value)| (name, EnvValue::from(value)))
         .collect();
-    let stdin = if has_input { Stdin::Pipe } else { Stdin::Null };
-    let output = if has_frames {
-        Output::Separate
+    let stdin = if has_input {
+        StdinMode::Pipe
     } else {
-        Output::Console
+        StdinMode::Null
+    };
+    let output = if has_frames {
+        OutputPipes::Separate
+    } else {
+        OutputPipes::Console
     };
     let current_dir = current_dir.map(Into::into);
     Ok(SpawnRequest {
@@ -378,12 +396,12 @@ fn request(spawn: FarSpawn) -> io::Result<SpawnRequest> {
     })
 }
 
-fn failure(error: &io::Error) -> FarSpawnFailure {
+fn to_spawn_failure(error: &io::Error) -> RelaySpawnFailure {
     match error.raw_os_error() {
-        Some(errno) => FarSpawnFailure::Os(errno),
+        Some(errno) => RelaySpawnFailure::Os(errno),
         None if error.kind() == io::ErrorKind::NotADirectory => {
-            FarSpawnFailure::NotEntered(error.to_string())
+            RelaySpawnFailure::WorkingDirectory(error.to_string())
         }
-        None => FarSpawnFailure::Other(error.to_string()),
+        None => RelaySpawnFailure::Other(error.to_string()),
     }
 }

@@ -7,23 +7,23 @@ use std::io;
 use std::os::fd::OwnedFd;
 
 use peer_base::diag::reason::Reason;
-use peer_node::protocol::link::reader::Reader;
+use peer_node::protocol::link::reader::AsyncFdReader;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use super::{portable, trunk};
-use crate::options::resolved::Resolved;
-use crate::os::loader::{EXECUTABLE, PORTABLE};
+use super::{multiplexer, portable_copy};
+use crate::options::resolved::ResolvedOptions;
+use crate::os::loader::{EXECUTABLE, PORTABLE_SUFFIX};
 use crate::os::{self, processes};
-use crate::process::client::{self, Output, SpawnRequest, Spawned, Stdin};
+use crate::process::client::{self, OutputPipes, SpawnRequest, SpawnedProcess, StdinMode};
 use crate::process::launch;
 
 /// Limits the number of concurrent uploads, because each upload holds the executable in memory.
-static UPLOADS: Semaphore = Semaphore::const_new(4);
+static UPLOAD_PERMITS: Semaphore = Semaphore::const_new(4);
 
 #[derive(Default)]
-pub(super) struct Upload {
+pub(super) struct ExecutableUpload {
     /// The destination folder on the host.
     folder: String,
     /// The name and content of each file that the host still needs.
@@ -31,10 +31,10 @@ pub(super) struct Upload {
     permit: Option<SemaphorePermit<'static>>,
 }
 
-impl Upload {
+impl ExecutableUpload {
     /// Sends the next file. `request` is the host's request line, which names its CPU architecture,
     /// its decompression program, and the destination folder.
-    pub(super) async fn answer(
+    pub(super) async fn send_next_file(
         &mut self,
         request: &str,
         input: &AsyncFd<OwnedFd>,
@@ -51,13 +51,13 @@ impl Upload {
             )));
         }
         if self.permit.is_none() {
-            self.permit = UPLOADS.acquire().await.ok();
+            self.permit = UPLOAD_PERMITS.acquire().await.ok();
         }
         if folder != self.folder {
             folder.clone_into(&mut self.folder);
             let folder = folder.to_owned();
-            let read = move || match folder.ends_with(PORTABLE) {
-                true => portable::files(&folder),
+            let read = move || match folder.ends_with(PORTABLE_SUFFIX) {
+                true => portable_copy::read_files(&folder),
                 false => Ok(vec![(
                     EXECUTABLE.into(),
                     std::fs::read(processes::own_executable())?,
@@ -87,8 +87,8 @@ impl Upload {
             name.display()
         );
         let send = async {
-            trunk::write_all(input, line.as_bytes()).await?;
-            trunk::write_all(input, sent).await
+            multiplexer::write_all(input, line.as_bytes()).await?;
+            multiplexer::write_all(input, sent).await
         };
         match send.await {
             // The launcher has exited. Ignore the broken pipe, because the launcher's exit status
@@ -102,28 +102,28 @@ impl Upload {
 /// Compresses `content` with the `zstd` program, or returns `None` if this machine lacks it. The
 /// zstd library is not used because it would add a C compilation to every build.
 async fn compress(content: &[u8]) -> Option<Vec<u8>> {
-    let request = launch::beside(&("zstd", ["-1"]).into(), &Resolved::default());
+    let request = launch::helper_request(&("zstd", ["-1"]).into(), &ResolvedOptions::default());
     let spawned = client::spawn(
         SpawnRequest {
-            stdin: Stdin::Pipe,
-            output: Output::Separate,
+            stdin: StdinMode::Pipe,
+            output: OutputPipes::Separate,
             ..request
         },
         None,
     )
     .await;
-    let Spawned {
+    let SpawnedProcess {
         process,
         stdin,
         frames,
         ..
     } = spawned.ok()?;
     let (input, output) = (
-        os::watch(stdin, Interest::WRITABLE).ok()?,
-        Reader::new(frames?).ok()?,
+        os::register_async_fd(stdin, Interest::WRITABLE).ok()?,
+        AsyncFdReader::new(frames?).ok()?,
     );
     let (mut packed, mut buffer) = (Vec::new(), vec![0; 64 << 10]);
-    let write = async move { trunk::write_all(&input, content).await };
+    let write = async move { multiplexer::write_all(&input, content).await };
     let read = async {
         while let Ok(bytes @ 1..) = output.read(&mut buffer).await {
             packed.extend_from_slice(&buffer[..bytes]);

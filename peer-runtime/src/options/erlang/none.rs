@@ -9,7 +9,7 @@ use peer_node::diag::error::Error;
 pub enum Erlang {}
 
 impl Erlang {
-    pub(super) fn select(&mut self, _: &str) -> Result<(), Error> {
+    pub(super) fn select_otp_release(&mut self, _: &str) -> Result<(), Error> {
         match *self {}
     }
 }

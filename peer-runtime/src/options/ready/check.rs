@@ -1,4 +1,4 @@
-//! The closure of `Ready::Check`.
+//! The closure of `Ready::ReadyCheck`.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr};
@@ -8,18 +8,18 @@ use std::sync::Arc;
 
 use peer_base::util::{io_thread, threads};
 
-use crate::options::answer::attempt;
 use crate::options::look::Look;
+use crate::options::poll_result::run_attempt;
 
 /// The future of one call to the closure. If the closure reports "not ready", the error holds its
 /// result as text. Otherwise the future describes the result if it is unclear.
-type CheckFn = Pin<Box<dyn Future<Output = Result<Option<String>, String>>>>;
+type CheckFuture = Pin<Box<dyn Future<Output = Result<Option<String>, String>>>>;
 
-struct Closure(Option<Box<dyn Fn(IpAddr) -> CheckFn + Send + Sync>>);
+struct CheckClosure(Option<Box<dyn Fn(IpAddr) -> CheckFuture + Send + Sync>>);
 
 /// Dropping the closure's captured values may block or panic, so the I/O thread hands the closure
 /// to another thread to drop.
-impl Drop for Closure {
+impl Drop for CheckClosure {
     fn drop(&mut self) {
         if std::thread::current().name() == Some(io_thread::NAME) {
             let closure = self.0.take();
@@ -30,31 +30,31 @@ impl Drop for Closure {
 }
 
 #[derive(Clone)]
-pub(crate) struct Check {
+pub(crate) struct ReadyCheck {
     /// The user's closure. `AssertUnwindSafe` is sound here: a panic in the closure fails the
     /// start, so no code sees the state that the panic leaves behind.
-    closure: Arc<AssertUnwindSafe<Closure>>,
-    written_at: &'static Location<'static>,
+    closure: Arc<AssertUnwindSafe<CheckClosure>>,
+    location: &'static Location<'static>,
     /// The address of the peer, which the closure receives.
     pub(crate) ip: IpAddr,
     pub(crate) needs_ip: bool,
 }
 
-impl Check {
+impl ReadyCheck {
     #[track_caller]
     pub(super) fn new<L: Look + 'static>(
         needs_ip: bool,
         check: impl AsyncFn(IpAddr) -> L + Send + Sync + 'static,
     ) -> Self {
         let check = Arc::new(check);
-        let call = move |ip| -> CheckFn {
+        let call = move |ip| -> CheckFuture {
             let check = Arc::clone(&check);
-            Box::pin(async move { Ok(attempt(check(ip)).await?.unclear) })
+            Box::pin(async move { Ok(run_attempt(check(ip)).await?.ambiguity) })
         };
-        let closure = Arc::new(AssertUnwindSafe(Closure(Some(Box::new(call)))));
+        let closure = Arc::new(AssertUnwindSafe(CheckClosure(Some(Box::new(call)))));
         Self {
             closure,
-            written_at: Location::caller(),
+            location: Location::caller(),
             ip: Ipv4Addr::LOCALHOST.into(),
             needs_ip,
         }
@@ -62,7 +62,7 @@ impl Check {
 
     /// Calls the closure once. This runs user code, so never poll the future on the I/O thread.
     pub(crate) async fn call(&self) -> Result<Option<String>, String> {
-        let Closure(Some(closure)) = &**self.closure else {
+        let CheckClosure(Some(closure)) = &**self.closure else {
             return Err("it was dropped".to_owned());
         };
         closure(self.ip).await
@@ -70,26 +70,26 @@ impl Check {
 }
 
 /// Two checks are equal if they share the same closure, as clones do.
-impl PartialEq for Check {
+impl PartialEq for ReadyCheck {
     fn eq(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.closure, &other.closure)
     }
 }
 
-impl Eq for Check {}
+impl Eq for ReadyCheck {}
 
-impl fmt::Display for Check {
+impl fmt::Display for ReadyCheck {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
             "the closure at {}:{}",
-            self.written_at.file(),
-            self.written_at.line()
+            self.location.file(),
+            self.location.line()
         )
     }
 }
 
-impl fmt::Debug for Check {
+impl fmt::Debug for ReadyCheck {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
     }

@@ -13,41 +13,41 @@ const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'<').add(b'>');
 
 const DEFAULT_PORT: u16 = 80;
 
-const FORM: &str = "write a URL such as \"http://127.0.0.1:8080/health\"";
+const URL_FORMAT_HINT: &str = "write a URL such as \"http://127.0.0.1:8080/health\"";
 
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Url {
+pub(crate) struct ReadyUrl {
     /// The URL as the user typed it, but with the user name and the password hidden.
-    shown: String,
+    masked: String,
     /// The parsed request, or a description of what is wrong with the URL.
     pub(crate) request: Result<HttpRequest, &'static str>,
 }
 
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct HttpRequest {
-    pub(crate) server: Server,
+    pub(crate) host: UrlHost,
     pub(crate) port: u16,
     /// The complete text of the HTTP request. It may contain a password.
     pub(crate) text: String,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Server {
+pub(crate) enum UrlHost {
     /// 127.0.0.1 or `::1`.
     Localhost,
     Ip(IpAddr),
     Name(String),
 }
 
-impl Server {
+impl UrlHost {
     /// Whether this host part of a URL means the peer's own address, even if the peer runs on
     /// another machine.
-    pub(crate) fn is_peer(&self) -> bool {
+    pub(crate) fn means_peer_address(&self) -> bool {
         *self == Self::Localhost || *self == Self::Ip(Ipv4Addr::LOCALHOST.into())
     }
 }
 
-impl Url {
+impl ReadyUrl {
     pub(crate) fn new(text: &str) -> Self {
         let text = text.trim();
         let is_scheme = |scheme: &str| {
@@ -64,7 +64,7 @@ impl Url {
             .rsplit_once('@')
             .map_or((None, authority), |(user, rest)| (Some(user), rest));
         let request = match &*scheme.to_ascii_lowercase() {
-            "http" => request(user, authority, path),
+            "http" => build_request(user, authority, path),
             "https" => Err(
                 "`peer` does not speak TLS; use `Ready::Tcp`, or `Ready::Check` with an HTTPS \
                  client",
@@ -77,16 +77,25 @@ impl Url {
             _ if user.is_some() => format!("{scheme}://***@{authority}{path}"),
             _ => text.to_owned(),
         };
-        Self { shown, request }
+        Self {
+            masked: shown,
+            request,
+        }
     }
 }
 
-fn request(user: Option<&str>, authority: &str, path: &str) -> Result<HttpRequest, &'static str> {
+fn build_request(
+    user: Option<&str>,
+    authority: &str,
+    path: &str,
+) -> Result<HttpRequest, &'static str> {
     let (host, port) = match authority.rsplit_once(':') {
         Some((host, port)) if !authority.ends_with(']') => (host, Some(port)),
         _ => (authority, None),
     };
-    let server = server(host).filter(|_| !authority.is_empty()).ok_or(FORM)?;
+    let server = parse_host(host)
+        .filter(|_| !authority.is_empty())
+        .ok_or(URL_FORMAT_HINT)?;
     let number = port
         .map_or(Some(DEFAULT_PORT), |port| port.parse().ok())
         .filter(|port| *port != 0);
@@ -96,30 +105,30 @@ fn request(user: Option<&str>, authority: &str, path: &str) -> Result<HttpReques
     let path = path.split('#').next().unwrap_or_default();
     let root = if path.starts_with('/') { "" } else { "/" };
     let path = utf8_percent_encode(path, ESCAPED);
-    let authorization = user.map(authorization).unwrap_or_default();
+    let authorization = user.map(authorization_header).unwrap_or_default();
     let text = format!(
         "GET {root}{path} HTTP/1.1\r\nHost: {host}{port}\r\nUser-Agent: peer\r\nAccept: */*\r\n\
          {authorization}Connection: close\r\n\r\n"
     );
     Ok(HttpRequest {
-        server,
+        host: server,
         port: number,
         text,
     })
 }
 
-fn server(host: &str) -> Option<Server> {
+fn parse_host(host: &str) -> Option<UrlHost> {
     if host.is_empty() || host.eq_ignore_ascii_case("localhost") {
-        return Some(Server::Localhost);
+        return Some(UrlHost::Localhost);
     }
     // Treat the unspecified address as loopback: a server that listens on all addresses often
     // prints `0.0.0.0` or `[::]` in its URL.
     if let Some(inner) = host.strip_prefix('[') {
         let ip: Ipv6Addr = inner.strip_suffix(']')?.parse().ok()?;
         return Some(if ip.is_unspecified() {
-            Server::Localhost
+            UrlHost::Localhost
         } else {
-            Server::Ip(ip.into())
+            UrlHost::Ip(ip.into())
         });
     }
     if host
@@ -127,7 +136,7 @@ fn server(host: &str) -> Option<Server> {
         .all(|byte| byte.is_ascii_digit() || byte == b'.')
     {
         let ip: Ipv4Addr = host.parse().ok()?;
-        return Some(Server::Ip(
+        return Some(UrlHost::Ip(
             if ip.is_unspecified() {
                 Ipv4Addr::LOCALHOST
             } else {
@@ -139,12 +148,12 @@ fn server(host: &str) -> Option<Server> {
     let is_name = host
         .bytes()
         .all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
-    is_name.then(|| Server::Name(host.to_owned()))
+    is_name.then(|| UrlHost::Name(host.to_owned()))
 }
 
 /// Builds the HTTP Basic `Authorization` header from `user` or `user:password`. Its secrets are
 /// masked from now on, because the server may log the request.
-fn authorization(user: &str) -> String {
+fn authorization_header(user: &str) -> String {
     let mut pair: Vec<u8> = percent_decode_str(user).collect();
     match user.split_once(':') {
         Some((_, password)) => {
@@ -157,9 +166,9 @@ fn authorization(user: &str) -> String {
     format!("Authorization: Basic {credentials}\r\n")
 }
 
-impl fmt::Debug for Url {
+impl fmt::Debug for ReadyUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.shown.fmt(f)
+        self.masked.fmt(f)
     }
 }
 
@@ -170,8 +179,8 @@ mod tests {
     #[test]
     fn a_url_is_read_as_people_type_it() {
         let (v4, v6) = (
-            Server::Ip(Ipv4Addr::LOCALHOST.into()),
-            Server::Ip(Ipv6Addr::LOCALHOST.into()),
+            UrlHost::Ip(Ipv4Addr::LOCALHOST.into()),
+            UrlHost::Ip(Ipv6Addr::LOCALHOST.into()),
         );
         for (url, server, port, path, host) in [
             (
@@ -183,21 +192,21 @@ mod tests {
             ),
             (
                 " HTTP://LocalHost:81\n",
-                &Server::Localhost,
+                &UrlHost::Localhost,
                 81,
                 "/",
                 "LocalHost:81",
             ),
             (
                 "localhost:81/a?next=http://b#top",
-                &Server::Localhost,
+                &UrlHost::Localhost,
                 81,
                 "/a?next=http://b",
                 "localhost:81",
             ),
             (
                 ":81/a b/ö%20\r\nX",
-                &Server::Localhost,
+                &UrlHost::Localhost,
                 81,
                 "/a%20b/%C3%B6%20%0D%0AX",
                 "localhost:81",
@@ -207,14 +216,14 @@ mod tests {
             ("[::1]", &v6, 80, "/", "[::1]"),
             (
                 "http://db_1.test/@me",
-                &Server::Name("db_1.test".to_owned()),
+                &UrlHost::Name("db_1.test".to_owned()),
                 80,
                 "/@me",
                 "db_1.test",
             ),
         ] {
-            let request = Url::new(url).request.unwrap();
-            assert_eq!((&request.server, request.port), (server, port), "{url}");
+            let request = ReadyUrl::new(url).request.unwrap();
+            assert_eq!((&request.host, request.port), (server, port), "{url}");
             assert!(
                 request
                     .text
@@ -230,18 +239,18 @@ mod tests {
         for (url, problem) in [
             ("HTTPS://localhost", "TLS"),
             ("ws://localhost", "scheme"),
-            ("", FORM),
-            ("/health", FORM),
-            ("8080", FORM),
-            ("http://::1:80", FORM),
-            ("http://a b/", FORM),
+            ("", URL_FORMAT_HINT),
+            ("/health", URL_FORMAT_HINT),
+            ("8080", URL_FORMAT_HINT),
+            ("http://::1:80", URL_FORMAT_HINT),
+            ("http://a b/", URL_FORMAT_HINT),
             ("http://localhost:{port}/", "port"),
             ("http://localhost:0", "port"),
             ("http://localhost:65536", "port"),
             ("http:/localhost", "port"),
         ] {
             assert!(
-                Url::new(url).request.err().unwrap().contains(problem),
+                ReadyUrl::new(url).request.err().unwrap().contains(problem),
                 "{url}"
             );
         }
@@ -249,7 +258,7 @@ mod tests {
 
     #[test]
     fn a_password_is_sent_and_never_shown() {
-        let url = Url::new("http://me:p%40ss@localhost:81/a");
+        let url = ReadyUrl::new("http://me:p%40ss@localhost:81/a");
         assert_eq!(format!("{url:?}"), r#""http://***@localhost:81/a""#);
         assert!(
             url.request
@@ -258,7 +267,7 @@ mod tests {
                 .contains("Authorization: Basic bWU6cEBzcw==\r\n")
         );
         assert_eq!(
-            format!("{:?}", Url::new("http://me:p/ss@localhost")),
+            format!("{:?}", ReadyUrl::new("http://me:p/ss@localhost")),
             r#""http://***@localhost""#
         );
     }

@@ -13,23 +13,24 @@ use object::elf::SHT_SYMTAB;
 use object::read::elf::{FileHeader, SectionHeader, Sym};
 use peer_base::util::mutex::Mutex;
 
-use crate::os::find;
-use crate::os::procfs::Proc;
+use crate::os::find_bytes;
+use crate::os::procfs::ProcDir;
 
 #[cfg(target_pointer_width = "64")]
-type Header = object::elf::FileHeader64<NativeEndian>;
+type NativeElfHeader = object::elf::FileHeader64<NativeEndian>;
 #[cfg(not(target_pointer_width = "64"))]
-type Header = object::elf::FileHeader32<NativeEndian>;
-type Symbol = <Header as FileHeader>::Sym;
+type NativeElfHeader = object::elf::FileHeader32<NativeEndian>;
+type NativeElfSymbol = <NativeElfHeader as FileHeader>::Sym;
 
 unsafe extern "C" {
     static __init_array_start: usize;
 }
 
-static TABLE: LazyLock<Option<SymbolTable>> = LazyLock::new(SymbolTable::of_executable);
+static SYMBOL_TABLE: LazyLock<Option<SymbolTable>> =
+    LazyLock::new(SymbolTable::read_own_executable);
 
 struct SymbolTable {
-    symbols: &'static [Symbol],
+    symbols: &'static [NativeElfSymbol],
     names: &'static [u8],
     /// The difference between an address in memory and its value in the file.
     bias: usize,
@@ -37,8 +38,8 @@ struct SymbolTable {
 }
 
 impl SymbolTable {
-    fn of_executable() -> Option<Self> {
-        let file = Proc::Own.executable().ok()?;
+    fn read_own_executable() -> Option<Self> {
+        let file = ProcDir::Own.open_executable().ok()?;
         let size = usize::try_from(file.metadata().ok()?.len()).ok()?;
         // SAFETY: this creates a new read-only mapping of the running executable, which is never
         // removed. The kernel forbids writes to that file, so the bytes cannot change.
@@ -53,7 +54,7 @@ impl SymbolTable {
             );
             (start != libc::MAP_FAILED).then(|| std::slice::from_raw_parts(start.cast(), size))?
         };
-        let sections = Header::parse(image)
+        let sections = NativeElfHeader::parse(image)
             .ok()?
             .sections(NativeEndian, image)
             .ok()?;
@@ -77,7 +78,11 @@ impl SymbolTable {
     }
 
     /// The symbols that have `word` at the offset `field`.
-    fn having(&self, field: usize, word: u32) -> impl Iterator<Item = &'static Symbol> {
+    fn symbols_with_word(
+        &self,
+        field: usize,
+        word: u32,
+    ) -> impl Iterator<Item = &'static NativeElfSymbol> {
         let symbols = self.symbols;
         let words: &[u32] =
             object::slice_from_all_bytes(object::bytes_of_slice(symbols)).unwrap_or_default();
@@ -85,21 +90,21 @@ impl SymbolTable {
         let offsets = std::iter::successors(next(0), move |last| next(last + 1))
             .map(|at| at * size_of::<u32>());
         offsets
-            .filter(move |at| at % size_of::<Symbol>() == field)
-            .map(|at| &symbols[at / size_of::<Symbol>()])
+            .filter(move |at| at % size_of::<NativeElfSymbol>() == field)
+            .map(|at| &symbols[at / size_of::<NativeElfSymbol>()])
     }
 
     fn name_at(&self, function: usize) -> Option<&'static [u8]> {
         let value = function.wrapping_sub(self.bias);
-        let mut symbols = self.having(
-            offset_of!(Symbol, st_value),
+        let mut symbols = self.symbols_with_word(
+            offset_of!(NativeElfSymbol, st_value),
             u32::from_ne_bytes(*value.to_ne_bytes().first_chunk()?),
         );
         let symbol = symbols.find(|it| {
             it.st_type() == object::elf::STT_FUNC && it.st_value(NativeEndian) as usize == value
         })?;
         let name = self.names.get(symbol.st_name(NativeEndian) as usize..)?;
-        Some(&name[..find(name, &[0])?])
+        Some(&name[..find_bytes(name, &[0])?])
     }
 }
 
@@ -114,15 +119,17 @@ fn find_word(words: &[u32], word: u32) -> Option<usize> {
 
 /// Whether `text` is among the constants of this executable.
 pub fn has_constant(text: &str) -> bool {
-    TABLE
+    SYMBOL_TABLE
         .as_ref()
-        .is_some_and(|table| find(table.constants, text.as_bytes()).is_some())
+        .is_some_and(|table| find_bytes(table.constants, text.as_bytes()).is_some())
 }
 
 /// Whether the mangled name of one of these functions contains one of `parts`.
 pub fn name_contains(functions: &[usize], parts: &'static [&'static str]) -> bool {
     static NAMES: Mutex<BTreeMap<usize, &'static [u8]>> = Mutex::new(BTreeMap::new());
-    let Some(table) = &*TABLE else { return false };
+    let Some(table) = &*SYMBOL_TABLE else {
+        return false;
+    };
     functions.iter().any(|function| {
         let name = *NAMES
             .lock()
@@ -130,6 +137,6 @@ pub fn name_contains(functions: &[usize], parts: &'static [&'static str]) -> boo
             .or_insert_with(|| table.name_at(*function).unwrap_or_default());
         parts
             .iter()
-            .any(|part| find(name, part.as_bytes()).is_some())
+            .any(|part| find_bytes(name, part.as_bytes()).is_some())
     })
 }

@@ -6,21 +6,21 @@ use std::path::PathBuf;
 
 use rustix::fs::OFlags;
 
-use crate::os::procfs::Proc;
+use crate::os::procfs::ProcDir;
 
 /// The flags for opening a directory only to change into it. They require no read permission.
 pub(crate) const OPEN_TO_ENTER: OFlags = OFlags::PATH;
 
 /// Lists the descriptors that a process has open for writing. Each entry has the descriptor number,
 /// the file's path, and a `/proc` path that still works after the file is deleted.
-pub fn written_files(pid: u32) -> Vec<(u32, PathBuf, PathBuf)> {
+pub fn files_open_for_writing(pid: u32) -> Vec<(u32, PathBuf, PathBuf)> {
     let written = |fd| {
-        let link = Proc::Id(pid).descriptor(fd);
+        let link = ProcDir::Id(pid).descriptor_path(fd);
         // The permission bits of the link show the mode in which the file was opened.
         fs::symlink_metadata(&link)
             .ok()
             .filter(|link| link.mode() & libc::S_IWUSR != 0)?;
         Some((fd.unsigned_abs(), fs::read_link(&link).ok()?, link))
     };
-    Proc::Id(pid).descriptors().filter_map(written).collect()
+    ProcDir::Id(pid).descriptors().filter_map(written).collect()
 }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 /// Lists the shared libraries that this process has loaded, by the paths under which the loader
 /// looked them up.
-pub(crate) fn libraries() -> Vec<PathBuf> {
+pub(crate) fn loaded_libraries() -> Vec<PathBuf> {
     let mut found: Vec<PathBuf> = Vec::new();
     // SAFETY: the callback runs on this thread before the call returns, and `found` outlives the
     // call.

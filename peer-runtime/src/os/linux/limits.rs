@@ -8,17 +8,17 @@ use std::path::{Path, PathBuf};
 
 use peer_report::facts::limits::{Limits, Listener, MemoryLimit, Usage};
 
-use super::turns::wait_for_turns;
+use super::cpu_turns::wait_for_cpu_turns;
 use crate::os::listed_children;
-use crate::os::procfs::{Fields, Proc, TcpState};
+use crate::os::procfs::{ProcDir, ProcFields, TcpState};
 
 /// The maximum number of processes that are read per process tree.
-const PROCESSES: usize = 64;
+const MAX_PROCESSES_PER_TREE: usize = 64;
 /// In cgroup v1, a limit above this value means that no limit is set.
-const UNLIMITED: u64 = 1 << 62;
+const CGROUP_V1_UNLIMITED: u64 = 1 << 62;
 
 /// The listening sockets of each network namespace, keyed by inode number.
-type Namespaces = BTreeMap<PathBuf, BTreeMap<u64, Listener>>;
+type ListenersByNamespace = BTreeMap<PathBuf, BTreeMap<u64, Listener>>;
 
 /// Reads the limits of each process together with its descendants, since a script or a supervisor
 /// may have started the actual server. Values that cannot be read are omitted.
@@ -27,11 +27,14 @@ type Namespaces = BTreeMap<PathBuf, BTreeMap<u64, Listener>>;
 /// readiness probe. So if a queue is not empty, the server first gets its turn on a CPU, and then
 /// its listeners are read again.
 pub fn read_limits(pids: &[u32]) -> Vec<Limits> {
-    let trees: Vec<Vec<u32>> = pids.iter().map(|pid| tree(*pid, PROCESSES)).collect();
-    let mut namespaces = Namespaces::new();
+    let trees: Vec<Vec<u32>> = pids
+        .iter()
+        .map(|pid| list_process_tree(*pid, MAX_PROCESSES_PER_TREE))
+        .collect();
+    let mut namespaces = ListenersByNamespace::new();
     let mut all: Vec<Limits> = trees
         .iter()
-        .map(|tree| of_tree(tree, &mut namespaces))
+        .map(|tree| read_tree_limits(tree, &mut namespaces))
         .collect();
 
     let has_queue = |limits: &Limits| {
@@ -45,16 +48,16 @@ pub fn read_limits(pids: &[u32]) -> Vec<Limits> {
         .zip(&mut all)
         .filter(|(_, limits)| has_queue(limits))
         .collect();
-    wait_for_turns(queued.iter().flat_map(|(tree, _)| tree.iter().copied()));
+    wait_for_cpu_turns(queued.iter().flat_map(|(tree, _)| tree.iter().copied()));
     namespaces.clear();
     for (tree, limits) in queued {
-        limits.listeners = of_tree(tree, &mut namespaces).listeners;
+        limits.listeners = read_tree_limits(tree, &mut namespaces).listeners;
     }
     all
 }
 
 /// Lists a process and its descendants, but at most `most` processes.
-pub(super) fn tree(root: u32, most: usize) -> Vec<u32> {
+pub(super) fn list_process_tree(root: u32, most: usize) -> Vec<u32> {
     let (mut all, mut next) = (vec![root], 0);
     while let Some(&pid) = all.get(next).filter(|_| all.len() < most) {
         all.extend(listed_children(pid).unwrap_or_default());
@@ -64,7 +67,7 @@ pub(super) fn tree(root: u32, most: usize) -> Vec<u32> {
     all
 }
 
-fn of_tree(pids: &[u32], namespaces: &mut Namespaces) -> Limits {
+fn read_tree_limits(pids: &[u32], namespaces: &mut ListenersByNamespace) -> Limits {
     let processes: Vec<MeasuredProcess> =
         pids.iter().map(|pid| MeasuredProcess::read(*pid)).collect();
     let nearest = |usage: &dyn Fn(&MeasuredProcess) -> Option<Usage>| {
@@ -76,17 +79,17 @@ fn of_tree(pids: &[u32], namespaces: &mut Namespaces) -> Limits {
     let memory = [
         (
             MemoryLimit::AddressSpace,
-            nearest(&|process| process.memory("VmSize", "Max address space")),
+            nearest(&|process| process.memory_usage("VmSize", "Max address space")),
         ),
         (
             MemoryLimit::Data,
-            nearest(&|process| process.memory("VmData", "Max data size")),
+            nearest(&|process| process.memory_usage("VmData", "Max data size")),
         ),
         (
             MemoryLimit::ControlGroup,
-            control_group(
+            cgroup_memory_usage(
                 Path::new("/sys/fs/cgroup"),
-                &Proc::Id(pids[0]).text("cgroup").unwrap_or_default(),
+                &ProcDir::Id(pids[0]).read_text("cgroup").unwrap_or_default(),
             ),
         ),
     ];
@@ -96,7 +99,7 @@ fn of_tree(pids: &[u32], namespaces: &mut Namespaces) -> Limits {
         .flat_map(|it| it.listeners(namespaces))
         .collect();
     Limits {
-        descriptors: nearest(&MeasuredProcess::descriptors),
+        descriptors: nearest(&MeasuredProcess::descriptor_usage),
         resident: processes
             .iter()
             .filter_map(|process| process.status.bytes("VmRSS"))
@@ -114,7 +117,7 @@ fn of_tree(pids: &[u32], namespaces: &mut Namespaces) -> Limits {
 /// daemon or a container's proxy may own the socket of a node. Returns `None` if the process has
 /// exited, or belongs to another user.
 pub fn read_open_ports(pid: u32) -> Option<Vec<u16>> {
-    let process = Proc::Id(pid);
+    let process = ProcDir::Id(pid);
     let listeners = process
         .tcp_table()
         .into_iter()
@@ -127,16 +130,16 @@ pub fn read_open_ports(pid: u32) -> Option<Vec<u16>> {
 }
 
 struct MeasuredProcess {
-    files: Proc,
-    status: Fields,
-    limits: Fields,
+    files: ProcDir,
+    status: ProcFields,
+    limits: ProcFields,
     /// The open descriptors. Empty if the process has exited or belongs to another user.
     descriptors: Vec<RawFd>,
 }
 
 impl MeasuredProcess {
     fn read(pid: u32) -> Self {
-        let files = Proc::Id(pid);
+        let files = ProcDir::Id(pid);
         let (status, limits) = (
             files.status().unwrap_or_default(),
             files.limits().unwrap_or_default(),
@@ -151,7 +154,7 @@ impl MeasuredProcess {
 
     /// Returns the number of open descriptors and the limit `RLIMIT_NOFILE`. The kernel applies the
     /// limit to descriptor numbers, so only descriptors numbered below the limit are counted.
-    fn descriptors(&self) -> Option<Usage> {
+    fn descriptor_usage(&self) -> Option<Usage> {
         let limit = self
             .limits
             .number("Max open files")
@@ -166,18 +169,18 @@ impl MeasuredProcess {
         })
     }
 
-    fn memory(&self, field: &str, limit: &str) -> Option<Usage> {
+    fn memory_usage(&self, field: &str, limit: &str) -> Option<Usage> {
         Some(Usage {
             used: self.status.bytes(field)?,
             limit: self.limits.number(limit)?,
         })
     }
 
-    fn listeners(&self, namespaces: &mut Namespaces) -> Vec<(u64, Listener)> {
+    fn listeners(&self, namespaces: &mut ListenersByNamespace) -> Vec<(u64, Listener)> {
         let sockets: Vec<u64> = self
             .descriptors
             .iter()
-            .filter_map(|fd| self.files.socket(*fd))
+            .filter_map(|fd| self.files.socket_inode(*fd))
             .collect();
         let Some(namespace) = self
             .files
@@ -213,7 +216,7 @@ impl MeasuredProcess {
 
 /// Returns the memory usage of the control group that is closest to its limit, among the groups in
 /// `membership` and their ancestors.
-fn control_group(mount: &Path, membership: &str) -> Option<Usage> {
+fn cgroup_memory_usage(mount: &Path, membership: &str) -> Option<Usage> {
     let of_line = |line: &str| {
         let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
         let (mount, limit, used, caches) = match controllers {
@@ -234,8 +237,8 @@ fn control_group(mount: &Path, membership: &str) -> Option<Usage> {
         let usage = |group: &Path| {
             let file = |name| fs::read_to_string(mount.join(group).join(name)).unwrap_or_default();
             let number = |name| file(name).trim().parse::<u64>().ok();
-            let limit = number(limit).filter(|limit| *limit < UNLIMITED)?;
-            let statistics = Fields(file("memory.stat"));
+            let limit = number(limit).filter(|limit| *limit < CGROUP_V1_UNLIMITED)?;
+            let statistics = ProcFields(file("memory.stat"));
             let cached = caches
                 .iter()
                 .filter_map(|name| statistics.number(name))
@@ -294,24 +297,29 @@ mod tests {
     #[test]
     fn only_soft_limits_that_are_set_count() {
         let process = MeasuredProcess {
-            files: Proc::Own,
-            status: Fields("Name:\tkv\nVmSize:\t    2048 kB\nVmData:\t    1024 kB\n".to_owned()),
-            limits: Fields(
+            files: ProcDir::Own,
+            status: ProcFields(
+                "Name:\tkv\nVmSize:\t    2048 kB\nVmData:\t    1024 kB\n".to_owned(),
+            ),
+            limits: ProcFields(
                 "Max data size  unlimited  unlimited  bytes\nMax open files  3  4096  files\n\
                  Max address space  4194304  unlimited  bytes\n"
                     .to_owned(),
             ),
             descriptors: vec![0, 1, 2, 1000],
         };
-        assert_eq!(process.descriptors(), Some(Usage { used: 3, limit: 3 }));
         assert_eq!(
-            process.memory("VmSize", "Max address space"),
+            process.descriptor_usage(),
+            Some(Usage { used: 3, limit: 3 })
+        );
+        assert_eq!(
+            process.memory_usage("VmSize", "Max address space"),
             Some(Usage {
                 used: 2 << 20,
                 limit: 4 << 20
             })
         );
-        assert_eq!(process.memory("VmData", "Max data size"), None);
+        assert_eq!(process.memory_usage("VmData", "Max data size"), None);
     }
 
     #[test]
@@ -336,20 +344,20 @@ mod tests {
             fs::write(mount.join(file), text).unwrap();
         }
         assert_eq!(
-            control_group(&mount, "0::/ci/job/test\n"),
+            cgroup_memory_usage(&mount, "0::/ci/job/test\n"),
             Some(Usage {
                 used: 400,
                 limit: 1000
             })
         );
         assert_eq!(
-            control_group(&mount, "5:cpu:/ci\n4:memory:/old\n0::/\n"),
+            cgroup_memory_usage(&mount, "5:cpu:/ci\n4:memory:/old\n0::/\n"),
             Some(Usage {
                 used: 70,
                 limit: 100
             })
         );
-        assert_eq!(control_group(&mount, "4:memory:/free\n0::/\n"), None);
+        assert_eq!(cgroup_memory_usage(&mount, "4:memory:/free\n0::/\n"), None);
         fs::remove_dir_all(mount).unwrap();
     }
 }

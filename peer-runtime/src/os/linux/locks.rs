@@ -11,7 +11,7 @@ use rustix::io::Errno;
 
 /// The interval at which a waiting process retries a lock, even if no event has reported its
 /// release.
-pub(crate) const LOCK_RETRY: Duration = Duration::from_secs(1);
+pub(crate) const LOCK_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Opens a lock file for `flock`, and creates it if it is missing.
 ///

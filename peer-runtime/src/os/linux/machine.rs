@@ -1,6 +1,6 @@
 //! The memory of this machine, and its core files.
 
-use crate::os::procfs::{self, Proc, RunState};
+use crate::os::procfs::{self, ProcDir, RunState};
 
 /// Returns how many bytes of memory are available to new processes.
 pub(crate) fn available_memory() -> Option<u64> {
@@ -34,7 +34,7 @@ pub fn core_pattern() -> Option<String> {
 /// Whether the kernel is writing a core file for the process. The kernel marks the process as
 /// exiting only after the core file is written.
 pub(crate) fn is_dumping_core(pid: u32) -> bool {
-    Proc::Id(pid)
+    ProcDir::Id(pid)
         .status()
         .is_ok_and(|status| status.number("CoreDumping") == Some(1))
 }
@@ -42,7 +42,7 @@ pub(crate) fn is_dumping_core(pid: u32) -> bool {
 /// Whether a crash signal is pending for the process, or its main thread is in a ptrace stop that
 /// the tracer has not yet handled.
 pub(crate) fn awaits_crash_signal(pid: u32, is_traced: bool) -> bool {
-    let status = Proc::Id(pid).status().unwrap_or_default();
+    let status = ProcDir::Id(pid).status().unwrap_or_default();
     let pending = (status.signals("SigPnd") | status.signals("ShdPnd")) & !status.signals("SigBlk");
     crate::os::CRASH_SIGNALS
         .iter()

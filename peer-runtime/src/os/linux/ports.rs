@@ -6,12 +6,13 @@ use std::ops::RangeInclusive;
 #[cfg(hosts)]
 use peer_base::util::name;
 
-use crate::os::procfs::{Proc, sysctl};
+use crate::os::procfs::{ProcDir, sysctl};
 
 /// Whether the kernel lists a UDP socket with this local port.
-pub(crate) fn is_listed_for_udp(port: u16) -> io::Result<bool> {
+pub(crate) fn is_udp_port_bound(port: u16) -> io::Result<bool> {
     // A machine without IPv6 lacks the second table.
-    let tables = Proc::Own.text("net/udp")? + &Proc::Own.text("net/udp6").unwrap_or_default();
+    let tables = ProcDir::Own.read_text("net/udp")?
+        + &ProcDir::Own.read_text("net/udp6").unwrap_or_default();
     let port = format!(":{port:04X}");
     Ok(tables
         .lines()
@@ -21,21 +22,21 @@ pub(crate) fn is_listed_for_udp(port: u16) -> io::Result<bool> {
 
 /// Returns the port range from which the kernel picks the local ports of outgoing connections.
 pub(crate) fn ephemeral_ports() -> Option<RangeInclusive<u16>> {
-    ephemeral(&sysctl("net/ipv4/ip_local_port_range").ok()?)
+    parse_port_range(&sysctl("net/ipv4/ip_local_port_range").ok()?)
 }
 
 pub(crate) fn reserved_ports() -> Vec<RangeInclusive<u16>> {
-    reserved(&sysctl("net/ipv4/ip_local_reserved_ports").unwrap_or_default())
+    parse_reserved_ports(&sysctl("net/ipv4/ip_local_reserved_ports").unwrap_or_default())
 }
 
 /// Parses a range of ports: two numbers, with white space between them.
-fn ephemeral(text: &str) -> Option<RangeInclusive<u16>> {
+fn parse_port_range(text: &str) -> Option<RangeInclusive<u16>> {
     let (first, last) = text.trim().split_once(char::is_whitespace)?;
     Some(first.parse().ok()?..=last.trim().parse().ok()?)
 }
 
 /// Parses the ports that the administrator reserved: `8080,9000-9010`.
-fn reserved(text: &str) -> Vec<RangeInclusive<u16>> {
+fn parse_reserved_ports(text: &str) -> Vec<RangeInclusive<u16>> {
     let range = |text: &str| {
         let (first, last) = text.split_once('-').unwrap_or((text, text));
         Some(first.parse().ok()?..=last.parse().ok()?)
@@ -46,11 +47,11 @@ fn reserved(text: &str) -> Vec<RangeInclusive<u16>> {
 /// The interface that has the default route.
 #[cfg(hosts)]
 pub(crate) fn default_interface() -> Option<String> {
-    default_route(&Proc::Own.text("net/route").ok()?).map(str::to_owned)
+    parse_default_interface(&ProcDir::Own.read_text("net/route").ok()?).map(str::to_owned)
 }
 
 #[cfg(hosts)]
-fn default_route(routes: &str) -> Option<&str> {
+fn parse_default_interface(routes: &str) -> Option<&str> {
     routes.lines().find_map(|route| {
         let mut columns = route.split_whitespace();
         columns
@@ -63,10 +64,13 @@ fn default_route(routes: &str) -> Option<&str> {
 /// interface get the same string.
 #[cfg(hosts)]
 pub(crate) fn network_identity() -> String {
-    let kernel = sysctl("kernel/random/boot_id").unwrap_or_else(|_| name::full_host());
+    let kernel = sysctl("kernel/random/boot_id").unwrap_or_else(|_| name::full_host_name());
     format!(
         "{kernel}\n{}",
-        Proc::Own.network_namespace().unwrap_or_default().display()
+        ProcDir::Own
+            .network_namespace()
+            .unwrap_or_default()
+            .display()
     )
 }
 
@@ -77,21 +81,21 @@ mod tests {
     #[test]
     fn the_kernel_formats_are_parsed() {
         assert_eq!(
-            [ephemeral("32768\t60999\n"), ephemeral("")],
+            [parse_port_range("32768\t60999\n"), parse_port_range("")],
             [Some(32_768..=60_999), None]
         );
         assert_eq!(
-            reserved("20000,61000-61009\n"),
+            parse_reserved_ports("20000,61000-61009\n"),
             [20_000..=20_000, 61_000..=61_009]
         );
-        assert_eq!(reserved("\n"), []);
+        assert_eq!(parse_reserved_ports("\n"), []);
     }
 
     #[cfg(hosts)]
     #[test]
     fn the_default_route_is_found() {
         assert_eq!(
-            default_route("docker0\t000011AC\t00000000\neth0\t00000000\t01011FAC"),
+            parse_default_interface("docker0\t000011AC\t00000000\neth0\t00000000\t01011FAC"),
             Some("eth0")
         );
     }

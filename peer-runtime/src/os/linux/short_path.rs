@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags};
 
-use crate::os::procfs::Proc;
+use crate::os::procfs::ProcDir;
 
 /// A short path to a file. The path is valid until this value is dropped.
 pub(crate) struct ShortPath(OwnedFd);
 
 impl ShortPath {
-    pub(crate) fn to(file: &Path) -> io::Result<Self> {
+    pub(crate) fn new(file: &Path) -> io::Result<Self> {
         Ok(Self(rustix::fs::open(
             file,
             OFlags::PATH | OFlags::CLOEXEC,
@@ -21,6 +21,6 @@ impl ShortPath {
     }
 
     pub(crate) fn path(&self) -> PathBuf {
-        Proc::Own.descriptor(self.0.as_raw_fd())
+        ProcDir::Own.descriptor_path(self.0.as_raw_fd())
     }
 }

@@ -7,7 +7,7 @@ use std::os::fd::OwnedFd;
 use socket2::SockRef;
 
 use crate::os::listed_children;
-use crate::os::procfs::Proc;
+use crate::os::procfs::ProcDir;
 
 /// Whether the other end of `socket` belongs to the process `pid` or to one of its descendants.
 pub(crate) fn is_connected_to(socket: &OwnedFd, pid: u32) -> io::Result<bool> {
@@ -23,21 +23,21 @@ pub(crate) fn is_connected_to(socket: &OwnedFd, pid: u32) -> io::Result<bool> {
     else {
         return Ok(false);
     };
-    let mut rows = Proc::Own.tcp_table_of_family(ours.is_ipv4()).into_iter();
+    let mut rows = ProcDir::Own.tcp_table_of_family(ours.is_ipv4()).into_iter();
     let row = rows.find(|row| (row.local, row.remote) == (theirs, ours));
-    Ok(row.is_some_and(|row| has(pid, row.inode)))
+    Ok(row.is_some_and(|row| tree_has_socket(pid, row.inode)))
 }
 
 /// Whether the process or one of its descendants has the socket with this inode number open.
-fn has(pid: u32, inode: u64) -> bool {
-    Proc::Id(pid)
+fn tree_has_socket(pid: u32, inode: u64) -> bool {
+    ProcDir::Id(pid)
         .sockets()
         .iter()
         .any(|(_, open)| *open == inode)
         || listed_children(pid)
             .into_iter()
             .flatten()
-            .any(|child| has(child, inode))
+            .any(|child| tree_has_socket(child, inode))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 /// The interval for polling a lock. macOS cannot lock a fifo, and no event reports that a plain
 /// file was unlocked.
-pub(crate) const LOCK_RETRY: Duration = Duration::from_millis(20);
+pub(crate) const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(crate) fn open_lock(path: &Path, access: &mut OpenOptions) -> io::Result<File> {
     // Use a different file name, because a glibc build on the same machine expects a fifo at

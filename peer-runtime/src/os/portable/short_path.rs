@@ -8,7 +8,7 @@ use peer_base::util::name;
 pub(crate) struct ShortPath(PathBuf);
 
 impl ShortPath {
-    pub(crate) fn to(file: &Path) -> io::Result<Self> {
+    pub(crate) fn new(file: &Path) -> io::Result<Self> {
         // Use `/tmp` directly, since the path in `TMPDIR` may be too long.
         let link = Path::new("/tmp").join(name::random_name(Some("peer-socket")));
         std::os::unix::fs::symlink(path::absolute(file)?, &link)?;

@@ -3,22 +3,22 @@
 use std::ffi::{CStr, CString, OsStr, OsString, c_int};
 use std::os::unix::ffi::OsStrExt;
 
-use peer_keeper::os::Credentials;
+use peer_keeper::os::UserCredentials;
 
 /// The room for the strings of one entry.
-const ENTRY: usize = 64 << 10;
+const ENTRY_BUFFER_BYTES: usize = 64 << 10;
 
 pub(crate) struct UserEntry {
-    pub(crate) credentials: Credentials,
+    pub(crate) credentials: UserCredentials,
     pub(crate) name: OsString,
     pub(crate) home: OsString,
 }
 
 /// Finds a user by number, or else by name.
-pub(crate) fn find(user: &str) -> Option<UserEntry> {
+pub(crate) fn find_user(user: &str) -> Option<UserEntry> {
     let (name, mut strings, mut found) = (
         CString::new(user).ok()?,
-        vec![0; ENTRY],
+        vec![0; ENTRY_BUFFER_BYTES],
         std::ptr::null_mut(),
     );
     // SAFETY: all zeroes is a valid `passwd`. Each function writes at most the length that it is
@@ -30,14 +30,14 @@ pub(crate) fn find(user: &str) -> Option<UserEntry> {
                 uid,
                 &raw mut entry,
                 strings.as_mut_ptr(),
-                ENTRY,
+                ENTRY_BUFFER_BYTES,
                 &raw mut found,
             ),
             Err(_) => libc::getpwnam_r(
                 name.as_ptr(),
                 &raw mut entry,
                 strings.as_mut_ptr(),
-                ENTRY,
+                ENTRY_BUFFER_BYTES,
                 &raw mut found,
             ),
         };
@@ -58,7 +58,7 @@ pub(crate) fn find(user: &str) -> Option<UserEntry> {
         let [name, home] = [entry.pw_name, entry.pw_dir]
             .map(|it| OsStr::from_bytes(CStr::from_ptr(it).to_bytes()).into());
         Some(UserEntry {
-            credentials: Credentials {
+            credentials: UserCredentials {
                 uid: entry.pw_uid,
                 gid: entry.pw_gid,
                 groups,

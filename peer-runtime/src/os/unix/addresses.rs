@@ -5,15 +5,15 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::ptr;
 
 /// Returns the addresses of all interfaces that are up, except link-local IPv6 addresses.
-pub(crate) fn addresses() -> Vec<IpAddr> {
-    interfaces()
+pub(crate) fn local_addresses() -> Vec<IpAddr> {
+    interface_addresses()
         .into_iter()
         .map(|(_, address)| address)
         .collect()
 }
 
 /// Returns the same addresses as `addresses`, each with the name of its interface.
-pub(crate) fn interfaces() -> Vec<(String, IpAddr)> {
+pub(crate) fn interface_addresses() -> Vec<(String, IpAddr)> {
     let mut list: *mut libc::ifaddrs = ptr::null_mut();
     let mut found = Vec::new();
     // SAFETY: if `getifaddrs` succeeds, `list` is a valid linked list, and it is freed exactly

@@ -3,12 +3,12 @@
 use peer_base::diag::reason::Reason;
 use peer_report::foreign::{logged_panic, printed_panic};
 
-use super::report::Fate::{self, Ends, MayEnd, Survives};
-use super::report::Kind::{self, Abort, Child, Exception, Panic, Sanitizer};
-use super::report::{OUT_OF_HEAP, Report};
+use super::report::CrashFatality::{self, Ends, MayEnd, Survives};
+use super::report::PrintedCrashKind::{self, Abort, Child, Exception, Panic, Sanitizer};
+use super::report::{JVM_OUT_OF_MEMORY, PrintedCrashReport};
 
 /// The names of the crash signals, without `SIG`.
-const SIGNALS: [&str; 7] = ["SEGV", "ABRT", "BUS", "ILL", "FPE", "TRAP", "SYS"];
+const CRASH_SIGNAL_NAMES: [&str; 7] = ["SEGV", "ABRT", "BUS", "ILL", "FPE", "TRAP", "SYS"];
 /// The functions with whose names glibc begins the messages of its heap checks.
 const HEAP_FUNCTIONS: [&str; 9] = [
     "free",
@@ -26,7 +26,7 @@ const BASH_COLUMN: usize = 24;
 
 /// A line that is no report, but tells whether the process is about to end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Sign {
+pub(crate) enum ExitIndicator {
     /// A line that begins with `Error: `, which Rust prints when `main` has returned an error.
     Error,
     /// A server has lost a child, and waits for the end of its other children. It then exits or
@@ -36,20 +36,20 @@ pub(crate) enum Sign {
 }
 
 /// The messages of PostgreSQL's main process.
-pub(super) const RESETS: [(&str, Sign); 2] = [
+pub(super) const POSTGRES_RESET_MESSAGES: [(&str, ExitIndicator); 2] = [
     (
         "terminating any other active server processes",
-        Sign::ResetBegins,
+        ExitIndicator::ResetBegins,
     ),
     (
         "all server processes terminated; reinitializing",
-        Sign::ResetEnds,
+        ExitIndicator::ResetEnds,
     ),
 ];
 
-impl Sign {
-    pub(super) fn of(line: &str) -> Option<Self> {
-        let reset = RESETS
+impl ExitIndicator {
+    pub(super) fn from_line(line: &str) -> Option<Self> {
+        let reset = POSTGRES_RESET_MESSAGES
             .iter()
             .find(|(message, _)| line.ends_with(message))
             .map(|(_, sign)| *sign);
@@ -59,7 +59,7 @@ impl Sign {
 
 /// What the lines after the first one add to a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Rest {
+pub(super) enum CrashContinuation {
     Nothing,
     /// The next line is the message.
     Message,
@@ -71,7 +71,7 @@ pub(super) enum Rest {
     Summary,
     /// Healthy servers print such lines, too. The report counts only if a line with this beginning
     /// follows soon. If the first line has no message, the next line with text is the message.
-    Proof(&'static str),
+    ConfirmedBy(&'static str),
 }
 
 /// A line, split at the marker of a format.
@@ -82,54 +82,58 @@ pub(super) struct MarkedLine<'a> {
     pub(super) after: &'a str,
 }
 
-pub(super) struct Format {
+pub(super) struct CrashFormat {
     /// Each first line of this format contains one of these texts.
     pub(super) markers: &'static [&'static str],
-    pub(super) parse: fn(MarkedLine<'_>) -> Option<(Report, Rest)>,
+    pub(super) parse: fn(MarkedLine<'_>) -> Option<(PrintedCrashReport, CrashContinuation)>,
 }
 
 /// The first format that accepts a line wins.
-pub(super) const FORMATS: &[Format] = &[
+pub(super) const CRASH_FORMATS: &[CrashFormat] = &[
     // Rust
-    Format {
+    CrashFormat {
         markers: &["panicked", "panic.file", "panic.location"],
-        parse: rust_panic,
+        parse: parse_rust_panic,
     },
-    Format {
+    CrashFormat {
         markers: &[" has overflowed its stack"],
-        parse: |line| whole_if(line.before.starts_with("thread"), Abort, MayEnd, line),
+        parse: |line| one_line_report_if(line.before.starts_with("thread"), Abort, MayEnd, line),
     },
-    Format {
+    CrashFormat {
         markers: &["fatal runtime error: ", "memory allocation of "],
-        parse: |line| whole_if(line.before.is_empty(), Abort, MayEnd, line),
+        parse: |line| one_line_report_if(line.before.is_empty(), Abort, MayEnd, line),
     },
     // Sanitizers
-    Format {
+    CrashFormat {
         markers: &["Sanitizer: "],
-        parse: sanitizer,
+        parse: parse_sanitizer_header,
     },
-    Format {
+    CrashFormat {
         markers: &[": runtime error: "],
-        parse: |line| whole_if(has_line_and_column(line.before), Sanitizer, Survives, line),
+        parse: |line| {
+            one_line_report_if(has_line_and_column(line.before), Sanitizer, Survives, line)
+        },
     },
-    Format {
+    CrashFormat {
         markers: &["WARNING: DATA RACE"],
-        parse: |line| whole_if(line.before.is_empty(), Sanitizer, Survives, line),
+        parse: |line| one_line_report_if(line.before.is_empty(), Sanitizer, Survives, line),
     },
     // glibc and libstdc++
-    Format {
+    CrashFormat {
         markers: &[": Assertion `"],
-        parse: |line| whole_if(line.after.ends_with("' failed."), Abort, MayEnd, line),
+        parse: |line| one_line_report_if(line.after.ends_with("' failed."), Abort, MayEnd, line),
     },
-    Format {
+    CrashFormat {
         markers: &[" detected ***"],
-        parse: |line| whole_if(line.before.starts_with("*** "), Abort, MayEnd, line),
+        parse: |line| one_line_report_if(line.before.starts_with("*** "), Abort, MayEnd, line),
     },
-    Format {
+    CrashFormat {
         markers: &["(): "],
-        parse: |line| whole_if(HEAP_FUNCTIONS.contains(&line.before), Abort, MayEnd, line),
+        parse: |line| {
+            one_line_report_if(HEAP_FUNCTIONS.contains(&line.before), Abort, MayEnd, line)
+        },
     },
-    Format {
+    CrashFormat {
         markers: &[
             "double free or corruption",
             "corrupted double-linked list",
@@ -138,28 +142,28 @@ pub(super) const FORMATS: &[Format] = &[
             "Fatal glibc error: ",
             "terminate called ",
         ],
-        parse: |line| whole_if(line.before.is_empty(), Abort, MayEnd, line),
+        parse: |line| one_line_report_if(line.before.is_empty(), Abort, MayEnd, line),
     },
     // Go
-    Format {
+    CrashFormat {
         markers: &["panic: ", "fatal error: "],
-        parse: go,
+        parse: parse_go_panic,
     },
-    Format {
+    CrashFormat {
         markers: &["SIG"],
         parse: |line| {
             line.after
                 .split_once(": ")
-                .filter(|(name, _)| SIGNALS.contains(name))
-                .and_then(|_| go(line))
+                .filter(|(name, _)| CRASH_SIGNAL_NAMES.contains(name))
+                .and_then(|_| parse_go_panic(line))
         },
     },
-    Format {
+    CrashFormat {
         markers: &["http: panic serving "],
-        parse: |line| whole_if(true, Exception, Survives, line),
+        parse: |line| one_line_report_if(true, Exception, Survives, line),
     },
     // Java
-    Format {
+    CrashFormat {
         markers: &["Exception in thread \""],
         parse: |line| {
             let fate = if line.after.starts_with("main\"") {
@@ -167,47 +171,57 @@ pub(super) const FORMATS: &[Format] = &[
             } else {
                 Survives
             };
-            whole_if(line.before.is_empty(), Exception, fate, line)
+            one_line_report_if(line.before.is_empty(), Exception, fate, line)
         },
     },
-    Format {
+    CrashFormat {
         markers: &["A fatal error has been detected by the Java Runtime"],
         parse: |line| {
             (line.before == "# ").then(|| {
                 (
-                    Report::new(Abort, MayEnd, line.whole.trim_matches(['#', ':'])),
-                    Rest::Nothing,
+                    PrintedCrashReport::new(Abort, MayEnd, line.whole.trim_matches(['#', ':'])),
+                    CrashContinuation::Nothing,
                 )
             })
         },
     },
-    Format {
-        markers: &[OUT_OF_HEAP],
-        parse: |line| whole_if(line.before.is_empty(), Exception, MayEnd, line),
+    CrashFormat {
+        markers: &[JVM_OUT_OF_MEMORY],
+        parse: |line| one_line_report_if(line.before.is_empty(), Exception, MayEnd, line),
     },
     // Python
-    Format {
+    CrashFormat {
         markers: &["Traceback (most recent call last):"],
         parse: |line| {
             let is_first = matches!(line.before, "" | "  + Exception Group ");
-            is_first.then(|| (Report::new(Exception, Survives, ""), Rest::Traceback))
+            is_first.then(|| {
+                (
+                    PrintedCrashReport::new(Exception, Survives, ""),
+                    CrashContinuation::Traceback,
+                )
+            })
         },
     },
-    Format {
+    CrashFormat {
         markers: &["Fatal Python error: "],
-        parse: |line| whole_if(line.before.is_empty(), Abort, MayEnd, line),
+        parse: |line| one_line_report_if(line.before.is_empty(), Abort, MayEnd, line),
     },
     // Node.js, which prints its version when it exits for an error. It underlines the source line,
     // and then shows whatever was thrown.
-    Format {
+    CrashFormat {
         markers: &["^"],
         parse: |line| {
             let is_underline = line.whole.trim_start().bytes().all(|byte| byte == b'^');
-            is_underline.then(|| (Report::new(Exception, MayEnd, ""), Rest::Proof("Node.js v")))
+            is_underline.then(|| {
+                (
+                    PrintedCrashReport::new(Exception, MayEnd, ""),
+                    CrashContinuation::ConfirmedBy("Node.js v"),
+                )
+            })
         },
     },
     // The long lines of minified code get no underline.
-    Format {
+    CrashFormat {
         markers: &["Error: ", "Error ["],
         parse: |line| {
             let is_class = line
@@ -217,25 +231,25 @@ pub(super) const FORMATS: &[Format] = &[
                 .all(|c| c.is_ascii_alphanumeric());
             is_class.then(|| {
                 (
-                    Report::new(Exception, MayEnd, line.whole),
-                    Rest::Proof("Node.js v"),
+                    PrintedCrashReport::new(Exception, MayEnd, line.whole),
+                    CrashContinuation::ConfirmedBy("Node.js v"),
                 )
             })
         },
     },
-    Format {
+    CrashFormat {
         markers: &["(Use `node --trace-uncaught"],
         parse: |_| {
             Some((
-                Report::new(Exception, MayEnd, "an uncaught value that is no `Error`"),
-                Rest::Proof("Node.js v"),
+                PrintedCrashReport::new(Exception, MayEnd, "an uncaught value that is no `Error`"),
+                CrashContinuation::ConfirmedBy("Node.js v"),
             ))
         },
     },
-    Format {
+    CrashFormat {
         markers: &["Allocation failed - "],
         parse: |line| {
-            whole_if(
+            one_line_report_if(
                 line.before.starts_with("FATAL ERROR: "),
                 Abort,
                 MayEnd,
@@ -245,7 +259,7 @@ pub(super) const FORMATS: &[Format] = &[
     },
     // Shells, which print the C library's description of a crash signal. The last one is musl's for
     // SIGFPE.
-    Format {
+    CrashFormat {
         markers: &[
             "Segmentation fault",
             "Aborted",
@@ -256,57 +270,74 @@ pub(super) const FORMATS: &[Format] = &[
             "Bad system call",
             "Arithmetic exception",
         ],
-        parse: shell,
+        parse: parse_shell_message,
     },
     // PostgreSQL and redis; nginx; the `ExitStatus` of Rust
-    Format {
+    CrashFormat {
         markers: &[" terminated by signal ", " exited on signal ", "signal: "],
-        parse: child_signal,
+        parse: parse_child_signal,
     },
 ];
 
-fn whole_if(is_it: bool, kind: Kind, fate: Fate, line: MarkedLine<'_>) -> Option<(Report, Rest)> {
-    is_it.then(|| (Report::new(kind, fate, line.whole), Rest::Nothing))
-}
-
-fn go(line: MarkedLine<'_>) -> Option<(Report, Rest)> {
-    line.before.is_empty().then(|| {
+fn one_line_report_if(
+    is_it: bool,
+    kind: PrintedCrashKind,
+    fate: CrashFatality,
+    line: MarkedLine<'_>,
+) -> Option<(PrintedCrashReport, CrashContinuation)> {
+    is_it.then(|| {
         (
-            Report::new(Exception, MayEnd, line.whole),
-            Rest::Proof("goroutine "),
+            PrintedCrashReport::new(kind, fate, line.whole),
+            CrashContinuation::Nothing,
         )
     })
 }
 
-fn rust_panic(MarkedLine { whole, .. }: MarkedLine<'_>) -> Option<(Report, Rest)> {
+fn parse_go_panic(line: MarkedLine<'_>) -> Option<(PrintedCrashReport, CrashContinuation)> {
+    line.before.is_empty().then(|| {
+        (
+            PrintedCrashReport::new(Exception, MayEnd, line.whole),
+            CrashContinuation::ConfirmedBy("goroutine "),
+        )
+    })
+}
+
+fn parse_rust_panic(
+    MarkedLine { whole, .. }: MarkedLine<'_>,
+) -> Option<(PrintedCrashReport, CrashContinuation)> {
     let fate = if whole.contains("thread 'main'") {
         MayEnd
     } else {
         Survives
     };
     if whole.ends_with(logged_panic::COLOR_EYRE) {
-        return Some((Report::new(Panic, fate, ""), Rest::MessageAndLocation));
+        return Some((
+            PrintedCrashReport::new(Panic, fate, ""),
+            CrashContinuation::MessageAndLocation,
+        ));
     }
     let printed =
         printed_panic::printed_location(whole).map(|location| (location.to_owned(), None));
     let (location, message) = printed.or_else(|| logged_panic::logged(whole))?;
-    let report = Report {
+    let report = PrintedCrashReport {
         location: Some(location),
-        ..Report::new(Panic, fate, message.unwrap_or_default())
+        ..PrintedCrashReport::new(Panic, fate, message.unwrap_or_default())
     };
     Some((
         report,
         if message.is_some() {
-            Rest::Nothing
+            CrashContinuation::Nothing
         } else {
-            Rest::Message
+            CrashContinuation::Message
         },
     ))
 }
 
 /// Parses `==4711==ERROR: AddressSanitizer: ..` and `WARNING: ThreadSanitizer: ..`. With
 /// `log_exe_name`, the name of the executable comes first: `==kv==4711==ERROR: ..`.
-fn sanitizer(MarkedLine { whole, before, .. }: MarkedLine<'_>) -> Option<(Report, Rest)> {
+fn parse_sanitizer_header(
+    MarkedLine { whole, before, .. }: MarkedLine<'_>,
+) -> Option<(PrintedCrashReport, CrashContinuation)> {
     let (header, rest) = whole.split_at(
         before
             .rfind("==")
@@ -322,7 +353,10 @@ fn sanitizer(MarkedLine { whole, before, .. }: MarkedLine<'_>) -> Option<(Report
         (Err(_), "WARNING") if before.ends_with(": Thread") => Survives,
         _ => return None,
     };
-    Some((Report::new(Sanitizer, fate, message), Rest::Summary))
+    Some((
+        PrintedCrashReport::new(Sanitizer, fate, message),
+        CrashContinuation::Summary,
+    ))
 }
 
 fn has_line_and_column(text: &str) -> bool {
@@ -336,7 +370,7 @@ fn has_line_and_column(text: &str) -> bool {
 
 /// dash prints only the name of the signal. bash prints the pid before it, and the command behind
 /// it.
-fn shell(line: MarkedLine<'_>) -> Option<(Report, Rest)> {
+fn parse_shell_message(line: MarkedLine<'_>) -> Option<(PrintedCrashReport, CrashContinuation)> {
     let is_dash = line.before.is_empty() && matches!(line.after, "" | " (core dumped)");
     let pid = line
         .before
@@ -345,10 +379,10 @@ fn shell(line: MarkedLine<'_>) -> Option<(Report, Rest)> {
     let fills_column = line.whole.len() - line.before.len() - line.after.len() >= BASH_COLUMN;
     let is_column = line.after.starts_with("  ") || fills_column && line.before.contains(": line ");
     let is_bash = pid.is_some_and(|(_, pid)| pid.trim().parse::<u32>().is_ok()) && is_column;
-    whole_if(is_dash || is_bash, Child, Survives, line)
+    one_line_report_if(is_dash || is_bash, Child, Survives, line)
 }
 
-fn child_signal(line: MarkedLine<'_>) -> Option<(Report, Rest)> {
+fn parse_child_signal(line: MarkedLine<'_>) -> Option<(PrintedCrashReport, CrashContinuation)> {
     let (number, rest) = line.after.split_at(
         line.after
             .find(|c: char| !c.is_ascii_digit())
@@ -356,7 +390,7 @@ fn child_signal(line: MarkedLine<'_>) -> Option<(Report, Rest)> {
     );
     let is_named =
         !line.whole[line.before.len()..].starts_with("signal: ") || rest.starts_with(" (SIG");
-    whole_if(
+    one_line_report_if(
         is_named && Reason::Killed(number.parse().ok()?).is_crash_signal(),
         Child,
         Survives,

@@ -6,14 +6,14 @@ use peer_base::diag::reason::Reason;
 use peer_base::text::truncate;
 
 /// The longest message that is kept, in bytes.
-const LONGEST: usize = 300;
+const MAX_MESSAGE_BYTES: usize = 300;
 /// The source file that the standard library's own follow-up panics report as their location.
-const PANICKING: &str = "core/src/panicking.rs";
+const STD_PANICKING_FILE: &str = "core/src/panicking.rs";
 /// What a JVM with `-XX:+ExitOnOutOfMemoryError` prints before it exits with status 3.
-pub(super) const OUT_OF_HEAP: &str = "Terminating due to java.lang.OutOfMemoryError";
+pub(super) const JVM_OUT_OF_MEMORY: &str = "Terminating due to java.lang.OutOfMemoryError";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Kind {
+pub enum PrintedCrashKind {
     /// A panic in Rust.
     Panic,
     /// An exception, or a panic in Go.
@@ -27,7 +27,7 @@ pub enum Kind {
 
 /// What a report says about the future of the process that printed it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub(crate) enum CrashFatality {
     /// Processes often survive this.
     Survives,
     /// This usually ends the process. But the process may catch it, or a child may have printed it.
@@ -37,20 +37,20 @@ pub(crate) enum Fate {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Report {
-    pub kind: Kind,
-    pub(crate) fate: Fate,
+pub struct PrintedCrashReport {
+    pub kind: PrintedCrashKind,
+    pub(crate) fatality: CrashFatality,
     /// The `file:line:column` of a Rust panic.
     pub location: Option<String>,
     /// One line, which is empty until the process has printed it.
     pub message: String,
 }
 
-impl Report {
-    pub(super) fn new(kind: Kind, fate: Fate, message: &str) -> Self {
+impl PrintedCrashReport {
+    pub(super) fn new(kind: PrintedCrashKind, fate: CrashFatality, message: &str) -> Self {
         let mut report = Self {
             kind,
-            fate,
+            fatality: fate,
             location: None,
             message: String::new(),
         };
@@ -59,34 +59,40 @@ impl Report {
     }
 
     pub(super) fn set_message(&mut self, message: &str) {
-        truncate::start(message.trim(), LONGEST).clone_into(&mut self.message);
+        truncate::prefix(message.trim(), MAX_MESSAGE_BYTES).clone_into(&mut self.message);
     }
 
     /// Whether this is only the standard library's notice that the previous panic cannot unwind.
     pub(crate) fn is_follow_up(&self) -> bool {
         self.location
             .as_ref()
-            .is_some_and(|location| location.contains(PANICKING))
+            .is_some_and(|location| location.contains(STD_PANICKING_FILE))
             && (self.message.is_empty()
-                || peer_node::diag::panic::ABORTING.contains(&&*self.message))
+                || peer_node::diag::panic::ABORT_MESSAGES.contains(&&*self.message))
     }
 
     /// Whether a process that dies of this crash ends with `exit`.
-    pub(crate) fn explains(&self, exit: &Reason) -> bool {
+    pub(crate) fn explains_exit(&self, exit: &Reason) -> bool {
         let is_abort = *exit == Reason::Killed(rustix::process::Signal::ABORT.as_raw());
         match self.kind {
-            Kind::Panic => is_abort || *exit == Reason::Exited(101),
-            Kind::Exception | Kind::Sanitizer if self.fate == Fate::Survives => false,
-            Kind::Exception if self.message.starts_with(OUT_OF_HEAP) => *exit == Reason::Exited(3),
-            Kind::Exception => is_abort || matches!(exit, Reason::Exited(1 | 2)),
-            Kind::Sanitizer => is_abort || matches!(exit, Reason::Exited(1..)),
-            Kind::Abort | Kind::Child => exit.shows_crash_signal(),
+            PrintedCrashKind::Panic => is_abort || *exit == Reason::Exited(101),
+            PrintedCrashKind::Exception | PrintedCrashKind::Sanitizer
+                if self.fatality == CrashFatality::Survives =>
+            {
+                false
+            }
+            PrintedCrashKind::Exception if self.message.starts_with(JVM_OUT_OF_MEMORY) => {
+                *exit == Reason::Exited(3)
+            }
+            PrintedCrashKind::Exception => is_abort || matches!(exit, Reason::Exited(1 | 2)),
+            PrintedCrashKind::Sanitizer => is_abort || matches!(exit, Reason::Exited(1..)),
+            PrintedCrashKind::Abort | PrintedCrashKind::Child => exit.shows_crash_signal(),
         }
     }
 
     /// A key that is equal for repetitions of one report, even if they differ in numbers such as
     /// ports or addresses.
-    pub fn site(&self) -> String {
+    pub fn dedup_key(&self) -> String {
         self.location
             .clone()
             .unwrap_or_else(|| self.message.replace(|c: char| c.is_ascii_digit(), ""))
@@ -94,14 +100,18 @@ impl Report {
 }
 
 /// Formats the report in one line, which follows the name of the peer.
-impl fmt::Display for Report {
+impl fmt::Display for PrintedCrashReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let message = &self.message;
         match (self.kind, &self.location) {
             (_, Some(location)) => write!(f, "panicked at {location}: {message}"),
-            (Kind::Panic | Kind::Exception, None) => write!(f, "printed an exception: {message}"),
-            (Kind::Sanitizer, None) => write!(f, "printed a sanitizer's report: {message}"),
-            (Kind::Abort | Kind::Child, None) => {
+            (PrintedCrashKind::Panic | PrintedCrashKind::Exception, None) => {
+                write!(f, "printed an exception: {message}")
+            }
+            (PrintedCrashKind::Sanitizer, None) => {
+                write!(f, "printed a sanitizer's report: {message}")
+            }
+            (PrintedCrashKind::Abort | PrintedCrashKind::Child, None) => {
                 write!(f, "printed that a process has crashed: {message}")
             }
         }

@@ -1,26 +1,26 @@
 use peer_base::diag::reason::Reason;
 
-use super::Fate::{Ends, MayEnd, Survives};
-use super::Kind::{Abort, Child, Exception, Panic, Sanitizer};
+use super::CrashFatality::{Ends, MayEnd, Survives};
+use super::PrintedCrashKind::{Abort, Child, Exception, Panic, Sanitizer};
 use super::*;
 
-fn read_in_pieces(text: &str, size: usize) -> Vec<Report> {
-    let (mut reader, mut reports) = (Reader::default(), Vec::new());
+fn read_in_pieces(text: &str, size: usize) -> Vec<PrintedCrashReport> {
+    let (mut reader, mut reports) = (CrashScanner::default(), Vec::new());
     let mut found = |found| match found {
-        Found::New(report) => reports.push(report),
-        Found::Revised(report) => *reports.last_mut().unwrap() = report,
-        Found::Withdrawn => drop(reports.pop()),
-        Found::Sign(_) => {}
+        CrashScanEvent::New(report) => reports.push(report),
+        CrashScanEvent::Revised(report) => *reports.last_mut().unwrap() = report,
+        CrashScanEvent::Withdrawn => drop(reports.pop()),
+        CrashScanEvent::Indicator(_) => {}
     };
     text.as_bytes()
         .chunks(size)
-        .for_each(|piece| reader.read(piece, &mut found));
+        .for_each(|piece| reader.scan(piece, &mut found));
     reader.finish(&mut found);
     reports
 }
 
 #[track_caller]
-fn read(text: &str) -> Vec<Report> {
+fn read(text: &str) -> Vec<PrintedCrashReport> {
     let whole = read_in_pieces(text, usize::MAX);
     [1, 7, 50]
         .into_iter()
@@ -218,7 +218,9 @@ fn each_format_gives_one_report() {
     ];
     for (text, kind, fate, end) in rows {
         let reports = read(&format!("up\n{text}"));
-        let is_it = |it: &Report| (it.kind, it.fate) == (kind, fate) && it.message.ends_with(end);
+        let is_it = |it: &PrintedCrashReport| {
+            (it.kind, it.fatality) == (kind, fate) && it.message.ends_with(end)
+        };
         assert!(
             matches!(&reports[..], [report] if is_it(report)),
             "{text}\n{reports:?}"
@@ -287,7 +289,7 @@ fn a_report_explains_only_its_own_exit() {
             Reason::Killed(11),
             Reason::Exited(139),
         ];
-        exits.map(|exit| u8::from(read(text)[0].explains(&exit)))
+        exits.map(|exit| u8::from(read(text)[0].explains_exit(&exit)))
     };
     assert_eq!(
         explained("thread 'kv' panicked at src/kv.rs:3:4:"),

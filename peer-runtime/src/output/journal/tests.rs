@@ -1,14 +1,18 @@
 use peer_base::util::mutex::Mutex;
 
 use super::*;
-use crate::output::line_reader::{LineReader, Next};
-use crate::output::lines::Splitter;
+use crate::output::line_reader::{LineReader, LineReaderStep};
+use crate::output::line_splitter::LineSplitter;
 
 /// Pushes numbered lines of 1,000 bytes each, in chunks that end in the middle of a line. Returns
 /// the reported losses.
 fn print(journal: &Mutex<Journal>, numbers: Range<usize>) -> Vec<String> {
     let text: String = numbers.map(|number| format!("{number:<999}\n")).collect();
-    let push = |piece| journal.lock().push(Source::Console, Duration::ZERO, piece);
+    let push = |piece| {
+        journal
+            .lock()
+            .push(OutputSource::Console, Duration::ZERO, piece)
+    };
     text.as_bytes()
         .chunks(77_777)
         .filter_map(push)
@@ -19,16 +23,18 @@ fn print(journal: &Mutex<Journal>, numbers: Range<usize>) -> Vec<String> {
 /// Reads the whole journal. Returns the number of each line, and `None` for each loss.
 fn read(journal: &Mutex<Journal>) -> Vec<Option<usize>> {
     let (mut reader, mut numbers, end) = (
-        LineReader::at(0, Splitter::default()),
+        LineReader::starting_at(0, LineSplitter::default()),
         Vec::new(),
-        journal.lock().end(),
+        journal.lock().end_position(),
     );
     loop {
         match reader.next(journal, end, true) {
-            Next::Line(line) => numbers.push(Some(line.text().trim_end().parse().unwrap())),
-            Next::Lost(_) => numbers.push(None),
-            Next::More => {}
-            Next::End => return numbers,
+            LineReaderStep::Line(line) => {
+                numbers.push(Some(line.text().trim_end().parse().unwrap()))
+            }
+            LineReaderStep::Lost(_) => numbers.push(None),
+            LineReaderStep::More => {}
+            LineReaderStep::End => return numbers,
         }
     }
 }
@@ -51,7 +57,7 @@ fn only_much_output_needs_a_file() {
             .lock()
             .segments
             .iter()
-            .all(|segment| segment.records.capacity() <= 2 * SEGMENT)
+            .all(|segment| segment.records.capacity() <= 2 * SEGMENT_BYTES)
     );
     assert_eq!(read(&journal), (0..9_000).map(Some).collect::<Vec<_>>());
 }
@@ -62,7 +68,7 @@ fn a_reader_meets_a_loss_once_and_continues_with_whole_lines() {
     let spools = [
         (
             Journal {
-                room: 3 << 20,
+                file_bytes_left: 3 << 20,
                 ..Journal::default()
             },
             "more than the limit of 2 GiB",
@@ -95,10 +101,10 @@ fn a_reader_meets_a_loss_once_and_continues_with_whole_lines() {
 
         let next = journal.lock().begin_process().0;
         print(&journal, 0..3);
-        let end = journal.lock().end();
-        assert!(LineReader::all(&journal, &[0, next]).is_err());
+        let end = journal.lock().end_position();
+        assert!(LineReader::read_all(&journal, &[0, next]).is_err());
         assert_eq!(
-            LineReader::all(&journal, &[next, end]).unwrap().len(),
+            LineReader::read_all(&journal, &[next, end]).unwrap().len(),
             3,
             "a later process has lost nothing"
         );

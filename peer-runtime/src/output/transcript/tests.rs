@@ -6,17 +6,17 @@ fn printer<'a>(
     transcript: &'a Transcript,
     node: &'a str,
     journal: Journal,
-) -> impl Fn(Source, &str) + 'a {
+) -> impl Fn(OutputSource, &str) + 'a {
     let journal = Arc::new(Mutex::new(journal));
     move |source, text| {
-        let (stored, _) = Excerpt::append(
+        let (stored, _) = JournalExcerpt::append(
             &journal,
             &mut journal.lock(),
             source,
             Duration::ZERO,
             text.as_bytes(),
         );
-        transcript.printed(node, text.as_bytes(), stored);
+        transcript.add_output(node, text.as_bytes(), stored);
     }
 }
 
@@ -28,15 +28,15 @@ fn texts(lines: &[Line]) -> Vec<String> {
 fn a_report_has_the_lines_that_were_shown_live() {
     let shown = Arc::new(Mutex::new(Vec::new()));
     let screen = Arc::clone(&shown);
-    let transcript = Transcript::of_test(Some(Arc::new(move |_, line| screen.lock().push(line))));
+    let transcript = Transcript::for_test(Some(Arc::new(move |_, line| screen.lock().push(line))));
     let [a, b] = ["a", "b"].map(|node| printer(&transcript, node, Journal::default()));
-    a(Source::Console, "one\ntw");
-    b(Source::Console, "unfinished");
-    a(Source::Stderr, "between\n");
-    transcript.fault("b", "killed");
+    a(OutputSource::Console, "one\ntw");
+    b(OutputSource::Console, "unfinished");
+    a(OutputSource::Stderr, "between\n");
+    transcript.add_fault("b", "killed");
     transcript.flush_node("b");
-    transcript.mute(true);
-    a(Source::Console, "o\nlast");
+    transcript.set_muted(true);
+    a(OutputSource::Console, "o\nlast");
     transcript.flush();
     let expected = [
         "a | one",
@@ -46,11 +46,11 @@ fn a_report_has_the_lines_that_were_shown_live() {
         "a | two",
         "a | last",
     ];
-    let kept = transcript.kept_with([], true, usize::MAX);
+    let kept = transcript.logged_lines_with([], true, usize::MAX);
     assert_eq!(texts(&kept), expected);
     assert_eq!(*shown.lock(), expected[..4]);
     assert_eq!(kept.iter().position(|line| !line.is_shown), Some(4));
-    assert_eq!(transcript.kept(), []);
+    assert_eq!(transcript.logged_lines(), []);
 }
 
 #[test]
@@ -59,17 +59,17 @@ fn every_line_is_whole_or_counted_as_dropped() {
     // has no file.
     for (kept, journal) in [
         (4 << 20, Journal::default()),
-        (usize::MAX, Journal::with_room(0)),
+        (usize::MAX, Journal::with_file_limit(0)),
     ] {
-        let transcript = Transcript::limited(None, LONGEST, kept);
+        let transcript = Transcript::with_limits(None, MAX_LINE_BYTES, kept);
         let print = printer(&transcript, "a", journal);
         let text: String = (0..6_000)
             .map(|number| format!("{number:<999}\n"))
             .collect();
         text.as_bytes()
             .chunks(77_777)
-            .for_each(|piece| print(Source::Console, str::from_utf8(piece).unwrap()));
-        let kept = transcript.kept();
+            .for_each(|piece| print(OutputSource::Console, str::from_utf8(piece).unwrap()));
+        let kept = transcript.logged_lines();
         let numbers: Vec<usize> = kept[1..]
             .iter()
             .map(|line| line.text.trim_end().parse().unwrap())
@@ -85,14 +85,14 @@ fn every_line_is_whole_or_counted_as_dropped() {
 
 #[test]
 fn the_end_of_an_endless_line_is_kept() {
-    let transcript = Transcript::limited(None, 1_000, 3_000);
+    let transcript = Transcript::with_limits(None, 1_000, 3_000);
     let print = printer(&transcript, "a", Journal::default());
     ["x", "y", "z"]
         .iter()
-        .for_each(|letter| print(Source::Console, &letter.repeat(1_000)));
+        .for_each(|letter| print(OutputSource::Console, &letter.repeat(1_000)));
     transcript.flush();
     let kept: Vec<_> = transcript
-        .kept()
+        .logged_lines()
         .into_iter()
         .map(|line| line.text)
         .collect();
@@ -108,26 +108,26 @@ fn the_end_of_an_endless_line_is_kept() {
 
 #[test]
 fn a_peer_that_outlives_its_scope_completes_its_line() {
-    let transcript = Transcript::of_test(None);
+    let transcript = Transcript::for_test(None);
     let print = printer(&transcript, "a", Journal::default());
-    print(Source::Console, "loading... ");
+    print(OutputSource::Console, "loading... ");
     transcript.flush();
-    print(Source::Console, "FATAL\nbye\n");
+    print(OutputSource::Console, "FATAL\nbye\n");
     assert_eq!(
-        texts(&transcript.kept()),
+        texts(&transcript.logged_lines()),
         ["a | loading... ", "a | FATAL", "a | bye"]
     );
 }
 
 #[test]
 fn the_newest_lines_need_no_older_reads() {
-    let transcript = Transcript::of_test(None);
+    let transcript = Transcript::for_test(None);
     let print = printer(&transcript, "a", Journal::default());
     ["1\n2", "2\n3", "3\n", "44\n"]
         .iter()
-        .for_each(|text| print(Source::Console, text));
+        .for_each(|text| print(OutputSource::Console, text));
     assert_eq!(
-        texts(&transcript.kept_with([], false, 2)),
+        texts(&transcript.logged_lines_with([], false, 2)),
         ["(2 earlier lines were dropped)", "a | 33", "a | 44"]
     );
 }
@@ -135,15 +135,15 @@ fn the_newest_lines_need_no_older_reads() {
 #[test]
 fn a_new_line_is_whole_although_it_began_long_ago() {
     for rest in ["FAILED\n", "FAILED"] {
-        let transcript = Transcript::of_test(None);
+        let transcript = Transcript::for_test(None);
         let [a, b] = ["a", "b"].map(|node| printer(&transcript, node, Journal::default()));
         ["old\n", "migrating", "... "]
             .iter()
-            .for_each(|text| a(Source::Console, text));
-        (0..9).for_each(|_| b(Source::Console, "tick\n"));
-        a(Source::Console, rest);
+            .for_each(|text| a(OutputSource::Console, text));
+        (0..9).for_each(|_| b(OutputSource::Console, "tick\n"));
+        a(OutputSource::Console, rest);
         transcript.flush();
-        let kept = transcript.kept_with([], false, 2);
+        let kept = transcript.logged_lines_with([], false, 2);
         assert_eq!(kept[0].kind, LineKind::Gap(1));
         assert_eq!(kept.last().unwrap().text, "migrating... FAILED");
     }
@@ -152,19 +152,19 @@ fn a_new_line_is_whole_although_it_began_long_ago() {
 #[test]
 fn a_detached_transcript_releases_a_journal_that_has_lost_output() {
     let (transcript, journal) = (
-        Transcript::of_test(None),
-        Arc::new(Mutex::new(Journal::with_room(0))),
+        Transcript::for_test(None),
+        Arc::new(Mutex::new(Journal::with_file_limit(0))),
     );
     let bytes = [b'x'; 60_000];
     for _ in 0..100 {
-        let (stored, _) = Excerpt::append(
+        let (stored, _) = JournalExcerpt::append(
             &journal,
             &mut journal.lock(),
-            Source::Console,
+            OutputSource::Console,
             Duration::ZERO,
             &bytes,
         );
-        transcript.printed("a", &bytes, stored);
+        transcript.add_output("a", &bytes, stored);
     }
     transcript.detach();
     assert_eq!(Arc::strong_count(&journal), 1);
@@ -172,17 +172,17 @@ fn a_detached_transcript_releases_a_journal_that_has_lost_output() {
 
 #[test]
 fn a_detached_transcript_keeps_the_lines_and_not_the_journal() {
-    let (transcript, journal) = (Transcript::of_test(None), Arc::<Mutex<Journal>>::default());
-    let (stored, _) = Excerpt::append(
+    let (transcript, journal) = (Transcript::for_test(None), Arc::<Mutex<Journal>>::default());
+    let (stored, _) = JournalExcerpt::append(
         &journal,
         &mut journal.lock(),
-        Source::Console,
+        OutputSource::Console,
         Duration::ZERO,
         b"up\n",
     );
-    transcript.printed("a", b"up\n", stored);
+    transcript.add_output("a", b"up\n", stored);
     assert_eq!(Arc::strong_count(&journal), 2);
     transcript.detach();
     assert_eq!(Arc::strong_count(&journal), 1);
-    assert_eq!(texts(&transcript.kept()), ["a | up"]);
+    assert_eq!(texts(&transcript.logged_lines()), ["a | up"]);
 }

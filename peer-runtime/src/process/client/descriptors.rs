@@ -7,18 +7,20 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::net::UnixStream;
 
 use peer_base::util::name;
-use peer_keeper::wire::DESCRIPTORS;
+use peer_keeper::wire::SPAWN_DESCRIPTOR_COUNT;
 
-use super::request::{Output, SpawnRequest, Stdin, not_entered};
+use super::request::{OutputPipes, SpawnRequest, StdinMode, working_directory_error};
 use crate::os;
 
 /// The origin's ends of a process's pipes: standard input, frames, and console output.
-type Ends = (OwnedFd, Option<OwnedFd>, Option<OwnedFd>);
+type OriginPipeEnds = (OwnedFd, Option<OwnedFd>, Option<OwnedFd>);
 
 /// Returns the descriptors for the new process (working directory, stdin, stdout, stderr), and the
 /// origin's ends of the pipes.
-pub(super) fn make(request: &SpawnRequest) -> io::Result<([OwnedFd; DESCRIPTORS], Ends)> {
-    os::open_files::make_room();
+pub(super) fn create(
+    request: &SpawnRequest,
+) -> io::Result<([OwnedFd; SPAWN_DESCRIPTOR_COUNT], OriginPipeEnds)> {
+    os::open_files::raise_if_needed();
     let mut options = File::options();
     options.read(true).custom_flags(
         (os::OPEN_TO_ENTER | rustix::fs::OFlags::DIRECTORY)
@@ -30,32 +32,34 @@ pub(super) fn make(request: &SpawnRequest) -> io::Result<([OwnedFd; DESCRIPTORS]
         Some(path) => options.open(path).map_err(|error| {
             // If this process has run out of file descriptors, return the error unchanged, because
             // the directory is not the cause.
-            if name::is_short(&error) {
+            if name::is_out_of_descriptors(&error) {
                 error
             } else {
-                not_entered(&error)
+                working_directory_error(&error)
             }
         })?,
     };
     let (stdin_read, stdin) = match request.stdin {
-        Stdin::Pipe => pipe()?,
-        Stdin::Socket => UnixStream::pair().map(|(theirs, ours)| (theirs.into(), ours.into()))?,
-        Stdin::Null => (File::open("/dev/null")?.into(), pipe()?.1),
+        StdinMode::Pipe => pipe()?,
+        StdinMode::Socket => {
+            UnixStream::pair().map(|(theirs, ours)| (theirs.into(), ours.into()))?
+        }
+        StdinMode::Null => (File::open("/dev/null")?.into(), pipe()?.1),
     };
     let (mut frames, mut console) = (None, None);
     let (out, err) = match request.output {
-        Output::Inherited => (
-            copy(rustix::stdio::stdout())?,
-            copy(rustix::stdio::stderr())?,
+        OutputPipes::Inherited => (
+            duplicate_or_null(rustix::stdio::stdout())?,
+            duplicate_or_null(rustix::stdio::stderr())?,
         ),
-        Output::Separate => {
+        OutputPipes::Separate => {
             let (read, out) = pipe()?;
             frames = Some(read);
             let (read, err) = pipe()?;
             console = Some(read);
             (out, err)
         }
-        Output::Console => {
+        OutputPipes::Console => {
             let (read, out) = pipe()?;
             console = Some(read);
             let err = out.try_clone()?;
@@ -80,7 +84,7 @@ pub(super) fn make(request: &SpawnRequest) -> io::Result<([OwnedFd; DESCRIPTORS]
 }
 
 /// Copies a standard descriptor of this process; opens `/dev/null` if it is closed.
-fn copy(fd: BorrowedFd<'_>) -> io::Result<OwnedFd> {
+fn duplicate_or_null(fd: BorrowedFd<'_>) -> io::Result<OwnedFd> {
     match rustix::io::fcntl_dupfd_cloexec(fd, 3) {
         Err(rustix::io::Errno::BADF) => Ok(File::options().write(true).open("/dev/null")?.into()),
         copied => Ok(copied?),

@@ -12,89 +12,89 @@ use peer_base::diag::crash_report::CrashReport;
 use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
-use peer_base::util::timeouts::{Deadline, keeper_answer};
+use peer_base::util::timeouts::{Deadline, keeper_answer_timeout};
 use peer_inspect::{CrashWatch, Tracing};
 use peer_keeper::wire::{
-    CheckDepth, Condition, CrashedChild, Exit, LeakedProcess, ProcessEvent, ProcessRequest,
+    CheckDepth, ChildExit, Condition, CrashedChild, LeakedProcess, ProcessEvent, ProcessRequest,
 };
 use rustix::io::Errno;
 use tokio::sync::{oneshot, watch};
 
-use super::memory;
+use super::oom_kills;
 use crate::options::peer_ip::HostAddress;
 use crate::os;
 use crate::os::process_tag::ProcessTag;
-use crate::os::processes::{self, Seen};
-use crate::os::segments::Segment;
-use crate::resources::Segments;
+use crate::os::processes::{self, ProcessTableEntry};
+use crate::os::segments::SharedMemorySegment;
+use crate::resources::ScopeSegments;
 
 /// How long to wait for a relay to report the condition of a process. After this time-out, the
 /// condition is unknown.
-const EXAMINED: Duration = Duration::from_secs(2);
+const EXAMINE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The maximum number of crashed descendants that are remembered.
-const CRASHED_CHILDREN: usize = 16;
+const MAX_CRASHED_CHILDREN: usize = 16;
 
 /// A supervisor of processes: either the local keeper, or the keeper on another host.
 pub(crate) trait ProcessKeeper: fmt::Debug + Send + Sync {
     /// Sends a request about a process. Does nothing if the keeper is gone, since its processes are
     /// then ending anyway.
-    fn request(&self, tag: ProcessTag, request: ProcessRequest);
+    fn send_process_request(&self, tag: ProcessTag, request: ProcessRequest);
 
     /// Returns the error to report when the keeper does not answer in time.
-    fn silent(&self) -> io::Error;
+    fn timeout_error(&self) -> io::Error;
 
     /// Whether the keeper runs on this machine.
-    fn is_here(&self) -> bool;
+    fn is_local(&self) -> bool;
 
     /// Returns the address of the keeper's host, or `None` if the keeper runs on this machine.
-    fn address(&self) -> Option<HostAddress> {
+    fn remote_address(&self) -> Option<HostAddress> {
         None
     }
 }
 
 #[derive(Debug)]
-pub struct Process {
+pub struct SupervisedProcess {
     tag: ProcessTag,
     pub pid: u32,
     keeper: Arc<dyn ProcessKeeper>,
     /// Whether the origin has asked the keeper to kill this process.
-    is_to_end: AtomicBool,
+    is_kill_requested: AtomicBool,
     exit: watch::Sender<Option<Reason>>,
     keeper_error: OnceLock<String>,
     /// The crash detector. Set only for a peer on this machine.
     crash_watch: OnceLock<CrashWatch>,
     /// For a process on another host: the crash location that the relay reported.
-    far_crash: OnceLock<CrashReport>,
+    relayed_crash: OnceLock<CrashReport>,
     /// For a process on another host: the relay's latest warning about how ptrace may have changed
     /// the process's behaviour.
-    far_remark: Mutex<Option<String>>,
+    relayed_tracing_note: Mutex<Option<String>>,
     /// The kernel's count of out-of-memory kills at the time when this process was spawned.
-    killed_before: u64,
+    oom_kills_at_spawn: u64,
     /// For a process on another host: whether that host's out-of-memory killer has killed it.
     ran_out_of_memory: AtomicBool,
     /// The processes that this process leaked. Set once all its descendants have exited.
     gone: watch::Sender<Option<Vec<LeakedProcess>>>,
     crashed_children: Mutex<Vec<CrashedChild>>,
-    pub(super) spawned: SystemTime,
+    pub(super) spawned_at: SystemTime,
     /// Collects the segments that this process and its descendants create.
-    segments: Mutex<Segments>,
+    segments: Mutex<ScopeSegments>,
     /// The sequence number of the latest pause or resume request. The lock allows only one request
     /// at a time. The number is used to ignore late answers to earlier requests.
-    turn: tokio::sync::Mutex<u32>,
-    pausing: Mutex<Option<(u32, oneshot::Sender<Option<i32>>)>>,
+    pause_sequence: tokio::sync::Mutex<u32>,
+    pending_pause: Mutex<Option<(u32, oneshot::Sender<Option<i32>>)>>,
     /// For a process on another host: the callers waiting for the relay to report its condition,
     /// oldest first.
-    examining: Mutex<VecDeque<oneshot::Sender<Condition>>>,
+    condition_waiters: Mutex<VecDeque<oneshot::Sender<Condition>>>,
 }
 
-impl Process {
+impl SupervisedProcess {
     pub(crate) fn new(tag: ProcessTag, pid: u32, keeper: Arc<dyn ProcessKeeper>) -> Self {
         let (exit, gone) = (watch::channel(None).0, watch::channel(None).0);
         let (turn, pausing, is_to_end, ran_out_of_memory, keeper_error, crash_watch, far_crash) =
             Default::default();
-        let killed_before = if keeper.is_here() {
-            memory::killed()
+        let killed_before = if keeper.is_local() {
+            oom_kills::cached_count()
         } else {
             0
         };
@@ -102,39 +102,40 @@ impl Process {
             tag,
             pid,
             keeper,
-            is_to_end,
+            is_kill_requested: is_to_end,
             exit,
             keeper_error,
             crash_watch,
-            far_crash,
-            killed_before,
+            relayed_crash: far_crash,
+            oom_kills_at_spawn: killed_before,
             ran_out_of_memory,
             gone,
             crashed_children: Mutex::default(),
-            spawned: os::true_time(),
+            spawned_at: os::true_time(),
             segments: Mutex::default(),
-            turn,
-            pausing,
-            examining: Mutex::default(),
-            far_remark: Mutex::default(),
+            pause_sequence: turn,
+            pending_pause: pausing,
+            condition_waiters: Mutex::default(),
+            relayed_tracing_note: Mutex::default(),
         }
     }
 
     /// Whether the process runs on this machine, so that its pid is valid here.
-    pub(crate) fn is_here(&self) -> bool {
-        self.keeper.is_here()
+    pub(crate) fn is_local(&self) -> bool {
+        self.keeper.is_local()
     }
 
     pub(crate) fn host_address(&self) -> Option<HostAddress> {
-        self.keeper.address()
+        self.keeper.remote_address()
     }
 
     /// Whether `pid` is another local process in the session that the spawned process leads. A pid
     /// reported from inside a container or from another host does not match.
     pub(crate) fn has_descendant(&self, pid: u32) -> bool {
         pid != self.pid
-            && self.is_here()
-            && processes::Seen::read(pid).is_some_and(|process| process.session == self.pid)
+            && self.is_local()
+            && processes::ProcessTableEntry::read(pid)
+                .is_some_and(|process| process.session == self.pid)
     }
 
     /// Whether the process itself has ended. Its descendants may still run.
@@ -146,13 +147,13 @@ impl Process {
     /// [`condition`](Self::condition), this never inspects its threads.
     pub(crate) fn is_exiting(&self) -> bool {
         self.has_ended()
-            || self.is_here() && (os::is_dumping_core(self.pid) || processes::is_exiting(self.pid))
+            || self.is_local() && (os::is_dumping_core(self.pid) || processes::is_exiting(self.pid))
     }
 
     /// Checks whether the process itself is exiting or has exited. For a local process this asks
     /// the kernel, which knows before the keeper does.
     pub(crate) fn condition(&self, depth: CheckDepth) -> Condition {
-        if self.has_ended() || !self.is_here() {
+        if self.has_ended() || !self.is_local() {
             return if self.has_ended() {
                 Condition::Ending
             } else {
@@ -186,15 +187,15 @@ impl Process {
     }
 
     /// Like [`condition`](Self::condition), but on another host it asks the relay.
-    pub(crate) async fn ask_condition(&self, depth: CheckDepth) -> Condition {
-        if self.is_here() || self.has_ended() {
+    pub(crate) async fn query_condition(&self, depth: CheckDepth) -> Condition {
+        if self.is_local() || self.has_ended() {
             return self.condition(depth);
         }
         let (sender, answer) = oneshot::channel();
-        self.examining.lock().push_back(sender);
+        self.condition_waiters.lock().push_back(sender);
         self.keeper
-            .request(self.tag, ProcessRequest::Examine(depth));
-        io_thread::within(Deadline::after(EXAMINED), answer)
+            .send_process_request(self.tag, ProcessRequest::Examine(depth));
+        io_thread::within(Deadline::after(EXAMINE_TIMEOUT), answer)
             .await
             .and_then(Result::ok)
             .unwrap_or(Condition::Unknown)
@@ -202,8 +203,8 @@ impl Process {
 
     /// Returns the CPU time of the process, if one of its threads has work to do. Always `None` on
     /// another host.
-    pub(crate) fn busy(&self) -> Option<Duration> {
-        (self.is_here() && !self.has_ended()).then(|| processes::busy(self.pid))?
+    pub(crate) fn cpu_time_if_busy(&self) -> Option<Duration> {
+        (self.is_local() && !self.has_ended()).then(|| processes::cpu_time_if_busy(self.pid))?
     }
 
     /// Returns the descendants whose crash only the keeper has seen. Call it once the process is
@@ -214,24 +215,24 @@ impl Process {
 
     /// Adds the System V segments of this process and its descendants to `owner`, now and from now
     /// on.
-    pub(crate) fn leave_segments_to(&self, owner: &Segments) {
+    pub(crate) fn transfer_segments_to(&self, owner: &ScopeSegments) {
         self.segments.lock().merge_into(owner);
     }
 
-    pub(super) fn created(&self, segment: Segment) {
+    pub(super) fn record_segment(&self, segment: SharedMemorySegment) {
         self.segments.lock().add(segment);
     }
 
     /// Whether the process `pid` has the tag of this process, and so descends from it.
-    pub(super) fn has_tagged(&self, pid: u32) -> bool {
-        self.tag > os::process_tag::UNIQUE && os::has_tag(pid, &[self.tag].into())
+    pub(super) fn shares_tag_with(&self, pid: u32) -> bool {
+        self.tag > os::process_tag::UNIQUE_TAG_THRESHOLD && os::has_tag(pid, &[self.tag].into())
     }
 
     /// Whether the kernel has killed any process for lack of memory since this process was spawned.
     /// Call it after this process has died of SIGKILL.
     pub(crate) fn ran_out_of_memory(&self) -> bool {
-        match self.is_here() {
-            true => memory::has_run_out(self.killed_before),
+        match self.is_local() {
+            true => oom_kills::count_exceeds(self.oom_kills_at_spawn),
             false => self.ran_out_of_memory.load(Ordering::Acquire),
         }
     }
@@ -247,7 +248,8 @@ impl Process {
         self.crash_watch
             .get_or_init(|| CrashWatch::begin(self.pid, tracing));
         if tracing == Tracing::Lasting {
-            self.keeper.request(self.tag, ProcessRequest::Release);
+            self.keeper
+                .send_process_request(self.tag, ProcessRequest::Release);
         }
     }
 
@@ -258,10 +260,11 @@ impl Process {
 
     /// Returns a note on how tracing may have changed the process's behaviour, and how to turn
     /// tracing off.
-    pub(crate) fn tracing_remark(&self) -> Option<String> {
-        self.crash_watch
-            .get()
-            .map_or_else(|| self.far_remark.lock().clone(), CrashWatch::remark)
+    pub(crate) fn tracing_note(&self) -> Option<String> {
+        self.crash_watch.get().map_or_else(
+            || self.relayed_tracing_note.lock().clone(),
+            CrashWatch::remark,
+        )
     }
 
     /// Returns the crash location of a traced process that exited for `reason`. Call it once the
@@ -269,19 +272,20 @@ impl Process {
     pub(crate) async fn crash_report(&self, reason: &Reason) -> Option<CrashReport> {
         match self.crash_watch.get() {
             Some(watch) => watch.report(reason).await,
-            None => self.far_crash.get().cloned(),
+            None => self.relayed_crash.get().cloned(),
         }
     }
 
     /// Whether a signal has stopped the process.
     pub(crate) fn is_stopped(&self) -> bool {
         self.crash_watch.get().is_some_and(CrashWatch::is_stopped)
-            || self.is_here() && Seen::read(self.pid).is_some_and(|process| process.is_stopped())
+            || self.is_local()
+                && ProcessTableEntry::read(self.pid).is_some_and(|process| process.is_stopped())
     }
 
     /// Whether the origin has asked the keeper to kill this process.
-    pub fn is_to_end(&self) -> bool {
-        self.is_to_end.load(Ordering::Acquire)
+    pub fn is_kill_requested(&self) -> bool {
+        self.is_kill_requested.load(Ordering::Acquire)
     }
 
     pub async fn ended(&self) -> Reason {
@@ -318,15 +322,16 @@ impl Process {
     }
 
     pub fn kill(&self) {
-        self.is_to_end.store(true, Ordering::Release);
-        self.keeper.request(self.tag, ProcessRequest::Kill);
+        self.is_kill_requested.store(true, Ordering::Release);
+        self.keeper
+            .send_process_request(self.tag, ProcessRequest::Kill);
     }
 
     /// Sends `signal` to the single process `pid`, which is either this process or one of its
     /// descendants.
     pub(crate) fn signal(&self, pid: u32, signal: i32) {
         self.keeper
-            .request(self.tag, ProcessRequest::Signal { pid, signal });
+            .send_process_request(self.tag, ProcessRequest::Signal { pid, signal });
     }
 
     /// Stops the process and all its descendants, and waits until all are stopped.
@@ -345,52 +350,55 @@ impl Process {
         &self,
         request: impl FnOnce(u32) -> ProcessRequest,
     ) -> io::Result<()> {
-        let mut turn = self.turn.lock().await;
+        let mut turn = self.pause_sequence.lock().await;
         *turn = turn.wrapping_add(1);
         let (sender, answer) = oneshot::channel();
-        *self.pausing.lock() = Some((*turn, sender));
-        self.keeper.request(self.tag, request(*turn));
+        *self.pending_pause.lock() = Some((*turn, sender));
+        self.keeper.send_process_request(self.tag, request(*turn));
         tokio::select! {
             answer = answer => match answer {
                 Ok(Some(errno)) => Err(io::Error::from_raw_os_error(errno)),
                 _ => Ok(()),
             },
             _ = self.ended() => Err(Errno::SRCH.into()),
-            () = Deadline::after(keeper_answer()).passed() => Err(self.keeper.silent()),
+            () = Deadline::after(keeper_answer_timeout()).wait() => Err(self.keeper.timeout_error()),
         }
     }
 
     /// Records an event that the keeper reports.
-    pub(crate) fn happened(&self, event: ProcessEvent) {
+    pub(crate) fn record_event(&self, event: ProcessEvent) {
         match event {
             ProcessEvent::Exited(exit) => drop(self.exit.send_replace(Some(match exit {
-                Exit::Status(status) => Reason::Exited(status),
-                Exit::Signal(signal) => Reason::Killed(signal),
+                ChildExit::Status(status) => Reason::Exited(status),
+                ChildExit::Signal(signal) => Reason::Killed(signal),
             }))),
             ProcessEvent::Gone { leaked } => drop(self.gone.send_replace(Some(leaked))),
             ProcessEvent::ChildCrashed(child) => {
                 let mut children = self.crashed_children.lock();
                 children.push(child);
-                children.truncate(CRASHED_CHILDREN);
+                children.truncate(MAX_CRASHED_CHILDREN);
             }
             ProcessEvent::KeeperFailed(why) => {
                 self.keeper_error.get_or_init(|| why);
-                self.lost(Reason::KeeperLost);
+                self.record_keeper_loss(Reason::KeeperLost);
             }
             ProcessEvent::Examined {
                 condition,
                 tracing_remark,
             } => {
-                *self.far_remark.lock() = tracing_remark;
+                *self.relayed_tracing_note.lock() = tracing_remark;
                 // The send fails if the caller has stopped waiting.
                 let _ = self
-                    .examining
+                    .condition_waiters
                     .lock()
                     .pop_front()
                     .map(|waiter| waiter.send(condition));
             }
             ProcessEvent::Paused { turn, errno } => {
-                if let Some((_, sender)) = self.pausing.lock().take_if(|(asked, _)| *asked == turn)
+                if let Some((_, sender)) = self
+                    .pending_pause
+                    .lock()
+                    .take_if(|(asked, _)| *asked == turn)
                 {
                     // The send fails if the caller has stopped waiting.
                     let _ = sender.send(errno);
@@ -401,7 +409,7 @@ impl Process {
 
     /// Records that the process's keeper was lost for `reason`. The keeper will report no further
     /// events for the process.
-    pub(crate) fn lost(&self, reason: Reason) {
+    pub(crate) fn record_keeper_loss(&self, reason: Reason) {
         self.exit.send_if_modified(|exit| {
             let is_new = exit.is_none();
             exit.get_or_insert(reason);
@@ -412,14 +420,14 @@ impl Process {
 
 // Methods that record what a relay reports about a process on another host.
 #[cfg(hosts)]
-impl Process {
+impl SupervisedProcess {
     /// Records the relay's report that the process was killed for lack of memory.
-    pub(crate) fn host_ran_out_of_memory(&self) {
+    pub(crate) fn record_relayed_oom_kill(&self) {
         self.ran_out_of_memory.store(true, Ordering::Release);
     }
 
     /// Records the crash location that the relay has reported for this process.
-    pub(crate) fn crashed_on_host(&self, report: CrashReport) {
-        self.far_crash.get_or_init(|| report);
+    pub(crate) fn record_relayed_crash(&self, report: CrashReport) {
+        self.relayed_crash.get_or_init(|| report);
     }
 }

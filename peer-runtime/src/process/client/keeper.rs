@@ -13,55 +13,58 @@ use std::sync::{Arc, OnceLock};
 use peer_base::diag::reason::Reason;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::{interrupt, io_thread, name, threads};
-use peer_keeper::wire::{DESCRIPTORS, FromKeeper, KEEPER, LIMIT, ProcessEvent, Spawn, ToKeeper};
-use peer_node::protocol::wire::frame::Stream;
+use peer_keeper::wire::{
+    FromKeeper, KEEPER_ARGUMENT, KEEPER_FRAME_LIMIT, ProcessEvent, SPAWN_DESCRIPTOR_COUNT,
+    SpawnMessage, ToKeeper,
+};
+use peer_node::protocol::wire::frame::FrameStream;
 use rand::RngExt;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
 use rustix::io::Errno;
 use tokio::sync::{oneshot, watch};
 
-use super::handle::Process;
-use super::keeper_socket::{KeeperSocket, Outgoing};
+use super::handle::SupervisedProcess;
+use super::keeper_socket::{KeeperSocket, OutgoingKeeperFrame};
 use super::request::spawn_error;
 use crate::os::process_tag::{self, ProcessTag};
-use crate::os::processes::Seen;
-use crate::os::tree::{Roots, Search, SubtreeKill};
+use crate::os::processes::ProcessTableEntry;
+use crate::os::tree::{SearchRoots, SubtreeKill, SubtreeSearch};
 use crate::os::{self, loader, processes, segments};
-use crate::process::spawn_problem::shortage;
+use crate::process::spawn_problem::shortage_hint;
 
 /// The pid of the test runner. This process must not outlive that runner.
-static RUNNER: OnceLock<u32> = OnceLock::new();
+static RUNNER_PID: OnceLock<u32> = OnceLock::new();
 
 /// Records `parent`, the parent process of this test executable, if it is a test runner. The keeper
 /// kills this process when that runner ends. This function runs before `main`.
-pub fn run_by(parent: u32) {
-    if crate::process::run::is_runner(parent) {
-        RUNNER.get_or_init(|| parent);
+pub fn record_runner(parent: u32) {
+    if crate::process::run_identity::is_runner(parent) {
+        RUNNER_PID.get_or_init(|| parent);
     }
 }
 
 /// The test runner that started this test executable, if it is known.
-pub fn runner() -> Option<u32> {
-    RUNNER.get().copied()
+pub fn runner_pid() -> Option<u32> {
+    RUNNER_PID.get().copied()
 }
 
 /// The process whose exit ends the run: nextest, cargo, or else the test executable.
-pub(crate) fn leader_of_run() -> u32 {
-    runner().unwrap_or_else(|| crate::process::run::Run::own().pid)
+pub(crate) fn run_leader_pid() -> u32 {
+    runner_pid().unwrap_or_else(|| crate::process::run_identity::RunIdentity::current().leader_pid)
 }
 
 /// Makes this process end with its test runner, even if it starts no peer.
 pub fn end_with_runner() -> io::Result<()> {
-    let start = |_| threads::block_on(io_thread::run(async { Keeper::current().map(drop) }));
-    runner().and_then(start).unwrap_or(Ok(()))
+    let start = |_| threads::block_on(io_thread::run(async { KeeperClient::current().map(drop) }));
+    runner_pid().and_then(start).unwrap_or(Ok(()))
 }
 
 /// Tells the keeper that this process is shutting down cleanly after an interrupt. The same
 /// interrupt may already have ended the parent test runner.
-pub fn interrupted() {
+pub fn report_interrupt() {
     interrupt::record();
-    let current = CURRENT.lock().clone();
+    let current = CURRENT_KEEPER.lock().clone();
     if let Some(keeper) = current {
         keeper.socket.request(&ToKeeper::Interrupted);
     }
@@ -71,23 +74,22 @@ pub fn interrupted() {
 pub(crate) async fn remove_at_exit(directory: PathBuf) {
     let request = ToKeeper::RemoveAtExit(directory.into());
     // If no keeper can start, the next spawn reports that.
-    let _ =
-        io_thread::run(
-            async move { Keeper::current().map(|keeper| keeper.socket.request(&request)) },
-        )
-        .await;
+    let _ = io_thread::run(async move {
+        KeeperClient::current().map(|keeper| keeper.socket.request(&request))
+    })
+    .await;
 }
 
-type KeeperAnswer = oneshot::Sender<io::Result<Arc<Process>>>;
+type SpawnResultSender = oneshot::Sender<io::Result<Arc<SupervisedProcess>>>;
 
 #[derive(Debug)]
 enum ProcessEntry {
-    Requested(KeeperAnswer),
-    Running(Arc<Process>),
+    Requested(SpawnResultSender),
+    Running(Arc<SupervisedProcess>),
 }
 
 #[derive(Debug)]
-pub(super) struct Keeper {
+pub(super) struct KeeperClient {
     pub(super) socket: Arc<KeeperSocket>,
     /// The keeper's process, or `None` once it has been taken for reaping.
     process: Mutex<Option<Child>>,
@@ -95,15 +97,15 @@ pub(super) struct Keeper {
     entries: Mutex<Option<HashMap<ProcessTag, ProcessEntry>>>,
     lost: watch::Sender<bool>,
     /// The message in which the keeper says why it cannot work.
-    unable: OnceLock<String>,
+    failure_message: OnceLock<String>,
 }
 
 /// The current keeper; a new one replaces a lost one.
-static CURRENT: Mutex<Option<Arc<Keeper>>> = Mutex::new(None);
+static CURRENT_KEEPER: Mutex<Option<Arc<KeeperClient>>> = Mutex::new(None);
 
-impl Keeper {
+impl KeeperClient {
     pub(super) fn current() -> io::Result<Arc<Self>> {
-        let mut current = CURRENT.lock();
+        let mut current = CURRENT_KEEPER.lock();
         if let Some(keeper) = current
             .as_ref()
             .filter(|keeper| keeper.entries.lock().is_some())
@@ -119,17 +121,17 @@ impl Keeper {
         let (ours, theirs) = UnixStream::pair()?;
         ours.set_nonblocking(true)?;
         let child = Command::new(processes::own_executable())
-            .arg0(name::own_path())
-            .arg(KEEPER)
-            .envs(loader::variable())
+            .arg0(name::own_executable_path())
+            .arg(KEEPER_ARGUMENT)
+            .envs(loader::library_path_variable())
             .stdin(OwnedFd::from(theirs))
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn()
             .map_err(
-                |error| match Errno::from_io_error(&error).and_then(shortage) {
+                |error| match Errno::from_io_error(&error).and_then(shortage_hint) {
                     Some(_) => error,
-                    None => no_keeper(format!("cannot start the keeper: {error}")),
+                    None => keeper_unavailable_error(format!("cannot start the keeper: {error}")),
                 },
             )?;
         let keeper = Arc::new(Self {
@@ -137,11 +139,11 @@ impl Keeper {
             process: Mutex::new(Some(child)),
             entries: Mutex::new(Some(HashMap::new())),
             lost: watch::channel(false).0,
-            unable: OnceLock::new(),
+            failure_message: OnceLock::new(),
         });
-        keeper.socket.request(&ToKeeper::Keep {
+        keeper.socket.request(&ToKeeper::Hello {
             origin: std::process::id(),
-            runner: RUNNER.get().copied(),
+            runner: RUNNER_PID.get().copied(),
         });
         if interrupt::has_happened() {
             keeper.socket.request(&ToKeeper::Interrupted);
@@ -149,20 +151,20 @@ impl Keeper {
         io_thread::spawn({
             let keeper = Arc::clone(&keeper);
             async move {
-                let refused = |tag, error| keeper.refused(tag, error);
-                let (inbound, outbound) = (keeper.receive(), keeper.socket.drive(refused));
+                let refused = |tag, error| keeper.fail_spawn(tag, error);
+                let (inbound, outbound) = (keeper.receive(), keeper.socket.send_queued(refused));
                 tokio::select! {
                     () = inbound => {}
                     () = outbound => {}
                 }
-                keeper.lost();
+                keeper.handle_loss();
             }
         });
         Ok(keeper)
     }
 
     pub(super) async fn until_lost(&self) {
-        io_thread::is_set(&mut self.lost.subscribe()).await;
+        io_thread::wait_until_set(&mut self.lost.subscribe()).await;
     }
 
     pub(super) fn is_lost(&self) -> bool {
@@ -170,14 +172,14 @@ impl Keeper {
     }
 
     fn lost_error(&self) -> io::Error {
-        no_keeper(match self.unable.get() {
+        keeper_unavailable_error(match self.failure_message.get() {
             Some(why) => format!("the keeper cannot work here: {why}"),
             None => "the keeper was killed".to_owned(),
         })
     }
 
     /// Returns a random tag that none of this keeper's processes uses.
-    pub(super) fn free_tag(&self) -> ProcessTag {
+    pub(super) fn unused_tag(&self) -> ProcessTag {
         let entries = self.entries.lock();
         loop {
             let tag = os::new_tag(UnwrapErr(SysRng).random());
@@ -193,65 +195,67 @@ impl Keeper {
     /// Spawns a process, and returns its handle once the process has executed its program.
     pub(super) async fn spawn(
         &self,
-        spawn: Spawn,
-        descriptors: [OwnedFd; DESCRIPTORS],
-    ) -> io::Result<Arc<Process>> {
+        spawn: SpawnMessage,
+        descriptors: [OwnedFd; SPAWN_DESCRIPTOR_COUNT],
+    ) -> io::Result<Arc<SupervisedProcess>> {
         let (answer, spawned) = oneshot::channel();
         let tag = spawn.tag;
-        let outgoing = Outgoing::new(Some(tag), &ToKeeper::Spawn(spawn), descriptors.into())?;
+        let outgoing =
+            OutgoingKeeperFrame::new(Some(tag), &ToKeeper::Spawn(spawn), descriptors.into())?;
         match &mut *self.entries.lock() {
             Some(entries) => entries.insert(tag, ProcessEntry::Requested(answer)),
             None => return Err(self.lost_error()),
         };
         if let Err(error) = self.socket.send(outgoing) {
-            self.forget(tag);
+            self.remove_process(tag);
             return Err(error);
         }
         spawned.await.map_err(|_| self.lost_error())?
     }
 
     async fn receive(self: &Arc<Self>) {
-        let mut stream = Stream::frames(LIMIT);
-        while let Some(message) = self.socket.next(&mut stream).await {
+        let mut stream = FrameStream::frames(KEEPER_FRAME_LIMIT);
+        while let Some(message) = self.socket.next_message(&mut stream).await {
             match message {
                 FromKeeper::Spawned {
                     tag,
                     outcome: Ok(pid),
-                } => self.spawned(tag, pid),
+                } => self.complete_spawn(tag, pid),
                 FromKeeper::Spawned {
                     tag,
                     outcome: Err(why),
-                } => self.refused(tag, spawn_error(why)),
-                FromKeeper::Created { tag, segment } => {
-                    self.running(tag).iter().for_each(|it| it.created(segment))
-                }
-                FromKeeper::Unable { why } => self.failed(why),
+                } => self.fail_spawn(tag, spawn_error(why)),
+                FromKeeper::SegmentCreated { tag, segment } => self
+                    .running_process(tag)
+                    .iter()
+                    .for_each(|it| it.record_segment(segment)),
+                FromKeeper::Failed { why } => self.handle_failure(why),
                 FromKeeper::Process { tag, event } => {
-                    let process = self.running(tag);
+                    let process = self.running_process(tag);
                     if matches!(event, ProcessEvent::Gone { .. }) {
-                        self.forget(tag);
+                        self.remove_process(tag);
                     }
                     if let Some(process) = process {
-                        process.happened(event);
+                        process.record_event(event);
                     }
                 }
             }
         }
     }
 
-    fn failed(&self, why: String) {
-        let why = self.unable.get_or_init(|| why);
+    fn handle_failure(&self, why: String) {
+        let why = self.failure_message.get_or_init(|| why);
         for entry in self.entries.lock().iter().flat_map(HashMap::values) {
             if let ProcessEntry::Running(process) = entry
                 && !process.has_ended()
             {
-                process.happened(ProcessEvent::KeeperFailed(why.clone()));
+                process.record_event(ProcessEvent::KeeperFailed(why.clone()));
             }
         }
     }
 
-    fn spawned(self: &Arc<Self>, tag: ProcessTag, pid: u32) {
-        let process = Arc::new(Process::new(
+    fn complete_spawn(self: &Arc<Self>, tag: ProcessTag, pid: u32) {
+        let process = Arc::new(SupervisedProcess::new(
             tag,
             pid,
             Arc::<KeeperSocket>::clone(&self.socket),
@@ -268,27 +272,27 @@ impl Keeper {
         }
     }
 
-    fn refused(&self, tag: ProcessTag, why: io::Error) {
-        if let Some(ProcessEntry::Requested(answer)) = self.forget(tag) {
+    fn fail_spawn(&self, tag: ProcessTag, why: io::Error) {
+        if let Some(ProcessEntry::Requested(answer)) = self.remove_process(tag) {
             // The send fails if the caller has stopped waiting.
             let _ = answer.send(Err(why));
         }
     }
 
-    fn running(&self, tag: ProcessTag) -> Option<Arc<Process>> {
+    fn running_process(&self, tag: ProcessTag) -> Option<Arc<SupervisedProcess>> {
         match self.entries.lock().as_ref()?.get(&tag)? {
             ProcessEntry::Running(process) => Some(Arc::clone(process)),
             ProcessEntry::Requested(_) => None,
         }
     }
 
-    fn forget(&self, tag: ProcessTag) -> Option<ProcessEntry> {
+    fn remove_process(&self, tag: ProcessTag) -> Option<ProcessEntry> {
         self.entries.lock().as_mut()?.remove(&tag)
     }
 
     /// Handles the loss of the keeper, and kills any of its children and their descendants that are
     /// still running.
-    fn lost(&self) {
+    fn handle_loss(&self) {
         // There is nothing to do if `end_keeper` has already shut the keeper down.
         let Some(mut keeper) = self.process.lock().take() else {
             return;
@@ -296,11 +300,11 @@ impl Keeper {
         let entries = self.entries.lock().take().unwrap_or_default();
         self.lost.send_replace(true);
         // Search by tag, because the keeper may have spawned processes that it never reported.
-        let roots = Roots::Tags(
+        let roots = SearchRoots::Tags(
             entries
                 .keys()
                 .copied()
-                .filter(|tag| *tag > process_tag::UNIQUE)
+                .filter(|tag| *tag > process_tag::UNIQUE_TAG_THRESHOLD)
                 .collect(),
         );
         let mut running = Vec::new();
@@ -317,28 +321,28 @@ impl Keeper {
             .map(|it| it.pid)
             .collect();
         // Only Linux ends the peers with their keeper. Elsewhere, they may have lost their tags.
-        let alive: Vec<Seen> = unkept
+        let alive: Vec<ProcessTableEntry> = unkept
             .iter()
             .filter(|_| !os::IS_LINUX_BACKEND)
-            .filter_map(|pid| Seen::read(*pid))
+            .filter_map(|pid| ProcessTableEntry::read(*pid))
             .collect();
         for process in &running {
-            process.lost(Reason::KeeperLost);
+            process.record_keeper_loss(Reason::KeeperLost);
         }
         let sweep = move || {
             // Errors are ignored, since they only mean that the keeper has already exited.
             let _ = keeper.kill();
             let _ = keeper.wait();
-            let search = Search::default();
+            let search = SubtreeSearch::default();
             SubtreeKill::new(None).finish(|| {
-                let mut found = search.below(&roots);
-                found.extend(search.below(&Roots::Pids(current_pids(&alive))));
+                let mut found = search.find_subtrees(&roots);
+                found.extend(search.find_subtrees(&SearchRoots::Pids(current_pids(&alive))));
                 claim_segments(&running, &unkept);
                 found
             });
-            unkept.into_iter().for_each(os::kill_unkept);
+            unkept.into_iter().for_each(os::kill_after_keeper_loss);
             for process in running {
-                process.happened(ProcessEvent::Gone { leaked: Vec::new() });
+                process.record_event(ProcessEvent::Gone { leaked: Vec::new() });
             }
         };
         // Kill the remaining processes on a separate thread, because scanning all processes is
@@ -348,27 +352,30 @@ impl Keeper {
 }
 
 /// Returns the pids that still belong to these processes.
-fn current_pids(processes: &[Seen]) -> Vec<u32> {
+fn current_pids(processes: &[ProcessTableEntry]) -> Vec<u32> {
     processes
         .iter()
-        .filter(|seen| Seen::read(seen.pid).is_some_and(|now| now.started == seen.started))
+        .filter(|seen| {
+            ProcessTableEntry::read(seen.pid).is_some_and(|now| now.start_time == seen.start_time)
+        })
         .map(|seen| seen.pid)
         .collect()
 }
 
 /// Finds the segments that a lost keeper has not reported. `unkept` has the pids of the processes
 /// that died with it.
-fn claim_segments(running: &[Arc<Process>], unkept: &[u32]) {
+fn claim_segments(running: &[Arc<SupervisedProcess>], unkept: &[u32]) {
     for row in segments::list() {
-        let pid = row.segment.pid;
-        let is_creator = |process: &&Arc<Process>| {
-            unkept.contains(&pid) && row.is_of(process.pid, process.spawned)
-                || process.has_tagged(pid) && row.is_of(pid, processes::start_time(pid))
+        let pid = row.segment.creator_pid;
+        let is_creator = |process: &&Arc<SupervisedProcess>| {
+            unkept.contains(&pid) && row.was_created_by(process.pid, process.spawned_at)
+                || process.shares_tag_with(pid)
+                    && row.was_created_by(pid, processes::start_time(pid))
         };
         running
             .iter()
             .filter(is_creator)
-            .for_each(|process| process.created(row.segment));
+            .for_each(|process| process.record_segment(row.segment));
     }
 }
 
@@ -379,7 +386,9 @@ fn claim_segments(running: &[Arc<Process>], unkept: &[u32]) {
 /// not reported.
 pub extern "C" fn end_keeper() {
     // Use `try_lock`, because in a forked child these mutexes may stay locked forever.
-    let current = CURRENT.try_lock().and_then(|current| current.clone());
+    let current = CURRENT_KEEPER
+        .try_lock()
+        .and_then(|current| current.clone());
     let Some(keeper) = current else { return };
     let Some(mut process) = keeper
         .process
@@ -389,7 +398,8 @@ pub extern "C" fn end_keeper() {
         return;
     };
     // In a forked child, `try_wait` fails: the keeper is not its child.
-    if matches!(process.try_wait(), Ok(None)) && keeper.socket.finish().is_ok_and(|ended| ended) {
+    if matches!(process.try_wait(), Ok(None)) && keeper.socket.shut_down().is_ok_and(|ended| ended)
+    {
         // The keeper has exited, so this wait neither blocks nor fails.
         let _ = process.wait();
     }
@@ -397,6 +407,6 @@ pub extern "C" fn end_keeper() {
 
 /// Creates an error about the keeper. `execve` never returns this error kind, so it cannot be
 /// mistaken for a failure to execute the program.
-fn no_keeper(what: String) -> io::Error {
+fn keeper_unavailable_error(what: String) -> io::Error {
     io::Error::new(io::ErrorKind::NotConnected, what)
 }

@@ -6,9 +6,11 @@ use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, OwnedFd};
 
 use peer_base::util::mutex::Mutex;
-use peer_base::util::timeouts::{self, KILLED, keeper_answer};
-use peer_keeper::wire::{DESCRIPTORS, FromKeeper, LIMIT, ProcessRequest, ToKeeper};
-use peer_node::protocol::wire::frame::{Item, Stream};
+use peer_base::util::timeouts::{self, SIGKILL_TIMEOUT, keeper_answer_timeout};
+use peer_keeper::wire::{
+    FromKeeper, KEEPER_FRAME_LIMIT, ProcessRequest, SPAWN_DESCRIPTOR_COUNT, ToKeeper,
+};
+use peer_node::protocol::wire::frame::{FrameStream, StreamItem};
 use peer_node::protocol::wire::message;
 use rustix::io::Errno;
 use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, Shutdown, sendmsg};
@@ -22,30 +24,30 @@ use crate::os::process_tag::ProcessTag;
 use crate::os::{self, ProcessHandle};
 
 impl ProcessKeeper for KeeperSocket {
-    fn request(&self, tag: ProcessTag, request: ProcessRequest) {
+    fn send_process_request(&self, tag: ProcessTag, request: ProcessRequest) {
         self.request(&ToKeeper::Process { tag, request });
     }
 
-    fn silent(&self) -> io::Error {
+    fn timeout_error(&self) -> io::Error {
         self.silent()
     }
 
-    fn is_here(&self) -> bool {
+    fn is_local(&self) -> bool {
         true
     }
 }
 
 /// A frame to send, with the file descriptors that are attached to its first byte.
 #[derive(Debug)]
-pub(super) struct Outgoing {
+pub(super) struct OutgoingKeeperFrame {
     /// The tag of the process to spawn; `None` for a request without an answer.
     tag: Option<ProcessTag>,
     frame: Vec<u8>,
-    sent: usize,
+    sent_bytes: usize,
     descriptors: Vec<OwnedFd>,
 }
 
-impl Outgoing {
+impl OutgoingKeeperFrame {
     pub(super) fn new<M: Serialize>(
         tag: Option<ProcessTag>,
         message: &M,
@@ -54,11 +56,11 @@ impl Outgoing {
         let mut frame = Vec::new();
         // Report an oversized request as `E2BIG`, which is also the kernel's error for arguments of
         // this size.
-        message::append(&mut frame, LIMIT, message, &[]).map_err(|_| Errno::TOOBIG)?;
+        message::append(&mut frame, KEEPER_FRAME_LIMIT, message, &[]).map_err(|_| Errno::TOOBIG)?;
         Ok(Self {
             tag,
             frame,
-            sent: 0,
+            sent_bytes: 0,
             descriptors,
         })
     }
@@ -66,18 +68,18 @@ impl Outgoing {
 
 #[derive(Debug)]
 pub(super) struct KeeperSocket {
-    keeper: u32,
+    keeper_pid: u32,
     socket: AsyncFd<OwnedFd>,
-    queue: Mutex<VecDeque<Outgoing>>,
+    queue: Mutex<VecDeque<OutgoingKeeperFrame>>,
     queued: Notify,
 }
 
 impl KeeperSocket {
     /// Wraps `socket`, which must be non-blocking. Call it on the I/O thread.
     pub(super) fn new(socket: OwnedFd, keeper: u32) -> io::Result<Self> {
-        let socket = os::watch(socket, Interest::READABLE | Interest::WRITABLE)?;
+        let socket = os::register_async_fd(socket, Interest::READABLE | Interest::WRITABLE)?;
         Ok(Self {
-            keeper,
+            keeper_pid: keeper,
             socket,
             queue: Mutex::default(),
             queued: Notify::new(),
@@ -87,31 +89,32 @@ impl KeeperSocket {
     /// Sends a request without descriptors. If the keeper is gone, this has no effect: its children
     /// are ending anyway.
     pub(super) fn request(&self, request: &ToKeeper) {
-        let _ = Outgoing::new(None, request, Vec::new()).and_then(|outgoing| self.send(outgoing));
+        let _ = OutgoingKeeperFrame::new(None, request, Vec::new())
+            .and_then(|outgoing| self.send(outgoing));
     }
 
     /// Closes the sending side of the socket, which makes the keeper exit. Waits for a limited
     /// time, and returns whether the keeper has exited.
-    pub(super) fn finish(&self) -> io::Result<bool> {
-        let keeper = ProcessHandle::open(self.keeper)?;
+    pub(super) fn shut_down(&self) -> io::Result<bool> {
+        let keeper = ProcessHandle::open(self.keeper_pid)?;
         rustix::net::shutdown(self.socket.get_ref(), Shutdown::Write)?;
-        Ok(ProcessHandle::poll(&[&keeper], Vec::new(), KILLED)? == [true])
+        Ok(ProcessHandle::poll(&[&keeper], Vec::new(), SIGKILL_TIMEOUT)? == [true])
     }
 
     /// Returns the error to report when the keeper does not answer in time.
     pub(super) fn silent(&self) -> io::Error {
-        let limit = timeouts::display(keeper_answer());
+        let limit = timeouts::format_duration(keeper_answer_timeout());
         let text = format!(
             "the keeper (os pid {}) has not answered for {limit}; it is peer's supervisor process, \
              and a signal may have stopped it",
-            self.keeper
+            self.keeper_pid
         );
         io::Error::new(io::ErrorKind::TimedOut, text)
     }
 
     /// Sends a frame after all earlier ones. Fails if this frame cannot be sent, or if the keeper
     /// is gone.
-    pub(super) fn send(&self, mut outgoing: Outgoing) -> io::Result<()> {
+    pub(super) fn send(&self, mut outgoing: OutgoingKeeperFrame) -> io::Result<()> {
         let mut queue = self.queue.lock();
         if queue.is_empty() && self.write(&mut outgoing)? {
             return Ok(());
@@ -123,23 +126,24 @@ impl KeeperSocket {
     }
 
     /// Writes as much as the kernel accepts. Returns whether the whole frame is written.
-    fn write(&self, outgoing: &mut Outgoing) -> io::Result<bool> {
-        while outgoing.sent < outgoing.frame.len() {
+    fn write(&self, outgoing: &mut OutgoingKeeperFrame) -> io::Result<bool> {
+        while outgoing.sent_bytes < outgoing.frame.len() {
             let fds: Vec<_> = outgoing.descriptors.iter().map(AsFd::as_fd).collect();
-            let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(DESCRIPTORS))];
+            let mut space =
+                [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(SPAWN_DESCRIPTOR_COUNT))];
             let mut control = SendAncillaryBuffer::new(&mut space);
             if !fds.is_empty() {
                 control.push(SendAncillaryMessage::ScmRights(&fds));
             }
-            let rest = IoSlice::new(&outgoing.frame[outgoing.sent..]);
+            let rest = IoSlice::new(&outgoing.frame[outgoing.sent_bytes..]);
             match sendmsg(
                 self.socket.get_ref(),
                 &[rest],
                 &mut control,
-                os::SEND_QUIETLY,
+                os::SEND_NO_SIGPIPE,
             ) {
                 Ok(written) => {
-                    outgoing.sent += written;
+                    outgoing.sent_bytes += written;
                     outgoing.descriptors.clear();
                 }
                 Err(Errno::INTR) => {}
@@ -156,7 +160,7 @@ impl KeeperSocket {
 
     /// Sends queued frames until the keeper is gone. If a single frame fails, for example for lack
     /// of memory, passes the error to `refused`.
-    pub(super) async fn drive(&self, refused: impl Fn(ProcessTag, io::Error)) {
+    pub(super) async fn send_queued(&self, refused: impl Fn(ProcessTag, io::Error)) {
         loop {
             self.queued.notified().await;
             while !self.queue.lock().is_empty() {
@@ -172,7 +176,9 @@ impl KeeperSocket {
                     Ok(false) => ready.clear_ready(),
                     // Give up if the keeper is gone or the frame was partly sent, since a partial
                     // frame corrupts the stream.
-                    Err(error) if error.kind() == io::ErrorKind::BrokenPipe || first.sent > 0 => {
+                    Err(error)
+                        if error.kind() == io::ErrorKind::BrokenPipe || first.sent_bytes > 0 =>
+                    {
                         return;
                     }
                     Err(error) => {
@@ -188,15 +194,15 @@ impl KeeperSocket {
     }
 
     /// The next message; `None` when the keeper is gone, or sends something invalid.
-    pub(super) async fn next(&self, stream: &mut Stream) -> Option<FromKeeper> {
+    pub(super) async fn next_message(&self, stream: &mut FrameStream) -> Option<FromKeeper> {
         loop {
-            if let Some(Item::Frame(frame)) = stream.next().ok()? {
+            if let Some(StreamItem::Frame(frame)) = stream.next().ok()? {
                 return Some(message::decode(frame).ok()?.0);
             }
             let mut ready = self.socket.readable().await.ok()?;
-            match ready.try_io(|socket| Ok(rustix::io::read(socket, stream.spare())?)) {
+            match ready.try_io(|socket| Ok(rustix::io::read(socket, stream.unfilled_mut())?)) {
                 Ok(Ok(0)) => return None,
-                Ok(Ok(bytes)) => stream.filled(bytes),
+                Ok(Ok(bytes)) => stream.mark_filled(bytes),
                 Ok(Err(error)) if error.kind() == io::ErrorKind::Interrupted => {}
                 Ok(Err(_)) => return None,
                 Err(_would_block) => {}

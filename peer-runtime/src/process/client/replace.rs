@@ -6,7 +6,11 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 /// Executes `program` with additional variables. Returns only if that fails.
-pub(crate) fn replace(program: &OsStr, args: &[OsString], env: &[(&str, &OsStr)]) -> io::Error {
+pub(crate) fn replace_process(
+    program: &OsStr,
+    args: &[OsString],
+    env: &[(&str, &OsStr)],
+) -> io::Error {
     let error = Command::new(program)
         .args(args)
         .envs(env.iter().copied())

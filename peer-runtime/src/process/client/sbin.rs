@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::request::SpawnRequest;
 
-const DIRECTORIES: [&str; 4] = [
+const SBIN_DIRECTORIES: [&str; 4] = [
     "/usr/local/sbin",
     "/usr/sbin",
     "/sbin",
@@ -15,17 +15,17 @@ const DIRECTORIES: [&str; 4] = [
 
 /// Returns the path of the program if it is a name that only an `sbin` directory has. The process
 /// needs the whole path as its first argument, because a server may look for its own executable.
-pub(super) fn find(request: &SpawnRequest) -> Option<PathBuf> {
+pub(super) fn find_program(request: &SpawnRequest) -> Option<PathBuf> {
     let name = Some(&request.program)
         .filter(|name| !name.as_os_str().as_encoded_bytes().contains(&b'/'))?;
     let path = env::var_os("PATH");
     // A test that chooses the `PATH` of a peer may be hiding the program from it.
-    if request.variable("PATH", path.clone()) != path {
+    if request.effective_variable("PATH", path.clone()) != path {
         return None;
     }
     // Where `sbin` is a link to `bin`, it would bring back all programs that a `PATH` leaves out on
     // purpose.
-    let directories = DIRECTORIES
+    let directories = SBIN_DIRECTORIES
         .into_iter()
         .map(Path::new)
         .filter(|directory| !directory.is_symlink());

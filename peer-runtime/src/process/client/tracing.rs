@@ -5,7 +5,7 @@
 //! a tracer in the origin or in the relay.
 
 use peer_base::util::setting;
-use peer_base::util::timeouts::debugged;
+use peer_base::util::timeouts::debugged_node;
 use peer_inspect::{Tracing, is_traceable};
 
 use crate::options::EnvValue;
@@ -15,19 +15,19 @@ use crate::process::client::request::SpawnRequest;
 /// Chooses the tracing mode for a new process. A node that runs the origin's own executable reports
 /// its crashes itself. By default, such a node is therefore not traced from its start, unless a
 /// relay starts it on another host. It then boots faster, and a debugger can attach to it.
-pub(super) fn choose(request: &SpawnRequest, is_relayed: bool) -> Tracing {
+pub(super) fn choose_mode(request: &SpawnRequest, is_relayed: bool) -> Tracing {
     let variable = |name: &str| match request.env.iter().rfind(|(key, _)| key == name) {
         Some((_, EnvValue::Set(value))) if !value.is_empty() => {
             Some(value.to_string_lossy().into_owned())
         }
         Some(_) => None,
-        None => setting::text(name),
+        None => setting::read_text(name),
     };
     let is_wanted = variable("PEER_TRACE").map(|value| !setting::is_off(&value));
     // A thread can have only one tracer. Do not trace if a debugger, or a sanitizer's leak check,
     // needs to attach.
-    let is_debugged =
-        debugged().is_some() || variable("PEER_DEBUG").is_some_and(|node| !setting::is_off(&node));
+    let is_debugged = debugged_node().is_some()
+        || variable("PEER_DEBUG").is_some_and(|node| !setting::is_off(&node));
     if is_wanted == Some(false) || is_debugged {
         return Tracing::Never;
     }

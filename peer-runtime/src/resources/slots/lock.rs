@@ -15,27 +15,27 @@ use rustix::io::Errno;
 use crate::os;
 
 #[derive(Debug)]
-pub(super) struct Lock(File);
+pub(super) struct SlotLock(File);
 
-impl Lock {
-    pub(super) fn try_take(path: &Path) -> io::Result<Option<Self>> {
+impl SlotLock {
+    pub(super) fn try_acquire(path: &Path) -> io::Result<Option<Self>> {
         let file = open(path, File::options().read(true).write(true))?;
         match flock(&file, FlockOperation::NonBlockingLockExclusive).map_err(io::Error::from) {
             Ok(()) => Ok(Some(Self(file))),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(None),
-            Err(error) => Err(failed("lock", path, &error)),
+            Err(error) => Err(lock_error("lock", path, &error)),
         }
     }
 }
 
 #[cfg(test)]
-impl std::os::fd::AsFd for Lock {
+impl std::os::fd::AsFd for SlotLock {
     fn as_fd(&self) -> std::os::fd::BorrowedFd<'_> {
         self.0.as_fd()
     }
 }
 
-impl Drop for Lock {
+impl Drop for SlotLock {
     fn drop(&mut self) {
         // Unlock explicitly. Closing the file would not release the lock while a child process
         // between `fork` and `exec` has a copy of the descriptor.
@@ -45,14 +45,14 @@ impl Drop for Lock {
 
 /// Cancels all waits for locks. It can be triggered from any thread.
 #[derive(Debug)]
-pub(super) struct Cancel {
+pub(super) struct LockWaitCanceller {
     is_cancelled: AtomicBool,
     /// Readable once the waits are cancelled.
     event: PipeReader,
     trigger: PipeWriter,
 }
 
-impl Cancel {
+impl LockWaitCanceller {
     pub(super) fn new() -> io::Result<Self> {
         let (event, trigger) = io::pipe()?;
         Ok(Self {
@@ -78,12 +78,12 @@ impl Cancel {
 /// necessary. Returns `None` if the wait is cancelled.
 ///
 /// `patience` is called before each wait, and returns the time limit for that wait.
-pub(super) fn take<P: AsRef<Path>>(
+pub(super) fn acquire<P: AsRef<Path>>(
     paths: &[P],
     count: usize,
-    cancel: &Cancel,
+    cancel: &LockWaitCanceller,
     patience: &mut dyn FnMut() -> Duration,
-) -> io::Result<Option<Vec<Lock>>> {
+) -> io::Result<Option<Vec<SlotLock>>> {
     let mut locks = Vec::new();
     let mut watched = Vec::new();
     let mut candidates: Vec<&Path> = paths.iter().map(P::as_ref).collect();
@@ -96,7 +96,7 @@ pub(super) fn take<P: AsRef<Path>>(
                 // Open the reader before trying to lock, so that a release right after the failed
                 // attempt still causes a hang-up event on the reader.
                 let reader = open(path, File::options().read(true))?;
-                match Lock::try_take(path)? {
+                match SlotLock::try_acquire(path)? {
                     Some(lock) => locks.push(lock),
                     None => watched.push((path, reader)),
                 }
@@ -105,15 +105,19 @@ pub(super) fn take<P: AsRef<Path>>(
         if locks.len() == count {
             return Ok(Some(locks));
         }
-        candidates = wait(&mut watched, cancel, patience().min(os::LOCK_RETRY))?;
+        candidates = wait_for_release(
+            &mut watched,
+            cancel,
+            patience().min(os::LOCK_RETRY_INTERVAL),
+        )?;
     }
 }
 
 /// Waits until some locks may have become free, or until `limit` has elapsed. Returns the paths of
 /// the locks to retry, and removes them from `watched`.
-fn wait<'a>(
+fn wait_for_release<'a>(
     watched: &mut Vec<(&'a Path, File)>,
-    cancel: &Cancel,
+    cancel: &LockWaitCanceller,
     limit: Duration,
 ) -> io::Result<Vec<&'a Path>> {
     let mut polls = vec![PollFd::new(&cancel.event, PollFlags::IN)];
@@ -139,12 +143,12 @@ fn wait<'a>(
 }
 
 fn open(path: &Path, access: &mut OpenOptions) -> io::Result<File> {
-    os::open_files::make_room();
-    os::open_lock(path, access).map_err(|error| failed("open", path, &error))
+    os::open_files::raise_if_needed();
+    os::open_lock(path, access).map_err(|error| lock_error("open", path, &error))
 }
 
-fn failed(verb: &str, path: &Path, error: &io::Error) -> io::Error {
-    let remedy = if name::is_short(error) {
+fn lock_error(verb: &str, path: &Path, error: &io::Error) -> io::Error {
+    let remedy = if name::is_out_of_descriptors(error) {
         "raise `ulimit -n`, or lower PEER_JOBS"
     } else {
         "remove this file's directory while no test is running"

@@ -13,19 +13,19 @@ use crate::os::secure_dir;
 
 const DEADLINE: Duration = Duration::from_secs(30);
 
-const DIRECTORY: &str = "PEER_TEST_SLOTS";
+const DIRECTORY_VARIABLE: &str = "PEER_TEST_SLOTS";
 
-struct Folder(PathBuf);
+struct TempSlotDir(PathBuf);
 
-impl Folder {
+impl TempSlotDir {
     fn new() -> Self {
         let path = std::env::temp_dir().join(peer_base::util::name::random_name("peer-slots"));
         secure_dir::create(&path).unwrap();
         Self(path)
     }
 
-    fn slots(&self, budget: u32) -> Slots {
-        Slots::open(&self.0, budget).unwrap()
+    fn slots(&self, budget: u32) -> SlotPool {
+        SlotPool::open(&self.0, budget).unwrap()
     }
 
     fn child(&self, test: &str) -> Child {
@@ -38,7 +38,7 @@ impl Folder {
             "--nocapture",
         ]);
         command
-            .env(DIRECTORY, &self.0)
+            .env(DIRECTORY_VARIABLE, &self.0)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
@@ -46,19 +46,23 @@ impl Folder {
     }
 }
 
-impl Drop for Folder {
+impl Drop for TempSlotDir {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(&self.0);
     }
 }
 
-fn slots_of_parent(budget: u32) -> Slots {
-    Slots::open(Path::new(&std::env::var_os(DIRECTORY).unwrap()), budget).unwrap()
+fn slots_of_parent(budget: u32) -> SlotPool {
+    SlotPool::open(
+        Path::new(&std::env::var_os(DIRECTORY_VARIABLE).unwrap()),
+        budget,
+    )
+    .unwrap()
 }
 
-fn take(slots: &Slots, weight: u32) -> Taken {
+fn take(slots: &SlotPool, weight: u32) -> HeldSlots {
     slots
-        .take(weight, &Cancel::new().unwrap(), &mut |_| {})
+        .acquire(weight, &LockWaitCanceller::new().unwrap(), &mut |_| {})
         .unwrap()
         .expect("not cancelled")
 }
@@ -89,7 +93,7 @@ fn driven_holder() {
 
 #[test]
 fn the_death_of_a_holder_is_a_release() {
-    let folder = Folder::new();
+    let folder = TempSlotDir::new();
     let slots = Arc::new(folder.slots(2));
     let mut holder = folder.child("driven_holder");
     let lines = BufReader::new(holder.stdout.as_mut().unwrap()).lines();
@@ -104,7 +108,11 @@ fn the_death_of_a_holder_is_a_release() {
     let one = within("a slot of the dead process", move || one.join()).unwrap();
     // The second slot stays locked, because the holder's child still has a copy of its descriptor,
     // as any child does between `fork` and `exec`.
-    assert!(Lock::try_take(&slots.files[1]).unwrap().is_none());
+    assert!(
+        SlotLock::try_acquire(&slots.slot_files[1])
+            .unwrap()
+            .is_none()
+    );
     let waiting = Arc::clone(&slots);
     let other = thread::spawn(move || take(&waiting, 1));
     assert!(
@@ -125,7 +133,7 @@ fn the_death_of_a_holder_is_a_release() {
 /// open.
 #[test]
 fn a_slot_is_free_although_its_fifo_is_open() {
-    let folder = Folder::new();
+    let folder = TempSlotDir::new();
     let slots = folder.slots(1);
     let taken = take(&slots, 1);
     let copy = taken.locks[0].as_fd().try_clone_to_owned().unwrap();
@@ -136,9 +144,14 @@ fn a_slot_is_free_although_its_fifo_is_open() {
             let _ = waits.send(());
             Duration::MAX
         };
-        lock::take(&slots.files[..1], 1, &Cancel::new().unwrap(), &mut patience)
-            .unwrap()
-            .is_some()
+        lock::acquire(
+            &slots.slot_files[..1],
+            1,
+            &LockWaitCanceller::new().unwrap(),
+            &mut patience,
+        )
+        .unwrap()
+        .is_some()
     });
     waiting.recv_timeout(DEADLINE).unwrap();
     drop(taken);
@@ -148,7 +161,7 @@ fn a_slot_is_free_although_its_fifo_is_open() {
 
 #[test]
 fn an_exclusive_test_gets_its_turn_while_others_keep_coming() {
-    let folder = Folder::new();
+    let folder = TempSlotDir::new();
     // The exclusive test has a smaller budget than the others.
     let (slots, few) = (Arc::new(folder.slots(4)), Arc::new(folder.slots(2)));
     let (enough, held) = (
@@ -171,7 +184,7 @@ fn an_exclusive_test_gets_its_turn_while_others_keep_coming() {
         .collect();
     for _ in 0..20 {
         let few = Arc::clone(&few);
-        let all = within("all slots", move || take(&few, ALONE));
+        let all = within("all slots", move || take(&few, EXCLUSIVE_WEIGHT));
         assert_eq!((all.locks.len(), held.load(Ordering::SeqCst)), (256, 0));
     }
     enough.store(true, Ordering::SeqCst);
@@ -182,15 +195,15 @@ fn an_exclusive_test_gets_its_turn_while_others_keep_coming() {
 
 #[test]
 fn a_cancelled_wait_ends_and_holds_nothing() {
-    let folder = Folder::new();
+    let folder = TempSlotDir::new();
     let slots = Arc::new(folder.slots(3));
     let one = take(&slots, 1);
-    let cancel = Arc::new(Cancel::new().unwrap());
+    let cancel = Arc::new(LockWaitCanceller::new().unwrap());
     // One of these threads waits for slots, and the others wait for the turn lock.
     let waiting: Vec<_> = (0..3)
         .map(|_| {
             let (slots, cancel) = (Arc::clone(&slots), Arc::clone(&cancel));
-            thread::spawn(move || slots.take(3, &cancel, &mut |_| {}).unwrap().is_none())
+            thread::spawn(move || slots.acquire(3, &cancel, &mut |_| {}).unwrap().is_none())
         })
         .collect();
     cancel.cancel();
@@ -199,7 +212,7 @@ fn a_cancelled_wait_ends_and_holds_nothing() {
         assert!(within("a cancelled wait", move || thread.join()).unwrap());
     }
     assert!(
-        slots.take(1, &cancel, &mut |_| {}).unwrap().is_none(),
+        slots.acquire(1, &cancel, &mut |_| {}).unwrap().is_none(),
         "later ones, too"
     );
     let others = within("the other slots", move || take(&slots, 2));
@@ -208,7 +221,7 @@ fn a_cancelled_wait_ends_and_holds_nothing() {
 
 #[test]
 fn a_weight_is_at_least_one_and_at_most_the_budget() {
-    let folder = Folder::new();
+    let folder = TempSlotDir::new();
     let (few, many) = (folder.slots(2), folder.slots(4));
     for (weight, taken) in [(0, 1), (1, 1), (2, 2), (1000, 2)] {
         assert_eq!(take(&few, weight).locks.len(), taken, "weight {weight}");
@@ -217,9 +230,11 @@ fn a_weight_is_at_least_one_and_at_most_the_budget() {
     let all = take(&few, 2);
     assert_eq!(take(&many, 2).locks.len(), 2);
     drop(all);
-    let alone = take(&few, ALONE);
+    let alone = take(&few, EXCLUSIVE_WEIGHT);
     assert!(
-        Lock::try_take(&many.files[3]).unwrap().is_none(),
+        SlotLock::try_acquire(&many.slot_files[3])
+            .unwrap()
+            .is_none(),
         "beyond the smaller budget"
     );
     drop(alone);

@@ -5,48 +5,54 @@ use std::fmt::Write;
 use std::time::Duration;
 
 use peer_base::util::timeouts;
-use peer_node::api::barrier::{Broken, Members, Who};
-use peer_node::diag::error::Break;
+use peer_node::api::barrier::{BarrierMembers, BarrierParticipant, BrokenBarrier};
+use peer_node::diag::error::BarrierBreakCause;
 
-use super::table::{Meeting, Wait};
-use crate::snapshot::Snapshot;
+use super::table::{BarrierWaitSummary, PendingBarrier};
+use crate::snapshot::PeerSnapshot;
 
-pub(super) struct TimeoutReport<'a> {
-    pub(super) whose: &'a str,
+pub(super) struct BarrierTimeoutReport<'a> {
+    pub(super) timed_out_label: &'a str,
     pub(super) limit: Duration,
     /// The name of the origin, if it takes part.
-    pub(super) origin: Option<&'a str>,
+    pub(super) origin_label: Option<&'a str>,
 }
 
-impl TimeoutReport<'_> {
+impl BarrierTimeoutReport<'_> {
     /// Builds the error that all waiting participants receive. `nodes` lists all participating
     /// nodes, and `waits` lists all barrier waits in the scope.
-    pub(super) fn broken(&self, meeting: &Meeting, nodes: &[Snapshot], waits: &[Wait]) -> Broken {
-        let limit = timeouts::display(self.limit);
+    pub(super) fn build_error(
+        &self,
+        meeting: &PendingBarrier,
+        nodes: &[PeerSnapshot],
+        waits: &[BarrierWaitSummary],
+    ) -> BrokenBarrier {
+        let limit = timeouts::format_duration(self.limit);
         let mut text = format!(
             "timed out after {limit}, the barrier limit of {}\narrived:",
-            self.whose
+            self.timed_out_label
         );
-        for one in &meeting.waiting {
+        for one in &meeting.waiters {
             let _ = write!(
                 text,
                 "\n  {}, {} ago",
                 one.label,
-                timeouts::tenths(one.since.elapsed())
+                timeouts::format_tenths(one.arrived_at.elapsed())
             );
         }
-        let missing: Vec<&Snapshot> = nodes
+        let missing: Vec<&PeerSnapshot> = nodes
             .iter()
             .filter(|node| !meeting.has_node(node.name()))
             .collect();
-        let origin = self
-            .origin
-            .filter(|_| meeting.members != Members::Nodes && !meeting.has(&Who::Origin));
+        let origin = self.origin_label.filter(|_| {
+            meeting.members != BarrierMembers::Nodes
+                && !meeting.has_participant(&BarrierParticipant::Origin)
+        });
         text.push_str("\nmissing:");
-        if let Members::Count(parties) = meeting.members {
-            let more = (parties as usize).saturating_sub(meeting.waiting.len());
+        if let BarrierMembers::Count(parties) = meeting.members {
+            let more = (parties as usize).saturating_sub(meeting.waiters.len());
             let _ = write!(text, " {more} of {parties} parties; ");
-            match self.origin {
+            match self.origin_label {
                 _ if !missing.is_empty() || origin.is_some() => {
                     text.push_str("these have not arrived:")
                 }
@@ -58,23 +64,33 @@ impl TimeoutReport<'_> {
             let at = waits.iter().filter(|wait| wait.who.is_node(node.name()));
             let node = node
                 .clone()
-                .at_barriers(at.map(|wait| (wait.name.clone(), wait.time)).collect());
-            let _ = write!(text, "\n  `{}`: {}", node.node(), node.doing());
+                .with_barriers(at.map(|wait| (wait.name.clone(), wait.waited)).collect());
+            let _ = write!(
+                text,
+                "\n  `{}`: {}",
+                node.node_name(),
+                node.activity_summary()
+            );
         }
         let Some(origin) = origin else {
-            return Broken::new(Break::TimedOut, text);
+            return BrokenBarrier::new(BarrierBreakCause::TimedOut, text);
         };
         let _ = write!(text, "\n  {origin} itself");
-        for Wait { name, time, .. } in waits.iter().filter(|wait| wait.who == Who::Origin) {
+        for BarrierWaitSummary {
+            name, waited: time, ..
+        } in waits
+            .iter()
+            .filter(|wait| wait.who == BarrierParticipant::Origin)
+        {
             let _ = write!(
                 text,
                 ", at barrier `{name}`, for {}",
-                timeouts::tenths(*time)
+                timeouts::format_tenths(*time)
             );
         }
-        let broken = Broken::new(Break::TimedOut, text);
-        if meeting.members == Members::All {
-            return broken.hint(format!(
+        let broken = BrokenBarrier::new(BarrierBreakCause::TimedOut, text);
+        if meeting.members == BarrierMembers::All {
+            return broken.with_hint(format!(
                 "{origin} must arrive, too; if only the nodes should meet at this barrier, use \
                  `.among_nodes()` in all participants"
             ));

@@ -5,23 +5,23 @@ use std::io;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
 
-type Cleanup = Box<dyn FnOnce(bool) + Send>;
+type CleanupFn = Box<dyn FnOnce(bool) + Send>;
 
 #[derive(Default)]
-pub(crate) struct Cleanups(Mutex<CleanupsState>);
+pub(crate) struct ScopeCleanups(Mutex<CleanupsState>);
 
 #[derive(Default)]
 struct CleanupsState {
-    waiting: Vec<Cleanup>,
+    pending: Vec<CleanupFn>,
     /// Set once the cleanups have run.
     has_passed: Option<bool>,
 }
 
-impl Cleanups {
+impl ScopeCleanups {
     /// A cleanup that comes too late runs at once.
-    pub(crate) fn add(&self, cleanup: Cleanup) {
+    pub(crate) fn add(&self, cleanup: CleanupFn) {
         let mut state = self.0.lock();
-        state.waiting.push(cleanup);
+        state.pending.push(cleanup);
         let has_passed = state.has_passed;
         drop(state);
         // The panic hook has printed the failure.
@@ -31,14 +31,18 @@ impl Cleanups {
     /// Runs the newest first. Each has its own thread, so that it can use a runtime and its panic
     /// ends no other.
     pub(crate) fn run(&self, has_passed: bool) -> io::Result<()> {
-        let CleanupsState { waiting, .. } = std::mem::replace(
+        let CleanupsState {
+            pending: waiting, ..
+        } = std::mem::replace(
             &mut *self.0.lock(),
             CleanupsState {
-                waiting: Vec::new(),
+                pending: Vec::new(),
                 has_passed: Some(has_passed),
             },
         );
-        let run = |cleanup: Cleanup| threads::run_apart("peer-at-end", move || cleanup(has_passed));
+        let run = |cleanup: CleanupFn| {
+            threads::run_on_new_thread("peer-at-end", move || cleanup(has_passed))
+        };
         match waiting
             .into_iter()
             .rev()
@@ -60,7 +64,7 @@ mod tests {
 
     #[test]
     fn each_cleanup_runs_once_even_after_a_panic_or_too_late() {
-        let (cleanups, (log, seen)) = (Cleanups::default(), std::sync::mpsc::channel());
+        let (cleanups, (log, seen)) = (ScopeCleanups::default(), std::sync::mpsc::channel());
         let add = |name| {
             let log = log.clone();
             cleanups.add(Box::new(move |has_passed| {

@@ -15,10 +15,13 @@ use crate::control::boot::Start;
 use crate::control::peer::Peer;
 
 /// From the first poll of a start until it has returned its peer. `None` if it has not returned.
-pub(crate) type Span = Option<Range<Instant>>;
+pub(crate) type StartInterval = Option<Range<Instant>>;
 
 /// Passes the span of `start` to `record`.
-pub(crate) fn timed(mut start: Start, record: impl FnOnce(&Peer, Span) + Send + 'static) -> Start {
+pub(crate) fn record_start_interval(
+    mut start: Start,
+    record: impl FnOnce(&Peer, StartInterval) + Send + 'static,
+) -> Start {
     Start::new(async move {
         let (began, mut early, mut is_first) = (Instant::now(), None, true);
         // The first poll never returns a peer. So joined starts overlap, even if one of them is
@@ -45,7 +48,7 @@ pub(crate) fn timed(mut start: Start, record: impl FnOnce(&Peer, Span) + Send + 
 }
 
 /// Returns the sets of peers that stop together, in order.
-pub(crate) fn steps<T>(mut peers: Vec<(T, Span)>) -> Vec<Vec<T>> {
+pub(crate) fn group_into_batches<T>(mut peers: Vec<(T, StartInterval)>) -> Vec<Vec<T>> {
     let unfinished = peers
         .extract_if(.., |(_, span)| span.is_none())
         .map(|(peer, _)| peer)
@@ -89,7 +92,7 @@ mod tests {
             ("client", span(4, 5)),
         ];
         assert_eq!(
-            steps(peers.into()),
+            group_into_batches(peers.into()),
             [&["booting"][..], &["client"], &["slow", "quick"], &["db"]]
         );
     }

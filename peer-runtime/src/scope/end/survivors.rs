@@ -9,19 +9,19 @@ use std::time::Instant;
 use peer_base::util::mutex::Mutex;
 use peer_report::facts::line::Line;
 
-use super::program::is_ended_by_harness;
+use super::root_cleanup::is_ended_by_harness;
 use crate::scope::handle::Scope;
-use crate::scope::peers::Survivor;
-use crate::snapshot::Snapshot;
+use crate::scope::peers::ScopedProcess;
+use crate::snapshot::PeerSnapshot;
 use crate::state::incarnation::Incarnation;
 use crate::verdicts::unexpected_exit::UnexpectedExit;
-use crate::verdicts::verdict::{Concern, Judgement};
+use crate::verdicts::verdict::{IncidentJudgement, WarningReason};
 
 /// The scopes that have survivors, oldest first.
-static SCOPES: Mutex<Vec<Scope>> = Mutex::new(Vec::new());
+static SCOPES_WITH_SURVIVORS: Mutex<Vec<Scope>> = Mutex::new(Vec::new());
 
 pub(crate) fn register(scope: &Scope) {
-    let mut scopes = SCOPES.lock();
+    let mut scopes = SCOPES_WITH_SURVIVORS.lock();
     if (scope.is_test() || is_ended_by_harness())
         && !scopes.iter().any(|known| known.id() == scope.id())
     {
@@ -29,51 +29,52 @@ pub(crate) fn register(scope: &Scope) {
     }
 }
 
-pub(super) fn scopes_of_survivors() -> Vec<Scope> {
-    SCOPES.lock().clone()
+pub(super) fn scopes_with_survivors() -> Vec<Scope> {
+    SCOPES_WITH_SURVIVORS.lock().clone()
 }
 
 /// Returns the scopes that last until this process exits: the scopes of finished tests that have
 /// survivors, and the root scope if it has peers.
 pub fn remaining_scopes() -> Vec<Scope> {
-    scopes_of_survivors()
+    scopes_with_survivors()
         .into_iter()
         .filter(|scope| !scope.is_test() || scope.has_ended())
         .collect()
 }
 
 pub fn has_survivors() -> bool {
-    !SCOPES.lock().is_empty()
+    !SCOPES_WITH_SURVIVORS.lock().is_empty()
 }
 
 /// Returns the surviving peers that are not down, across all scopes.
-pub(crate) fn running() -> impl Iterator<Item = Arc<Incarnation>> {
-    let all = scopes_of_survivors()
+pub(crate) fn running_peers() -> impl Iterator<Item = Arc<Incarnation>> {
+    let all = scopes_with_survivors()
         .into_iter()
         .flat_map(|scope| scope.survivors());
-    all.map(|peer| peer.current)
-        .filter(|peer| !peer.life.is_down())
+    all.map(|peer| peer.incarnation)
+        .filter(|peer| !peer.lifecycle.is_down())
 }
 
-impl Survivor {
+impl ScopedProcess {
     /// Returns the peer's unexpected exit, if any. A normal exit of a command-line tool does not
     /// count, because its exit status is just its result.
-    fn exit(&self) -> Option<Arc<UnexpectedExit>> {
-        self.current
-            .life
+    fn unexpected_exit(&self) -> Option<Arc<UnexpectedExit>> {
+        self.incarnation
+            .lifecycle
             .unexpected_exit()
-            .filter(|exit| !exit.is_result())
+            .filter(|exit| !exit.is_tool_result())
     }
 
     /// Returns the peer's crash, if no test has observed it.
-    fn unknown_crash(&self) -> Option<Arc<UnexpectedExit>> {
-        self.exit().filter(|exit| exit.is_unknown_crash())
+    fn unobserved_crash(&self) -> Option<Arc<UnexpectedExit>> {
+        self.unexpected_exit()
+            .filter(|exit| exit.is_unobserved_crash())
     }
 
     /// Returns whether a later test may depend on this peer, or whether its crash has yet to be
     /// reported.
-    fn matters(&self) -> bool {
-        self.is_held || !self.current.life.is_down() || self.unknown_crash().is_some()
+    fn is_still_relevant(&self) -> bool {
+        self.is_held || !self.incarnation.lifecycle.is_down() || self.unobserved_crash().is_some()
     }
 }
 
@@ -90,14 +91,14 @@ impl UnlinkedExit {
     /// tests share, the exit counts even if one test has already noticed it through a failed call.
     /// The other tests do not know about it.
     pub fn may_explain(&self, time: Instant) -> bool {
-        let is_seen_as_error =
-            self.exit.plain_verdict(Instant::now()) == Judgement::Warns(Concern::SeenOnlyAsError);
-        self.exit.may_explain(time) || self.is_shared && is_seen_as_error
+        let is_seen_as_error = self.exit.default_verdict_at(Instant::now())
+            == IncidentJudgement::Warns(WarningReason::SeenOnlyAsError);
+        self.exit.may_explain_failure_at(time) || self.is_shared && is_seen_as_error
     }
 }
 
 impl Scope {
-    fn survivors(&self) -> Vec<Survivor> {
+    fn survivors(&self) -> Vec<ScopedProcess> {
         if self.is_test() {
             self.0.peers.survivors()
         } else {
@@ -107,18 +108,18 @@ impl Scope {
 
     /// Lets the linked peers that still have a handle survive this scope. Returns the names of
     /// those that are running.
-    pub fn spare_held(&self) -> Vec<Arc<str>> {
+    pub fn keep_held_peers_alive(&self) -> Vec<Arc<str>> {
         let spared = if self.has_ended() {
             Vec::new()
         } else {
-            self.0.peers.spare_held()
+            self.0.peers.keep_held_peers_alive()
         };
         if !spared.is_empty() {
             register(self);
         }
         spared
             .iter()
-            .filter(|peer| !peer.life.is_down())
+            .filter(|peer| !peer.lifecycle.is_down())
             .map(|peer| Arc::clone(&peer.identity.name))
             .collect()
     }
@@ -126,22 +127,26 @@ impl Scope {
     /// Returns the survivors of other tests that this test may depend on, each with its scope. A
     /// peer whose own test is still running may be private to that test, so it is left out if this
     /// test has started the same program itself, unless it has gone down by itself.
-    fn shared(&self) -> Vec<(Self, Survivor)> {
+    fn survivors_of_other_tests(&self) -> Vec<(Self, ScopedProcess)> {
         let mut shared = Vec::new();
-        let has_own = |other: &Survivor| {
-            let mut own = self.and_outer().flat_map(|scope| scope.0.peers.processes());
-            own.any(|own| own.current.identity.nickname() == other.current.identity.nickname())
+        let has_own = |other: &ScopedProcess| {
+            let mut own = self
+                .self_and_enclosing()
+                .flat_map(|scope| scope.0.peers.processes());
+            own.any(|own| {
+                own.incarnation.identity.nickname() == other.incarnation.identity.nickname()
+            })
         };
-        for other in scopes_of_survivors()
+        for other in scopes_with_survivors()
             .iter()
-            .filter(|other| self.and_outer().all(|own| own.id() != other.id()))
+            .filter(|other| self.self_and_enclosing().all(|own| own.id() != other.id()))
         {
-            let counts = |peer: &Survivor| match other.has_ended() {
-                true => peer.matters(),
-                false if !peer.current.life.is_down() => !has_own(peer),
-                false => peer
-                    .exit()
-                    .is_some_and(|exit| peer.is_held || peer.matters() && exit.at >= self.since()),
+            let counts = |peer: &ScopedProcess| match other.has_ended() {
+                true => peer.is_still_relevant(),
+                false if !peer.incarnation.lifecycle.is_down() => !has_own(peer),
+                false => peer.unexpected_exit().is_some_and(|exit| {
+                    peer.is_held || peer.is_still_relevant() && exit.at >= self.started_at()
+                }),
             };
             shared.extend(
                 other
@@ -155,10 +160,10 @@ impl Scope {
     }
 
     /// The survivors of other tests that this test may depend on, in their current state.
-    pub fn shared_peers(&self) -> Vec<Snapshot> {
-        self.shared()
+    pub fn shared_peer_snapshots(&self) -> Vec<PeerSnapshot> {
+        self.survivors_of_other_tests()
             .iter()
-            .map(|(_, peer)| Snapshot::of(&peer.current))
+            .map(|(_, peer)| PeerSnapshot::capture(&peer.incarnation))
             .collect()
     }
 
@@ -167,20 +172,25 @@ impl Scope {
     /// left out.
     pub fn shared_output(&self) -> Vec<Line> {
         let mut lines = Vec::new();
-        for (other, peer) in self.shared() {
+        for (other, peer) in self.survivors_of_other_tests() {
             let own = other
                 .0
                 .transcript
-                .kept()
+                .logged_lines()
                 .into_iter()
-                .filter(|line| *line.node == *peer.current.identity.name);
-            let from = peer.current.life.ready_at.get().map_or(self.since(), |at| {
-                self.test_began().max(*at).min(self.since())
-            });
+                .filter(|line| *line.node == *peer.incarnation.identity.name);
+            let from = peer
+                .incarnation
+                .lifecycle
+                .ready_at
+                .get()
+                .map_or(self.started_at(), |at| {
+                    self.test_started_at().max(*at).min(self.started_at())
+                });
             lines.extend(own.filter_map(|line| {
-                let at = Some(other.since() + line.at).filter(|at| *at >= from)?;
+                let at = Some(other.started_at() + line.at).filter(|at| *at >= from)?;
                 Some(Line {
-                    at: at.saturating_duration_since(self.since()),
+                    at: at.saturating_duration_since(self.started_at()),
                     is_shown: false,
                     ..line
                 })
@@ -192,17 +202,17 @@ impl Scope {
     /// The exits of the peers that are not linked to this test, but that it may depend on.
     pub fn unlinked_exits(&self) -> Vec<UnlinkedExit> {
         let own = self
-            .and_outer()
+            .self_and_enclosing()
             .flat_map(|scope| scope.0.peers.survivors())
             .filter(|peer| !peer.is_linked);
         let shared = self
-            .shared()
+            .survivors_of_other_tests()
             .into_iter()
             .map(|(other, peer)| (peer, other.has_ended()));
         let all = own.map(|peer| (peer, false)).chain(shared);
         all.filter_map(|(peer, is_shared)| {
             Some(UnlinkedExit {
-                exit: peer.exit()?,
+                exit: peer.unexpected_exit()?,
                 is_shared,
             })
         })
@@ -210,23 +220,27 @@ impl Scope {
     }
 
     pub(crate) fn has_ended(&self) -> bool {
-        self.0.ended.get().is_some()
+        self.0.end_reason.get().is_some()
     }
 
     /// Drops the peers, except survivors that are still needed. This breaks the reference cycle
     /// between the scope and its peers.
     pub fn forget_peers(&self) {
-        drop(self.view_before_teardown());
-        self.0.peers.clear(Survivor::matters);
+        drop(self.take_snapshot_before_teardown());
+        self.0
+            .peers
+            .retain_survivors(ScopedProcess::is_still_relevant);
         self.0.transcript.detach();
         // Shut the test network down only now. If a peer crashes while it is being stopped, the
         // report still needs the packet capture.
         self.network().end();
         if self.0.peers.survivors().is_empty()
             && self.incidents().unsettled().is_empty()
-            && !self.is_needed()
+            && !self.are_resources_needed()
         {
-            SCOPES.lock().retain(|scope| scope.id() != self.id());
+            SCOPES_WITH_SURVIVORS
+                .lock()
+                .retain(|scope| scope.id() != self.id());
         }
     }
 }

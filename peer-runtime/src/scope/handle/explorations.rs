@@ -5,11 +5,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use peer_base::util::mutex::Mutex;
 
 use super::Scope;
-use crate::scope::progress::Progress;
+use crate::scope::progress::OperationProgress;
 
 /// A file of the bundle that reproduces a failure when an environment variable names it.
 #[derive(Clone, Copy)]
-pub struct Replayable {
+pub struct ReplayAttachment {
     pub variable: &'static str,
     pub file: &'static str,
     /// The seed of the search that found the failure.
@@ -17,34 +17,37 @@ pub struct Replayable {
 }
 
 #[derive(Default)]
-pub(super) struct Explorations {
-    begun: AtomicUsize,
-    progress: Progress,
-    replayable: Mutex<Option<Replayable>>,
+pub(super) struct ExplorationRecords {
+    started_count: AtomicUsize,
+    progress: OperationProgress,
+    replay_attachment: Mutex<Option<ReplayAttachment>>,
 }
 
 impl Scope {
     /// Counts one more exploration. Returns how many had begun before it.
-    pub fn count_exploration(&self) -> usize {
-        self.0.explorations.begun.fetch_add(1, Ordering::Relaxed)
+    pub fn next_exploration_index(&self) -> usize {
+        self.0
+            .explorations
+            .started_count
+            .fetch_add(1, Ordering::Relaxed)
     }
 
-    pub fn progress(&self) -> &Progress {
+    pub fn progress(&self) -> &OperationProgress {
         &self.0.explorations.progress
     }
 
     /// Prints the result of an exploration. It also becomes a comment, which JSON and JUnit reports
     /// contain.
     pub fn record_exploration(&self, text: String) {
-        self.progress().announce(text.clone());
-        self.comment(text);
+        self.progress().print_line(text.clone());
+        self.add_comment(text);
     }
 
-    pub fn set_replayable(&self, replayable: Replayable) {
-        *self.0.explorations.replayable.lock() = Some(replayable);
+    pub fn set_replay_attachment(&self, replayable: ReplayAttachment) {
+        *self.0.explorations.replay_attachment.lock() = Some(replayable);
     }
 
-    pub fn replayable(&self) -> Option<Replayable> {
-        *self.0.explorations.replayable.lock()
+    pub fn replay_attachment(&self) -> Option<ReplayAttachment> {
+        *self.0.explorations.replay_attachment.lock()
     }
 }

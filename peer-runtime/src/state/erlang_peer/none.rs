@@ -1,7 +1,7 @@
 //! Without the feature `erlang`, the origin keeps no Erlang state.
 
 use peer_node::api::codec::{CodecError, Encoding};
-use peer_node::api::mailbox::{Message, Target};
+use peer_node::api::mailbox::{MailboxMessage, MessageTarget};
 use peer_node::protocol::wire::message::BootSpec;
 use peer_node::term;
 use serde::Serialize;
@@ -9,7 +9,7 @@ use serde::Serialize;
 pub(crate) struct ErlangPeer;
 
 impl ErlangPeer {
-    pub(crate) fn complete(&self, spec: BootSpec) -> BootSpec {
+    pub(crate) fn complete_boot_spec(&self, spec: BootSpec) -> BootSpec {
         spec
     }
 
@@ -29,23 +29,23 @@ impl ErlangPeer {
         Ok(term::append(args, out)?)
     }
 
-    pub(crate) fn message(
+    pub(crate) fn encode_message(
         &self,
-        to: Target,
+        to: MessageTarget,
         content: &impl Serialize,
-    ) -> Result<Message, CodecError> {
-        Message::new(to, Encoding::Term, content)
+    ) -> Result<MailboxMessage, CodecError> {
+        MailboxMessage::new(to, Encoding::Term, content)
     }
 
-    pub(crate) fn feed(&self, _: &[u8]) {}
+    pub(crate) fn write_input(&self, _: &[u8]) {}
 
     pub(crate) fn end_input(&self) {}
 
-    pub(crate) fn dump(&self) -> Option<&std::path::Path> {
+    pub(crate) fn existing_crash_dump(&self) -> Option<&std::path::Path> {
         None
     }
 
-    pub(super) fn slogan(&self) -> Option<String> {
+    pub(super) fn crash_dump_slogan(&self) -> Option<String> {
         None
     }
 }

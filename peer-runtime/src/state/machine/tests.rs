@@ -2,34 +2,37 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
 use super::*;
-use crate::verdicts::ending::{Cause, KILLED as SIGKILL};
+use crate::verdicts::ending::{ExitCause, KILLED_BY_SIGKILL as SIGKILL};
 
 const GRACE: Duration = Duration::from_secs(7);
 const ABORTED: Reason = Reason::Killed(6);
-const WAITED: Event = Event::Waited {
+const WAITED: LifecycleEvent = LifecycleEvent::Waited {
     is_suspended: false,
     is_ending: false,
 };
-const HEALTHY: Event = Event::Examined(Condition::Healthy);
-const EXAMINE: Action = Action::Examine(CheckDepth::Thorough);
-const KILL: [Action; 2] = [Action::Kill, Action::Wait(FIRST_CHECK)];
-const ENDING_REQUESTS: [Request; 4] = [
-    Request::Stop(Reason::Stopped),
-    Request::Stop(Reason::ScopeEnded),
-    Request::Kill,
-    Request::Signal(Signal::Kill),
+const HEALTHY: LifecycleEvent = LifecycleEvent::Examined(Condition::Healthy);
+const EXAMINE: LifecycleAction = LifecycleAction::Examine(CheckDepth::Thorough);
+const KILL: [LifecycleAction; 2] = [
+    LifecycleAction::Kill,
+    LifecycleAction::Wait(FIRST_CHECK_DELAY),
+];
+const ENDING_REQUESTS: [LifecycleRequest; 4] = [
+    LifecycleRequest::Stop(Reason::Stopped),
+    LifecycleRequest::Stop(Reason::ScopeEnded),
+    LifecycleRequest::Kill,
+    LifecycleRequest::Signal(Signal::Kill),
 ];
 
 fn booting(boot_reports: u8) -> StateMachine {
-    StateMachine::new(Rules {
+    StateMachine::new(LifecycleConfig {
         boot_reports,
-        grace: GRACE,
+        grace_period: GRACE,
         is_graceful: true,
         has_shutdown: true,
-        usual_stops: Vec::new(),
-        exit_after_link: Duration::from_secs(1),
+        usual_stop_exits: Vec::new(),
+        exit_after_disconnect: Duration::from_secs(1),
         is_exit_slow: false,
-        unknown_end: SIGKILL,
+        fallback_exit: SIGKILL,
     })
 }
 
@@ -39,27 +42,27 @@ fn running() -> StateMachine {
 
 impl StateMachine {
     /// Sends a request to the machine, and answers the resulting examination with `Healthy`.
-    fn grant(&mut self, request: Request) -> Vec<Action> {
-        assert_eq!(self.handle(Event::Requested(request)), [EXAMINE]);
+    fn grant(&mut self, request: LifecycleRequest) -> Vec<LifecycleAction> {
+        assert_eq!(self.handle(LifecycleEvent::Requested(request)), [EXAMINE]);
         self.handle(HEALTHY)
     }
 
     fn stopping(why: Reason) -> Self {
         let mut machine = running();
         assert_eq!(
-            machine.grant(Request::Stop(why.clone())),
-            [Action::AskToStop(why)]
+            machine.grant(LifecycleRequest::Stop(why.clone())),
+            [LifecycleAction::AskToStop(why)]
         );
         assert_eq!(
-            machine.handle(Event::Asked(true)),
-            [Action::Wait(FIRST_CHECK)]
+            machine.handle(LifecycleEvent::StopSent(true)),
+            [LifecycleAction::Wait(FIRST_CHECK_DELAY)]
         );
         machine
     }
 
-    fn end(&mut self, exit: Reason) -> Ending {
-        match self.handle(Event::Exited(exit)).pop() {
-            Some(Action::End { ending, .. }) => ending,
+    fn end(&mut self, exit: Reason) -> ProcessEnding {
+        match self.handle(LifecycleEvent::Exited(exit)).pop() {
+            Some(LifecycleAction::End { ending, .. }) => ending,
             other => panic!("{other:?}"),
         }
     }
@@ -69,16 +72,16 @@ impl StateMachine {
 fn the_boot_ends_with_its_last_report() {
     let mut machine = booting(2);
     assert_eq!(
-        [(); 3].map(|()| machine.handle(Event::Booted)),
-        [vec![], vec![Action::ReportStart], vec![]]
+        [(); 3].map(|()| machine.handle(LifecycleEvent::Booted)),
+        [vec![], vec![LifecycleAction::ReportStart], vec![]]
     );
 }
 
 #[test]
 fn a_stop_during_the_boot_kills_at_once() {
     let mut machine = booting(1);
-    assert_eq!(machine.grant(Request::Stop(Reason::Stopped)), KILL);
-    assert_eq!(machine.end(SIGKILL).cause(), Cause::Requested);
+    assert_eq!(machine.grant(LifecycleRequest::Stop(Reason::Stopped)), KILL);
+    assert_eq!(machine.end(SIGKILL).cause(), ExitCause::Requested);
 }
 
 #[test]
@@ -86,20 +89,23 @@ fn no_request_excuses_an_end_that_had_begun() {
     for request in ENDING_REQUESTS {
         for exit in [SIGKILL, ABORTED, Reason::Exited(3)] {
             let mut machine = running();
-            machine.handle(Event::Requested(request.clone()));
+            machine.handle(LifecycleEvent::Requested(request.clone()));
             assert_eq!(
                 machine.end(exit.clone()),
-                Ending {
+                ProcessEnding {
                     exit: exit.clone(),
-                    requests: Requests::default(),
+                    requests: DeliveredRequests::default(),
                     is_announced: false
                 }
             );
 
             let mut machine = running();
-            machine.handle(Event::LinkLost);
-            assert_eq!(machine.handle(Event::Requested(request.clone())), []);
-            assert_eq!(machine.end(exit).cause(), Cause::Crash);
+            machine.handle(LifecycleEvent::LinkLost);
+            assert_eq!(
+                machine.handle(LifecycleEvent::Requested(request.clone())),
+                []
+            );
+            assert_eq!(machine.end(exit).cause(), ExitCause::Crash);
         }
     }
 }
@@ -108,17 +114,17 @@ fn no_request_excuses_an_end_that_had_begun() {
 fn a_crash_handler_that_does_not_end_is_reported_with_its_signal() {
     for request in ENDING_REQUESTS {
         let mut machine = running();
-        machine.handle(Event::Requested(request));
-        let actions = machine.handle(Event::Examined(Condition::InCrashHandler(6)));
+        machine.handle(LifecycleEvent::Requested(request));
+        let actions = machine.handle(LifecycleEvent::Examined(Condition::InCrashHandler(6)));
         assert_eq!(
             (&actions[0], &actions[1..]),
-            (&Action::ReportStuckCrash, &KILL[..])
+            (&LifecycleAction::ReportStuckCrash, &KILL[..])
         );
         assert_eq!(
             machine.end(SIGKILL),
-            Ending {
+            ProcessEnding {
                 exit: ABORTED,
-                requests: Requests::default(),
+                requests: DeliveredRequests::default(),
                 is_announced: false
             }
         );
@@ -128,41 +134,52 @@ fn a_crash_handler_that_does_not_end_is_reported_with_its_signal() {
 #[test]
 fn a_suspicion_without_an_exit_is_no_crash() {
     let mut machine = running();
-    machine.handle(Event::Requested(Request::Kill));
-    assert_eq!(machine.handle(Event::Examined(Condition::Suspect)), KILL);
-    assert_eq!(machine.end(SIGKILL).cause(), Cause::Requested);
+    machine.handle(LifecycleEvent::Requested(LifecycleRequest::Kill));
+    assert_eq!(
+        machine.handle(LifecycleEvent::Examined(Condition::Suspect)),
+        KILL
+    );
+    assert_eq!(machine.end(SIGKILL).cause(), ExitCause::Requested);
 }
 
 #[test]
 fn requests_are_delivered_in_order_each_after_its_own_examination() {
     let mut machine = running();
     assert_eq!(
-        machine.handle(Event::Requested(Request::Signal(Signal::Hup))),
-        [Action::Examine(CheckDepth::Gentle)]
+        machine.handle(LifecycleEvent::Requested(LifecycleRequest::Signal(
+            Signal::Hup
+        ))),
+        [LifecycleAction::Examine(CheckDepth::Gentle)]
     );
-    assert_eq!(machine.handle(Event::Requested(Request::Confirm)), []);
+    assert_eq!(
+        machine.handle(LifecycleEvent::Requested(LifecycleRequest::Confirm)),
+        []
+    );
     assert_eq!(
         machine.handle(HEALTHY),
-        [Action::Signal(Signal::Hup), EXAMINE]
+        [LifecycleAction::Signal(Signal::Hup), EXAMINE]
     );
-    assert_eq!(machine.handle(HEALTHY), [Action::Confirm]);
+    assert_eq!(machine.handle(HEALTHY), [LifecycleAction::Confirm]);
 }
 
 #[test]
 fn a_stop_that_takes_too_long_escalates() {
     for (why, cause) in [
-        (Reason::Stopped, Cause::FailedStop),
-        (Reason::ScopeEnded, Cause::Requested),
+        (Reason::Stopped, ExitCause::FailedStop),
+        (Reason::ScopeEnded, ExitCause::Requested),
     ] {
         let mut machine = StateMachine::stopping(why.clone());
-        assert_eq!(machine.handle(Event::LinkLost), []);
-        assert_eq!(machine.handle(WAITED), [Action::Wait(GRACE - FIRST_CHECK)]);
+        assert_eq!(machine.handle(LifecycleEvent::LinkLost), []);
+        assert_eq!(
+            machine.handle(WAITED),
+            [LifecycleAction::Wait(GRACE - FIRST_CHECK_DELAY)]
+        );
         assert_eq!(machine.handle(WAITED), [EXAMINE]);
         assert_eq!(
             machine.handle(HEALTHY)[..2],
             [
-                Action::ReportEscalation(Escalation::Overdue(GRACE)),
-                Action::Kill
+                LifecycleAction::ReportEscalation(StopEscalation::Overdue(GRACE)),
+                LifecycleAction::Kill
             ]
         );
         let ending = machine.end(SIGKILL);
@@ -175,70 +192,74 @@ fn an_escalation_does_not_hide_a_trap() {
     let mut machine = StateMachine::stopping(Reason::ScopeEnded);
     machine.handle(WAITED);
     machine.handle(WAITED);
-    machine.handle(Event::Examined(Condition::InCrashHandler(11)));
-    assert_eq!(machine.end(SIGKILL).cause(), Cause::FailedStop);
+    machine.handle(LifecycleEvent::Examined(Condition::InCrashHandler(11)));
+    assert_eq!(machine.end(SIGKILL).cause(), ExitCause::FailedStop);
 }
 
 #[test]
 fn only_the_last_stop_gives_up_on_a_suspended_process() {
-    let suspended = || Event::Waited {
+    let suspended = || LifecycleEvent::Waited {
         is_suspended: true,
         is_ending: false,
     };
     assert_eq!(
         StateMachine::stopping(Reason::Stopped).handle(suspended()),
-        [Action::Wait(GRACE - FIRST_CHECK)]
+        [LifecycleAction::Wait(GRACE - FIRST_CHECK_DELAY)]
     );
     let mut machine = StateMachine::stopping(Reason::ScopeEnded);
     machine.handle(suspended());
     assert_eq!(
         machine.handle(HEALTHY)[0],
-        Action::ReportEscalation(Escalation::Suspended)
+        LifecycleAction::ReportEscalation(StopEscalation::Suspended)
     );
 }
 
 #[test]
 fn a_stop_that_its_scope_cuts_short_escalates() {
     let mut machine = StateMachine::stopping(Reason::Stopped);
-    let actions = machine.handle(Event::Requested(Request::Abandon(Reason::ScopeEnded)));
+    let actions = machine.handle(LifecycleEvent::Requested(LifecycleRequest::Abandon(
+        Reason::ScopeEnded,
+    )));
     assert_eq!(
         actions[..2],
         [
-            Action::ReportEscalation(Escalation::ScopeDeadline),
-            Action::Kill
+            LifecycleAction::ReportEscalation(StopEscalation::ScopeDeadline),
+            LifecycleAction::Kill
         ]
     );
-    assert_eq!(machine.end(SIGKILL).cause(), Cause::FailedStop);
+    assert_eq!(machine.end(SIGKILL).cause(), ExitCause::FailedStop);
 }
 
 #[test]
 fn a_kill_overtakes_a_stop() {
     let mut machine = StateMachine::stopping(Reason::Stopped);
-    assert_eq!(machine.grant(Request::Kill), KILL);
+    assert_eq!(machine.grant(LifecycleRequest::Kill), KILL);
     let ending = machine.end(SIGKILL);
     assert_eq!(
         (ending.reason(), ending.cause()),
-        (&SIGKILL, Cause::Requested)
+        (&SIGKILL, ExitCause::Requested)
     );
 }
 
 #[test]
 fn a_stop_succeeds_if_the_process_was_finishing() {
     let mut machine = running();
-    machine.handle(Event::Requested(Request::Stop(Reason::Stopped)));
+    machine.handle(LifecycleEvent::Requested(LifecycleRequest::Stop(
+        Reason::Stopped,
+    )));
     assert_eq!(machine.end(Reason::Exited(0)).reason(), &Reason::Stopped);
 }
 
 #[test]
 fn a_process_that_outlives_its_connection_is_killed() {
     let mut machine = running();
-    machine.handle(Event::LinkLost);
+    machine.handle(LifecycleEvent::LinkLost);
     assert_eq!(
-        machine.handle(Event::Waited {
+        machine.handle(LifecycleEvent::Waited {
             is_suspended: false,
             is_ending: true
         }),
-        [Action::Wait(KILLED)]
+        [LifecycleAction::Wait(SIGKILL_TIMEOUT)]
     );
     assert_eq!(machine.handle(WAITED), KILL);
     assert_eq!(machine.end(SIGKILL).exit, Reason::ConnectionClosed);
@@ -252,22 +273,27 @@ fn every_life_that_is_asked_to_end_ends_exactly_once() {
         let mut random = Xoshiro256PlusPlus::seed_from_u64(seed);
         let mut machine = booting(random.random_range(0..3));
         let others = [
-            Event::Booted,
-            Event::LinkLost,
-            Event::Failed(Reason::Silent),
-            Event::Requested(Request::Confirm),
+            LifecycleEvent::Booted,
+            LifecycleEvent::LinkLost,
+            LifecycleEvent::Failed(Reason::Silent),
+            LifecycleEvent::Requested(LifecycleRequest::Confirm),
         ];
         let mut script: Vec<_> = others
             .into_iter()
             .filter(|_| random.random_bool(0.3))
             .collect();
         script.extend(
-            [Request::Kill, Request::Signal(Signal::Int)]
-                .map(Event::Requested)
-                .into_iter()
-                .take(random.random_range(0..3)),
+            [
+                LifecycleRequest::Kill,
+                LifecycleRequest::Signal(Signal::Int),
+            ]
+            .map(LifecycleEvent::Requested)
+            .into_iter()
+            .take(random.random_range(0..3)),
         );
-        script.push(Event::Requested(Request::Stop(Reason::Stopped)));
+        script.push(LifecycleEvent::Requested(LifecycleRequest::Stop(
+            Reason::Stopped,
+        )));
         let (mut examination, mut wait, mut ends) = (None, None, 0);
         while !script.is_empty() || examination.is_some() || wait.is_some() {
             let event = match random.random_range(0..3) {
@@ -279,12 +305,14 @@ fn every_life_that_is_asked_to_end_ends_exactly_once() {
             };
             for action in event.map(|event| machine.handle(event)).unwrap_or_default() {
                 match action {
-                    Action::Examine(_) => {
+                    LifecycleAction::Examine(_) => {
                         assert!(examination.replace(HEALTHY).is_none(), "seed {seed}")
                     }
-                    Action::AskToStop(_) => wait = Some(Event::Asked(random.random())),
-                    Action::Wait(_) => wait = Some(WAITED),
-                    Action::End { .. } => ends += 1,
+                    LifecycleAction::AskToStop(_) => {
+                        wait = Some(LifecycleEvent::StopSent(random.random()))
+                    }
+                    LifecycleAction::Wait(_) => wait = Some(WAITED),
+                    LifecycleAction::End { .. } => ends += 1,
                     _ => {}
                 }
             }

@@ -13,38 +13,42 @@ use peer_base::util::name;
 use super::private_layout;
 
 /// Nextest writes this file into the target directory of an archive.
-pub(super) const ARCHIVE: &str = "nextest/binaries-metadata.json";
+pub(super) const ARCHIVE_METADATA: &str = "nextest/binaries-metadata.json";
 
 /// The library path variable, to which cargo and nextest add the profile directory of the run.
-pub(super) const LIBRARY_PATH: &str = if cfg!(target_os = "macos") {
+pub(super) const LIBRARY_PATH_VARIABLE: &str = if cfg!(target_os = "macos") {
     "DYLD_FALLBACK_LIBRARY_PATH"
 } else {
     "LD_LIBRARY_PATH"
 };
 
-static OWN: LazyLock<Option<TargetLocation>> =
-    LazyLock::new(|| TargetLocation::of(&name::own_path(), &announced()));
+static OWN_LOCATION: LazyLock<Option<TargetLocation>> =
+    LazyLock::new(|| TargetLocation::find(&name::own_executable_path(), &dirs_from_runner()));
 
 /// The directory of a cargo profile, such as `target/debug` or
 /// `target/aarch64-apple-darwin/release`.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) struct Profile<'a>(pub(super) &'a Path);
+pub(crate) struct ProfileDir<'a>(pub(super) &'a Path);
 
-impl<'a> Profile<'a> {
+impl<'a> ProfileDir<'a> {
     /// The profile directory that contains this executable.
-    pub(crate) fn own() -> Option<Profile<'static>> {
-        Some(Profile(&OWN.as_ref()?.built))
+    pub(crate) fn own() -> Option<ProfileDir<'static>> {
+        Some(ProfileDir(&OWN_LOCATION.as_ref()?.built))
     }
 
     /// The directory in which cargo puts the programs of this executable's profile.
-    pub(super) fn own_output() -> Option<Profile<'static>> {
-        Some(Profile(&OWN.as_ref()?.output))
+    pub(super) fn own_output() -> Option<ProfileDir<'static>> {
+        Some(ProfileDir(&OWN_LOCATION.as_ref()?.output))
     }
 
     /// The profile directory that contains `program`.
-    pub(crate) fn of(program: &'a Path) -> Option<Self> {
-        private_layout::profile_of(program)
-            .or_else(|| program.ancestors().find(|folder| is_own(folder)))
+    pub(crate) fn containing(program: &'a Path) -> Option<Self> {
+        private_layout::profile_dir_of(program)
+            .or_else(|| {
+                program
+                    .ancestors()
+                    .find(|folder| is_own_profile_dir(folder))
+            })
             .map(Self)
     }
 
@@ -66,7 +70,7 @@ impl<'a> Profile<'a> {
         // A target directory may itself be named after a platform. But with `--target`, the
         // directory above has a profile of the same name, for build scripts and procedural macros.
         let outer = parent.parent()?;
-        (outer.join(self.name()).is_dir() || outer.join(ARCHIVE).exists()).then_some(name)
+        (outer.join(self.name()).is_dir() || outer.join(ARCHIVE_METADATA).exists()).then_some(name)
     }
 
     /// The target directory, build directory or extracted archive that contains this directory.
@@ -87,12 +91,13 @@ fn is_platform(name: &str) -> bool {
 
 /// Whether `folder` is the directory of a cargo profile. `CACHEDIR.TAG` is not a reliable marker,
 /// since cargo does not add it to a directory that already existed.
-pub(super) fn is_profile(folder: &Path) -> bool {
-    is_own(folder) || private_layout::is_profile(folder)
+pub(super) fn is_profile_dir(folder: &Path) -> bool {
+    is_own_profile_dir(folder) || private_layout::has_profile_markers(folder)
 }
 
-fn is_own(folder: &Path) -> bool {
-    OWN.as_ref()
+fn is_own_profile_dir(folder: &Path) -> bool {
+    OWN_LOCATION
+        .as_ref()
         .is_some_and(|own| folder == own.built || folder == own.output)
 }
 
@@ -107,7 +112,7 @@ struct TargetLocation {
 
 impl TargetLocation {
     /// `announced` contains the profile directory of the run among other directories, or is empty.
-    fn of(executable: &Path, announced: &[PathBuf]) -> Option<Self> {
+    fn find(executable: &Path, announced: &[PathBuf]) -> Option<Self> {
         // A profile has the same name in the build directory and in the target directory.
         let candidates = executable
             .ancestors()
@@ -128,7 +133,7 @@ impl TargetLocation {
             })
         });
         found.next().or_else(|| {
-            let built = private_layout::profile_of(executable)?;
+            let built = private_layout::profile_dir_of(executable)?;
             Some(Self {
                 built: built.to_owned(),
                 output: built.to_owned(),
@@ -138,8 +143,8 @@ impl TargetLocation {
 }
 
 /// The directories that cargo or nextest names in the environment.
-fn announced() -> Vec<PathBuf> {
-    if path_in("CARGO_MANIFEST_DIR").is_none() {
+fn dirs_from_runner() -> Vec<PathBuf> {
+    if path_from_env("CARGO_MANIFEST_DIR").is_none() {
         return Vec::new();
     }
     // Before 0.9.143, nextest puts the build directory into the library path instead of the target
@@ -149,7 +154,7 @@ fn announced() -> Vec<PathBuf> {
     let programs = programs.filter_map(|(_, path)| Some(Path::new(&path).parent()?.to_owned()));
     programs
         .chain(env::split_paths(
-            &env::var_os(LIBRARY_PATH).unwrap_or_default(),
+            &env::var_os(LIBRARY_PATH_VARIABLE).unwrap_or_default(),
         ))
         .collect()
 }
@@ -157,15 +162,15 @@ fn announced() -> Vec<PathBuf> {
 /// Whether cargo has built `program` on this machine, or a test has put it into one of cargo's
 /// directories, such as `target/tmp`.
 #[cfg(hosts)]
-pub(crate) fn is_built(program: &Path) -> bool {
-    let roots = [Profile::own().and_then(Profile::root), output_dir()];
+pub(crate) fn is_cargo_artifact(program: &Path) -> bool {
+    let roots = [ProfileDir::own().and_then(ProfileDir::root), target_dir()];
     // Those paths are canonical, and `target` may be a symbolic link. So may the program, to one
     // that is installed.
     let folder = program
         .parent()
         .and_then(|folder| folder.canonicalize().ok())
         .unwrap_or_default();
-    Profile::of(program).is_some()
+    ProfileDir::containing(program).is_some()
         || roots
             .into_iter()
             .flatten()
@@ -174,16 +179,17 @@ pub(crate) fn is_built(program: &Path) -> bool {
 
 /// Returns the user's target directory, which may not exist yet. Returns `None` if this executable
 /// is not inside a cargo directory.
-pub fn output_dir() -> Option<&'static Path> {
+pub fn target_dir() -> Option<&'static Path> {
     static FOUND: LazyLock<Option<PathBuf>> = LazyLock::new(|| {
-        let target = Profile(&OWN.as_ref()?.output).root()?;
+        let target = ProfileDir(&OWN_LOCATION.as_ref()?.output).root()?;
         // Do not use an extracted archive, since nextest removes it after the run.
-        let Some(workspace) = workspace_root().filter(|_| target.join(ARCHIVE).exists()) else {
+        let Some(workspace) = workspace_root().filter(|_| target.join(ARCHIVE_METADATA).exists())
+        else {
             return Some(target.to_owned());
         };
         let chosen = ["CARGO_TARGET_DIR", "CARGO_BUILD_TARGET_DIR"]
             .into_iter()
-            .find_map(path_in);
+            .find_map(path_from_env);
         Some(workspace.join(chosen.unwrap_or_else(|| "target".into())))
     });
     FOUND.as_deref()
@@ -191,8 +197,8 @@ pub fn output_dir() -> Option<&'static Path> {
 
 /// The root of the workspace that is being tested, if cargo or nextest runs this process.
 pub fn workspace_root() -> Option<PathBuf> {
-    path_in("NEXTEST_WORKSPACE_ROOT").or_else(|| {
-        let package = path_in("CARGO_MANIFEST_DIR")?;
+    path_from_env("NEXTEST_WORKSPACE_ROOT").or_else(|| {
+        let package = path_from_env("CARGO_MANIFEST_DIR")?;
         Some(
             package
                 .ancestors()
@@ -203,7 +209,7 @@ pub fn workspace_root() -> Option<PathBuf> {
     })
 }
 
-pub(super) fn path_in(variable: &str) -> Option<PathBuf> {
+pub(super) fn path_from_env(variable: &str) -> Option<PathBuf> {
     env::var_os(variable)
         .filter(|path| !path.is_empty())
         .map(PathBuf::from)
@@ -247,7 +253,7 @@ mod tests {
             .map(|folder| top.join(folder));
         for layout in [OLD, NEW, "examples", "a/layout/of/the/future"] {
             let found =
-                TargetLocation::of(&top.join("cache/ci").join(layout).join(TEST), &announced);
+                TargetLocation::find(&top.join("cache/ci").join(layout).join(TEST), &announced);
             assert_eq!(
                 found,
                 Some(TargetLocation {
@@ -258,7 +264,7 @@ mod tests {
             );
         }
         assert_eq!(
-            TargetLocation::of(&top.join("copy").join(TEST), &announced),
+            TargetLocation::find(&top.join("copy").join(TEST), &announced),
             None
         );
         fs::remove_dir_all(top).unwrap();
@@ -267,7 +273,7 @@ mod tests {
     #[test]
     fn without_variables_the_path_of_a_test_names_its_profile() {
         for layout in [OLD, NEW] {
-            let found = TargetLocation::of(&Path::new("/none/ci").join(layout).join(TEST), &[]);
+            let found = TargetLocation::find(&Path::new("/none/ci").join(layout).join(TEST), &[]);
             assert_eq!(
                 found,
                 Some(TargetLocation {
@@ -282,8 +288,8 @@ mod tests {
             "/none/build/kv/x/out/it-0123456789abcdef",
             "/usr/bin/store",
         ] {
-            assert_eq!(TargetLocation::of(Path::new(other), &[]), None, "{other}");
-            assert_eq!(Profile::of(Path::new(other)), None, "{other}");
+            assert_eq!(TargetLocation::find(Path::new(other), &[]), None, "{other}");
+            assert_eq!(ProfileDir::containing(Path::new(other)), None, "{other}");
         }
     }
 
@@ -298,17 +304,17 @@ mod tests {
             let [debug, release] =
                 ["debug", "release"].map(|profile| top.join(platform).join(profile));
             assert_eq!(
-                (Profile(&debug).platform(), Profile(&debug).root()),
+                (ProfileDir(&debug).platform(), ProfileDir(&debug).root()),
                 (Some(platform), Some(&*top))
             );
             assert_eq!(
-                (Profile(&release).platform(), Profile(&release).root()),
+                (ProfileDir(&release).platform(), ProfileDir(&release).root()),
                 (None, release.parent())
             );
         }
         for inner in ["llvm-cov-target", "rust-analyzer", "docker-linux-amd64"] {
             assert_eq!(
-                Profile(&top.join(inner).join("debug")).root(),
+                ProfileDir(&top.join(inner).join("debug")).root(),
                 Some(&*top.join(inner))
             );
         }

@@ -10,29 +10,29 @@ use serde::Deserialize;
 
 /// Whether `folder` has the hidden files of a profile directory. On NFS, cargo creates no lock
 /// file.
-pub(super) fn is_profile(folder: &Path) -> bool {
+pub(super) fn has_profile_markers(folder: &Path) -> bool {
     [".cargo-lock", ".cargo-build-lock", ".fingerprint"]
         .iter()
         .any(|marker| folder.join(marker).exists())
 }
 
 /// Whether `folder` is a target directory or a build directory.
-pub(super) fn is_root(folder: &Path) -> bool {
+pub(super) fn is_target_or_build_dir(folder: &Path) -> bool {
     folder.join(".rustc_info.json").is_file()
 }
 
 /// Returns the profile directory that contains `program`.
-pub(super) fn profile_of(program: &Path) -> Option<&Path> {
-    profile_of_test(program).or_else(|| {
+pub(super) fn profile_dir_of(program: &Path) -> Option<&Path> {
+    profile_dir_of_test(program).or_else(|| {
         program
             .ancestors()
             .skip(1)
-            .find(|folder| is_profile(folder))
+            .find(|folder| has_profile_markers(folder))
     })
 }
 
 /// Finds the compiler's output below `profile`, of which `program` is a hard link.
-pub(super) fn original(program: &Path, profile: &Path) -> Option<PathBuf> {
+pub(super) fn find_compiler_output(program: &Path, profile: &Path) -> Option<PathBuf> {
     let inode = program.metadata().ok().filter(|it| it.nlink() > 1)?.ino();
     let entries = |folder: PathBuf| std::fs::read_dir(folder).into_iter().flatten().flatten();
     entries(profile.join("deps"))
@@ -50,7 +50,7 @@ pub(super) fn original(program: &Path, profile: &Path) -> Option<PathBuf> {
 
 /// Recognises a test executable by its path alone, because a copied target directory may lack the
 /// hidden files.
-fn profile_of_test(executable: &Path) -> Option<&Path> {
+fn profile_dir_of_test(executable: &Path) -> Option<&Path> {
     let (folder, hash) = (executable.parent()?, hash_of_test(executable)?);
     if folder.ends_with("deps") {
         return folder.parent();
@@ -67,20 +67,24 @@ pub(super) fn hash_of_test(executable: &Path) -> Option<&str> {
     executable
         .file_name()?
         .to_str()?
-        .strip_prefix(&name::of_program(executable))?
+        .strip_prefix(&name::from_program_path(executable))?
         .strip_prefix('-')
 }
 
 /// Whether this executable has a file name that cargo gives to test targets, or rustdoc to
 /// doctests.
-pub fn has_name_of_test() -> bool {
-    let own = name::own_path();
+pub fn has_test_executable_name() -> bool {
+    let own = name::own_executable_path();
     hash_of_test(&own).is_some() || own.ends_with("rust_out")
 }
 
 /// Reads the fingerprint of an executable that the compiler has written, which is the only record
 /// of its features. A nextest archive has none.
-pub(super) fn fingerprint(executable: &Path, profile: &Path, package: &str) -> Option<Vec<u8>> {
+pub(super) fn read_fingerprint(
+    executable: &Path,
+    profile: &Path,
+    package: &str,
+) -> Option<Vec<u8>> {
     let old =
         hash_of_test(executable).map(|hash| profile.join(format!(".fingerprint/{package}-{hash}")));
     let new = executable.parent()?.with_file_name("fingerprint");
@@ -119,8 +123,8 @@ pub(super) fn is_built_like_this_test(
         deps: Vec<(u64, &'a str, bool, u64)>,
     }
 
-    let binary = fingerprint(&original(program, profile)?, profile, package)?;
-    let test = fingerprint(&name::own_path(), profile, package)?;
+    let binary = read_fingerprint(&find_compiler_output(program, profile)?, profile, package)?;
+    let test = read_fingerprint(&name::own_executable_path(), profile, package)?;
     let (binary, _) = serde_json_core::from_slice::<Fingerprint<'_>>(&binary).ok()?;
     let (test, _) = serde_json_core::from_slice::<Fingerprint<'_>>(&test).ok()?;
     Some(

@@ -9,22 +9,25 @@ use std::{env, fs};
 
 use peer_base::util::mutex::Mutex;
 
-use super::directories::{ARCHIVE, Profile, is_profile, output_dir, path_in, workspace_root};
+use super::directories::{
+    ARCHIVE_METADATA, ProfileDir, is_profile_dir, path_from_env, target_dir, workspace_root,
+};
 use super::private_layout;
 
 /// The programs that `cargo_bin` has returned without a build, each with the run's flags for
 /// features that it may lack.
-pub(super) static NOT_BUILT: Mutex<BTreeMap<PathBuf, Option<String>>> = Mutex::new(BTreeMap::new());
+pub(super) static PREBUILT_PROGRAMS: Mutex<BTreeMap<PathBuf, Option<String>>> =
+    Mutex::new(BTreeMap::new());
 
 /// Returns the current path of a program when nextest runs an archived or moved build. `program` is
 /// the path at build time.
-pub(crate) fn relocated(program: &Path) -> Option<PathBuf> {
+pub(crate) fn relocated_path(program: &Path) -> Option<PathBuf> {
     if !program.is_absolute() || env::var_os("NEXTEST").is_none() {
         return None;
     }
     let archived = || {
-        let archive = Profile::own()?.root()?;
-        let metadata = fs::read_to_string(archive.join(ARCHIVE)).ok()?;
+        let archive = ProfileDir::own()?.root()?;
+        let metadata = fs::read_to_string(archive.join(ARCHIVE_METADATA)).ok()?;
         let built = metadata
             .split_once("\"target-directory\"")?
             .1
@@ -33,7 +36,7 @@ pub(crate) fn relocated(program: &Path) -> Option<PathBuf> {
         Some(archive.join(program.strip_prefix(built).ok()?)).filter(|moved| moved.exists())
     };
     archived().or_else(|| {
-        let moved = path_in(&format!(
+        let moved = path_from_env(&format!(
             "NEXTEST_BIN_EXE_{}",
             program.file_name()?.to_str()?
         ))?;
@@ -52,16 +55,18 @@ pub(crate) fn build_command(program: &Path) -> Option<String> {
     };
     // A profile that was never built has no directory, so also check whether the parent of `folder`
     // is a target directory.
-    let is_in_target = is_profile(folder)
-        || folder.parent() == output_dir()
-        || folder.parent().is_some_and(private_layout::is_root);
+    let is_in_target = is_profile_dir(folder)
+        || folder.parent() == target_dir()
+        || folder
+            .parent()
+            .is_some_and(private_layout::is_target_or_build_dir);
     let mut flags = match folder.file_name()?.to_str()? {
         "debug" if is_in_target => String::new(),
         "release" if is_in_target => " --release".to_owned(),
-        profile if is_profile(folder) => format!(" --profile {profile}"),
+        profile if is_profile_dir(folder) => format!(" --profile {profile}"),
         _ => return None,
     };
-    if let Some(platform) = Profile(folder).platform() {
+    if let Some(platform) = ProfileDir(folder).platform() {
         flags = format!("{flags} --target {platform}");
     }
     Some(format!("cargo build{flags} --workspace --{kind} {name}"))
@@ -69,17 +74,20 @@ pub(crate) fn build_command(program: &Path) -> Option<String> {
 
 /// Returns a warning if the program of a command line is older than one of its sources, or may lack
 /// features.
-pub(crate) fn outdated(command_line: &[OsString]) -> Option<String> {
+pub(crate) fn outdated_warning(command_line: &[OsString]) -> Option<String> {
     let program = Path::new(command_line.first()?);
     let command = build_command(program)?;
-    let built = modified(program)?;
-    let sources = sources(program)
-        .or_else(|| own_sources(program))
+    let built = modified_time(program)?;
+    let sources = read_dep_info(program)
+        .or_else(|| crate_sources(program))
         .unwrap_or_default();
     let newer = sources
         .iter()
-        .find(|source| modified(source).is_some_and(|changed| changed > built));
-    let (not_built, program) = (NOT_BUILT.lock().get(program).cloned(), program.display());
+        .find(|source| modified_time(source).is_some_and(|changed| changed > built));
+    let (not_built, program) = (
+        PREBUILT_PROGRAMS.lock().get(program).cloned(),
+        program.display(),
+    );
     if let Some(newer) = newer.map(|newer| newer.display()) {
         let alternative = if not_built.is_some() {
             ""
@@ -99,7 +107,7 @@ pub(crate) fn outdated(command_line: &[OsString]) -> Option<String> {
 }
 
 /// Reads the sources of `program` from the dep-info file beside it.
-pub(super) fn sources(program: &Path) -> Option<Vec<PathBuf>> {
+pub(super) fn read_dep_info(program: &Path) -> Option<Vec<PathBuf>> {
     // The file has the syntax of a Makefile. A backslash escapes a space in a path.
     let rules = fs::read_to_string(program.with_extension("d"))
         .ok()?
@@ -116,15 +124,17 @@ pub(super) fn sources(program: &Path) -> Option<Vec<PathBuf>> {
 /// Returns the sources of the program's own crate. `cargo test` writes no dep-info file beside a
 /// program, but the compiler has written one beside the original, of which the program is a hard
 /// link.
-fn own_sources(program: &Path) -> Option<Vec<PathBuf>> {
+fn crate_sources(program: &Path) -> Option<Vec<PathBuf>> {
     static FOUND: Mutex<BTreeMap<PathBuf, Option<Vec<PathBuf>>>> = Mutex::new(BTreeMap::new());
     let find = || {
         let (folder, root) = (program.parent()?.canonicalize().ok()?, workspace_root()?);
         // With `build.build-dir`, the original is outside the target directory.
-        let own = Profile::own().filter(|_| Profile::own_output() == Some(Profile(&folder)));
-        let original = private_layout::original(program, own.map_or(&folder, |own| own.0))?;
+        let own =
+            ProfileDir::own().filter(|_| ProfileDir::own_output() == Some(ProfileDir(&folder)));
+        let original =
+            private_layout::find_compiler_output(program, own.map_or(&folder, |own| own.0))?;
         Some(
-            sources(&original)?
+            read_dep_info(&original)?
                 .into_iter()
                 .map(|source| root.join(source))
                 .collect(),
@@ -137,7 +147,7 @@ fn own_sources(program: &Path) -> Option<Vec<PathBuf>> {
         .clone()
 }
 
-fn modified(path: &Path) -> Option<SystemTime> {
+fn modified_time(path: &Path) -> Option<SystemTime> {
     fs::metadata(path).ok()?.modified().ok()
 }
 
@@ -159,7 +169,7 @@ mod tests {
             fs::write(&original, "").unwrap();
             fs::write(original.with_extension("d"), "my_db: /w/main.rs\n").unwrap();
             fs::hard_link(&original, &program).unwrap();
-            assert_eq!(own_sources(&program), Some(vec!["/w/main.rs".into()]));
+            assert_eq!(crate_sources(&program), Some(vec!["/w/main.rs".into()]));
             fs::remove_dir_all(profile).unwrap();
         }
     }
@@ -185,7 +195,7 @@ mod tests {
             ),
         ] {
             assert_eq!(
-                Profile::of(&target.join(program)).and_then(Profile::root),
+                ProfileDir::containing(&target.join(program)).and_then(ProfileDir::root),
                 Some(&*target.join(root))
             );
             assert_eq!(

@@ -9,24 +9,25 @@ use std::time::Duration;
 use peer_base::util::threads;
 use serde::Deserialize;
 
-use super::directories::path_in;
+use super::directories::path_from_env;
 
 /// How long a command may take if a report or an error waits for it.
-const FOR_REPORT: Duration = Duration::from_secs(10);
+const REPORT_QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a command may take before a build. It may have to wait for the lock of another cargo.
-pub(super) const FOR_BUILD: Duration = Duration::from_secs(600);
+pub(super) const BUILD_QUERY_TIMEOUT: Duration = Duration::from_secs(600);
 
-pub(super) const METADATA: [&str; 4] = ["metadata", "--no-deps", "--offline", "--format-version=1"];
+pub(super) const METADATA_ARGS: [&str; 4] =
+    ["metadata", "--no-deps", "--offline", "--format-version=1"];
 
 #[derive(Deserialize)]
-pub(super) struct Package {
+pub(super) struct CargoPackage {
     pub(super) name: String,
-    pub(super) targets: Vec<Target>,
+    pub(super) targets: Vec<CargoTarget>,
 }
 
 #[derive(Deserialize)]
-pub(super) struct Target {
+pub(super) struct CargoTarget {
     pub(super) kind: Vec<String>,
     pub(super) name: String,
     pub(super) src_path: String,
@@ -34,14 +35,14 @@ pub(super) struct Target {
     pub(super) required_features: Vec<String>,
 }
 
-impl Package {
-    pub(super) fn binary(&self, name: &str) -> Option<&Target> {
+impl CargoPackage {
+    pub(super) fn binary(&self, name: &str) -> Option<&CargoTarget> {
         self.targets
             .iter()
             .find(|target| target.name == name && target.kind == ["bin"])
     }
 
-    pub(super) fn examples(&self) -> impl Iterator<Item = &Target> {
+    pub(super) fn examples(&self) -> impl Iterator<Item = &CargoTarget> {
         self.targets
             .iter()
             .filter(|target| target.kind == ["example"])
@@ -49,10 +50,10 @@ impl Package {
 }
 
 /// Returns the members of the workspace, or `None` if `json` is not the output of `cargo metadata`.
-pub(super) fn members(json: &[u8]) -> Option<Vec<Package>> {
+pub(super) fn parse_members(json: &[u8]) -> Option<Vec<CargoPackage>> {
     #[derive(Deserialize)]
     struct Metadata {
-        packages: Vec<Package>,
+        packages: Vec<CargoPackage>,
     }
     Some(
         serde_json_core::from_slice::<Metadata>(json)
@@ -64,8 +65,9 @@ pub(super) fn members(json: &[u8]) -> Option<Vec<Package>> {
 
 /// Returns the file name of `program` if a binary of the workspace has that name. This runs cargo,
 /// so it is only for failures.
-pub(crate) fn workspace_binary(program: &str) -> Option<&str> {
-    static MEMBERS: LazyLock<Option<Vec<Package>>> = LazyLock::new(|| members(&metadata()?));
+pub(crate) fn workspace_binary_name(program: &str) -> Option<&str> {
+    static MEMBERS: LazyLock<Option<Vec<CargoPackage>>> =
+        LazyLock::new(|| parse_members(&read_metadata()?));
     let name = Path::new(program).file_name()?.to_str()?;
     MEMBERS
         .as_ref()?
@@ -75,19 +77,19 @@ pub(crate) fn workspace_binary(program: &str) -> Option<&str> {
 }
 
 /// Runs `cargo metadata` for the package that is being tested.
-pub(super) fn metadata() -> Option<Vec<u8>> {
-    let mut cargo = cargo(&path_in("CARGO_MANIFEST_DIR")?);
-    output(cargo.args(METADATA), FOR_REPORT).map(String::into_bytes)
+pub(super) fn read_metadata() -> Option<Vec<u8>> {
+    let mut cargo = cargo_command(&path_from_env("CARGO_MANIFEST_DIR")?);
+    capture_stdout(cargo.args(METADATA_ARGS), REPORT_QUERY_TIMEOUT).map(String::into_bytes)
 }
 
-pub(super) fn cargo(directory: &Path) -> Command {
-    let mut cargo = Command::new(path_in("CARGO").unwrap_or_else(|| "cargo".into()));
+pub(super) fn cargo_command(directory: &Path) -> Command {
+    let mut cargo = Command::new(path_from_env("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.current_dir(directory);
     cargo
 }
 
 /// Returns the standard output of cargo, which is empty if the command fails.
-pub(super) fn output(cargo: &mut Command, limit: Duration) -> Option<String> {
+pub(super) fn capture_stdout(cargo: &mut Command, limit: Duration) -> Option<String> {
     let mut cargo = cargo
         .env("CARGO_TERM_COLOR", "never")
         .stdin(Stdio::null())

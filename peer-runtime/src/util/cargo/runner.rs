@@ -10,11 +10,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs};
 
-use super::directories::{LIBRARY_PATH, Profile};
+use super::directories::{LIBRARY_PATH_VARIABLE, ProfileDir};
 use super::query;
 
 #[derive(Debug, Default)]
-pub(crate) struct Runner {
+pub(crate) struct RunnerInvocation {
     /// Empty if no runner is visible.
     pub(crate) arguments: Vec<String>,
     pub(crate) environment: Vec<(OsString, OsString)>,
@@ -23,29 +23,29 @@ pub(crate) struct Runner {
     /// part of it under nextest, but not under cargo.
     pub(crate) includes_this_process: bool,
     /// The arguments of rustdoc, if this executable is a doctest.
-    pub(crate) rustdoc: Vec<String>,
+    pub(crate) rustdoc_arguments: Vec<String>,
 }
 
-impl Runner {
+impl RunnerInvocation {
     /// Returns a command for cargo with the runner's environment.
-    pub(super) fn cargo(&self, directory: &Path) -> Command {
-        let mut cargo = query::cargo(directory);
+    pub(super) fn cargo_command(&self, directory: &Path) -> Command {
+        let mut cargo = query::cargo_command(directory);
         cargo.env_clear().envs(self.environment.iter().cloned());
         cargo
     }
 
     /// Returns the profile directory of the libraries that this doctest links.
-    pub(super) fn profile_of_doctest(&self) -> Option<Profile<'_>> {
-        self.rustdoc
+    pub(super) fn profile_of_doctest(&self) -> Option<ProfileDir<'_>> {
+        self.rustdoc_arguments
             .windows(2)
             .filter(|pair| pair[0] == "--extern" && pair[1].ends_with(".rlib"))
-            .find_map(|pair| Profile::of(Path::new(pair[1].split_once('=')?.1)))
+            .find_map(|pair| ProfileDir::containing(Path::new(pair[1].split_once('=')?.1)))
     }
 }
 
 /// Removes from the environment of a test what cargo is known to add. The result stands in for the
 /// environment of a runner that is not visible.
-pub(crate) fn without_additions(
+pub(crate) fn without_cargo_variables(
     mut environment: Vec<(OsString, OsString)>,
 ) -> Vec<(OsString, OsString)> {
     let value = |name: &str| Some(&environment.iter().find(|it| it.0 == name)?.1);
@@ -53,19 +53,19 @@ pub(crate) fn without_additions(
         return environment;
     }
     let of_script = value("OUT_DIR")
-        .map(|out| variables_of_script(out.as_ref()))
+        .map(|out| build_script_variables(out.as_ref()))
         .unwrap_or_default();
-    let libraries = value(LIBRARY_PATH).and_then(|path| without_cargo_libraries(path));
+    let libraries = value(LIBRARY_PATH_VARIABLE).and_then(|path| without_cargo_libraries(path));
 
     environment.retain(|(name, _)| {
-        !is_of_package(name) && !of_script.contains(name) && name != LIBRARY_PATH
+        !is_package_variable(name) && !of_script.contains(name) && name != LIBRARY_PATH_VARIABLE
     });
-    environment.extend(libraries.map(|path| (LIBRARY_PATH.into(), path)));
+    environment.extend(libraries.map(|path| (LIBRARY_PATH_VARIABLE.into(), path)));
     environment
 }
 
 /// Whether cargo sets this variable to describe the package of a test.
-fn is_of_package(variable: &OsStr) -> bool {
+fn is_package_variable(variable: &OsStr) -> bool {
     let prefixes = [
         "CARGO_PKG_",
         "CARGO_MANIFEST_",
@@ -80,7 +80,7 @@ fn is_of_package(variable: &OsStr) -> bool {
 }
 
 /// Returns the names that the build script with this `OUT_DIR` has set with `rustc-env`.
-fn variables_of_script(out: &Path) -> Vec<OsString> {
+fn build_script_variables(out: &Path) -> Vec<OsString> {
     // Cargo keeps the script's output in one of these files, depending on its layout.
     let output = ["output", "run/stdout"]
         .iter()

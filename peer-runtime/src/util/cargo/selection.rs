@@ -9,34 +9,34 @@ use std::path::PathBuf;
 
 use peer_base::util::setting;
 
-use super::directories::path_in;
-use super::query::{self, FOR_BUILD, Package};
-use super::runner::Runner;
+use super::directories::path_from_env;
+use super::query::{self, BUILD_QUERY_TIMEOUT, CargoPackage};
+use super::runner::RunnerInvocation;
 use super::test_target;
 
 /// The longest chain of aliases that is expanded.
-const ALIAS_DEPTH: usize = 16;
+const MAX_ALIAS_DEPTH: usize = 16;
 
 /// The flags of a command line that decide what cargo compiles. Each is one word in its long form.
 #[derive(Debug, Default, PartialEq)]
-pub(super) struct Selection {
+pub(super) struct BuildSelection {
     pub(super) packages: Vec<String>,
     pub(super) features: Vec<String>,
     pub(super) manifest: Option<PathBuf>,
     /// The flags `--config` and `-Z`.
-    pub(super) settings: Vec<String>,
+    pub(super) config_flags: Vec<String>,
     /// The cargo profile, if the command names one.
     pub(super) profile: Option<String>,
     /// The working directory of the command, if it is known.
     pub(super) directory: Option<PathBuf>,
     /// Whether the flags are those of the command that has built the tests.
-    pub(super) is_of_runner: bool,
+    pub(super) is_from_runner: bool,
 }
 
-impl Selection {
+impl BuildSelection {
     pub(super) fn parse(words: &[impl AsRef<str>]) -> Self {
         let mut found = Self::default();
-        let command = subcommand(words).map(|at| words[at].as_ref());
+        let command = subcommand_index(words).map(|at| words[at].as_ref());
         if command == Some("bench") {
             found.profile = Some("bench".to_owned());
         }
@@ -62,8 +62,8 @@ impl Selection {
                 "F" | "features" => found.features.push(format!("--features={}", value())),
                 "all-features" | "no-default-features" => found.features.push(word.to_owned()),
                 "manifest-path" => found.manifest = Some(value().into()),
-                "config" => found.settings.push(format!("--config={}", value())),
-                "Z" => found.settings.push(format!("-Z{}", value())),
+                "config" => found.config_flags.push(format!("--config={}", value())),
+                "Z" => found.config_flags.push(format!("-Z{}", value())),
                 _ if flag == profile_flag => found.profile = Some(value().to_owned()),
                 _ => {}
             }
@@ -73,22 +73,24 @@ impl Selection {
 
     /// Returns the selection of this run. If the runner's arguments do not describe the build, only
     /// the features of the package `tested` are known.
-    pub(super) fn of_run(runner: &Runner, tested: &str) -> Option<Self> {
-        let Some(words) = expanded(runner.arguments.clone(), |name| alias(name, runner)) else {
-            let mut words = test_target::own_features(tested)?;
+    pub(super) fn from_runner(runner: &RunnerInvocation, tested: &str) -> Option<Self> {
+        let Some(words) =
+            expand_aliases(runner.arguments.clone(), |name| look_up_alias(name, runner))
+        else {
+            let mut words = test_target::own_feature_flags(tested)?;
             words.push(format!("--package={tested}"));
             return Some(Self::parse(&words));
         };
 
         let mut run = Self::parse(&words);
-        run.is_of_runner = true;
+        run.is_from_runner = true;
         run.directory = runner
             .directory
             .clone()
-            .or_else(|| path_in("PWD"))
+            .or_else(|| path_from_env("PWD"))
             .filter(|it| it.is_dir());
         // A build with the caller's arguments may have another working directory.
-        for flag in &mut run.settings {
+        for flag in &mut run.config_flags {
             if let Some(value) = flag.strip_prefix("--config=")
                 && let Some(directory) = &run.directory
                 && directory.join(value).is_file()
@@ -100,9 +102,9 @@ impl Selection {
     }
 
     /// Returns `None` if `used` does not describe a run of the package `tested`.
-    pub(super) fn flags(
+    pub(super) fn flags_for_binary(
         &self,
-        used: &[Used<'_>],
+        used: &[BuiltMember<'_>],
         tested: &str,
         chosen: &[String],
     ) -> Option<Vec<String>> {
@@ -114,7 +116,7 @@ impl Selection {
                 .features
                 .iter()
                 .filter(|flag| is_selected && !flag.starts_with("--features"));
-            let is_chosen = |it: &&Used<'_>| {
+            let is_chosen = |it: &&BuiltMember<'_>| {
                 chosen.contains(&format!("--package={}", it.name))
                     || it.has_binary && chosen[0] == "--workspace"
             };
@@ -134,14 +136,14 @@ impl Selection {
         };
         // `cargo build` ignores dev-dependencies, so the features that pass through them must be
         // named.
-        flags.extend(named_features(members));
+        flags.extend(feature_flags(members));
         Some(flags)
     }
 }
 
 /// Returns a flag for each feature of these members.
-pub(super) fn named_features<'a>(
-    members: impl IntoIterator<Item = &'a Used<'a>>,
+pub(super) fn feature_flags<'a>(
+    members: impl IntoIterator<Item = &'a BuiltMember<'a>>,
 ) -> BTreeSet<String> {
     let flags = members.into_iter().flat_map(|it| {
         let features = it
@@ -154,7 +156,7 @@ pub(super) fn named_features<'a>(
 }
 
 /// A member of the workspace that the run builds.
-pub(super) struct Used<'a> {
+pub(super) struct BuiltMember<'a> {
     pub(super) name: &'a str,
     /// The enabled features, separated by commas.
     pub(super) features: &'a str,
@@ -164,14 +166,18 @@ pub(super) struct Used<'a> {
 }
 
 /// Reads the lines of `cargo tree`, which have the form `DEPTH|FEATURES|NAME VERSION (PATH)`.
-pub(super) fn members_in<'a>(tree: &'a str, members: &[Package], binary: &str) -> Vec<Used<'a>> {
+pub(super) fn parse_built_members<'a>(
+    tree: &'a str,
+    members: &[CargoPackage],
+    binary: &str,
+) -> Vec<BuiltMember<'a>> {
     let read = |line: &'a str| {
         let mut fields = line.split(['|', ' ']);
         let (depth, features, name) = (fields.next()?, fields.next()?, fields.next()?);
         let member = members
             .iter()
             .find(|member| member.name == name && line.contains(" (/"))?;
-        Some(Used {
+        Some(BuiltMember {
             name,
             features,
             is_selected: depth == "0",
@@ -201,7 +207,7 @@ fn split_flag(word: &str) -> Option<(&str, Option<&str>)> {
 }
 
 /// Returns the index of the subcommand in the arguments of cargo.
-fn subcommand(words: &[impl AsRef<str>]) -> Option<usize> {
+fn subcommand_index(words: &[impl AsRef<str>]) -> Option<usize> {
     let is_value =
         |at: usize| at > 0 && ["--color", "--config", "-C", "-Z"].contains(&words[at - 1].as_ref());
     (0..words.len()).find(|at| !words[*at].as_ref().starts_with(['-', '+']) && !is_value(*at))
@@ -209,12 +215,12 @@ fn subcommand(words: &[impl AsRef<str>]) -> Option<usize> {
 
 /// Expands the aliases in the arguments of cargo. Returns `None` unless the command has built the
 /// tests.
-fn expanded(
+fn expand_aliases(
     mut words: Vec<String>,
     alias: impl Fn(&str) -> Option<Vec<String>>,
 ) -> Option<Vec<String>> {
-    for _ in 0..ALIAS_DEPTH {
-        let at = subcommand(&words)?;
+    for _ in 0..MAX_ALIAS_DEPTH {
+        let at = subcommand_index(&words)?;
         if ["test", "bench", "nextest"].contains(&&*words[at]) {
             return (!words
                 .iter()
@@ -227,17 +233,22 @@ fn expanded(
     None
 }
 
-fn alias(name: &str, runner: &Runner) -> Option<Vec<String>> {
+fn look_up_alias(name: &str, runner: &RunnerInvocation) -> Option<Vec<String>> {
     let variable = format!("CARGO_ALIAS_{}", name.to_uppercase().replace('-', "_"));
-    if let Some(meaning) = setting::text(&variable) {
+    if let Some(meaning) = setting::read_text(&variable) {
         return Some(meaning.split_whitespace().map(str::to_owned).collect());
     }
 
     let directory = runner
         .directory
         .clone()
-        .or_else(|| path_in("CARGO_MANIFEST_DIR"))?;
-    let ask = |args: &[&str]| query::output(runner.cargo(&directory).args(args), FOR_BUILD);
+        .or_else(|| path_from_env("CARGO_MANIFEST_DIR"))?;
+    let ask = |args: &[&str]| {
+        query::capture_stdout(
+            runner.cargo_command(&directory).args(args),
+            BUILD_QUERY_TIMEOUT,
+        )
+    };
     let list = ask(&["--list"])?;
     let mut aliases = list.lines().filter_map(|line| line.split_once(" alias: "));
     let (_, meaning) = aliases.find(|(alias, _)| alias.trim() == name)?;
@@ -280,12 +291,12 @@ mod tests {
 
     #[test]
     fn every_spelling_of_a_flag_is_read() {
-        let expected = Selection {
+        let expected = BuildSelection {
             packages: words("--package=kv"),
             features: words("--features=a"),
-            settings: words("--config=a=1 -Zb"),
+            config_flags: words("--config=a=1 -Zb"),
             profile: Some("ci".to_owned()),
-            ..Selection::default()
+            ..BuildSelection::default()
         };
         for line in [
             "--config a=1 -Z b test --profile=ci -p kv -F a filter -- --all-features",
@@ -293,7 +304,7 @@ mod tests {
             "nextest run --package=kv --features a -Epackage(x) -P ci --cargo-profile ci \
              --profile other --config a=1 --config-file c -Zb",
         ] {
-            assert_eq!(Selection::parse(&words(line)), expected, "{line}");
+            assert_eq!(BuildSelection::parse(&words(line)), expected, "{line}");
         }
     }
 
@@ -302,7 +313,7 @@ mod tests {
         let aliases = [("all", "t --all-features"), ("t", "test"), ("loop", "loop")];
         let alias = |name: &str| aliases.iter().find(|it| it.0 == name).map(|it| words(it.1));
         assert_eq!(
-            expanded(words("--config t -q all t"), alias),
+            expand_aliases(words("--config t -q all t"), alias),
             Some(words("--config t -q test --all-features t"))
         );
         for unknown in [
@@ -311,7 +322,7 @@ mod tests {
             "run",
             "nextest run --binaries-metadata built.json",
         ] {
-            assert_eq!(expanded(words(unknown), alias), None, "{unknown}");
+            assert_eq!(expand_aliases(words(unknown), alias), None, "{unknown}");
         }
     }
 
@@ -319,7 +330,7 @@ mod tests {
     fn each_member_gets_the_features_that_it_has_in_the_run() {
         let json = br#"{"packages":[{"name":"e2e","targets":[]},
             {"name":"kv","targets":[{"kind":["bin"],"name":"kvd","src_path":""}]}]}"#;
-        let members = query::members(json).unwrap();
+        let members = query::parse_members(json).unwrap();
         for (run, line, chosen, expected) in [
             (
                 "--all --all-features",
@@ -359,15 +370,15 @@ mod tests {
             ),
         ] {
             let (run, tree) = (
-                Selection::parse(&words(run)),
+                BuildSelection::parse(&words(run)),
                 format!("0|slow|e2e v1 (/e2e)\n{line}"),
             );
-            let used = members_in(&tree, &members, "kvd");
+            let used = parse_built_members(&tree, &members, "kvd");
             assert_eq!(
-                run.flags(&used, "e2e", &words(chosen)),
+                run.flags_for_binary(&used, "e2e", &words(chosen)),
                 Some(words(expected))
             );
-            assert_eq!(run.flags(&used, "other", &[]), None);
+            assert_eq!(run.flags_for_binary(&used, "other", &[]), None);
         }
     }
 }

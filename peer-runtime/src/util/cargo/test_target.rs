@@ -11,25 +11,25 @@ use std::sync::LazyLock;
 use peer_base::util::{name, setting};
 use serde::Deserialize;
 
-use super::directories::Profile;
-use super::query::{Package, Target};
+use super::directories::ProfileDir;
+use super::query::{CargoPackage, CargoTarget};
 use super::{private_layout, programs, query};
 
 /// How this executable was built.
 #[derive(Debug, PartialEq)]
-pub enum Built {
+pub enum ExecutableKind {
     /// It is a test target of the package that cargo or nextest is testing.
-    AsTest(Build),
+    TestTarget(TestTargetSelector),
     /// It is another target. Either `cargo run` started it, or it has inherited the variables of
     /// another test.
-    Otherwise,
+    OtherTarget,
     /// It is outside cargo's directories, as a doctest is.
-    Elsewhere,
+    OutsideCargo,
 }
 
 /// What selects a test executable on the command line of cargo.
 #[derive(Debug, PartialEq)]
-pub struct Build {
+pub struct TestTargetSelector {
     pub package: String,
     /// The flags for the executable's target, platform and features.
     pub flags: Vec<String>,
@@ -38,29 +38,32 @@ pub struct Build {
 }
 
 /// Returns `None` if neither cargo nor nextest runs this process.
-pub fn own() -> Option<&'static Built> {
-    static OWN: LazyLock<Option<Built>> =
-        LazyLock::new(|| Some(find(setting::text("CARGO_PKG_NAME")?)));
+pub fn own_executable_kind() -> Option<&'static ExecutableKind> {
+    static OWN: LazyLock<Option<ExecutableKind>> = LazyLock::new(|| {
+        Some(detect_executable_kind(setting::read_text(
+            "CARGO_PKG_NAME",
+        )?))
+    });
     OWN.as_ref()
 }
 
-fn find(package: String) -> Built {
-    let own = name::own_path();
-    let Some(profile) = Profile::own() else {
-        return Built::Elsewhere;
+fn detect_executable_kind(package: String) -> ExecutableKind {
+    let own = name::own_executable_path();
+    let Some(profile) = ProfileDir::own() else {
+        return ExecutableKind::OutsideCargo;
     };
-    if !private_layout::has_name_of_test() {
-        return Built::Otherwise;
+    if !private_layout::has_test_executable_name() {
+        return ExecutableKind::OtherTarget;
     }
-    let name = name::of_program(&own);
-    let target = setting::text("NEXTEST_BINARY_ID")
-        .and_then(|id| of_binary_id(&id, &name))
+    let name = name::from_program_path(&own);
+    let target = setting::read_text("NEXTEST_BINARY_ID")
+        .and_then(|id| flags_from_binary_id(&id, &name))
         .or_else(|| {
-            let sources = programs::sources(&own).unwrap_or_default();
-            of_metadata(&query::metadata()?, &package, &name, sources.first())
+            let sources = programs::read_dep_info(&own).unwrap_or_default();
+            flags_from_metadata(&query::read_metadata()?, &package, &name, sources.first())
         });
     if target.as_ref().is_some_and(Vec::is_empty) {
-        return Built::Otherwise;
+        return ExecutableKind::OtherTarget;
     }
     // If the target is unknown, the command runs the test in all default targets of the package.
     let mut flags = target.unwrap_or_default();
@@ -71,8 +74,8 @@ fn find(package: String) -> Built {
             .flat_map(|platform| ["--target", platform])
             .map(str::to_owned),
     );
-    flags.extend(own_features(&package).unwrap_or_default());
-    Built::AsTest(Build {
+    flags.extend(own_feature_flags(&package).unwrap_or_default());
+    ExecutableKind::TestTarget(TestTargetSelector {
         package,
         flags,
         profile: profile.name().to_owned(),
@@ -89,31 +92,31 @@ fn target_flags(kind: &str, name: &str) -> Vec<String> {
 
 /// Whether an executable with the name `executable` can belong to the target with the name
 /// `target`.
-fn is_named(executable: &str, target: &str) -> bool {
+fn matches_target_name(executable: &str, target: &str) -> bool {
     executable == target.replace('-', "_")
 }
 
 /// Returns the flags for a binary id of nextest, such as `kv`, `kv::cluster` or `kv::bin/admin`.
 /// Returns `None` if the id does not have the name of the executable.
-fn of_binary_id(id: &str, executable: &str) -> Option<Vec<String>> {
+fn flags_from_binary_id(id: &str, executable: &str) -> Option<Vec<String>> {
     let (kind, name) = match id.split_once("::") {
         Some((_, target)) => target.split_once('/').unwrap_or(("test", target)),
         None => ("lib", id),
     };
-    is_named(executable, name).then(|| target_flags(kind, name))
+    matches_target_name(executable, name).then(|| target_flags(kind, name))
 }
 
 /// Returns the flags for the targets of `package` that the executable can belong to, or `None` if
 /// `json` is not the output of `cargo metadata`.
-pub(crate) fn of_metadata(
+pub(crate) fn flags_from_metadata(
     json: &[u8],
     package: &str,
     executable: &str,
     root_source: Option<&PathBuf>,
 ) -> Option<Vec<String>> {
-    let packages = query::members(json)?;
+    let packages = query::parse_members(json)?;
     Some(
-        candidates(&packages, package, executable, root_source)
+        candidate_targets(&packages, package, executable, root_source)
             .iter()
             .filter_map(|target| Some(target_flags(target.kind.first()?, &target.name)))
             .flatten()
@@ -123,18 +126,18 @@ pub(crate) fn of_metadata(
 
 /// Returns the targets of `package` that the executable can belong to. A library and a binary often
 /// have the same name, and `root_source` tells them apart.
-pub(super) fn candidates<'a>(
-    packages: &'a [Package],
+pub(super) fn candidate_targets<'a>(
+    packages: &'a [CargoPackage],
     package: &str,
     executable: &str,
     root_source: Option<&PathBuf>,
-) -> Vec<&'a Target> {
+) -> Vec<&'a CargoTarget> {
     let targets = packages
         .iter()
         .filter(|it| it.name == package)
         .flat_map(|it| &it.targets);
     let (exact, named): (Vec<_>, Vec<_>) = targets
-        .filter(|target| is_named(executable, &target.name))
+        .filter(|target| matches_target_name(executable, &target.name))
         .partition(|target| {
             root_source.is_some_and(|source| Path::new(&target.src_path).ends_with(source))
         });
@@ -142,16 +145,16 @@ pub(super) fn candidates<'a>(
 }
 
 /// Returns the flags that select the features of this executable, which is a test of `package`.
-pub(super) fn own_features(package: &str) -> Option<Vec<String>> {
-    features(&private_layout::fingerprint(
-        &name::own_path(),
-        Profile::own()?.0,
+pub(super) fn own_feature_flags(package: &str) -> Option<Vec<String>> {
+    flags_from_fingerprint(&private_layout::read_fingerprint(
+        &name::own_executable_path(),
+        ProfileDir::own()?.0,
         package,
     )?)
 }
 
 /// Returns the flags that select the features of a fingerprint.
-pub(crate) fn features(fingerprint: &[u8]) -> Option<Vec<String>> {
+pub(crate) fn flags_from_fingerprint(fingerprint: &[u8]) -> Option<Vec<String>> {
     /// Each list is JSON inside a string: `"[\"a\", \"b\"]"`.
     #[derive(Deserialize)]
     struct Fingerprint<'a> {
@@ -196,7 +199,7 @@ mod tests {
             ("my-db::outer", "inner", None),
         ] {
             assert_eq!(
-                of_binary_id(id, executable)
+                flags_from_binary_id(id, executable)
                     .map(|flags| flags.join(" "))
                     .as_deref(),
                 flags
@@ -220,7 +223,7 @@ mod tests {
             ("a_b", Some("remapped.rs"), "--test a-b"),
             ("inner", None, ""),
         ] {
-            let found = of_metadata(
+            let found = flags_from_metadata(
                 json,
                 "my-db",
                 executable,
@@ -228,7 +231,7 @@ mod tests {
             );
             assert_eq!(found.unwrap().join(" "), flags);
         }
-        assert_eq!(of_metadata(b"", "my-db", "my_db", None), None);
+        assert_eq!(flags_from_metadata(b"", "my-db", "my_db", None), None);
     }
 
     #[test]
@@ -247,7 +250,7 @@ mod tests {
             (format!("{unit}/out"), format!("{unit}/fingerprint")),
         ] {
             let read = || {
-                private_layout::fingerprint(
+                private_layout::read_fingerprint(
                     &profile.join(&folder).join("a-0123456789abcdef"),
                     &profile,
                     "my-db",
@@ -265,7 +268,10 @@ mod tests {
                     content,
                 )
                 .unwrap();
-                assert_eq!(features(&read().unwrap()).unwrap().join(" "), flags);
+                assert_eq!(
+                    flags_from_fingerprint(&read().unwrap()).unwrap().join(" "),
+                    flags
+                );
             }
             fs::remove_dir_all(&profile).unwrap();
         }
@@ -273,8 +279,8 @@ mod tests {
 
     #[test]
     fn this_executable_is_the_library_of_its_package() {
-        let Some(Built::AsTest(build)) = own() else {
-            panic!("{:?}", own())
+        let Some(ExecutableKind::TestTarget(build)) = own_executable_kind() else {
+            panic!("{:?}", own_executable_kind())
         };
         assert_eq!(
             (&*build.package, &*build.flags[0]),

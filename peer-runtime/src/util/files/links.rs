@@ -19,23 +19,25 @@ pub(super) fn target_of_copy(from: &Path, to: &Path, copied: &[PathBuf]) -> Opti
         })
     };
     // If the target is a link itself, keep the chain, because the peer may replace that link.
-    let target = with_real_parent(&target)
+    let target = canonicalize_parent(&target)
         .and_then(in_copy)
-        .or_else(|| real(&target).and_then(in_copy))?;
-    Some(relative(to.parent()?, &target))
+        .or_else(|| canonicalize_existing(&target).and_then(in_copy))?;
+    Some(relative_path(to.parent()?, &target))
 }
 
 /// Resolves the links in as much of `path` as exists.
-fn real(path: &Path) -> Option<PathBuf> {
-    path.canonicalize().ok().or_else(|| with_real_parent(path))
+fn canonicalize_existing(path: &Path) -> Option<PathBuf> {
+    path.canonicalize()
+        .ok()
+        .or_else(|| canonicalize_parent(path))
 }
 
-fn with_real_parent(path: &Path) -> Option<PathBuf> {
-    Some(real(path.parent()?)?.join(path.file_name()?))
+fn canonicalize_parent(path: &Path) -> Option<PathBuf> {
+    Some(canonicalize_existing(path.parent()?)?.join(path.file_name()?))
 }
 
 /// Returns the path that leads from `directory` to `target`.
-fn relative(directory: &Path, target: &Path) -> PathBuf {
+fn relative_path(directory: &Path, target: &Path) -> PathBuf {
     let common = directory
         .iter()
         .zip(target)

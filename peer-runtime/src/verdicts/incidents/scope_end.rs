@@ -6,29 +6,29 @@ use std::time::{Duration, Instant};
 
 use peer_base::diag::reason::Reason;
 
-use crate::verdicts::incident::{Dropped, Incident};
-use crate::verdicts::teardown::{GAP, ServerDrop};
-use crate::verdicts::warning::{Policy, Warning};
+use crate::verdicts::incident::{Incident, PrecedingDrop};
+use crate::verdicts::teardown::{MAX_TEARDOWN_GAP, ServerDrop};
+use crate::verdicts::warning::{IncidentPolicy, Warning};
 
 /// An exit within this time of the test's return may follow from the drop of the test's variables.
-const RETURNING: Duration = Duration::from_millis(100);
+const TEST_RETURN_WINDOW: Duration = Duration::from_millis(100);
 
 /// How many drops are remembered.
-const DROPS: usize = 64;
+const MAX_RECENT_DROPS: usize = 64;
 
 #[derive(Default)]
-pub(super) struct ScopeEnd {
-    pub(super) handover: Option<Handover>,
+pub(super) struct ScopeEndSteps {
+    pub(super) handover: Option<OwnerHandover>,
     /// When the stop at the exit of the executable began.
-    pub(super) last_stop: Option<Instant>,
+    pub(super) last_stop_at: Option<Instant>,
     /// Each time that the scope began to stop peers, with the names of the peers whose exits that
     /// stop cannot explain: those that were already exiting, and those that were not stopped.
     pub(super) stops: Vec<(Instant, Vec<Arc<str>>)>,
     /// When the code of the test first returned.
-    pub(super) returned: Option<Instant>,
+    pub(super) returned_at: Option<Instant>,
     /// Whether the peers are those of a group or of the executable, which outlive the code that has
     /// started them.
-    pub(super) is_open: bool,
+    pub(super) is_open_to_tests: bool,
     /// The latest drops of servers.
     drops: VecDeque<ServerDrop>,
     /// The drops that turned out to begin a teardown, each with the end of that teardown.
@@ -39,15 +39,15 @@ pub(super) struct ScopeEnd {
 
 /// The end of the test or the group that owns the scope. It is chance which test starts a peer that
 /// all tests share, so such a peer passes to the executable.
-pub(crate) struct Handover {
+pub(crate) struct OwnerHandover {
     pub(crate) at: Instant,
     /// The policy of the executable.
-    pub(crate) policy: Policy,
+    pub(crate) policy: IncidentPolicy,
     /// The peers that other tests may have used even before.
     pub(crate) shared: Vec<Arc<str>>,
 }
 
-impl Handover {
+impl OwnerHandover {
     /// Whether what `node` did at `time` concerns the executable.
     pub(super) fn covers(&self, node: Option<&str>, time: Instant) -> bool {
         time > self.at || self.shared.iter().any(|it| Some(&**it) == node)
@@ -59,20 +59,20 @@ struct BrokenWait {
     at: Instant,
     /// How many of the node's broken waits have not been followed by a report, or by a wait for
     /// another test.
-    open: usize,
+    unmatched_count: usize,
 }
 
-impl ScopeEnd {
-    pub(super) fn break_wait(&mut self, node: &str) {
+impl ScopeEndSteps {
+    pub(super) fn record_broken_wait(&mut self, node: &str) {
         let wait = self
             .broken_waits
             .entry(node.to_owned())
             .or_insert(BrokenWait {
                 at: Instant::now(),
-                open: 0,
+                unmatched_count: 0,
             });
-        wait.open = if self.handover.is_none() {
-            wait.open + 1
+        wait.unmatched_count = if self.handover.is_none() {
+            wait.unmatched_count + 1
         } else {
             0
         };
@@ -83,14 +83,14 @@ impl ScopeEnd {
     pub(super) fn take_broken_wait(&mut self, node: &str) -> bool {
         self.broken_waits
             .get_mut(node)
-            .filter(|wait| wait.open > 0)
-            .map(|wait| wait.open -= 1)
+            .filter(|wait| wait.unmatched_count > 0)
+            .map(|wait| wait.unmatched_count -= 1)
             .is_some()
     }
 
-    pub(super) fn dropped(&mut self, server: &ServerDrop) {
+    pub(super) fn record_server_drop(&mut self, server: &ServerDrop) {
         self.drops.push_front(server.clone());
-        self.drops.truncate(DROPS);
+        self.drops.truncate(MAX_RECENT_DROPS);
     }
 
     pub(super) fn follows_teardown(&self, incident: &Incident, time: Instant) -> bool {
@@ -105,29 +105,32 @@ impl ScopeEnd {
     fn teardowns_until(&self, at: Instant) -> impl Iterator<Item = &ServerDrop> {
         self.teardowns
             .iter()
-            .filter(move |(_, end)| at < *end + GAP)
+            .filter(move |(_, end)| at < *end + MAX_TEARDOWN_GAP)
             .map(|(first, _)| first)
     }
 
     /// Returns what the test dropped just before a peer exited with a status of its own.
-    pub(super) fn dropped_before(&self, incident: &Incident) -> Option<Dropped> {
+    pub(super) fn dropped_before(&self, incident: &Incident) -> Option<PrecedingDrop> {
         let Incident::Exit(exit) = incident else {
             return None;
         };
-        let recent = self.drops.iter().filter(|server| exit.at < server.at + GAP);
+        let recent = self
+            .drops
+            .iter()
+            .filter(|server| exit.at < server.at + MAX_TEARDOWN_GAP);
         let server = self
             .teardowns_until(exit.at)
             .chain(recent)
             .find(|server| server.may_explain(&exit.node, exit.at));
-        let is_returning = !self.is_open
-            && self
-                .returned
-                .is_some_and(|at| at < exit.at + RETURNING && exit.at < at + GAP);
+        let is_returning = !self.is_open_to_tests
+            && self.returned_at.is_some_and(|at| {
+                at < exit.at + TEST_RETURN_WINDOW && exit.at < at + MAX_TEARDOWN_GAP
+            });
         match server {
             _ if exit.ending.exit.is_trap() => None,
-            Some(server) => Some(Dropped::Server(Arc::clone(&server.node))),
+            Some(server) => Some(PrecedingDrop::Server(Arc::clone(&server.node))),
             None if exit.was_stopping() || !matches!(exit.ending.exit, Reason::Exited(_)) => None,
-            None => is_returning.then_some(Dropped::Variables),
+            None => is_returning.then_some(PrecedingDrop::Variables),
         }
     }
 
@@ -154,7 +157,7 @@ impl ScopeEnd {
 
     /// Whether other tests may have been using `node` at `time`.
     pub(super) fn is_shared(&self, node: Option<&str>, time: Instant) -> bool {
-        self.is_open
+        self.is_open_to_tests
             || self
                 .handover
                 .as_ref()
@@ -162,21 +165,26 @@ impl ScopeEnd {
     }
 
     /// Returns the policy of whoever owns `node` at `time`. `own` is the policy of the scope.
-    pub(super) fn policy(&self, node: Option<&str>, time: Instant, own: Policy) -> Policy {
+    pub(super) fn owner_policy(
+        &self,
+        node: Option<&str>,
+        time: Instant,
+        own: IncidentPolicy,
+    ) -> IncidentPolicy {
         match &self.handover {
             Some(handover) if time > handover.at => {
-                let is_in_last_stop = self.last_stop.is_some_and(|since| time >= since);
+                let is_in_last_stop = self.last_stop_at.is_some_and(|since| time >= since);
                 let allowed = [Warning::Stop, Warning::Leak]
                     .into_iter()
                     .filter(|kind| is_in_last_stop && own.allows(*kind));
                 allowed.fold(handover.policy, |policy, kind| policy.allowing(&[kind]))
             }
             // The test is only one of the users of this peer.
-            Some(handover) if !self.is_open && handover.covers(node, time) => {
-                handover.policy.and(Policy {
+            Some(handover) if !self.is_open_to_tests && handover.covers(node, time) => {
+                handover.policy.merge(IncidentPolicy {
                     is_strict: own.is_strict,
                     forbids_leaks: own.forbids_leaks,
-                    ..Policy::default()
+                    ..IncidentPolicy::default()
                 })
             }
             _ => own,
@@ -188,7 +196,7 @@ impl ScopeEnd {
 fn exit_of(incident: &Incident, time: Instant) -> Option<(&str, Instant)> {
     match incident {
         Incident::Exit(exit) => Some((&exit.node, exit.at)),
-        Incident::Inner { node, .. } => Some((node, time)),
+        Incident::NestedCrash { node, .. } => Some((node, time)),
         _ => None,
     }
 }

@@ -1,11 +1,11 @@
 use super::*;
-use crate::output::crashes::{Fate, Kind, Report};
+use crate::output::crashes::{CrashFatality, PrintedCrashKind, PrintedCrashReport};
 
 fn panic(incidents: &Incidents, line: usize) {
     let location = Some(format!("src/kv.rs:{line}:1"));
-    let report = Report {
-        kind: Kind::Panic,
-        fate: Fate::Survives,
+    let report = PrintedCrashReport {
+        kind: PrintedCrashKind::Panic,
+        fatality: CrashFatality::Survives,
         location,
         message: "no quorum".to_owned(),
     };
@@ -18,7 +18,7 @@ fn panic(incidents: &Incidents, line: usize) {
 
 fn lines(incidents: &Incidents) -> Vec<String> {
     incidents
-        .settle(Context::Test, |_| false)
+        .settle(VerdictContext::Test, |_| false)
         .iter()
         .map(ToString::to_string)
         .collect()
@@ -26,12 +26,12 @@ fn lines(incidents: &Incidents) -> Vec<String> {
 
 #[test]
 fn each_receipt_excuses_one_panic_in_either_order() {
-    let incidents = Incidents::new(Policy::default());
-    incidents.panic_received("kv", "src/kv.rs:1:1");
+    let incidents = Incidents::new(IncidentPolicy::default());
+    incidents.record_panic_received("kv", "src/kv.rs:1:1");
     [1, 1, 2]
         .into_iter()
         .for_each(|line| panic(&incidents, line));
-    incidents.panic_received("kv", "src/kv.rs:2:1");
+    incidents.record_panic_received("kv", "src/kv.rs:2:1");
     assert_eq!(
         lines(&incidents),
         ["`kv` panicked at src/kv.rs:1:1: no quorum"]
@@ -41,12 +41,12 @@ fn each_receipt_excuses_one_panic_in_either_order() {
 
 #[test]
 fn a_flood_of_received_panics_neither_fills_the_memory_nor_hides_another_panic() {
-    let incidents = Incidents::new(Policy::default());
+    let incidents = Incidents::new(IncidentPolicy::default());
     for number in 0..5_000 {
         panic(&incidents, if number == 2_500 { 2 } else { 1 });
-        incidents.panic_received("kv", "src/kv.rs:1:1");
+        incidents.record_panic_received("kv", "src/kv.rs:1:1");
     }
-    assert!(incidents.list.lock().entries.len() <= 8 * KEPT);
+    assert!(incidents.list.lock().entries.len() <= 8 * RETENTION_LIMIT);
     assert_eq!(
         lines(&incidents),
         ["`kv` panicked at src/kv.rs:2:1: no quorum"]
@@ -55,16 +55,16 @@ fn a_flood_of_received_panics_neither_fills_the_memory_nor_hides_another_panic()
 
 #[test]
 fn a_shared_policy_applies_only_to_the_time_of_its_test() {
-    let group = Incidents::new(Policy::default());
-    group.opened();
+    let group = Incidents::new(IncidentPolicy::default());
+    group.open_to_tests();
     panic(&group, 1);
-    let since = group.list.lock().entries[0].added + std::time::Duration::from_nanos(1);
+    let since = group.list.lock().entries[0].added_at + std::time::Duration::from_nanos(1);
     while Instant::now() < since {}
     panic(&group, 2);
-    group.share(since, |_, _| {
-        Some(Sharer {
+    group.add_sharing_test(since, |_, _| {
+        Some(SharingTest {
             test: "writes".into(),
-            policy: Policy::default().allowing(&[Warning::Panic]),
+            policy: IncidentPolicy::default().allowing(&[Warning::Panic]),
         })
     });
     assert_eq!(lines(&group), ["`kv` panicked at src/kv.rs:1:1: no quorum"]);
@@ -72,12 +72,12 @@ fn a_shared_policy_applies_only_to_the_time_of_its_test() {
 
 #[test]
 fn a_broken_wait_excuses_no_other_panic_of_a_peer_after_its_test_has_ended() {
-    let incidents = Incidents::new(Policy::default());
-    incidents.break_wait("kv");
+    let incidents = Incidents::new(IncidentPolicy::default());
+    incidents.record_broken_wait("kv");
     panic(&incidents, 1);
-    incidents.hand_over(Handover {
+    incidents.record_handover(OwnerHandover {
         at: Instant::now(),
-        policy: Policy::default(),
+        policy: IncidentPolicy::default(),
         shared: Vec::new(),
     });
     let ended = Instant::now();

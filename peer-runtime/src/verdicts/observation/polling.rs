@@ -5,27 +5,27 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::{Consumers, POLLER, Poller};
+use super::{ErrorConsumers, POLLING_CODE, PollingCode};
 
-/// A guard that restores the thread's previous `Poller` when it is dropped, even during a panic.
-struct Polling(Poller);
+/// A guard that restores the thread's previous `PollingCode` when it is dropped, even during a panic.
+struct PollingCodeGuard(PollingCode);
 
-impl Drop for Polling {
+impl Drop for PollingCodeGuard {
     fn drop(&mut self) {
-        POLLER.set(self.0);
+        POLLING_CODE.set(self.0);
     }
 }
 
-impl Poller {
+impl PollingCode {
     pub(crate) fn current() -> Self {
-        POLLER.get()
+        POLLING_CODE.get()
     }
 
     /// Runs `future`, and records `self` as the thread's current poller during each poll.
-    pub async fn runs<F: Future>(self, future: F) -> F::Output {
+    pub async fn run<F: Future>(self, future: F) -> F::Output {
         let mut future = pin!(future);
         poll_fn(|cx| {
-            let _polling = Polling(POLLER.replace(self));
+            let _polling = PollingCodeGuard(POLLING_CODE.replace(self));
             future.as_mut().poll(cx)
         })
         .await
@@ -34,24 +34,24 @@ impl Poller {
 
 /// A guard that counts an error-consuming operation as in progress until the guard is dropped.
 #[derive(Debug)]
-pub struct Consuming {
-    consumers: Arc<Consumers>,
+pub struct ErrorConsumerGuard {
+    consumers: Arc<ErrorConsumers>,
     of_body: usize,
 }
 
-impl Consumers {
-    pub fn begin(self: &Arc<Self>) -> Consuming {
-        let of_body = usize::from(POLLER.get() == Poller::Body);
+impl ErrorConsumers {
+    pub fn begin(self: &Arc<Self>) -> ErrorConsumerGuard {
+        let of_body = usize::from(POLLING_CODE.get() == PollingCode::Body);
         self.all.fetch_add(1, Ordering::AcqRel);
         self.of_body.fetch_add(of_body, Ordering::AcqRel);
-        Consuming {
+        ErrorConsumerGuard {
             consumers: Arc::clone(self),
             of_body,
         }
     }
 }
 
-impl Drop for Consuming {
+impl Drop for ErrorConsumerGuard {
     fn drop(&mut self) {
         self.consumers.all.fetch_sub(1, Ordering::AcqRel);
         self.consumers

@@ -1,85 +1,89 @@
 use super::*;
 use crate::options::Signal;
-use crate::verdicts::ending::{KILLED, Requests, StopRequest};
+use crate::verdicts::ending::{DeliveredRequests, KILLED_BY_SIGKILL, StopRequest};
 
 const ABORTED: Reason = Reason::Killed(6);
 const SEGFAULT: Reason = Reason::Killed(11);
 const TERMINATED: Reason = Reason::Killed(15);
-const LINKED: Traits = Traits {
-    bond: Bond::Linked,
+const LINKED: PeerVerdictOptions = PeerVerdictOptions {
+    linkage: ScopeLinkage::Linked,
     is_tool: false,
     crashes: None,
 };
 
-fn requested(requests: Requests, exit: Reason) -> Ending {
-    Ending {
+fn requested(requests: DeliveredRequests, exit: Reason) -> ProcessEnding {
+    ProcessEnding {
         exit,
         requests,
         is_announced: false,
     }
 }
 
-fn unasked(exit: Reason) -> Ending {
-    requested(Requests::default(), exit)
+fn unasked(exit: Reason) -> ProcessEnding {
+    requested(DeliveredRequests::default(), exit)
 }
 
-fn killed(exit: Reason) -> Ending {
+fn killed(exit: Reason) -> ProcessEnding {
     requested(
-        Requests {
+        DeliveredRequests {
             kill: true,
-            ..Requests::default()
+            ..DeliveredRequests::default()
         },
         exit,
     )
 }
 
-fn signalled(signal: Signal, exit: Reason) -> Ending {
+fn signalled(signal: Signal, exit: Reason) -> ProcessEnding {
     requested(
-        Requests {
+        DeliveredRequests {
             signals: vec![signal],
-            ..Requests::default()
+            ..DeliveredRequests::default()
         },
         exit,
     )
 }
 
-fn stopped(must_succeed: bool, has_halted: bool, exit: Reason) -> Ending {
+fn stopped(must_succeed: bool, has_halted: bool, exit: Reason) -> ProcessEnding {
     let usual = vec![Reason::Exited(130)];
     let stop = StopRequest {
-        why: Reason::Stopped,
+        reason: Reason::Stopped,
         must_succeed,
-        usual,
+        usual_exits: usual,
         has_halted,
-        exceeded: None,
+        exceeded_limit: None,
     };
     requested(
-        Requests {
+        DeliveredRequests {
             stop: Some(stop),
-            ..Requests::default()
+            ..DeliveredRequests::default()
         },
         exit,
     )
 }
 
-fn announced(ending: Ending) -> Ending {
-    Ending {
+fn announced(ending: ProcessEnding) -> ProcessEnding {
+    ProcessEnding {
         is_announced: true,
         ..ending
     }
 }
 
-fn end(ending: &Ending) -> End<'_> {
-    End {
+fn end(ending: &ProcessEnding) -> ExitFacts<'_> {
+    ExitFacts {
         ending,
         peer: LINKED,
-        is_late: false,
+        follows_scope_end: false,
         follows_teardown: false,
         observed: &[],
     }
 }
 
-fn verdict(end: End<'_>) -> Judgement {
-    judge(Facts::End(end), Context::Test, Policy::default())
+fn verdict(end: ExitFacts<'_>) -> IncidentJudgement {
+    judge(
+        IncidentFacts::Exit(end),
+        VerdictContext::Test,
+        IncidentPolicy::default(),
+    )
 }
 
 #[test]
@@ -87,54 +91,75 @@ fn a_request_explains_only_the_end_that_it_causes() {
     let lost = || Reason::HostLost("one".to_owned());
     let leaving = |exit| {
         requested(
-            Requests {
-                may_end: true,
-                ..Requests::default()
+            DeliveredRequests {
+                is_exit_allowed: true,
+                ..DeliveredRequests::default()
             },
             exit,
         )
     };
     let rows = [
-        (unasked(Reason::Exited(0)), Cause::Finished),
-        (announced(unasked(Reason::Exited(0))), Cause::Finished),
-        (unasked(Reason::Exited(3)), Cause::Crash),
-        (unasked(KILLED), Cause::Crash),
-        (unasked(Reason::ConnectionClosed), Cause::Crash),
-        (killed(KILLED), Cause::Requested),
-        (announced(killed(KILLED)), Cause::Crash),
-        (killed(ABORTED), Cause::Crash),
-        (killed(Reason::Exited(3)), Cause::Crash),
-        (signalled(Signal::Term, TERMINATED), Cause::Requested),
+        (unasked(Reason::Exited(0)), ExitCause::Finished),
+        (announced(unasked(Reason::Exited(0))), ExitCause::Finished),
+        (unasked(Reason::Exited(3)), ExitCause::Crash),
+        (unasked(KILLED_BY_SIGKILL), ExitCause::Crash),
+        (unasked(Reason::ConnectionClosed), ExitCause::Crash),
+        (killed(KILLED_BY_SIGKILL), ExitCause::Requested),
+        (announced(killed(KILLED_BY_SIGKILL)), ExitCause::Crash),
+        (killed(ABORTED), ExitCause::Crash),
+        (killed(Reason::Exited(3)), ExitCause::Crash),
+        (signalled(Signal::Term, TERMINATED), ExitCause::Requested),
         (
             signalled(Signal::Term, Reason::Exited(143)),
-            Cause::Requested,
+            ExitCause::Requested,
         ),
-        (signalled(Signal::Int, Reason::Exited(0)), Cause::Requested),
-        (signalled(Signal::Term, Reason::Exited(1)), Cause::Crash),
-        (signalled(Signal::Hup, TERMINATED), Cause::Crash),
-        (signalled(Signal::Hup, Reason::Exited(0)), Cause::Finished),
-        (leaving(Reason::Exited(3)), Cause::Requested),
-        (leaving(SEGFAULT), Cause::Crash),
-        (leaving(ABORTED), Cause::Crash),
-        (leaving(Reason::Exited(139)), Cause::Crash),
-        (stopped(false, false, Reason::Exited(130)), Cause::Requested),
-        (stopped(false, false, Reason::Exited(3)), Cause::UnusualStop),
-        (stopped(false, false, KILLED), Cause::UnusualStop),
+        (
+            signalled(Signal::Int, Reason::Exited(0)),
+            ExitCause::Requested,
+        ),
+        (signalled(Signal::Term, Reason::Exited(1)), ExitCause::Crash),
+        (signalled(Signal::Hup, TERMINATED), ExitCause::Crash),
+        (
+            signalled(Signal::Hup, Reason::Exited(0)),
+            ExitCause::Finished,
+        ),
+        (leaving(Reason::Exited(3)), ExitCause::Requested),
+        (leaving(SEGFAULT), ExitCause::Crash),
+        (leaving(ABORTED), ExitCause::Crash),
+        (leaving(Reason::Exited(139)), ExitCause::Crash),
+        (
+            stopped(false, false, Reason::Exited(130)),
+            ExitCause::Requested,
+        ),
+        (
+            stopped(false, false, Reason::Exited(3)),
+            ExitCause::UnusualStop,
+        ),
+        (
+            stopped(false, false, KILLED_BY_SIGKILL),
+            ExitCause::UnusualStop,
+        ),
         (
             announced(stopped(false, false, Reason::Exited(1))),
-            Cause::Crash,
+            ExitCause::Crash,
         ),
-        (stopped(false, false, SEGFAULT), Cause::FailedStop),
-        (stopped(false, false, ABORTED), Cause::FailedStop),
+        (stopped(false, false, SEGFAULT), ExitCause::FailedStop),
+        (stopped(false, false, ABORTED), ExitCause::FailedStop),
         (
             stopped(false, false, Reason::Exited(134)),
-            Cause::FailedStop,
+            ExitCause::FailedStop,
         ),
-        (stopped(false, true, SEGFAULT), Cause::UnusualStop),
-        (stopped(false, false, lost()), Cause::Crash),
-        (stopped(true, false, TERMINATED), Cause::Requested),
-        (stopped(true, true, Reason::Exited(101)), Cause::FailedStop),
-        (stopped(true, false, KILLED), Cause::FailedStop),
+        (stopped(false, true, SEGFAULT), ExitCause::UnusualStop),
+        (stopped(false, false, lost()), ExitCause::Crash),
+        (stopped(true, false, TERMINATED), ExitCause::Requested),
+        (
+            stopped(true, true, Reason::Exited(101)),
+            ExitCause::FailedStop,
+        ),
+        (
+            stopped(true, false, KILLED_BY_SIGKILL),
+            ExitCause::FailedStop,
+        ),
     ];
     for (ending, cause) in rows {
         assert_eq!(ending.cause(), cause, "{ending:?}");
@@ -143,13 +168,13 @@ fn a_request_explains_only_the_end_that_it_causes() {
 
 #[test]
 fn the_state_shows_a_stop_unless_a_kill_or_a_crash_overtook_it() {
-    let mut ending = stopped(true, false, KILLED);
+    let mut ending = stopped(true, false, KILLED_BY_SIGKILL);
     assert_eq!(ending.reason(), &Reason::Stopped);
-    assert_eq!(announced(ending.clone()).reason(), &KILLED);
+    assert_eq!(announced(ending.clone()).reason(), &KILLED_BY_SIGKILL);
     ending.requests.kill = true;
     assert_eq!(
         (ending.reason(), ending.cause()),
-        (&KILLED, Cause::Requested)
+        (&KILLED_BY_SIGKILL, ExitCause::Requested)
     );
 }
 
@@ -162,59 +187,67 @@ fn a_stop_that_was_not_delivered_explains_no_crash() {
         (ending.cause(), ending.requests.stop.is_some())
     };
     for exit in [Reason::Exited(1), Reason::Killed(13), TERMINATED, ABORTED] {
-        assert_eq!(cause(vec![], exit), (Cause::Crash, false));
+        assert_eq!(cause(vec![], exit), (ExitCause::Crash, false));
     }
-    assert_eq!(cause(vec![], Reason::Exited(0)), (Cause::Requested, true));
+    assert_eq!(
+        cause(vec![], Reason::Exited(0)),
+        (ExitCause::Requested, true)
+    );
     assert_eq!(
         cause(vec![Signal::Term], TERMINATED),
-        (Cause::Requested, true)
+        (ExitCause::Requested, true)
     );
 }
 
 #[test]
 fn observations_and_policies() {
-    use Judgement::{Asked, Warns};
-    use Observation::{Attempt, Error, ExitStatus, Output, State};
+    use IncidentJudgement::{Expected, Warns};
+    use Observation::{EndAttempt, Error, ExitStatus, Output, State};
     let (crash, failed_stop) = (unasked(ABORTED), stopped(true, false, Reason::Exited(3)));
     let (exit, finished) = (unasked(Reason::Exited(3)), unasked(Reason::Exited(0)));
-    let (unread, warns) = ([FAILS, Warns(Concern::Tolerated), Asked], |concern| {
-        [Warns(concern), Warns(concern), Asked]
-    });
+    let (unread, warns) = (
+        [FAILS, Warns(WarningReason::Tolerated), Expected],
+        |concern| [Warns(concern), Warns(concern), Expected],
+    );
     // Each row ends with the expected verdicts for the policies `Fail`, `Report` and `Ignore`.
     let rows: [(_, &[_], _); 16] = [
         (&crash, &[], unread),
-        (&crash, &[Output, Attempt], unread),
-        (&crash, &[Error], warns(Concern::SeenOnlyAsError)),
-        (&crash, &[Error, Observation::Reason], [Asked; 3]),
-        (&crash, &[ExitStatus, Attempt], [Asked; 3]),
+        (&crash, &[Output, EndAttempt], unread),
+        (&crash, &[Error], warns(WarningReason::SeenOnlyAsError)),
+        (&crash, &[Error, Observation::Reason], [Expected; 3]),
+        (&crash, &[ExitStatus, EndAttempt], [Expected; 3]),
         (
             &crash,
-            &[Attempt, Observation::Reason],
-            warns(Concern::NotAsRequested),
+            &[EndAttempt, Observation::Reason],
+            warns(WarningReason::NotAsRequested),
         ),
-        (&crash, &[State], [Asked; 3]),
-        (&crash, &[State, Attempt], warns(Concern::NotAsRequested)),
-        (&exit, &[State, Attempt], [Asked; 3]),
-        (&finished, &[], warns(Concern::UnreadExit)),
-        (&finished, &[Attempt, Observation::Reason], [Asked; 3]),
+        (&crash, &[State], [Expected; 3]),
+        (
+            &crash,
+            &[State, EndAttempt],
+            warns(WarningReason::NotAsRequested),
+        ),
+        (&exit, &[State, EndAttempt], [Expected; 3]),
+        (&finished, &[], warns(WarningReason::UnreadExit)),
+        (&finished, &[EndAttempt, Observation::Reason], [Expected; 3]),
         (&failed_stop, &[], unread),
         (&failed_stop, &[Error], unread),
         (&failed_stop, &[Observation::Reason], unread),
         (&failed_stop, &[State], unread),
-        (&failed_stop, &[Attempt, ExitStatus], [Asked; 3]),
+        (&failed_stop, &[EndAttempt, ExitStatus], [Expected; 3]),
     ];
     for (ending, observed, verdicts) in rows {
-        let facts = Facts::End(End {
+        let facts = IncidentFacts::Exit(ExitFacts {
             observed,
             ..end(ending)
         });
         let with = |crashes| {
             judge(
                 facts,
-                Context::Test,
-                Policy {
+                VerdictContext::Test,
+                IncidentPolicy {
                     crashes,
-                    ..Policy::default()
+                    ..IncidentPolicy::default()
                 },
             )
         };
@@ -229,8 +262,8 @@ fn observations_and_policies() {
 #[test]
 fn reading_the_output_of_a_tool_softens_its_exit_status_but_no_crash() {
     let tool = |ending, observed| {
-        verdict(End {
-            peer: Traits {
+        verdict(ExitFacts {
+            peer: PeerVerdictOptions {
                 is_tool: true,
                 ..LINKED
             },
@@ -238,10 +271,13 @@ fn reading_the_output_of_a_tool_softens_its_exit_status_but_no_crash() {
             ..end(&ending)
         })
     };
-    assert_eq!(tool(unasked(Reason::Exited(0)), &[]), Judgement::Asked);
+    assert_eq!(
+        tool(unasked(Reason::Exited(0)), &[]),
+        IncidentJudgement::Expected
+    );
     assert_eq!(
         tool(unasked(Reason::Exited(2)), &[Observation::Output]),
-        Judgement::Warns(Concern::UnreadExit)
+        IncidentJudgement::Warns(WarningReason::UnreadExit)
     );
     assert_eq!(tool(unasked(Reason::Exited(2)), &[]), FAILS);
     assert_eq!(tool(unasked(ABORTED), &[Observation::Output]), FAILS);
@@ -257,7 +293,7 @@ fn reading_the_output_of_a_tool_softens_its_exit_status_but_no_crash() {
 #[test]
 fn after_the_guard_of_another_server_only_a_crash_signal_fails() {
     let after = |ending| {
-        verdict(End {
+        verdict(ExitFacts {
             follows_teardown: true,
             ..end(&ending)
         })
@@ -268,11 +304,11 @@ fn after_the_guard_of_another_server_only_a_crash_signal_fails() {
     ];
     assert_eq!(
         followers.map(after),
-        [Judgement::Warns(Concern::InTeardown); 2]
+        [IncidentJudgement::Warns(WarningReason::InTeardown); 2]
     );
     assert_eq!(
         [Reason::Exited(0), SEGFAULT].map(unasked).map(after),
-        [Judgement::Asked, FAILS]
+        [IncidentJudgement::Expected, FAILS]
     );
     assert_eq!(
         [ABORTED, Reason::Exited(134)].map(unasked).map(after),
@@ -282,9 +318,9 @@ fn after_the_guard_of_another_server_only_a_crash_signal_fails() {
 
 #[test]
 fn no_strict_verdict_depends_on_a_guard() {
-    let strict = Policy {
+    let strict = IncidentPolicy {
         is_strict: true,
-        ..Policy::default()
+        ..IncidentPolicy::default()
     };
     for policy in [
         strict,
@@ -294,11 +330,11 @@ fn no_strict_verdict_depends_on_a_guard() {
         for ending in [Reason::Exited(0), Reason::Exited(1), ABORTED].map(unasked) {
             let with = |follows_teardown| {
                 judge(
-                    Facts::End(End {
+                    IncidentFacts::Exit(ExitFacts {
                         follows_teardown,
                         ..end(&ending)
                     }),
-                    Context::Test,
+                    VerdictContext::Test,
                     policy,
                 )
             };
@@ -310,33 +346,51 @@ fn no_strict_verdict_depends_on_a_guard() {
 #[test]
 fn one_user_never_silences_an_incident_for_another() {
     let (usual, segfault, concern) = (
-        Policy::default(),
+        IncidentPolicy::default(),
         unasked(SEGFAULT),
-        Concern::Other(Warning::Panic),
+        WarningReason::Other(Warning::Panic),
     );
     let (strict, allows) = (
-        Policy {
+        IncidentPolicy {
             is_strict: true,
             ..usual
         },
         usual.allowing(&[Warning::Panic]),
     );
-    let ignores = Policy {
+    let ignores = IncidentPolicy {
         crashes: Crashes::Ignore,
         ..usual
     };
-    let (crash, panic) = (Facts::End(end(&segfault)), Facts::Other(concern));
+    let (crash, panic) = (
+        IncidentFacts::Exit(end(&segfault)),
+        IncidentFacts::Other(concern),
+    );
     let excused = (
-        Judgement::Warns(concern),
-        Some(DecidedBy::Excusing("1".into())),
+        IncidentJudgement::Warns(concern),
+        Some(DecidingTest::Excusing("1".into())),
     );
     // Each row has the policy of the owner, and then those of the users.
     let rows: [(_, _, &[_], _); 9] = [
         (crash, usual, &[], (FAILS, None)),
-        (crash, usual, &[ignores], (Judgement::Asked, None)),
+        (
+            crash,
+            usual,
+            &[ignores],
+            (IncidentJudgement::Expected, None),
+        ),
         (crash, usual, &[ignores, usual], (FAILS, None)),
-        (crash, ignores, &[usual], (Judgement::Asked, None)),
-        (panic, strict, &[allows, allows], (Judgement::Asked, None)),
+        (
+            crash,
+            ignores,
+            &[usual],
+            (IncidentJudgement::Expected, None),
+        ),
+        (
+            panic,
+            strict,
+            &[allows, allows],
+            (IncidentJudgement::Expected, None),
+        ),
         (panic, strict, &[usual, allows], excused.clone()),
         (panic, usual, &[strict, allows], excused),
         (
@@ -344,20 +398,29 @@ fn one_user_never_silences_an_incident_for_another() {
             usual,
             &[usual, strict],
             (
-                Judgement::Fails(Some(concern)),
-                Some(DecidedBy::Strict("1".into())),
+                IncidentJudgement::Fails(Some(concern)),
+                Some(DecidingTest::Strict("1".into())),
             ),
         ),
-        (panic, allows, &[strict], (Judgement::Asked, None)),
+        (
+            panic,
+            allows,
+            &[strict],
+            (IncidentJudgement::Expected, None),
+        ),
     ];
     for (facts, owner, policies, expected) in rows {
-        let user = |(at, policy): (usize, &Policy)| Sharer {
+        let user = |(at, policy): (usize, &IncidentPolicy)| SharingTest {
             test: at.to_string().into(),
             policy: *policy,
         };
         let users: Vec<_> = policies.iter().enumerate().map(user).collect();
         assert_eq!(
-            of_users(|policy| judge(facts, Context::Test, policy), owner, &users),
+            judge_for_sharing_tests(
+                |policy| judge(facts, VerdictContext::Test, policy),
+                owner,
+                &users
+            ),
             expected,
             "{users:?}"
         );
@@ -367,14 +430,14 @@ fn one_user_never_silences_an_incident_for_another() {
 #[test]
 fn after_the_end_of_the_scope_only_a_trap_or_an_announced_death_fails() {
     let late = |ending| {
-        verdict(End {
-            is_late: true,
+        verdict(ExitFacts {
+            follows_scope_end: true,
             ..end(&ending)
         })
     };
     assert_eq!(
         [Reason::Exited(1), ABORTED].map(unasked).map(late),
-        [Judgement::Warns(Concern::InFinalStop); 2]
+        [IncidentJudgement::Warns(WarningReason::InFinalStop); 2]
     );
     assert_eq!(
         [SEGFAULT, Reason::Exited(139)].map(unasked).map(late),
@@ -386,22 +449,38 @@ fn after_the_end_of_the_scope_only_a_trap_or_an_announced_death_fails() {
 #[test]
 fn the_bond_decides_what_an_unread_crash_means() {
     let with = |bond, exit| {
-        verdict(End {
-            peer: Traits { bond, ..LINKED },
+        verdict(ExitFacts {
+            peer: PeerVerdictOptions {
+                linkage: bond,
+                ..LINKED
+            },
             ..end(&unasked(exit))
         })
     };
-    let warnings = [Bond::Starting, Bond::Unlinked, Bond::Loose].map(|bond| with(bond, SEGFAULT));
+    let warnings = [
+        ScopeLinkage::Starting,
+        ScopeLinkage::Unlinked,
+        ScopeLinkage::Tolerant,
+    ]
+    .map(|bond| with(bond, SEGFAULT));
     assert_eq!(
         warnings,
-        [Concern::InFirstBoot, Concern::Unlinked, Concern::Tolerated].map(Judgement::Warns)
+        [
+            WarningReason::InFirstBoot,
+            WarningReason::Unlinked,
+            WarningReason::Tolerated
+        ]
+        .map(IncidentJudgement::Warns)
     );
-    assert_eq!(with(Bond::Starting, Reason::Exited(2)), Judgement::Asked);
     assert_eq!(
-        with(Bond::Starting, Reason::Exited(139)),
-        Judgement::Warns(Concern::InFirstBoot)
+        with(ScopeLinkage::Starting, Reason::Exited(2)),
+        IncidentJudgement::Expected
     );
-    assert_eq!(with(Bond::Fatal, Reason::Exited(0)), FAILS);
+    assert_eq!(
+        with(ScopeLinkage::Starting, Reason::Exited(139)),
+        IncidentJudgement::Warns(WarningReason::InFirstBoot)
+    );
+    assert_eq!(with(ScopeLinkage::Fatal, Reason::Exited(0)), FAILS);
 }
 
 #[test]
@@ -409,37 +488,37 @@ fn a_nemesis_and_an_exploration_accept_fewer_excuses() {
     let read = |context, exit| {
         let ending = unasked(exit);
         judge(
-            Facts::End(End {
+            IncidentFacts::Exit(ExitFacts {
                 observed: &[Observation::Reason],
                 ..end(&ending)
             }),
             context,
-            Policy::default(),
+            IncidentPolicy::default(),
         )
     };
     assert_eq!(
-        [Reason::Exited(3), ABORTED].map(|exit| read(Context::Nemesis, exit)),
+        [Reason::Exited(3), ABORTED].map(|exit| read(VerdictContext::Nemesis, exit)),
         [FAILS; 2]
     );
     assert_eq!(
-        [Reason::Exited(3), ABORTED].map(|exit| read(Context::Recovery, exit)),
-        [Judgement::Asked, FAILS]
+        [Reason::Exited(3), ABORTED].map(|exit| read(VerdictContext::Recovery, exit)),
+        [IncidentJudgement::Expected, FAILS]
     );
 }
 
 #[test]
 fn the_crash_status_of_a_shell_is_judged_like_the_signal() {
-    use Observation::{Attempt, Error, ExitStatus, Output, State};
-    let ways: [fn(Reason) -> Ending; 5] = [
+    use Observation::{EndAttempt, Error, ExitStatus, Output, State};
+    let ways: [fn(Reason) -> ProcessEnding; 5] = [
         unasked,
         killed,
         |exit| stopped(false, false, exit),
         |exit| stopped(true, false, exit),
         |exit| {
             requested(
-                Requests {
-                    may_end: true,
-                    ..Requests::default()
+                DeliveredRequests {
+                    is_exit_allowed: true,
+                    ..DeliveredRequests::default()
                 },
                 exit,
             )
@@ -451,19 +530,19 @@ fn the_crash_status_of_a_shell_is_judged_like_the_signal() {
         &[Error],
         &[ExitStatus],
         &[Observation::Reason],
-        &[State, Attempt],
-        &[Attempt, State],
+        &[State, EndAttempt],
+        &[EndAttempt, State],
     ];
     let bonds = [
-        Bond::Starting,
-        Bond::Unlinked,
-        Bond::Loose,
-        Bond::Linked,
-        Bond::Fatal,
+        ScopeLinkage::Starting,
+        ScopeLinkage::Unlinked,
+        ScopeLinkage::Tolerant,
+        ScopeLinkage::Linked,
+        ScopeLinkage::Fatal,
     ];
     let peers = bonds.map(|bond| {
-        [false, true].map(|is_tool| Traits {
-            bond,
+        [false, true].map(|is_tool| PeerVerdictOptions {
+            linkage: bond,
             is_tool,
             crashes: None,
         })
@@ -478,17 +557,26 @@ fn the_crash_status_of_a_shell_is_judged_like_the_signal() {
             .iter()
             .flat_map(|peer| readings.map(|it| (*peer, it)))
         {
-            for context in [Context::Test, Context::Nemesis, Context::Recovery] {
+            for context in [
+                VerdictContext::Test,
+                VerdictContext::Nemesis,
+                VerdictContext::Recovery,
+            ] {
                 for is_late in [false, true] {
-                    let of = |ending| End {
+                    let of = |ending| ExitFacts {
                         ending,
                         peer,
-                        is_late,
+                        follows_scope_end: is_late,
                         follows_teardown: false,
                         observed,
                     };
-                    let [expected, found] = [&direct, &by_shell]
-                        .map(|it| judge(Facts::End(of(it)), context, Policy::default()));
+                    let [expected, found] = [&direct, &by_shell].map(|it| {
+                        judge(
+                            IncidentFacts::Exit(of(it)),
+                            context,
+                            IncidentPolicy::default(),
+                        )
+                    });
                     assert_eq!(found, expected, "{:?} in {context:?}", of(&by_shell));
                 }
             }
@@ -498,22 +586,22 @@ fn the_crash_status_of_a_shell_is_judged_like_the_signal() {
 
 #[test]
 fn strict_mode_fails_each_warning_that_is_not_allowed() {
-    let strict = Policy {
+    let strict = IncidentPolicy {
         is_strict: true,
-        ..Policy::default()
+        ..IncidentPolicy::default()
     }
     .allowing(&[Warning::Crash, Warning::Panic]);
-    let with = |facts| judge(facts, Context::Test, strict);
+    let with = |facts| judge(facts, VerdictContext::Test, strict);
     assert_eq!(
-        with(Facts::Child { crashes: None }),
-        Judgement::Fails(Some(Concern::Other(Warning::Child)))
+        with(IncidentFacts::ChildCrash { crashes: None }),
+        IncidentJudgement::Fails(Some(WarningReason::Other(Warning::Child)))
     );
     assert_eq!(
-        with(Facts::Other(Concern::Other(Warning::Panic))),
-        Judgement::Asked
+        with(IncidentFacts::Other(WarningReason::Other(Warning::Panic))),
+        IncidentJudgement::Expected
     );
     assert_eq!(
-        with(Facts::End(end(&unasked(ABORTED)))),
+        with(IncidentFacts::Exit(end(&unasked(ABORTED)))),
         FAILS,
         "only a warning can be allowed"
     );
@@ -522,7 +610,7 @@ fn strict_mode_fails_each_warning_that_is_not_allowed() {
 #[test]
 fn a_sanitizer_warns_even_if_the_test_expects_the_death() {
     let fatal = |kind| {
-        let printed = Printed {
+        let printed = PrintedCrashFacts {
             kind,
             is_received: false,
             is_fatal: true,
@@ -531,42 +619,57 @@ fn a_sanitizer_warns_even_if_the_test_expects_the_death() {
             is_rust_panic: false,
             crashes: None,
         };
-        judge(Facts::Printed(printed), Context::Test, Policy::default())
+        judge(
+            IncidentFacts::Printed(printed),
+            VerdictContext::Test,
+            IncidentPolicy::default(),
+        )
     };
-    assert_eq!(fatal(Warning::Panic), Judgement::Asked);
+    assert_eq!(fatal(Warning::Panic), IncidentJudgement::Expected);
     assert_eq!(
         fatal(Warning::Sanitizer),
-        Judgement::Warns(Concern::Other(Warning::Sanitizer))
+        IncidentJudgement::Warns(WarningReason::Other(Warning::Sanitizer))
     );
 }
 
 #[test]
 fn an_error_warns_only_if_it_is_certainly_lost() {
     let warning = |kind, receipt, crashes| {
-        let facts = Facts::Lost {
+        let facts = IncidentFacts::Lost {
             kind,
             receipt,
             crashes,
             follows_broken_barrier: false,
         };
-        match judge(facts, Context::Test, Policy::default()) {
-            Judgement::Warns(concern) => Some(concern.kind()),
-            Judgement::Asked => None,
-            Judgement::Fails(_) => panic!("only strict mode fails"),
+        match judge(facts, VerdictContext::Test, IncidentPolicy::default()) {
+            IncidentJudgement::Warns(concern) => Some(concern.kind()),
+            IncidentJudgement::Expected => None,
+            IncidentJudgement::Fails(_) => panic!("only strict mode fails"),
         }
     };
 
-    assert_eq!(warning(LostKind::Error, Receipt::Unknown, None), None);
     assert_eq!(
-        warning(LostKind::Error, Receipt::Lost, Some(Crashes::Ignore)),
-        Some(Warning::Lost)
-    );
-    assert_eq!(
-        warning(LostKind::NodeDown, Receipt::Lost, Some(Crashes::Ignore)),
+        warning(LostErrorKind::Error, ErrorReceipt::Unknown, None),
         None
     );
     assert_eq!(
-        warning(LostKind::ListedPanic, Receipt::Lost, None),
+        warning(
+            LostErrorKind::Error,
+            ErrorReceipt::Lost,
+            Some(Crashes::Ignore)
+        ),
+        Some(Warning::Lost)
+    );
+    assert_eq!(
+        warning(
+            LostErrorKind::NodeDown,
+            ErrorReceipt::Lost,
+            Some(Crashes::Ignore)
+        ),
+        None
+    );
+    assert_eq!(
+        warning(LostErrorKind::ListedPanic, ErrorReceipt::Lost, None),
         Some(Warning::Panic)
     );
 }

@@ -1,11 +1,11 @@
 //! The types and fields of h2, hyper's implementation of HTTP/2, that reports rely on.
 
-use super::recognition::{Containment, Loss, contains};
+use super::recognition::{EvidenceLoss, TypeContainment, contains};
 
 pub const CRATE: &str = "h2";
 
 /// The future that contains the socket of a connection.
-pub const CARRIER: &str = "h2::proto::connection::Connection";
+pub const CONNECTION_FUTURE: &str = "h2::proto::connection::Connection";
 /// The state that all streams of a connection share.
 pub const MULTIPLEXER: &str = "h2::proto::streams::streams::Inner";
 /// The connection's pointer to its [`MULTIPLEXER`].
@@ -18,12 +18,12 @@ pub const STREAM_ID: &[&str] = &["key", "stream_id"];
 pub(super) const SEND_RESPONSE: &str = "h2::server::SendResponse";
 const CONNECTIONS: &[&str] = &["h2::server::Connection", "h2::client::Connection"];
 
-pub const CONTAINMENTS: &[Containment] = &[
-    contains(CONNECTIONS, CARRIER, Loss::Requests),
-    contains(CONNECTIONS, STREAMS, Loss::Requests),
+pub const CONTAINMENTS: &[TypeContainment] = &[
+    contains(CONNECTIONS, CONNECTION_FUTURE, EvidenceLoss::Requests),
+    contains(CONNECTIONS, STREAMS, EvidenceLoss::Requests),
     contains(
         &[SEND_RESPONSE, "h2::client::ResponseFuture"],
         STREAM,
-        Loss::Requests,
+        EvidenceLoss::Requests,
     ),
 ];

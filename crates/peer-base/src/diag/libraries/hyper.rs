@@ -1,7 +1,7 @@
 //! The functions and types of hyper that reports rely on.
 
 use super::h2;
-use super::recognition::{Containment, Loss, Outer, Unrecognised, contains};
+use super::recognition::{EvidenceLoss, OuterTypes, TypeContainment, UnrecognisedItem, contains};
 
 pub const CRATE: &str = "hyper";
 
@@ -19,24 +19,28 @@ const SEND_WHEN: &str = "hyper::client::dispatch::SendWhen";
 
 /// The futures that contain a socket or an HTTP/2 stream, and either a request handler or the
 /// sender for a reply.
-pub const CARRIERS: [&str; 3] = [DISPATCHER, HTTP2_STREAM, SEND_WHEN];
+pub const TRANSPORT_FUTURES: [&str; 3] = [DISPATCHER, HTTP2_STREAM, SEND_WHEN];
 /// The types whose inner futures are request handlers.
-pub const WITH_HANDLERS: [&str; 2] = [HTTP1_SERVER, HTTP2_STREAM];
+pub const HANDLER_CONTAINERS: [&str; 2] = [HTTP1_SERVER, HTTP2_STREAM];
 
 const SERVER_CONNECTION: &str = "hyper::server::conn::http1::Connection";
 
-pub const CONTAINMENTS: &[Containment] = &[
+pub const CONTAINMENTS: &[TypeContainment] = &[
     contains(
         &[SERVER_CONNECTION, "hyper::client::conn::http1::Connection"],
         DISPATCHER,
-        Loss::Requests,
+        EvidenceLoss::Requests,
     ),
-    contains(&[SERVER_CONNECTION], HTTP1_SERVER, Loss::Requests),
-    contains(&["hyper::*::H2ClientFuture"], SEND_WHEN, Loss::Requests),
-    Containment {
-        outer: Outer::WithField(h2::SEND_RESPONSE),
-        inner: Unrecognised {
-            loss: Loss::Requests,
+    contains(&[SERVER_CONNECTION], HTTP1_SERVER, EvidenceLoss::Requests),
+    contains(
+        &["hyper::*::H2ClientFuture"],
+        SEND_WHEN,
+        EvidenceLoss::Requests,
+    ),
+    TypeContainment {
+        outer: OuterTypes::WithField(h2::SEND_RESPONSE),
+        inner: UnrecognisedItem {
+            loss: EvidenceLoss::Requests,
             path: HTTP2_STREAM,
         },
     },

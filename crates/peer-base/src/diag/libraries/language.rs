@@ -3,7 +3,7 @@
 /// A value is being dropped. The names are those of the compiler's drop glue, and of `Drop::drop`
 /// in both mangling schemes. The legacy scheme writes `impl Drop for T` if that block is in another
 /// module than `T`.
-pub const DROPS: &[&str] = &[
+pub const DROP_SYMBOLS: &[&str] = &[
     "3ptr13drop_in_place",
     "drop_in_place$LT$",
     "3ptr9drop_glue",
@@ -15,8 +15,8 @@ pub const DROPS: &[&str] = &[
 
 /// A static is being initialized: by `Once`, `OnceLock`, `LazyLock` or `lazy_static`, or by the
 /// `OnceCell` of once_cell or tokio.
-pub const INITIALIZES_STATIC: &[&str] = &["4sync4once", "9once_cell"];
+pub const STATIC_INIT_SYMBOLS: &[&str] = &["4sync4once", "9once_cell"];
 
 /// Parts of the messages with which `thread::scope` and an unwrapped `join` pass on the panic of
 /// another thread.
-pub const PASSES_PANIC_ON: &[&str] = &["a scoped thread panicked", "Any { .. }"];
+pub const PROPAGATED_PANIC_MESSAGES: &[&str] = &["a scoped thread panicked", "Any { .. }"];

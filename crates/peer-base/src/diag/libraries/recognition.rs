@@ -5,7 +5,7 @@ use serde::Serialize;
 use std::fmt;
 
 /// Whether `path` equals `pattern`, in which one `*` may stand for any text.
-pub fn matches(pattern: &str, path: &str) -> bool {
+pub fn matches_pattern(pattern: &str, path: &str) -> bool {
     match pattern.split_once('*') {
         Some((start, end)) => path
             .strip_prefix(start)
@@ -17,15 +17,15 @@ pub fn matches(pattern: &str, path: &str) -> bool {
 /// A private name that an executable lacks, or whose fields have changed, although the executable
 /// has the library.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub struct Unrecognised {
-    pub loss: Loss,
+pub struct UnrecognisedItem {
+    pub loss: EvidenceLoss,
     /// The path of the item. It begins with the name of the library's crate.
     pub path: &'static str,
 }
 
 /// What a report lacks if a name is not recognised.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub enum Loss {
+pub enum EvidenceLoss {
     Tasks,
     /// What tasks wait for and what they hold, and therefore deadlocks.
     Waits,
@@ -35,13 +35,13 @@ pub enum Loss {
     Workers,
 }
 
-impl fmt::Display for Unrecognised {
+impl fmt::Display for UnrecognisedItem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let missing = match self.loss {
-            Loss::Tasks => "async tasks are missing",
-            Loss::Waits => "deadlocks and waits of async tasks may be missing",
-            Loss::Requests => "the paths of requests may be missing",
-            Loss::Workers => "threads that block an async runtime may be missing",
+            EvidenceLoss::Tasks => "async tasks are missing",
+            EvidenceLoss::Waits => "deadlocks and waits of async tasks may be missing",
+            EvidenceLoss::Requests => "the paths of requests may be missing",
+            EvidenceLoss::Workers => "threads that block an async runtime may be missing",
         };
         let (path, library) = (self.path, self.path.split("::").next().unwrap_or_default());
         write!(
@@ -54,14 +54,14 @@ impl fmt::Display for Unrecognised {
 
 /// States that some types always contain a private type, directly or in nested fields.
 #[derive(Clone, Copy, Debug, Serialize)]
-pub struct Containment {
-    pub outer: Outer,
-    pub inner: Unrecognised,
+pub struct TypeContainment {
+    pub outer: OuterTypes,
+    pub inner: UnrecognisedItem,
 }
 
-/// Selects the outer types of a [`Containment`].
+/// Selects the outer types of a [`TypeContainment`].
 #[derive(Clone, Copy, Debug, Serialize)]
-pub enum Outer {
+pub enum OuterTypes {
     /// The types whose path matches one of these patterns.
     Named(&'static [&'static str]),
     /// The types of the inner type's crate that have a field of this type. The inner type itself is
@@ -72,11 +72,11 @@ pub enum Outer {
 pub(super) const fn contains(
     outer: &'static [&'static str],
     path: &'static str,
-    loss: Loss,
-) -> Containment {
-    Containment {
-        outer: Outer::Named(outer),
-        inner: Unrecognised { loss, path },
+    loss: EvidenceLoss,
+) -> TypeContainment {
+    TypeContainment {
+        outer: OuterTypes::Named(outer),
+        inner: UnrecognisedItem { loss, path },
     }
 }
 
@@ -86,9 +86,18 @@ mod tests {
 
     #[test]
     fn a_star_stands_for_private_modules() {
-        assert!(matches("tokio::*::Sleep", "tokio::time::sleep::Sleep"));
-        assert!(!matches("tokio::*::Sleep", "tokio::time::sleep::NoSleep"));
-        assert!(!matches("tokio::*::Sleep", "tokio_util::time::Sleep"));
-        assert!(!matches("tokio::time", "tokio::time::sleep"));
+        assert!(matches_pattern(
+            "tokio::*::Sleep",
+            "tokio::time::sleep::Sleep"
+        ));
+        assert!(!matches_pattern(
+            "tokio::*::Sleep",
+            "tokio::time::sleep::NoSleep"
+        ));
+        assert!(!matches_pattern(
+            "tokio::*::Sleep",
+            "tokio_util::time::Sleep"
+        ));
+        assert!(!matches_pattern("tokio::time", "tokio::time::sleep"));
     }
 }

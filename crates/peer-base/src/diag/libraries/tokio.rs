@@ -1,35 +1,35 @@
 //! The functions, types and fields of tokio that reports rely on.
 
-use super::recognition::{Containment, Loss, Unrecognised, contains};
+use super::recognition::{EvidenceLoss, TypeContainment, UnrecognisedItem, contains};
 
 pub const CRATE: &str = "tokio";
 /// The start of every path in tokio.
-pub const ROOT: &str = "tokio::";
+pub const PATH_PREFIX: &str = "tokio::";
 
 // Functions on the stacks of threads.
 
-pub const RUNTIME: &str = "tokio::runtime::";
+pub const RUNTIME_MODULE: &str = "tokio::runtime::";
 /// The functions that poll a task.
-pub const TASK: &str = "tokio::runtime::task::";
+pub const TASK_MODULE: &str = "tokio::runtime::task::";
 /// The functions that run tasks, which must not block.
 pub const SCHEDULERS: [&str; 2] = ["tokio::runtime::scheduler::", "tokio::task::local::"];
 /// The functions that run code which may block.
-pub const MAY_BLOCK: [&str; 3] = [
+pub const BLOCKING_FUNCTIONS: [&str; 3] = [
     "tokio::runtime::blocking::",
     "block_in_place",
     "exit_runtime",
 ];
 /// The functions in which idle threads park. Without them, a report only takes longer.
-pub const PARKED: [&str; 2] = ["multi_thread::park::", "blocking::pool::Inner"];
+pub const PARK_FUNCTIONS: [&str; 2] = ["multi_thread::park::", "blocking::pool::Inner"];
 pub const YIELD: &str = "tokio::task::yield_now";
 
 // Symbols, without the name of the crate.
 
 /// The `poll` function in the vtable of each task.
-pub const POLL: &str = "7runtime4task3raw4poll";
+pub const POLL_SYMBOL: &str = "7runtime4task3raw4poll";
 /// An executable with one of these functions has tasks. The workers of a multi-threaded runtime are
 /// tasks, too.
-pub const SPAWNS: [&str; 5] = [
+pub const SPAWN_SYMBOLS: [&str; 5] = [
     "4task5spawn",
     "4task8blocking14spawn_blocking",
     "4task5local11spawn_local",
@@ -37,18 +37,18 @@ pub const SPAWNS: [&str; 5] = [
     "7runtime9scheduler12multi_thread6worker3run",
 ];
 /// The symbols that every executable with tasks has.
-pub const WITH_TASKS: [(&str, Unrecognised); 2] = [
+pub const REQUIRED_TASK_SYMBOLS: [(&str, UnrecognisedItem); 2] = [
     (
-        POLL,
-        Unrecognised {
-            loss: Loss::Tasks,
+        POLL_SYMBOL,
+        UnrecognisedItem {
+            loss: EvidenceLoss::Tasks,
             path: "tokio::runtime::task::raw::poll",
         },
     ),
     (
         "7runtime9scheduler",
-        Unrecognised {
-            loss: Loss::Workers,
+        UnrecognisedItem {
+            loss: EvidenceLoss::Workers,
             path: "tokio::runtime::scheduler",
         },
     ),
@@ -70,9 +70,9 @@ pub const STAGE_OUTPUT: &str = "Finished";
 
 /// The flag bits in a task's state word. They are hard-coded because the debug information contains
 /// no constants.
-pub const RUNNING: u64 = 1;
-pub const COMPLETE: u64 = 2;
-pub const NOTIFIED: u64 = 4;
+pub const STATE_RUNNING: u64 = 1;
+pub const STATE_COMPLETE: u64 = 2;
+pub const STATE_NOTIFIED: u64 = 4;
 
 pub const JOIN_HANDLE: &str = "tokio::*::JoinHandle";
 pub const JOIN_SET: &str = "tokio::*::JoinSet";
@@ -83,7 +83,7 @@ pub const SET_ENTRY_HANDLE: &[&str] = &["value"];
 
 // Locks and channels.
 
-pub const SYNC: &str = "tokio::sync::";
+pub const SYNC_MODULE: &str = "tokio::sync::";
 /// Locks and bounded channels are built on this type.
 pub const SEMAPHORE: &str = "tokio::sync::batch_semaphore::Semaphore";
 /// The future that waits for a [`SEMAPHORE`].
@@ -118,7 +118,7 @@ pub const BLOCK_FIELDS: [&str; 4] = ["start_index", "next", "ready_slots", "valu
 
 /// The futures of the public functions that wait for a [`SEMAPHORE`]. One of the patterns below
 /// must match each.
-pub const ACQUIRERS: &[&str] = &[
+pub const ACQUIRING_FUTURES: &[&str] = &[
     "tokio::sync::*::lock::{async_fn_env#0}",
     "tokio::sync::*::lock_owned::{async_fn_env#0}",
     "tokio::sync::*::read::{async_fn_env#0}",
@@ -132,20 +132,20 @@ pub const ACQUIRERS: &[&str] = &[
     "tokio::sync::mpsc::*::reserve::{async_fn_env#0}",
     "tokio::sync::mpsc::*::reserve_owned::{async_fn_env#0}",
 ];
-pub const LOCKING: [&str; 2] = ["tokio::sync::mutex::*", "tokio::sync::rwlock::*"];
-pub const ACQUIRING: [&str; 1] = ["tokio::sync::semaphore::*"];
-pub const MEETING: [&str; 1] = ["tokio::sync::barrier::*"];
-pub const MPSC: &str = "tokio::sync::mpsc::";
-/// The functions of [`MPSC`] that wait for room in a channel.
-pub const MPSC_SENDING: [&str; 2] = ["::send", "::reserve"];
-pub const RECEIVING: [&str; 4] = [
+pub const LOCK_FUNCTIONS: [&str; 2] = ["tokio::sync::mutex::*", "tokio::sync::rwlock::*"];
+pub const SEMAPHORE_FUNCTIONS: [&str; 1] = ["tokio::sync::semaphore::*"];
+pub const BARRIER_FUNCTIONS: [&str; 1] = ["tokio::sync::barrier::*"];
+pub const MPSC_MODULE: &str = "tokio::sync::mpsc::";
+/// The functions of [`MPSC_MODULE`] that wait for room in a channel.
+pub const MPSC_SEND_FUNCTIONS: [&str; 2] = ["::send", "::reserve"];
+pub const RECEIVE_FUNCTIONS: [&str; 4] = [
     "tokio::sync::mpsc::*",
     "tokio::sync::broadcast::*",
     "tokio::sync::watch::*",
     "tokio::signal::*",
 ];
-pub const NETWORKING: [&str; 1] = ["tokio::net::*"];
-pub const TICKING: [&str; 1] = ["tokio::time::interval::*"];
+pub const NETWORK_FUNCTIONS: [&str; 1] = ["tokio::net::*"];
+pub const INTERVAL_FUNCTIONS: [&str; 1] = ["tokio::time::interval::*"];
 
 // Timers and sockets.
 
@@ -153,24 +153,24 @@ pub const SLEEP: &str = "tokio::time::*::Sleep";
 pub const TCP_STREAM: &str = "tokio::net::*::TcpStream";
 pub const TCP_LISTENER: &str = "tokio::net::*::TcpListener";
 /// The part of a socket or a pipe that is registered with the runtime.
-pub const REGISTERED: &str = "tokio::io::poll_evented::PollEvented";
+pub const POLL_EVENTED: &str = "tokio::io::poll_evented::PollEvented";
 /// The halves that `tokio::io::split` returns, and the value that both point to.
 pub const SPLIT_HALVES: [&str; 2] = ["tokio::io::*::ReadHalf", "tokio::io::*::WriteHalf"];
 pub const SPLIT_SHARED: &str = "tokio::io::split::Inner";
 
-pub const CONTAINMENTS: &[Containment] = &[
-    contains(ACQUIRERS, ACQUIRE, Loss::Waits),
+pub const CONTAINMENTS: &[TypeContainment] = &[
+    contains(ACQUIRING_FUTURES, ACQUIRE, EvidenceLoss::Waits),
     contains(
         &[
             "tokio::sync::mpsc::*::Receiver",
             "tokio::sync::mpsc::*::UnboundedReceiver",
         ],
         RECEIVER,
-        Loss::Waits,
+        EvidenceLoss::Waits,
     ),
     contains(
         &["tokio::net::*::UdpSocket", "tokio::net::*::UnixStream"],
-        REGISTERED,
-        Loss::Waits,
+        POLL_EVENTED,
+        EvidenceLoss::Waits,
     ),
 ];

@@ -27,13 +27,17 @@ pub(crate) fn linker_id() -> Option<Vec<u8>> {
     let mut found: Option<Vec<u8>> = None;
     // SAFETY: the callback gets the pointer to `found`, which outlives the call, and is called on
     // this thread before `dl_iterate_phdr` returns.
-    unsafe { libc::dl_iterate_phdr(Some(visit), (&raw mut found).cast()) };
+    unsafe { libc::dl_iterate_phdr(Some(read_executable_notes), (&raw mut found).cast()) };
     found
 }
 
 /// The `dl_iterate_phdr` callback. Reads the notes of the first object, which is the executable,
 /// and ends the iteration.
-unsafe extern "C" fn visit(info: *mut libc::dl_phdr_info, _: usize, found: *mut c_void) -> c_int {
+unsafe extern "C" fn read_executable_notes(
+    info: *mut libc::dl_phdr_info,
+    _: usize,
+    found: *mut c_void,
+) -> c_int {
     // SAFETY: the loader passes a valid `info`, whose headers describe mapped memory of the
     // executable. `found` is the pointer that `linker_id` passed. The size of each note is checked
     // against the size of its segment.
@@ -45,7 +49,7 @@ unsafe extern "C" fn visit(info: *mut libc::dl_phdr_info, _: usize, found: *mut 
             if header.p_type == libc::PT_NOTE {
                 let start = (info.dlpi_addr + header.p_vaddr) as *const u8;
                 let notes = std::slice::from_raw_parts(start, header.p_memsz as usize);
-                *found = found.take().or_else(|| build_note(notes));
+                *found = found.take().or_else(|| find_build_id(notes));
             }
         }
     }
@@ -53,7 +57,7 @@ unsafe extern "C" fn visit(info: *mut libc::dl_phdr_info, _: usize, found: *mut 
 }
 
 /// Finds the build id among the notes of one segment.
-fn build_note(mut notes: &[u8]) -> Option<Vec<u8>> {
+fn find_build_id(mut notes: &[u8]) -> Option<Vec<u8>> {
     loop {
         let word = |at: usize| Some(u32::from_ne_bytes(notes.get(at..at + 4)?.try_into().ok()?));
         let (name_size, size, kind) = (word(0)? as usize, word(4)? as usize, word(8)?);

@@ -17,17 +17,17 @@ use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU32, Ordering};
 use std::time::Duration;
 
 use crate::os::crash_notice::{CrashNotice, FrameRegisters};
-use crate::util::timeouts::LOOK_AT_CRASH;
+use crate::util::timeouts::CRASH_INSPECTION_TIMEOUT;
 
 /// How long a crashing node waits for its origin before it repeats the crash notice.
-const ANNOUNCE_AGAIN: Duration = Duration::from_millis(500);
+const ANNOUNCE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The size of the signal handler's stack, not counting the signal frame that the kernel stores
 /// there. The handler calls only simple functions such as `write`.
-const HANDLER_STACK: usize = 16 << 10;
+const HANDLER_STACK_SIZE: usize = 16 << 10;
 /// A fault within this distance of the stack's lowest address counts as a stack overflow, since a
 /// large frame may reach that far below the stack.
-const GUARD: usize = 64 << 10;
+const OVERFLOW_MARGIN: usize = 64 << 10;
 
 thread_local! {
     /// The lowest address of this thread's stack; 0 where it is not known.
@@ -35,7 +35,7 @@ thread_local! {
     static STACK: RefCell<Option<HandlerStack>> = const { RefCell::new(None) };
 }
 
-static INSTALLED: AtomicBool = AtomicBool::new(false);
+static REPORTS_OVERFLOWS: AtomicBool = AtomicBool::new(false);
 
 /// The signals that a process raises itself when it crashes.
 pub const CRASH_SIGNALS: [c_int; 5] = [
@@ -48,33 +48,33 @@ pub const CRASH_SIGNALS: [c_int; 5] = [
 
 /// The exit status of a process whose `main` panicked. The panic message already gives the source
 /// location.
-const PANICKED: c_int = 101;
+const PANIC_EXIT_STATUS: c_int = 101;
 
 /// The action that each crash signal had before this module installed its handler.
-static PREVIOUS: [OnceLock<libc::sigaction>; CRASH_SIGNALS.len()] =
+static PREVIOUS_ACTIONS: [OnceLock<libc::sigaction>; CRASH_SIGNALS.len()] =
     [const { OnceLock::new() }; CRASH_SIGNALS.len()];
 
 /// The pid of the process whose crashes are announced to the origin. The pid tells this process
 /// apart from its forked children, which must not announce crashes.
-static WATCHED: AtomicI32 = AtomicI32::new(0);
+static WATCHED_PID: AtomicI32 = AtomicI32::new(0);
 /// A duplicate of the console descriptor, and its inode number. Redirecting standard error does not
 /// affect the duplicate.
 static CONSOLE: OnceLock<(BorrowedFd<'static>, Option<u64>)> = OnceLock::new();
 /// Set to 1 once the origin has copied the stack of the crashing thread.
-static IS_SEEN: AtomicU32 = AtomicU32::new(0);
-/// The value of [`WATCHED`] while a crashing thread waits for the origin to copy its stack.
+static IS_INSPECTED: AtomicU32 = AtomicU32::new(0);
+/// The value of [`WATCHED_PID`] while a crashing thread waits for the origin to copy its stack.
 const ANNOUNCED: i32 = -1;
 
 /// Installs the handler for the first `count` signals in `CRASH_SIGNALS`.
-fn install(count: usize) {
-    for (signal, previous) in CRASH_SIGNALS.iter().zip(&PREVIOUS).take(count) {
+fn install_handler(count: usize) {
+    for (signal, previous) in CRASH_SIGNALS.iter().zip(&PREVIOUS_ACTIONS).take(count) {
         previous.get_or_init(|| {
             // SAFETY: all zeroes is a valid `sigaction`, and the handler performs only
             // async-signal-safe operations.
             unsafe {
                 let (mut action, mut previous): (libc::sigaction, libc::sigaction) =
                     (std::mem::zeroed(), std::mem::zeroed());
-                action.sa_sigaction = handle as *const () as usize;
+                action.sa_sigaction = handle_crash_signal as *const () as usize;
                 action.sa_flags = libc::SA_SIGINFO | libc::SA_ONSTACK;
                 libc::sigaction(*signal, &raw const action, &raw mut previous);
                 previous
@@ -83,15 +83,15 @@ fn install(count: usize) {
     }
 }
 
-/// Turns on stack overflow reports. They cover each thread that later calls [`watch_this_thread`].
+/// Turns on stack overflow reports. They cover each thread that later calls [`install_signal_stack`].
 pub(super) fn handle_stack_overflow() {
-    INSTALLED.store(true, Ordering::Relaxed);
-    install(2);
+    REPORTS_OVERFLOWS.store(true, Ordering::Relaxed);
+    install_handler(2);
 }
 
 /// Installs the handler for all crash signals.
-pub fn catch_crashes() {
-    install(CRASH_SIGNALS.len());
+pub fn install_crash_handlers() {
+    install_handler(CRASH_SIGNALS.len());
 }
 
 /// One thread's alternate stack for the signal handler. It is disabled when the thread ends.
@@ -117,14 +117,14 @@ impl Drop for HandlerStack {
 }
 
 /// Gives the calling thread a stack for the handler, if the handler is installed.
-pub fn watch_this_thread() {
-    if !INSTALLED.load(Ordering::Relaxed) || STACK_LOW.get() != 0 {
+pub fn install_signal_stack() {
+    if !REPORTS_OVERFLOWS.load(Ordering::Relaxed) || STACK_LOW.get() != 0 {
         return;
     }
     // SAFETY: `getauxval` takes any key, and returns 0 for a value that the kernel does not
     // provide.
     let frame = unsafe { libc::getauxval(libc::AT_MINSIGSTKSZ) };
-    let size = HANDLER_STACK + usize::try_from(frame).unwrap_or_default();
+    let size = HANDLER_STACK_SIZE + usize::try_from(frame).unwrap_or_default();
     // SAFETY: `malloc` takes any size.
     let stack = HandlerStack(unsafe { libc::malloc(size) }, size);
     if stack.0.is_null() {
@@ -153,28 +153,33 @@ pub fn watch_this_thread() {
     STACK.set(Some(stack));
 }
 
-unsafe extern "C" fn handle(signal: c_int, info: *mut libc::siginfo_t, context: *mut c_void) {
+unsafe extern "C" fn handle_crash_signal(
+    signal: c_int,
+    info: *mut libc::siginfo_t,
+    context: *mut c_void,
+) {
     // SAFETY: the kernel passes a valid `info` and `context`; reading constant-initialised values,
     // `write`, `sigaction` and `abort` are allowed in a handler.
     unsafe {
         let (address, low) = ((*info).si_addr() as usize, STACK_LOW.get());
         let is_fault = matches!(signal, libc::SIGSEGV | libc::SIGBUS);
-        let overflows =
-            is_fault && low != 0 && (low.saturating_sub(GUARD)..low + GUARD).contains(&address);
+        let overflows = is_fault
+            && low != 0
+            && (low.saturating_sub(OVERFLOW_MARGIN)..low + OVERFLOW_MARGIN).contains(&address);
         if overflows {
             let text = b"\nthread has overflowed its stack\n\
                          fatal runtime error: stack overflow, aborting\n";
             libc::write(2, text.as_ptr().cast(), text.len());
         }
-        super::last_words::save(signal);
-        announce(registers(&*context.cast()));
+        super::crash_output::save(signal);
+        announce(frame_registers(&*context.cast()));
         if overflows {
             libc::abort();
         }
         // Restore the previous signal action. After this handler returns, the same fault occurs
         // again and triggers that action.
         let at = CRASH_SIGNALS.iter().position(|number| *number == signal);
-        if let Some(action) = at.and_then(|at| PREVIOUS[at].get()) {
+        if let Some(action) = at.and_then(|at| PREVIOUS_ACTIONS[at].get()) {
             libc::sigaction(signal, std::ptr::from_ref(action), std::ptr::null_mut());
         }
         if (*info).si_code <= 0 {
@@ -199,7 +204,7 @@ pub(super) fn own_context() -> libc::ucontext_t {
 
 /// Extracts the registers needed for unwinding from a signal context.
 #[cfg(target_arch = "x86_64")]
-pub(super) fn registers(context: &libc::ucontext_t) -> FrameRegisters {
+pub(super) fn frame_registers(context: &libc::ucontext_t) -> FrameRegisters {
     let register = |at: c_int| context.uc_mcontext.gregs[at as usize].cast_unsigned();
     [
         register(libc::REG_RIP),
@@ -211,7 +216,7 @@ pub(super) fn registers(context: &libc::ucontext_t) -> FrameRegisters {
 
 /// Extracts the registers needed for unwinding from a signal context.
 #[cfg(target_arch = "aarch64")]
-pub(super) fn registers(context: &libc::ucontext_t) -> FrameRegisters {
+pub(super) fn frame_registers(context: &libc::ucontext_t) -> FrameRegisters {
     [
         context.uc_mcontext.pc,
         context.uc_mcontext.sp,
@@ -221,7 +226,7 @@ pub(super) fn registers(context: &libc::ucontext_t) -> FrameRegisters {
 }
 
 #[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
-pub(super) fn registers(_: &libc::ucontext_t) -> FrameRegisters {
+pub(super) fn frame_registers(_: &libc::ucontext_t) -> FrameRegisters {
     [0; 4]
 }
 
@@ -237,7 +242,7 @@ fn announce(registers: FrameRegisters) {
     // SAFETY: `getpid` has no arguments and cannot fail.
     let pid = unsafe { libc::getpid() };
     let is_first =
-        match WATCHED.compare_exchange(pid, ANNOUNCED, Ordering::Relaxed, Ordering::Relaxed) {
+        match WATCHED_PID.compare_exchange(pid, ANNOUNCED, Ordering::Relaxed, Ordering::Relaxed) {
             Ok(_) => true,
             // Another thread has already announced a crash. This thread must wait too, or it would
             // end the process before the origin has inspected it.
@@ -247,9 +252,9 @@ fn announce(registers: FrameRegisters) {
     let line = CrashNotice { registers }.line();
     let again = libc::timespec {
         tv_sec: 0,
-        tv_nsec: ANNOUNCE_AGAIN.subsec_nanos().into(),
+        tv_nsec: ANNOUNCE_INTERVAL.subsec_nanos().into(),
     };
-    for _ in 0..LOOK_AT_CRASH.as_millis() / ANNOUNCE_AGAIN.as_millis() {
+    for _ in 0..CRASH_INSPECTION_TIMEOUT.as_millis() / ANNOUNCE_INTERVAL.as_millis() {
         // SAFETY: the system calls get valid pointers, and are allowed in a handler.
         unsafe {
             if is_first {
@@ -263,26 +268,26 @@ fn announce(registers: FrameRegisters) {
             }
             libc::syscall(
                 libc::SYS_futex,
-                IS_SEEN.as_ptr(),
+                IS_INSPECTED.as_ptr(),
                 libc::FUTEX_WAIT,
                 0,
                 &raw const again,
             );
         }
-        if IS_SEEN.load(Ordering::Acquire) != 0 {
+        if IS_INSPECTED.load(Ordering::Acquire) != 0 {
             break;
         }
     }
 }
 
 /// Lets the crashing process end, after the origin has inspected it.
-pub fn crash_is_seen() {
-    IS_SEEN.store(1, Ordering::Release);
+pub fn mark_crash_inspected() {
+    IS_INSPECTED.store(1, Ordering::Release);
     // SAFETY: the futex word is a static, so it lives as long as the process.
     unsafe {
         libc::syscall(
             libc::SYS_futex,
-            IS_SEEN.as_ptr(),
+            IS_INSPECTED.as_ptr(),
             libc::FUTEX_WAKE,
             i32::MAX,
         )
@@ -293,32 +298,32 @@ pub fn crash_is_seen() {
 pub fn announce_crashes(console: BorrowedFd<'static>) {
     let inode = inode(&console);
     CONSOLE.get_or_init(|| (console, inode));
-    install(CRASH_SIGNALS.len());
-    WATCHED.store(std::process::id().cast_signed(), Ordering::Relaxed);
-    crate::os::at_exit_with(announce_exit);
+    install_handler(CRASH_SIGNALS.len());
+    WATCHED_PID.store(std::process::id().cast_signed(), Ordering::Relaxed);
+    crate::os::at_exit_with_status(announce_exit);
 }
 
 /// Marks the coming exit as intentional, so that it is not announced to the origin.
 pub fn expect_exit() {
-    WATCHED.store(0, Ordering::Relaxed);
+    WATCHED_PID.store(0, Ordering::Relaxed);
 }
 
 /// Whether a thread has announced a crash and still waits for the origin's answer. As a side
 /// effect, if no crash has been announced, this function turns off future announcements.
-pub fn has_unseen_crash() -> bool {
-    let before = WATCHED.compare_exchange(
+pub fn awaits_inspection_or_disarm() -> bool {
+    let before = WATCHED_PID.compare_exchange(
         std::process::id().cast_signed(),
         0,
         Ordering::Relaxed,
         Ordering::Relaxed,
     );
-    before == Err(ANNOUNCED) && IS_SEEN.load(Ordering::Acquire) == 0
+    before == Err(ANNOUNCED) && IS_INSPECTED.load(Ordering::Acquire) == 0
 }
 
 /// Whether a report should show where `exit` was called with this status. This is false for success
 /// and for a panic.
 pub fn has_exit_site(status: c_int) -> bool {
-    status != 0 && status != PANICKED
+    status != 0 && status != PANIC_EXIT_STATUS
 }
 
 fn inode(fd: &BorrowedFd<'_>) -> Option<u64> {
@@ -327,6 +332,6 @@ fn inode(fd: &BorrowedFd<'_>) -> Option<u64> {
 
 extern "C" fn announce_exit(status: c_int, _: *mut c_void) {
     if has_exit_site(status) {
-        announce(registers(&own_context()));
+        announce(frame_registers(&own_context()));
     }
 }

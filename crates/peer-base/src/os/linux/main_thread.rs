@@ -1,27 +1,27 @@
 //! Detects whether the main thread of this process has blocked since a given moment.
 
-use crate::os::procfs::{Proc, RunState, Stat};
+use crate::os::procfs::{ProcDir, ProcStat, RunState};
 
 /// A snapshot of the main thread's scheduling counters.
 #[derive(Debug)]
-pub struct MainThread(Option<Sample>);
+pub struct MainThreadSnapshot(Option<SchedulingCounters>);
 
-impl MainThread {
+impl MainThreadSnapshot {
     pub fn now() -> Self {
-        Self(Sample::read())
+        Self(SchedulingCounters::read())
     }
 
     /// Whether the main thread has blocked since this snapshot. This is an estimate from the
     /// kernel's counters. Returns `true` if the counters are unavailable.
     pub fn has_waited_since(&self) -> bool {
         self.0
-            .zip(Sample::read())
+            .zip(SchedulingCounters::read())
             .is_none_or(|(before, now)| now.has_waited_since(before))
     }
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Sample {
+struct SchedulingCounters {
     state: RunState,
     /// The number of voluntary context switches.
     switches: u64,
@@ -29,14 +29,14 @@ struct Sample {
     major_faults: u64,
 }
 
-impl Sample {
+impl SchedulingCounters {
     fn read() -> Option<Self> {
-        let stat = Proc::OwnTask(std::process::id()).stat().ok()?;
-        let switches = Proc::Own.status().ok()?.waits()?;
+        let stat = ProcDir::OwnTask(std::process::id()).stat().ok()?;
+        let switches = ProcDir::Own.status().ok()?.voluntary_switches()?;
         Some(Self {
             state: stat.state()?,
             switches,
-            major_faults: stat.number(Stat::MAJOR_FAULTS)?,
+            major_faults: stat.number(ProcStat::MAJOR_FAULTS)?,
         })
     }
 
@@ -61,13 +61,13 @@ mod tests {
 
     #[test]
     fn a_page_fault_is_not_a_wait() {
-        let before = Sample {
+        let before = SchedulingCounters {
             state: Runnable,
             switches: 10,
             major_faults: 4,
         };
         let has_waited = |state, switches, major_faults| {
-            Sample {
+            SchedulingCounters {
                 state,
                 switches,
                 major_faults,

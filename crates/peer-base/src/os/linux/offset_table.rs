@@ -10,7 +10,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 ///
 /// # Safety
 /// The loader has provided `info`.
-pub(super) unsafe fn segment(info: &libc::dl_phdr_info, kind: u32) -> Option<Range<usize>> {
+pub(super) unsafe fn segment_addresses(
+    info: &libc::dl_phdr_info,
+    kind: u32,
+) -> Option<Range<usize>> {
     // SAFETY: the loader describes its own list of headers.
     let headers = unsafe { slice::from_raw_parts(info.dlpi_phdr, info.dlpi_phnum.into()) };
     let header = headers.iter().find(|header| header.p_type == kind)?;
@@ -32,7 +35,9 @@ pub(super) unsafe fn write_slot(slot: usize, function: usize) -> bool {
     ) -> c_int {
         // SAFETY: the loader passes a valid `info`, and `found` is the pointer that `write_slot`
         // passed to it.
-        unsafe { *found.cast() = segment(&*info, libc::PT_GNU_RELRO).unwrap_or_default() };
+        unsafe {
+            *found.cast() = segment_addresses(&*info, libc::PT_GNU_RELRO).unwrap_or_default()
+        };
         // The first object is the executable.
         1
     }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use rustix::process::{PTracer, Signal, parent_process_death_signal, set_ptracer};
 
-use crate::os::procfs::Proc;
+use crate::os::procfs::ProcDir;
 
 unsafe extern "C" {
     /// A GNU C library extension: like `atexit`, but the handler receives the exit status.
@@ -14,7 +14,7 @@ unsafe extern "C" {
 }
 
 /// Runs `run` with the exit status when main returns or the process calls `exit`.
-pub fn at_exit_with(run: extern "C" fn(c_int, *mut c_void)) {
+pub fn at_exit_with_status(run: extern "C" fn(c_int, *mut c_void)) {
     // SAFETY: `run` lives as long as the process, and the C library never dereferences the null
     // argument.
     let _ = unsafe { on_exit(run, std::ptr::null_mut()) };
@@ -39,7 +39,7 @@ pub fn allow_debugger() -> &'static str {
 /// between sessions by their weights.
 pub fn set_session_priority(nice: i32) {
     // Often fails for lack of permission.
-    let _ = fs::write(Proc::Own.path("autogroup"), nice.to_string());
+    let _ = fs::write(ProcDir::Own.path("autogroup"), nice.to_string());
 }
 
 /// Whether the kernel kills this process when its parent ends. Each thread has its own parent-death
@@ -48,13 +48,13 @@ pub fn dies_with_parent() -> bool {
     parent_process_death_signal() == Ok(Some(Signal::KILL))
 }
 
-/// Returns the environment variable that a node needs for [`input_of_origin`]. This back end needs
+/// Returns the environment variable that a node needs for [`origin_stdin_path`]. This back end needs
 /// none.
 pub fn terminal_variable() -> Option<Vec<u8>> {
     None
 }
 
 /// Returns a path to the standard input of the origin process `pid`.
-pub fn input_of_origin(pid: u32) -> PathBuf {
-    Proc::Id(pid).descriptor(0)
+pub fn origin_stdin_path(pid: u32) -> PathBuf {
+    ProcDir::Id(pid).descriptor_path(0)
 }

@@ -15,21 +15,21 @@ use std::ffi::{CStr, c_char, c_int, c_void};
 use std::sync::OnceLock;
 use std::{mem, ptr, slice, thread};
 
-use super::crash::{handle_stack_overflow, watch_this_thread};
-use super::offset_table::{segment, write_slot};
-use crate::util::threads::Prologue;
+use super::crash::{handle_stack_overflow, install_signal_stack};
+use super::offset_table::{segment_addresses, write_slot};
+use crate::util::threads::ThreadPrologue;
 
 /// The start routine of a thread. It is `C-unwind` because `pthread_exit` and `pthread_cancel`
 /// unwind through it.
-type Routine = unsafe extern "C-unwind" fn(*mut c_void) -> *mut c_void;
-type Create = unsafe extern "C" fn(
+type StartRoutine = unsafe extern "C-unwind" fn(*mut c_void) -> *mut c_void;
+type PthreadCreate = unsafe extern "C" fn(
     *mut libc::pthread_t,
     *const libc::pthread_attr_t,
-    Routine,
+    StartRoutine,
     *mut c_void,
 ) -> c_int;
 
-const NAME: &CStr = c"pthread_create";
+const PTHREAD_CREATE_SYMBOL: &CStr = c"pthread_create";
 
 /// Tags of the dynamic section.
 const DT_PLTRELSZ: usize = 2;
@@ -42,7 +42,7 @@ const DT_RELACOUNT: usize = 0x6fff_fff9;
 
 /// The kinds of relocations that store the address of an imported function: `GLOB_DAT` and
 /// `JUMP_SLOT`.
-const IMPORTS: &[u64] = if cfg!(target_arch = "x86_64") {
+const IMPORT_RELOCATIONS: &[u64] = if cfg!(target_arch = "x86_64") {
     &[6, 7]
 } else if cfg!(target_arch = "aarch64") {
     &[1025, 1026]
@@ -51,16 +51,16 @@ const IMPORTS: &[u64] = if cfg!(target_arch = "x86_64") {
 };
 
 /// The original `pthread_create` that the executable imported.
-static CREATE: OnceLock<Create> = OnceLock::new();
+static ORIGINAL_CREATE: OnceLock<PthreadCreate> = OnceLock::new();
 /// The start routine that the standard library uses for all its threads. Threads with another
 /// routine, such as those of C libraries, are left unchanged.
-static OF_STD: OnceLock<Routine> = OnceLock::new();
+static STD_START_ROUTINE: OnceLock<StartRoutine> = OnceLock::new();
 
 /// Returns the prologue of a new thread. It runs on the thread that spawns.
-static ON_SPAWN: OnceLock<fn() -> Option<Prologue>> = OnceLock::new();
+static ON_SPAWN: OnceLock<fn() -> Option<ThreadPrologue>> = OnceLock::new();
 
 thread_local! {
-    /// Whether this thread is calling `spawn` only to find out the value of [`OF_STD`].
+    /// Whether this thread is calling `spawn` only to find out the value of [`STD_START_ROUTINE`].
     static IS_PROBING: Cell<bool> = const { Cell::new(false) };
 }
 
@@ -71,23 +71,23 @@ thread_local! {
 /// standard library provides these stacks only after it has called `main`.
 pub fn report_stack_overflow() {
     handle_stack_overflow();
-    on_spawn(|| Some(Box::new(watch_this_thread)));
+    on_thread_spawn(|| Some(Box::new(install_signal_stack)));
 }
 
 /// Calls `prologue` whenever the standard library spawns a thread. Only the first call in a process
 /// has an effect.
-pub fn on_spawn(prologue: fn() -> Option<Prologue>) {
+pub fn on_thread_spawn(prologue: fn() -> Option<ThreadPrologue>) {
     if ON_SPAWN.set(prologue).is_err() {
         return;
     }
-    // SAFETY: `NAME` is a C string, and the C library's function of that name has the type
-    // `Create`. `replace_import` ignores its data pointer, so that pointer may be null.
+    // SAFETY: `PTHREAD_CREATE_SYMBOL` is a C string, and the C library's function of that name has the type
+    // `PthreadCreate`. `replace_import` ignores its data pointer, so that pointer may be null.
     unsafe {
-        let found = libc::dlsym(libc::RTLD_DEFAULT, NAME.as_ptr());
-        if found.is_null() || IMPORTS.is_empty() {
+        let found = libc::dlsym(libc::RTLD_DEFAULT, PTHREAD_CREATE_SYMBOL.as_ptr());
+        if found.is_null() || IMPORT_RELOCATIONS.is_empty() {
             return;
         }
-        CREATE.get_or_init(|| mem::transmute::<*mut c_void, Create>(found));
+        ORIGINAL_CREATE.get_or_init(|| mem::transmute::<*mut c_void, PthreadCreate>(found));
         if libc::dl_iterate_phdr(Some(replace_import), ptr::null_mut()) != REPLACED {
             return;
         }
@@ -98,20 +98,20 @@ pub fn on_spawn(prologue: fn() -> Option<Prologue>) {
     IS_PROBING.set(false);
 }
 
-unsafe extern "C" fn create(
+unsafe extern "C" fn create_with_prologue(
     thread: *mut libc::pthread_t,
     attributes: *const libc::pthread_attr_t,
-    routine: Routine,
+    routine: StartRoutine,
     argument: *mut c_void,
 ) -> c_int {
     if IS_PROBING.get() {
-        OF_STD.get_or_init(|| routine);
+        STD_START_ROUTINE.get_or_init(|| routine);
         return libc::EAGAIN;
     }
-    let Some(create) = CREATE.get() else {
+    let Some(create) = ORIGINAL_CREATE.get() else {
         return libc::EAGAIN;
     };
-    let is_of_std = OF_STD
+    let is_of_std = STD_START_ROUTINE
         .get()
         .is_some_and(|of_std| ptr::fn_addr_eq(*of_std, routine));
     let Some(prologue) = ON_SPAWN
@@ -122,7 +122,7 @@ unsafe extern "C" fn create(
         // SAFETY: these are the caller's arguments.
         return unsafe { create(thread, attributes, routine, argument) };
     };
-    let launch = Box::into_raw(Box::new(Launch {
+    let launch = Box::into_raw(Box::new(ThreadLaunch {
         prologue,
         routine,
         argument,
@@ -130,7 +130,7 @@ unsafe extern "C" fn create(
     // SAFETY: `start` takes the box if the thread was created. Otherwise nothing else refers to the
     // box.
     unsafe {
-        let result = create(thread, attributes, start, launch.cast());
+        let result = create(thread, attributes, start_with_prologue, launch.cast());
         if result != 0 {
             drop(Box::from_raw(launch));
         }
@@ -138,20 +138,20 @@ unsafe extern "C" fn create(
     }
 }
 
-struct Launch {
-    prologue: Prologue,
-    routine: Routine,
+struct ThreadLaunch {
+    prologue: ThreadPrologue,
+    routine: StartRoutine,
     argument: *mut c_void,
 }
 
-unsafe extern "C-unwind" fn start(launch: *mut c_void) -> *mut c_void {
+unsafe extern "C-unwind" fn start_with_prologue(launch: *mut c_void) -> *mut c_void {
     // SAFETY: `create` passes a box of this type, whose `argument` is meant for its `routine`.
     unsafe {
-        let Launch {
+        let ThreadLaunch {
             prologue,
             routine,
             argument,
-        } = *Box::from_raw(launch.cast::<Launch>());
+        } = *Box::from_raw(launch.cast::<ThreadLaunch>());
         prologue();
         routine(argument)
     }
@@ -172,9 +172,10 @@ unsafe extern "C" fn replace_import(
     // `create`.
     unsafe {
         let base = (*info).dlpi_addr as usize;
-        let slots =
-            segment(&*info, libc::PT_DYNAMIC).and_then(|dynamic| slots(base, dynamic.start));
-        let replace = |slot: &usize| write_slot(*slot, create as Create as usize);
+        let slots = segment_addresses(&*info, libc::PT_DYNAMIC)
+            .and_then(|dynamic| find_import_slots(base, dynamic.start));
+        let replace =
+            |slot: &usize| write_slot(*slot, create_with_prologue as PthreadCreate as usize);
         if slots
             .unwrap_or_default()
             .into_iter()
@@ -190,11 +191,11 @@ unsafe extern "C" fn replace_import(
 }
 
 /// Returns the addresses of the import table slots in which the loader has stored the address of
-/// [`NAME`].
+/// [`PTHREAD_CREATE_SYMBOL`].
 ///
 /// # Safety
 /// `dynamic` is the address of the dynamic section of a 64-bit executable that is loaded at `base`.
-unsafe fn slots(base: usize, dynamic: usize) -> Option<Vec<usize>> {
+unsafe fn find_import_slots(base: usize, dynamic: usize) -> Option<Vec<usize>> {
     // SAFETY: the dynamic section is a list of tag-value pairs that ends with the tag 0. The tables
     // that it points to are valid, since the loader has already used them.
     unsafe {
@@ -229,9 +230,9 @@ unsafe fn slots(base: usize, dynamic: usize) -> Option<Vec<usize>> {
             .chain(table(DT_JMPREL, DT_PLTRELSZ))
             .flatten();
         let is_wanted = |[_, info, _]: &&[u64; 3]| {
-            IMPORTS.contains(&(info & 0xffff_ffff))
+            IMPORT_RELOCATIONS.contains(&(info & 0xffff_ffff))
                 && CStr::from_ptr(names.add((*symbols.add((info >> 32) as usize)).st_name as usize))
-                    == NAME
+                    == PTHREAD_CREATE_SYMBOL
         };
         Some(
             relocations

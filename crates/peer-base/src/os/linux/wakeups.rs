@@ -82,9 +82,9 @@ impl Wakeups {
 
 /// Wakes one waiting thread whenever bytes arrive on a stream. All methods must be given the same
 /// stream.
-pub struct Arrivals(OwnedFd);
+pub struct StreamReadiness(OwnedFd);
 
-impl Arrivals {
+impl StreamReadiness {
     pub fn new(stream: &TcpStream) -> io::Result<Self> {
         let epoll = epoll::create(CreateFlags::CLOEXEC)?;
         epoll::add(&epoll, stream, EVENT, ARRIVAL)?;
@@ -102,7 +102,7 @@ impl Arrivals {
 
     /// Triggers another wake-up if the stream is still readable. It stays readable if a read did
     /// not consume all bytes, or did not reach a pending end of stream.
-    pub fn repeat(&self, stream: &TcpStream) {
+    pub fn rearm(&self, stream: &TcpStream) {
         // `epoll::modify` cannot fail for a registered descriptor.
         let _ = epoll::modify(&self.0, stream, EVENT, ARRIVAL);
     }
@@ -112,7 +112,7 @@ impl Arrivals {
 /// delay the acknowledgement by 40 ms, and Erlang waits for the acknowledgement before sending the
 /// next message. The socket option `TCP_QUICKACK`, which this function sets, lasts for only one
 /// read.
-pub fn acknowledge(socket: &OwnedFd) {
+pub fn send_tcp_ack_now(socket: &OwnedFd) {
     // This fails if the connection has ended. The error is ignored, since the next read reports the
     // end.
     let _ = rustix::net::sockopt::set_tcp_quickack(socket, true);

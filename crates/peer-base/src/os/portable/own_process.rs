@@ -13,7 +13,7 @@ type ExitHandler = extern "C" fn(c_int, *mut c_void);
 
 /// Registers `run` as an exit handler. POSIX does not pass the exit status to such a handler, so
 /// `run` always receives 0.
-pub fn at_exit_with(run: ExitHandler) {
+pub fn at_exit_with_status(run: ExitHandler) {
     static HANDLERS: Mutex<Vec<ExitHandler>> = Mutex::new(Vec::new());
     extern "C" fn run_latest() {
         // Use `try_lock`, since the list may stay locked forever in a forked child.
@@ -44,6 +44,6 @@ pub fn terminal_variable() -> Option<Vec<u8>> {
     Some([TERMINAL.as_bytes(), b"=", name.to_bytes()].concat())
 }
 
-pub fn input_of_origin(_: u32) -> PathBuf {
+pub fn origin_stdin_path(_: u32) -> PathBuf {
     std::env::var_os(TERMINAL).unwrap_or_default().into()
 }

@@ -46,9 +46,9 @@ impl Wakeups {
     pub fn ignore_input(&self) {}
 }
 
-pub struct Arrivals;
+pub struct StreamReadiness;
 
-impl Arrivals {
+impl StreamReadiness {
     pub fn new(_: &TcpStream) -> io::Result<Self> {
         Ok(Self)
     }
@@ -60,5 +60,5 @@ impl Arrivals {
     }
 
     /// Does nothing: `poll` is level-triggered, so it reports unread input again anyway.
-    pub fn repeat(&self, _: &TcpStream) {}
+    pub fn rearm(&self, _: &TcpStream) {}
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use rustix::io::Errno;
 
-use crate::os::procfs::{self, Proc, RunState, Stat};
+use crate::os::procfs::{self, ProcDir, ProcStat, RunState};
 use crate::os::unix::valgrind;
 use crate::util::name;
 
@@ -16,7 +16,7 @@ const EXITING: u64 = 0x4 | 0x400;
 
 /// A snapshot of a process's entry in `/proc`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Seen {
+pub struct ProcessTableEntry {
     pub pid: u32,
     pub parent: u32,
     pub group: u32,
@@ -26,22 +26,22 @@ pub struct Seen {
     /// The number of threads that have not exited. The main thread is always counted.
     threads: u32,
     /// The start time of the process. Together with the pid, it identifies the process.
-    pub started: u64,
+    pub start_time: u64,
 }
 
-impl Seen {
+impl ProcessTableEntry {
     pub fn read(pid: u32) -> Option<Self> {
-        let stat = Proc::Id(pid).stat().ok()?;
+        let stat = ProcDir::Id(pid).stat().ok()?;
         let small = |field| u32::try_from(stat.number(field)?).ok();
         let (parent, group, session) = (
-            small(Stat::PARENT)?,
-            small(Stat::GROUP)?,
-            small(Stat::SESSION)?,
+            small(ProcStat::PARENT)?,
+            small(ProcStat::GROUP)?,
+            small(ProcStat::SESSION)?,
         );
         let (state, threads, started) = (
             stat.state()?,
-            small(Stat::THREADS)?,
-            stat.number(Stat::START_TIME)?,
+            small(ProcStat::THREADS)?,
+            stat.number(ProcStat::START_TIME)?,
         );
         Some(Self {
             pid,
@@ -50,7 +50,7 @@ impl Seen {
             session,
             state,
             threads,
-            started,
+            start_time: started,
         })
     }
 
@@ -62,12 +62,12 @@ impl Seen {
 
     /// Whether a signal has stopped the process.
     pub fn is_stopped(&self) -> bool {
-        self.state == RunState::Stopped && self.stands_still()
+        self.state == RunState::Stopped && self.are_all_threads_stopped()
     }
 
     /// Whether SIGSTOP has taken effect, meaning that no thread of the process runs. A thread in an
     /// uninterruptible wait counts as stopped, since it will stop before it returns to user space.
-    pub fn stands_still(&self) -> bool {
+    pub fn are_all_threads_stopped(&self) -> bool {
         let still = |state| {
             !matches!(
                 state,
@@ -83,16 +83,16 @@ impl Seen {
 
 /// How much a process has run, and whether it wants to run now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Activity {
+pub struct ProcessActivity {
     /// Whether one of its threads is running or is waiting for a CPU.
     pub is_runnable: bool,
     /// The CPU time of all its threads, in steps of a hundredth of a second.
     pub cpu_time: Duration,
 }
 
-impl Activity {
+impl ProcessActivity {
     pub fn read(pid: u32) -> Option<Self> {
-        let is_runnable = |stat: Stat| stat.state() == Some(RunState::Runnable);
+        let is_runnable = |stat: ProcStat| stat.state() == Some(RunState::Runnable);
         Some(Self {
             is_runnable: thread_stats(pid).any(is_runnable),
             cpu_time: cpu_time(pid)?,
@@ -103,7 +103,7 @@ impl Activity {
 /// Whether a process is exiting or has exited. This becomes true before any other process can
 /// notice the exit, because the kernel sets the exiting flag before it closes the process's files.
 pub fn is_exiting(pid: u32) -> bool {
-    match Proc::Id(pid).stat() {
+    match ProcDir::Id(pid).stat() {
         // Check all threads, since the main thread may exit long before the others.
         Ok(stat) => {
             is_thread_exiting(&stat) && thread_stats(pid).all(|stat| is_thread_exiting(&stat))
@@ -119,7 +119,7 @@ pub fn is_exiting(pid: u32) -> bool {
 
 /// Returns the CPU time of a process, if one of its threads is running, is ready to run, or waits
 /// for a disk.
-pub fn busy(pid: u32) -> Option<Duration> {
+pub fn cpu_time_if_busy(pid: u32) -> Option<Duration> {
     thread_stats(pid)
         .any(|stat| {
             matches!(
@@ -131,15 +131,15 @@ pub fn busy(pid: u32) -> Option<Duration> {
 }
 
 fn cpu_time(pid: u32) -> Option<Duration> {
-    let stat = Proc::Id(pid).stat().ok()?;
+    let stat = ProcDir::Id(pid).stat().ok()?;
     Some(Duration::from_millis(
-        (stat.number(Stat::USER_TIME)? + stat.number(Stat::SYSTEM_TIME)?) * 10,
+        (stat.number(ProcStat::USER_TIME)? + stat.number(ProcStat::SYSTEM_TIME)?) * 10,
     ))
 }
 
 /// Whether this process has enough free descriptors to inspect the threads of a process.
 pub fn can_inspect(pid: u32) -> bool {
-    let opened = [(); 2].map(|()| Proc::Id(pid).open("task"));
+    let opened = [(); 2].map(|()| ProcDir::Id(pid).open("task"));
     let is_short = |error: &std::io::Error| {
         matches!(
             Errno::from_io_error(error),
@@ -149,21 +149,21 @@ pub fn can_inspect(pid: u32) -> bool {
     !opened.iter().any(|file| file.as_ref().is_err_and(is_short))
 }
 
-fn thread_stats(pid: u32) -> impl Iterator<Item = Stat> {
-    Proc::Id(pid)
+fn thread_stats(pid: u32) -> impl Iterator<Item = ProcStat> {
+    ProcDir::Id(pid)
         .threads()
-        .filter_map(move |tid| Proc::Task(pid, tid).stat().ok())
+        .filter_map(move |tid| ProcDir::Task(pid, tid).stat().ok())
 }
 
 /// Whether the thread with this `stat` file is exiting. A pending SIGKILL counts, since the kernel
 /// ends a process by making SIGKILL pending in each of its threads.
-pub fn is_thread_exiting(stat: &Stat) -> bool {
+pub fn is_thread_exiting(stat: &ProcStat) -> bool {
     let [flags, pending] =
-        [Stat::FLAGS, Stat::PENDING_SIGNALS].map(|field| stat.number(field).unwrap_or(0));
+        [ProcStat::FLAGS, ProcStat::PENDING_SIGNALS].map(|field| stat.number(field).unwrap_or(0));
     flags & EXITING != 0 || pending >> (rustix::process::Signal::KILL.as_raw() - 1) & 1 == 1
 }
 
-pub fn all() -> impl Iterator<Item = u32> {
+pub fn all_pids() -> impl Iterator<Item = u32> {
     procfs::pids().into_iter()
 }
 
@@ -172,7 +172,7 @@ pub fn all() -> impl Iterator<Item = u32> {
 pub fn start_time(pid: u32) -> SystemTime {
     let boot = procfs::counters("stat").number("btime").unwrap_or_default();
     // The kernel counts hundredths of a second on every machine that `peer` supports.
-    let since = Seen::read(pid).map_or(0, |seen| seen.started / 100);
+    let since = ProcessTableEntry::read(pid).map_or(0, |seen| seen.start_time / 100);
     SystemTime::UNIX_EPOCH + Duration::from_secs(boot) + Duration::from_secs(since)
 }
 
@@ -182,7 +182,7 @@ pub fn is_debugged() -> bool {
 }
 
 pub fn is_traced(pid: u32) -> bool {
-    Proc::of(pid)
+    ProcDir::for_pid(pid)
         .status()
         .is_ok_and(|status| status.number("TracerPid").is_some_and(|pid| pid != 0))
 }
@@ -190,23 +190,23 @@ pub fn is_traced(pid: u32) -> bool {
 /// Reads the umask of this process from `/proc`. The `umask` system call is avoided, because it
 /// also changes the mask for all threads.
 pub fn own_umask() -> Option<u32> {
-    Proc::Own
+    ProcDir::Own
         .status()
         .ok()?
-        .number_in(8, "Umask")?
+        .number_with_radix(8, "Umask")?
         .try_into()
         .ok()
 }
 
 /// The signals that this process ignores or handles, with bit 0 for signal 1.
 pub fn changed_signals() -> Option<u64> {
-    let status = Proc::Own.status().ok()?;
-    Some(status.number_in(16, "SigIgn")? | status.number_in(16, "SigCgt")?)
+    let status = ProcDir::Own.status().ok()?;
+    Some(status.number_with_radix(16, "SigIgn")? | status.number_with_radix(16, "SigCgt")?)
 }
 
 /// Returns the process to which a thread belongs, or `tid` itself if the thread is gone.
-pub fn of_thread(tid: u32) -> u32 {
-    Proc::Id(tid)
+pub fn pid_of_thread(tid: u32) -> u32 {
+    ProcDir::Id(tid)
         .status()
         .ok()
         .and_then(|status| status.number("Tgid"))
@@ -215,8 +215,8 @@ pub fn of_thread(tid: u32) -> u32 {
 
 /// The short name of a process; empty if it is gone.
 pub fn name(pid: u32) -> String {
-    Proc::Id(pid)
-        .text("comm")
+    ProcDir::Id(pid)
+        .read_text("comm")
         .unwrap_or_default()
         .trim_end()
         .to_owned()
@@ -224,7 +224,7 @@ pub fn name(pid: u32) -> String {
 
 /// The command line of a process; empty if it has ended.
 pub fn arguments(pid: u32) -> Vec<Vec<u8>> {
-    Proc::Id(pid).strings("cmdline").unwrap_or_default()
+    ProcDir::Id(pid).read_strings("cmdline").unwrap_or_default()
 }
 
 /// Returns the environment that a process received in its last `exec`, as `NAME=value` entries.
@@ -234,15 +234,15 @@ pub fn environment(pid: u32) -> Option<Vec<Vec<u8>>> {
     // The memory layout reveals a concurrent `exec`: the stack address changes with each program,
     // and the code address is 0 until the program is loaded.
     let layout = || {
-        let stat = Proc::Id(pid).stat().ok()?;
+        let stat = ProcDir::Id(pid).stat().ok()?;
         Some((
-            stat.number(Stat::MEMORY_SIZE)? > 0,
-            stat.number(Stat::CODE_ADDRESS)?,
-            stat.number(Stat::STACK_ADDRESS)?,
+            stat.number(ProcStat::MEMORY_SIZE)? > 0,
+            stat.number(ProcStat::CODE_ADDRESS)?,
+            stat.number(ProcStat::STACK_ADDRESS)?,
         ))
     };
     let before = layout();
-    let Ok(variables) = Proc::Id(pid).strings("environ") else {
+    let Ok(variables) = ProcDir::Id(pid).read_strings("environ") else {
         return Some(Vec::new());
     };
     (!matches!(before, Some((true, 0, _))) && before == layout()).then_some(variables)
@@ -251,15 +251,15 @@ pub fn environment(pid: u32) -> Option<Vec<Vec<u8>>> {
 /// Identifies the pipe that a process has open as the descriptor `fd`. Once that pipe is closed
 /// everywhere, another one may get its number.
 #[cfg(not(linux_backend))]
-pub fn pipe(pid: u32, fd: std::os::fd::RawFd) -> Option<u64> {
-    let link = Proc::Id(pid).descriptor(fd).read_link().ok()?;
+pub fn pipe_id(pid: u32, fd: std::os::fd::RawFd) -> Option<u64> {
+    let link = ProcDir::Id(pid).descriptor_path(fd).read_link().ok()?;
     let inode = link.to_str()?.strip_prefix("pipe:[")?.strip_suffix(']')?;
     inode.parse().ok()
 }
 
 /// A path to the file that a process runs.
 pub fn executable(pid: u32) -> PathBuf {
-    Proc::Id(pid).path("exe")
+    ProcDir::Id(pid).path("exe")
 }
 
 /// Returns a path to the running executable. The path leads to the same file even after a rebuild
@@ -268,7 +268,7 @@ pub fn own_executable() -> &'static Path {
     // Under valgrind, executing `/proc/self/exe` would run valgrind's tool, so use the real path
     // there.
     static UNDER_VALGRIND: LazyLock<Option<PathBuf>> =
-        LazyLock::new(|| valgrind::is_running().then(name::own_path));
+        LazyLock::new(|| valgrind::is_running().then(name::own_executable_path));
     UNDER_VALGRIND
         .as_deref()
         .unwrap_or(Path::new(procfs::OWN_EXECUTABLE))

@@ -19,7 +19,7 @@ const PIDS: usize = 100_000;
 
 /// A snapshot of a process's entry in the kernel's process table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Seen {
+pub struct ProcessTableEntry {
     pub pid: u32,
     pub parent: u32,
     pub group: u32,
@@ -28,10 +28,10 @@ pub struct Seen {
     state: u32,
     /// The start time, in microseconds since 1970. Together with the pid, it identifies the
     /// process.
-    pub started: u64,
+    pub start_time: u64,
 }
 
-impl Seen {
+impl ProcessTableEntry {
     pub fn read(pid: u32) -> Option<Self> {
         let info = info(pid).ok()?;
         // SAFETY: `getsid` accepts any pid.
@@ -55,7 +55,7 @@ impl Seen {
         self.state == libc::SSTOP
     }
 
-    pub fn stands_still(&self) -> bool {
+    pub fn are_all_threads_stopped(&self) -> bool {
         self.is_stopped() || self.has_ended()
     }
 }
@@ -88,7 +88,7 @@ pub fn is_exiting(pid: u32) -> bool {
 }
 
 /// Always `None`, because this module does not read the states of threads.
-pub fn busy(_: u32) -> Option<Duration> {
+pub fn cpu_time_if_busy(_: u32) -> Option<Duration> {
     None
 }
 
@@ -97,7 +97,7 @@ pub fn can_inspect(_: u32) -> bool {
     true
 }
 
-pub fn all() -> impl Iterator<Item = u32> {
+pub fn all_pids() -> impl Iterator<Item = u32> {
     let mut pids = vec![0_u32; PIDS];
     // SAFETY: `proc_listallpids` receives the size of the buffer in bytes. It returns the number of
     // pids.
@@ -192,7 +192,7 @@ struct PipeInfo {
     status: [c_int; 2],
 }
 
-pub fn pipe(pid: u32, fd: c_int) -> Option<u64> {
+pub fn pipe_id(pid: u32, fd: c_int) -> Option<u64> {
     const PROC_PIDFDPIPEINFO: c_int = 6;
     let mut info = PipeInfo::default();
     let size = size_of::<PipeInfo>() as c_int;

@@ -4,7 +4,7 @@ use std::io;
 
 use rustix::process::Pid;
 
-pub fn pid(pid: u32) -> io::Result<Pid> {
+pub fn checked_pid(pid: u32) -> io::Result<Pid> {
     i32::try_from(pid)
         .ok()
         .and_then(Pid::from_raw)

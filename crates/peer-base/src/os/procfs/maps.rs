@@ -2,7 +2,7 @@
 
 /// A line such as `55d0-55d8 r-xp 00001000 fe:01 4711   /usr/bin/kv`.
 #[derive(Clone, Copy, Debug)]
-pub struct Mapping<'a> {
+pub struct MapsEntry<'a> {
     pub start: u64,
     pub end: u64,
     /// Four letters, such as `r-xp`. The last is `s` for a shared mapping, and `p` for a private
@@ -12,7 +12,7 @@ pub struct Mapping<'a> {
     rest: &'a str,
 }
 
-impl<'a> Mapping<'a> {
+impl<'a> MapsEntry<'a> {
     /// Returns the position of the mapping in its file.
     pub fn offset(&self) -> Option<u64> {
         u64::from_str_radix(self.rest.split(' ').next()?, 16).ok()
@@ -34,18 +34,18 @@ impl<'a> Mapping<'a> {
 }
 
 /// Parses the text of a `maps` file, which may come from another machine.
-pub fn mappings(text: &str) -> impl Iterator<Item = Mapping<'_>> {
+pub fn mappings(text: &str) -> impl Iterator<Item = MapsEntry<'_>> {
     text.lines().filter_map(mapping)
 }
 
-fn mapping(line: &str) -> Option<Mapping<'_>> {
+fn mapping(line: &str) -> Option<MapsEntry<'_>> {
     let (start, rest) = line.split_once('-')?;
     let (end, rest) = rest.split_once(' ')?;
     let (start, end) = (
         u64::from_str_radix(start, 16).ok()?,
         u64::from_str_radix(end, 16).ok()?,
     );
-    Some(Mapping {
+    Some(MapsEntry {
         start,
         end,
         permissions: rest.get(..4)?,

@@ -20,7 +20,7 @@ pub enum RunState {
 
 impl RunState {
     /// Decodes the letter that `ps` shows.
-    pub(super) fn of_letter(letter: u8) -> Self {
+    pub(super) fn from_letter(letter: u8) -> Self {
         match letter {
             b'R' => Self::Runnable,
             b'S' => Self::Sleeping,

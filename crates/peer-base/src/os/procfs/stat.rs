@@ -4,9 +4,9 @@ use super::run_state::RunState;
 
 /// The fields after the name. The constants are their numbers in proc(5).
 #[derive(Debug)]
-pub struct Stat(String);
+pub struct ProcStat(String);
 
-impl Stat {
+impl ProcStat {
     const STATE: usize = 3;
     pub const PARENT: usize = 4;
     pub const GROUP: usize = 5;
@@ -28,7 +28,7 @@ impl Stat {
     }
 
     pub fn state(&self) -> Option<RunState> {
-        self.0.bytes().next().map(RunState::of_letter)
+        self.0.bytes().next().map(RunState::from_letter)
     }
 
     pub fn number(&self, field: usize) -> Option<u64> {

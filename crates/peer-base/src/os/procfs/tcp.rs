@@ -14,18 +14,18 @@ const TICK: Duration = Duration::from_millis(10);
 const READINGS: usize = 3;
 
 /// Both addresses of a connection, and a time after which it was closed.
-pub(super) type Closed = ([SocketAddr; 2], Instant);
+pub(super) type ClosedConnection = ([SocketAddr; 2], Instant);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TcpState {
     Established,
     /// The other end is closed.
-    HungUp,
+    CloseWait,
     Listening,
     /// The socket has no connection: it is still connecting, or it is closed.
     Unconnected,
     /// The connection is being accepted, or this end has begun to close it.
-    Changing,
+    Transitional,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,16 +44,16 @@ pub struct TcpRow {
 
 /// Parses a row such as
 /// `0: 0100007F:1B58 0100007F:D2F0 01 00000000:00000004 00:00000000 00000000 0 0 4711 ..`.
-pub(super) fn row(line: &str) -> Option<TcpRow> {
+pub(super) fn parse_row(line: &str) -> Option<TcpRow> {
     let mut fields = line.split_ascii_whitespace().skip(1);
     let (local, remote) = (fields.next()?, fields.next()?);
     let state = match fields.next()? {
         "01" => TcpState::Established,
-        "08" => TcpState::HungUp,
+        "08" => TcpState::CloseWait,
         "0A" => TcpState::Listening,
         // SYN_SENT, TIME_WAIT and CLOSE.
         "02" | "06" | "07" => TcpState::Unconnected,
-        _ => TcpState::Changing,
+        _ => TcpState::Transitional,
     };
     let queued = u64::from_str_radix(fields.next()?.split_once(':')?.1, 16).ok()?;
     // Skip closed connections early, since a busy machine has thousands of them.
@@ -63,8 +63,8 @@ pub(super) fn row(line: &str) -> Option<TcpRow> {
         .ok()
         .filter(|inode| *inode != 0 || state != TcpState::Unconnected)?;
     Some(TcpRow {
-        local: address(local)?,
-        remote: address(remote)?,
+        local: parse_address(local)?,
+        remote: parse_address(remote)?,
         state,
         queued,
         inode,
@@ -76,10 +76,10 @@ pub(super) fn row(line: &str) -> Option<TcpRow> {
 /// A row has only an age, which the kernel computes during the `read` that returns the row. If this
 /// thread is delayed between its look at the clock and that moment, the connection seems to have
 /// closed earlier, but never later. So the latest time of several readings is the best one.
-pub(super) fn closed<R: Read>(
+pub(super) fn closed_connections<R: Read>(
     open: impl Fn() -> io::Result<R>,
     now: impl Fn() -> Instant,
-) -> Vec<Closed> {
+) -> Vec<ClosedConnection> {
     let read = || {
         open()
             .map(|table| read_closed(table, &now))
@@ -95,12 +95,12 @@ pub(super) fn closed<R: Read>(
 }
 
 /// Looks at the clock before each `read`, because a long table takes many.
-fn read_closed(table: impl Read, now: impl Fn() -> Instant) -> Vec<Closed> {
+fn read_closed(table: impl Read, now: impl Fn() -> Instant) -> Vec<ClosedConnection> {
     let (mut table, mut line, mut all) = (BufReader::new(table), String::new(), Vec::new());
     let mut read_at = now();
     while table.read_line(&mut line).is_ok_and(|bytes| bytes > 0) {
         all.extend(
-            closed_row(&line)
+            parse_closed_row(&line)
                 .and_then(|(addresses, age)| Some((addresses, read_at.checked_sub(age)?))),
         );
         line.clear();
@@ -113,19 +113,19 @@ fn read_closed(table: impl Read, now: impl Fn() -> Instant) -> Vec<Closed> {
 
 /// Parses the row of a closed connection. Returns both addresses, and at most how long ago it was
 /// closed.
-fn closed_row(line: &str) -> Option<([SocketAddr; 2], Duration)> {
+fn parse_closed_row(line: &str) -> Option<([SocketAddr; 2], Duration)> {
     let mut fields = line.split_ascii_whitespace().skip(1);
     let (local, remote) = (fields.next()?, fields.next()?);
     fields.next().filter(|state| *state == "06")?;
     let left = u32::from_str_radix(fields.nth(1)?.split_once(':')?.1, 16).ok()?;
     Some((
-        [address(local)?, address(remote)?],
+        [parse_address(local)?, parse_address(remote)?],
         (TIME_WAIT + TICK).saturating_sub(TICK * left),
     ))
 }
 
 /// Parses an address and port. The kernel prints the address as 32-bit words in native byte order.
-fn address(text: &str) -> Option<SocketAddr> {
+fn parse_address(text: &str) -> Option<SocketAddr> {
     let (ip, port) = text.split_once(':')?;
     let word = |at: usize| {
         u32::from_str_radix(ip.get(8 * at..8 * at + 8)?, 16)
@@ -178,7 +178,7 @@ mod tests {
                 delays: &delays[readings.replace(readings.get() + 1)],
             })
         };
-        let all = closed(open, || closed_at + TICK * clock.get());
+        let all = closed_connections(open, || closed_at + TICK * clock.get());
         assert_eq!(
             all.iter().map(|(_, at)| *at).collect::<Vec<_>>(),
             [closed_at; 3]
@@ -191,17 +191,17 @@ mod tests {
         let [local, remote] =
             ["[::ffff:127.0.0.1]:7000", "127.0.0.2:54000"].map(|it| it.parse().unwrap());
         assert_eq!(
-            row(line),
+            parse_row(line),
             Some(TcpRow {
                 local,
                 remote,
-                state: TcpState::HungUp,
+                state: TcpState::CloseWait,
                 queued: 26,
                 inode: 47
             })
         );
         assert_eq!(
-            row("1: 0100007F:1B58 0200007F:D2F0 06 0:0 0:0 0 0 0 0"),
+            parse_row("1: 0100007F:1B58 0200007F:D2F0 06 0:0 0:0 0 0 0 0"),
             None
         );
     }
@@ -210,7 +210,7 @@ mod tests {
     fn the_timer_of_a_closed_connection_gives_its_age() {
         let age = |state| {
             Some(
-                closed_row(&format!(
+                parse_closed_row(&format!(
                     "1: 0100007F:1B58 0200007F:D2F0 {state} 0:0 03:0000170D 0 0 0 0"
                 ))?
                 .1,

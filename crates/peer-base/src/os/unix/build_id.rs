@@ -19,7 +19,7 @@ const MARK_MASK: u128 = (1 << 48) - 1;
 
 /// Whether the build with this id knows the encoding of users' values, and the messages that came
 /// with it.
-pub fn reads_values(build: u128) -> bool {
+pub fn knows_value_encoding(build: u128) -> bool {
     build & MARK_MASK == MARK
 }
 

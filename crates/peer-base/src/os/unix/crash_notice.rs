@@ -15,7 +15,7 @@ use std::ops::Range;
 const MARK: &str = "\x1epeer looks at ";
 /// An upper bound on the length of a notice line. Each of its four numbers has at most 16 hex
 /// digits.
-const LONGEST: usize = 96;
+const MAX_LINE_LENGTH: usize = 96;
 
 /// The program counter, the stack pointer, the frame pointer, and the link register if the
 /// processor has one.
@@ -29,18 +29,18 @@ pub struct CrashNotice {
 }
 
 /// A fixed-size text buffer, since a signal handler must not allocate.
-pub struct Line {
-    bytes: [u8; LONGEST],
+pub struct NoticeLine {
+    bytes: [u8; MAX_LINE_LENGTH],
     length: usize,
 }
 
-impl Line {
+impl NoticeLine {
     pub fn bytes(&self) -> &[u8] {
         &self.bytes[..self.length]
     }
 }
 
-impl Write for Line {
+impl Write for NoticeLine {
     fn write_str(&mut self, text: &str) -> std::fmt::Result {
         let end = self.length + text.len();
         self.bytes
@@ -53,11 +53,11 @@ impl Write for Line {
 }
 
 impl CrashNotice {
-    pub fn line(&self) -> Line {
+    pub fn line(&self) -> NoticeLine {
         let ([pc, sp, frame, link], mut line) = (
             self.registers,
-            Line {
-                bytes: [0; LONGEST],
+            NoticeLine {
+                bytes: [0; MAX_LINE_LENGTH],
                 length: 0,
             },
         );
@@ -119,7 +119,10 @@ impl NoticeJoiner {
 
 /// Returns the offset of a possible incomplete notice at the end of `printed`.
 fn unfinished_notice(printed: &[u8]) -> Option<usize> {
-    let (mark, from) = (MARK.as_bytes(), printed.len().saturating_sub(LONGEST));
+    let (mark, from) = (
+        MARK.as_bytes(),
+        printed.len().saturating_sub(MAX_LINE_LENGTH),
+    );
     let start = from + printed[from..].iter().rposition(|byte| *byte == mark[0])?;
     let end = &printed[start..];
     (mark.starts_with(end) || end.starts_with(mark) && !end.contains(&b'\n')).then_some(start)
@@ -156,7 +159,7 @@ mod tests {
 
     #[test]
     fn other_output_is_not_held_back() {
-        let endless = format!("{MARK}{}", "1".repeat(LONGEST));
+        let endless = format!("{MARK}{}", "1".repeat(MAX_LINE_LENGTH));
         for printed in [
             "prompt: ",
             "\x1e{\"record\": 1}",

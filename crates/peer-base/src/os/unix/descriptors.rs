@@ -9,11 +9,12 @@ use tokio::io::unix::AsyncFd;
 
 /// The flag that makes a send to a closed socket fail without raising SIGPIPE. rustix lacks this
 /// flag on macOS.
-pub const SEND_QUIETLY: SendFlags = SendFlags::from_bits_retain(libc::MSG_NOSIGNAL.cast_unsigned());
+pub const SEND_NO_SIGPIPE: SendFlags =
+    SendFlags::from_bits_retain(libc::MSG_NOSIGNAL.cast_unsigned());
 
 /// Registers a descriptor with the I/O thread's runtime. That runtime must be the current tokio
 /// runtime.
-pub fn watch(fd: OwnedFd, interest: Interest) -> io::Result<AsyncFd<OwnedFd>> {
+pub fn register_async_fd(fd: OwnedFd, interest: Interest) -> io::Result<AsyncFd<OwnedFd>> {
     #[allow(
         deprecated,
         reason = "it is sound for an `OwnedFd`, and older versions of tokio lack its replacement"
@@ -23,7 +24,7 @@ pub fn watch(fd: OwnedFd, interest: Interest) -> io::Result<AsyncFd<OwnedFd>> {
 
 /// Configures a TCP socket to poll as writable only after the kernel has sent all queued data.
 /// Returns false if the descriptor is not a TCP socket.
-pub fn be_writable_when_sent(socket: &OwnedFd) -> bool {
+pub fn set_writable_only_when_sent(socket: &OwnedFd) -> bool {
     /// The socket option from `netinet/tcp.h`. libc and socket2 do not define it on macOS.
     const TCP_NOTSENT_LOWAT: i32 = if cfg!(target_os = "macos") { 0x201 } else { 25 };
     let bytes = 1_i32;

@@ -9,10 +9,10 @@
 use std::ffi::OsString;
 use std::sync::OnceLock;
 
-use crate::os::{self, Start};
+use crate::os::{self, BeforeMain};
 
 /// The suffix of a portable copy's path. In a container, this is the whole path.
-pub const PORTABLE: &str = "/peer-portable";
+pub const PORTABLE_SUFFIX: &str = "/peer-portable";
 /// The file name of this executable in a portable copy.
 pub const EXECUTABLE: &str = "node";
 /// The name of the loader in a portable copy.
@@ -34,12 +34,12 @@ pub fn library_path(folder: &str, previous: Option<OsString>) -> OsString {
 
 /// Removes the portable copy from `LD_LIBRARY_PATH`, which restores the previous value for this
 /// process and its children.
-pub fn hide_variable(start: &Start) {
+pub fn restore_library_path(start: &BeforeMain) {
     let Ok(path) = std::env::var(LIBRARY_PATH) else {
         return;
     };
     let (folder, previous) = path.split_once(':').unwrap_or((&path, ""));
-    if folder.ends_with(PORTABLE) {
+    if folder.ends_with(PORTABLE_SUFFIX) {
         match previous {
             "" => os::remove_variable(start, LIBRARY_PATH),
             previous => os::set_variable(start, LIBRARY_PATH.as_ref(), previous.as_ref()),
@@ -50,6 +50,6 @@ pub fn hide_variable(start: &Start) {
 
 /// Returns the name and value of the environment variable that must be set to start this executable
 /// again. Returns `None` if this process does not run from a portable copy.
-pub fn variable() -> Option<(&'static str, &'static str)> {
+pub fn library_path_variable() -> Option<(&'static str, &'static str)> {
     Some((LIBRARY_PATH, FOLDER.get()?))
 }

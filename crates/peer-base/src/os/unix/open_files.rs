@@ -13,30 +13,30 @@ use crate::util::mutex::Mutex;
 
 /// The limit is kept at this multiple of the descriptors in use. The rest is for the test's own
 /// files and sockets.
-const ROOM: u64 = 4;
+const HEADROOM_FACTOR: u64 = 4;
 
 /// How many consecutive descriptor numbers must be free to show that the numbers in use end below
 /// them.
-const SAMPLE: usize = 16;
+const PROBED_DESCRIPTORS: usize = 16;
 
 /// A limit that is high enough for any keeper.
-pub const PLENTY: u64 = 1 << 20;
+pub const KEEPER_LIMIT: u64 = 1 << 20;
 
-static SOFT: Mutex<Soft> = Mutex::new(Soft {
+static SOFT_LIMIT: Mutex<SoftLimit> = Mutex::new(SoftLimit {
     chosen: 0,
     known: 0,
 });
 
 /// What this process knows about its soft limit. A limit other than `known` was set by the user's
 /// code.
-struct Soft {
+struct SoftLimit {
     /// The limit that the user chose.
     chosen: u64,
     /// The limit that the process started with, or that this module set last.
     known: u64,
 }
 
-impl Soft {
+impl SoftLimit {
     fn chosen(&self, current: u64) -> u64 {
         if current == self.known {
             self.chosen
@@ -78,45 +78,53 @@ fn limits() -> (u64, u64) {
 
 /// Sets the soft limit, at most to the hard limit, and returns whether that succeeded. It makes
 /// only system calls, so a child may call it before `execve`.
-pub fn set(soft: u64) -> bool {
+pub fn set_soft_limit(soft: u64) -> bool {
     let maximum = getrlimit(Resource::Nofile).maximum;
     let current = Some(soft.min(maximum.unwrap_or(u64::MAX))).filter(|soft| *soft != u64::MAX);
     setrlimit(Resource::Nofile, Rlimit { current, maximum }).is_ok()
 }
 
 /// Records the limit that this process starts with. Call it before `main`.
-pub fn record() {
+pub fn record_initial_limit() {
     let (current, _) = limits();
-    *SOFT.lock() = Soft {
+    *SOFT_LIMIT.lock() = SoftLimit {
         chosen: current,
         known: current,
     };
 }
 
 /// Returns the limit that this process would have if this module had never raised it.
-pub fn chosen() -> u64 {
-    let soft = SOFT.lock();
+pub fn user_limit() -> u64 {
+    let soft = SOFT_LIMIT.lock();
     soft.chosen(limits().0)
 }
 
 /// Raises the limit if a quarter of it is in use, unless the user's code has set it. Call it before
 /// opening descriptors whose number grows with the number of tests, peers or ports.
-pub fn make_room() {
-    let mut soft = SOFT.lock();
+pub fn raise_if_needed() {
+    let mut soft = SOFT_LIMIT.lock();
     let limits @ (current, _) = limits();
     // The kernel assigns the lowest free number, so a high number in use shows that many
     // descriptors are open.
-    if current == soft.known && (current / ROOM..).take(SAMPLE).any(is_open) {
-        soft.raise(limits, current.saturating_mul(ROOM), set);
+    if current == soft.known
+        && (current / HEADROOM_FACTOR..)
+            .take(PROBED_DESCRIPTORS)
+            .any(is_open)
+    {
+        soft.raise(
+            limits,
+            current.saturating_mul(HEADROOM_FACTOR),
+            set_soft_limit,
+        );
     }
 }
 
 /// Raises the limit to at least `wanted`, or as far as the system allows.
 pub fn raise_to(wanted: u64) {
-    let mut soft = SOFT.lock();
+    let mut soft = SOFT_LIMIT.lock();
     let limits @ (current, _) = limits();
     if current < wanted {
-        soft.raise(limits, wanted, set);
+        soft.raise(limits, wanted, set_soft_limit);
     }
 }
 
@@ -137,7 +145,7 @@ mod tests {
             (256, 256, 256..=256),
             (u64::MAX, 700, 478..=700),
         ] {
-            let mut soft = Soft {
+            let mut soft = SoftLimit {
                 chosen: 256,
                 known: 256,
             };
@@ -149,17 +157,17 @@ mod tests {
 
     #[test]
     fn a_limit_that_user_code_sets_becomes_the_chosen_one() {
-        let mut soft = Soft {
+        let mut soft = SoftLimit {
             chosen: 256,
             known: 256,
         };
         soft.raise((256, 4096), 1024, |_| true);
-        soft.raise((soft.known, 4096), PLENTY, |_| true);
+        soft.raise((soft.known, 4096), KEEPER_LIMIT, |_| true);
         assert_eq!(
             [soft.known, 100, 1024, 4096].map(|current| soft.chosen(current)),
             [256, 100, 1024, 4096]
         );
-        soft.raise((100, 4096), PLENTY, |_| true);
+        soft.raise((100, 4096), KEEPER_LIMIT, |_| true);
         assert_eq!(soft.chosen(soft.known), 100);
     }
 }

@@ -23,7 +23,7 @@ pub fn reset_signals(changed: Option<u64>) {
 }
 
 /// Whether this process handles or ignores `signal`. Otherwise the default action applies.
-pub fn handles(signal: rustix::process::Signal) -> bool {
+pub fn is_handled_or_ignored(signal: rustix::process::Signal) -> bool {
     // SAFETY: all zeroes is a valid `sigaction`, which the call fills in. With a null new action,
     // the call changes nothing.
     unsafe {

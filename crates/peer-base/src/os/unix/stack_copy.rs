@@ -8,7 +8,7 @@ use crate::os::procfs;
 
 /// The registers that an unwinder needs.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub struct Registers {
+pub struct UnwindRegisters {
     pub pc: u64,
     pub sp: u64,
     /// The registers in the order that framehop expects: `rip`, `rsp`, `rbp` on x86_64, and `lr`,
@@ -18,9 +18,9 @@ pub struct Registers {
     pub futex: Option<u64>,
 }
 
-impl Registers {
-    /// The inverse of [`at_crash`](Self::at_crash).
-    pub fn frame(&self) -> FrameRegisters {
+impl UnwindRegisters {
+    /// The inverse of [`from_frame`](Self::at_crash).
+    pub fn to_frame(&self) -> FrameRegisters {
         [
             self.pc,
             self.sp,
@@ -34,7 +34,7 @@ impl Registers {
     }
 
     /// Builds the registers of a thread that is not blocked on a futex, such as a crashing thread.
-    pub fn at_crash([pc, sp, frame, link]: FrameRegisters) -> Self {
+    pub fn from_frame([pc, sp, frame, link]: FrameRegisters) -> Self {
         Self {
             pc,
             sp,
@@ -55,7 +55,7 @@ impl Registers {
 /// Copies of a process's thread stacks, taken by the process itself, with the data needed to unwind
 /// them.
 #[derive(Serialize, Deserialize)]
-pub struct ProcessCopy {
+pub struct ProcessStackCopy {
     pub threads: Vec<ThreadSample>,
     /// The text of `/proc/self/maps`.
     pub maps: String,
@@ -71,7 +71,7 @@ pub struct ThreadSample {
     /// The thread id, if a tracer took this sample.
     #[serde(skip)]
     pub tid: Option<u32>,
-    pub registers: Registers,
+    pub registers: UnwindRegisters,
     /// The address of the first byte of `stack`: the stack pointer, or the first readable address
     /// above it.
     pub start: u64,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::spelling::{self, Spellings};
+use super::spelling::{self, SecretSpellings};
 use super::{urls, words};
 use crate::os;
 
@@ -33,7 +33,7 @@ impl Secret {
 }
 
 #[derive(Clone, Default)]
-pub struct Secrets(BTreeMap<Secret, Arc<Spellings>>);
+pub struct Secrets(BTreeMap<Secret, Arc<SecretSpellings>>);
 
 impl FromIterator<Secret> for Secrets {
     fn from_iter<I: IntoIterator<Item = Secret>>(all: I) -> Self {
@@ -62,7 +62,7 @@ impl Secrets {
                 self.insert(Secret::password(line));
             }
         }
-        let spellings = Arc::new(Spellings::of(text));
+        let spellings = Arc::new(SecretSpellings::new(text));
         self.0.insert(secret, spellings);
     }
 
@@ -72,15 +72,15 @@ impl Secrets {
 
     /// Returns where `bytes` has unmasked secrets. The ranges are sorted and do not overlap.
     pub(super) fn find(&self, bytes: &[u8]) -> Vec<Range<usize>> {
-        let mut all = Vec::from_iter(urls::logins(bytes).into_iter().map(|it| it.password));
-        let has_ellipsis = os::find(bytes, b"...").is_some();
+        let mut all = Vec::from_iter(urls::find_logins(bytes).into_iter().map(|it| it.password));
+        let has_ellipsis = os::find_bytes(bytes, b"...").is_some();
         for (secret, spellings) in &self.0 {
             if has_ellipsis && let Secret::Anywhere(text) = secret {
-                all.extend(spelling::shortened(text.trim().as_bytes(), bytes));
+                all.extend(spelling::find_shortened(text.trim().as_bytes(), bytes));
             }
             for found in spellings.find(bytes) {
                 if matches!(secret, Secret::Anywhere(_))
-                    || words::stands_as_password(&bytes[..found.start], &bytes[found.end..])
+                    || words::is_password_position(&bytes[..found.start], &bytes[found.end..])
                 {
                     all.push(found);
                 }
@@ -114,7 +114,7 @@ impl Secrets {
     /// Returns a masked `part` of the contents of a file. Binary data keeps its length, so that the
     /// lengths and offsets in it stay valid.
     pub fn mask_file<'a>(&self, bytes: &'a [u8], part: Range<usize>) -> Cow<'a, [u8]> {
-        if os::find(bytes, b"\0").is_none() && str::from_utf8(bytes).is_ok() {
+        if os::find_bytes(bytes, b"\0").is_none() && str::from_utf8(bytes).is_ok() {
             self.replace(bytes, part, |_| STARS)
         } else {
             self.replace(bytes, part, |length| length)

@@ -9,18 +9,18 @@ use std::ops::Range;
 use crate::os;
 
 /// The spellings of a run of letters and digits, or of one other character.
-type Piece = Vec<String>;
+type PieceSpellings = Vec<String>;
 
-pub(super) struct Spellings {
-    before: Vec<Piece>,
+pub(super) struct SecretSpellings {
+    before: Vec<PieceSpellings>,
     /// The longest piece. The search looks for it, and then compares its surroundings.
-    anchor: Piece,
-    after: Vec<Piece>,
+    anchor: PieceSpellings,
+    after: Vec<PieceSpellings>,
 }
 
-impl Spellings {
+impl SecretSpellings {
     /// `secret` must not be empty.
-    pub(super) fn of(secret: &str) -> Self {
+    pub(super) fn new(secret: &str) -> Self {
         let characters = Vec::from_iter(secret.chars());
         let runs: Vec<&[char]> = characters
             .chunk_by(|a, b| a.is_ascii_alphanumeric() && b.is_ascii_alphanumeric())
@@ -30,7 +30,7 @@ impl Spellings {
             .unwrap_or_default();
 
         let piece = |run: &&[char]| match **run {
-            [character] if !character.is_ascii_alphanumeric() => of_character(character),
+            [character] if !character.is_ascii_alphanumeric() => character_spellings(character),
             _ => vec![String::from_iter(*run)],
         };
         Self {
@@ -45,13 +45,13 @@ impl Spellings {
         for anchor in &self.anchor {
             // A log repeats one spelling, which is much quicker to compare than all pieces.
             let mut last: Option<(&[u8], &[u8])> = None;
-            for at in offsets(bytes, anchor) {
+            for at in find_offsets(bytes, anchor) {
                 let end = at + anchor.len();
                 let head = &bytes[..at];
                 let tail = &bytes[end..];
                 let around = last
                     .filter(|(before, after)| head.ends_with(before) && tail.starts_with(after))
-                    .or_else(|| self.around(head, tail));
+                    .or_else(|| self.match_around_anchor(head, tail));
                 if let Some((before, after)) = around {
                     found.push(at - before.len()..end + after.len());
                     last = around;
@@ -62,9 +62,13 @@ impl Spellings {
     }
 
     /// Returns the end of `head` and the start of `tail` that complete the anchor between them.
-    fn around<'a>(&self, head: &'a [u8], tail: &'a [u8]) -> Option<(&'a [u8], &'a [u8])> {
-        let rest_of_head = strip(head, self.before.iter().rev(), <[u8]>::strip_suffix)?;
-        let rest_of_tail = strip(tail, self.after.iter(), <[u8]>::strip_prefix)?;
+    fn match_around_anchor<'a>(
+        &self,
+        head: &'a [u8],
+        tail: &'a [u8],
+    ) -> Option<(&'a [u8], &'a [u8])> {
+        let rest_of_head = strip_pieces(head, self.before.iter().rev(), <[u8]>::strip_suffix)?;
+        let rest_of_tail = strip_pieces(tail, self.after.iter(), <[u8]>::strip_prefix)?;
         Some((
             &head[rest_of_head.len()..],
             &tail[..tail.len() - rest_of_tail.len()],
@@ -74,7 +78,7 @@ impl Spellings {
 
 /// Finds the start of `secret` before `...`, and its end behind `...`. Programs such as `psql`
 /// shorten their quotations in this way.
-pub(super) fn shortened(secret: &[u8], bytes: &[u8]) -> Vec<Range<usize>> {
+pub(super) fn find_shortened(secret: &[u8], bytes: &[u8]) -> Vec<Range<usize>> {
     /// A shorter part may be any word.
     const SHORTEST: usize = 6;
 
@@ -85,14 +89,14 @@ pub(super) fn shortened(secret: &[u8], bytes: &[u8]) -> Vec<Range<usize>> {
     else {
         return found;
     };
-    for start in offsets(bytes, first) {
+    for start in find_offsets(bytes, first) {
         let pairs = bytes[start..].iter().zip(secret);
         let end = start + pairs.take_while(|(a, b)| a == b).count();
         if bytes[end..].starts_with(b"..") {
             found.push(start..end);
         }
     }
-    for at in offsets(bytes, last) {
+    for at in find_offsets(bytes, last) {
         let end = at + SHORTEST;
         let pairs = bytes[..end].iter().rev().zip(secret.iter().rev());
         let start = end - pairs.take_while(|(a, b)| a == b).count();
@@ -104,10 +108,10 @@ pub(super) fn shortened(secret: &[u8], bytes: &[u8]) -> Vec<Range<usize>> {
 }
 
 /// Returns the offset of each occurrence of `part`, which must not be empty.
-pub(super) fn offsets(bytes: &[u8], part: impl AsRef<[u8]>) -> Vec<usize> {
+pub(super) fn find_offsets(bytes: &[u8], part: impl AsRef<[u8]>) -> Vec<usize> {
     let mut all = Vec::new();
     let mut from = 0;
-    while let Some(distance) = os::find(&bytes[from..], part.as_ref()) {
+    while let Some(distance) = os::find_bytes(&bytes[from..], part.as_ref()) {
         all.push(from + distance);
         from += distance + 1;
     }
@@ -115,9 +119,9 @@ pub(super) fn offsets(bytes: &[u8], part: impl AsRef<[u8]>) -> Vec<usize> {
 }
 
 /// Removes one spelling of each piece from one end of `bytes`, and returns the shortest rest.
-fn strip<'a, 'b>(
+fn strip_pieces<'a, 'b>(
     bytes: &'a [u8],
-    pieces: impl Iterator<Item = &'b Piece>,
+    pieces: impl Iterator<Item = &'b PieceSpellings>,
     strip_one: fn(&'a [u8], &[u8]) -> Option<&'a [u8]>,
 ) -> Option<&'a [u8]> {
     // Several spellings may fit, such as `%` and `%25`.
@@ -139,7 +143,7 @@ fn strip<'a, 'b>(
     rests.first().copied()
 }
 
-fn of_character(character: char) -> Piece {
+fn character_spellings(character: char) -> PieceSpellings {
     let mut all = BTreeSet::new();
     // Escaped text is often escaped again: a URL in a query, or `Debug` output in a line of JSON.
     let quoted = |text: &str| text.replace('\\', r"\\").replace('"', "\\\"");

@@ -97,7 +97,7 @@ fn named_secrets_may_be_short_overlap_or_have_several_lines() {
 
 #[test]
 fn passwords_are_taken_from_arguments_and_variables() {
-    let mut all = given::in_arguments(&[
+    let mut all = passwords::in_arguments(&[
         "--url=db://u:%66irst%2F1@h",
         "db://shop_test:shop_test@h",
         "--db-password",
@@ -111,7 +111,7 @@ fn passwords_are_taken_from_arguments_and_variables() {
         "public-1",
     ]);
     for (name, value) in [("PGPASSWORD", "fifth-5"), ("PASSWORD_FILE", "public-2")] {
-        all.extend(given::in_variable(name.as_ref(), value.as_ref()));
+        all.extend(passwords::in_variable(name.as_ref(), value.as_ref()));
     }
     check(
         all,
@@ -150,11 +150,11 @@ fn no_cut_leaves_a_part_of_a_secret() {
     add_password("ZZZ-ZZZ");
     let text = "a ZZZ-ZZZ db://u:ZéZ@h b";
     for length in 0..=text.len() {
-        assert!(!mask(truncate::start(text, length)).contains('Z'));
+        assert!(!mask(truncate::prefix(text, length)).contains('Z'));
 
         let padding = " ".repeat(truncate::LIMIT / 2 - length);
         let long = format!("{padding}{text}{padding}{text}{padding}");
-        assert!(!mask(&truncate::text(&long)).contains('Z'));
+        assert!(!mask(&truncate::omit_middle(&long)).contains('Z'));
     }
 }
 

@@ -5,36 +5,39 @@
 
 use std::ops::Range;
 
-use super::spelling::offsets;
+use super::spelling::find_offsets;
 use crate::os;
 
 /// How many bytes of a URL are searched.
-const LONGEST: usize = 4 << 10;
+const MAX_URL_LENGTH: usize = 4 << 10;
 
 /// What follows the scheme. Some JSON encoders escape slashes.
 const SEPARATORS: [&str; 2] = ["://", r":\/\/"];
 
-pub(super) struct Login {
+pub(super) struct LoginRanges {
     /// Empty if the password is in the query.
     pub(super) user: Range<usize>,
     pub(super) password: Range<usize>,
 }
 
-pub(super) fn logins(bytes: &[u8]) -> Vec<Login> {
+pub(super) fn find_logins(bytes: &[u8]) -> Vec<LoginRanges> {
     let mut all = Vec::new();
     for separator in SEPARATORS {
-        let urls = offsets(bytes, separator);
+        let urls = find_offsets(bytes, separator);
         for (index, at) in urls.iter().enumerate() {
             let start = at + separator.len();
             let rest = match urls.get(index + 1) {
                 Some(next) => before_next_url(&bytes[start..*next]),
                 None => &bytes[start..],
             };
-            let url = first_word(&rest[..rest.len().min(LONGEST)]);
+            let url = first_word(&rest[..rest.len().min(MAX_URL_LENGTH)]);
 
             let in_bytes = |range: Range<usize>| start + range.start..start + range.end;
-            for login in before_host(url).into_iter().chain(in_query(url)) {
-                all.push(Login {
+            for login in login_before_host(url)
+                .into_iter()
+                .chain(logins_in_query(url))
+            {
+                all.push(LoginRanges {
                     user: in_bytes(login.user),
                     password: in_bytes(login.password),
                 });
@@ -56,7 +59,7 @@ fn before_next_url(bytes: &[u8]) -> &[u8] {
 
 /// Returns the text before the first space, control character or invalid byte.
 fn first_word(bytes: &[u8]) -> &[u8] {
-    let word = until(bytes, |byte| byte <= b' ');
+    let word = take_until(bytes, |byte| byte <= b' ');
     match str::from_utf8(word) {
         Ok(_) => word,
         Err(error) => &word[..error.valid_up_to()],
@@ -65,7 +68,7 @@ fn first_word(bytes: &[u8]) -> &[u8] {
 
 /// Returns the bytes before the first one that `is_end` accepts. A log may have a million URLs, and
 /// without optimization an iterator is several times slower than this loop.
-fn until(bytes: &[u8], is_end: fn(u8) -> bool) -> &[u8] {
+fn take_until(bytes: &[u8], is_end: fn(u8) -> bool) -> &[u8] {
     let mut length = 0;
     while length < bytes.len() && !is_end(bytes[length]) {
         length += 1;
@@ -79,42 +82,42 @@ fn is_quote(byte: u8) -> bool {
 }
 
 /// Finds `user:password@` in a URL without its scheme.
-fn before_host(url: &[u8]) -> Option<Login> {
-    let user = until(url, |it| {
+fn login_before_host(url: &[u8]) -> Option<LoginRanges> {
+    let user = take_until(url, |it| {
         matches!(it, b':' | b'/' | b'?' | b'#' | b'[') || is_quote(it)
     });
     let rest = url[user.len()..].strip_prefix(b":")?;
-    let port = until(rest, |it| matches!(it, b'/' | b'?' | b'#') || is_quote(it));
+    let port = take_until(rest, |it| matches!(it, b'/' | b'?' | b'#') || is_quote(it));
     if !port.is_empty() && port.iter().all(u8::is_ascii_digit) {
         return None;
     }
 
     // The password may contain `/` and `@` without their encoding.
-    let first = os::find(rest, b"@")?;
-    if os::find(&rest[..first], br#"":""#).is_some() {
+    let first = os::find_bytes(rest, b"@")?;
+    if os::find_bytes(&rest[..first], br#"":""#).is_some() {
         // That `@` is in a later field of a JSON object.
         return None;
     }
-    let with_host = until(&rest[first..], |it| {
+    let with_host = take_until(&rest[first..], |it| {
         matches!(it, b'/' | b'?' | b',') || is_quote(it)
     });
     let length = first + with_host.iter().rposition(|it| *it == b'@')?;
     let start = user.len() + 1;
-    Some(Login {
+    Some(LoginRanges {
         user: 0..user.len(),
         password: start..start + length,
     })
 }
 
 /// Finds the values of parameters such as `password` and `sslpassword`.
-fn in_query(url: &[u8]) -> Vec<Login> {
+fn logins_in_query(url: &[u8]) -> Vec<LoginRanges> {
     const NAME: &[u8] = b"password";
     let mut all = Vec::new();
-    for at in offsets(url, "=") {
+    for at in find_offsets(url, "=") {
         if url[at.saturating_sub(NAME.len())..at].eq_ignore_ascii_case(NAME) {
             let start = at + 1;
-            let value = until(&url[start..], |it| it == b'&' || is_quote(it));
-            all.push(Login {
+            let value = take_until(&url[start..], |it| it == b'&' || is_quote(it));
+            all.push(LoginRanges {
                 user: 0..0,
                 password: start..start + value.len(),
             });

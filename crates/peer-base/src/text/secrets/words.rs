@@ -22,7 +22,7 @@ pub(super) fn is_ordinary(password: &str) -> bool {
 
 /// Whether the text between `before` and `after` is a whole word that follows a label, or stands as
 /// in `user:password@host`.
-pub(super) fn stands_as_password(before: &[u8], after: &[u8]) -> bool {
+pub(super) fn is_password_position(before: &[u8], after: &[u8]) -> bool {
     for (colon, at) in [(":", "@"), ("%3A", "%40")] {
         if before.ends_with(colon.as_bytes()) && after.starts_with(at.as_bytes()) {
             return true;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use peer_disk::Moment;
-use peer_runtime::verdicts::caveat::Doubt;
+use peer_runtime::verdicts::pending_warning::WarningMessage;
 
 use crate::nemesis::bad_fault::BadFault;
 use crate::nemesis::fault::{Aim, Fault};
@@ -50,14 +50,14 @@ pub(crate) fn filled(
 }
 
 /// Returns the warning about a default fault that only some of the nodes could take.
-pub(crate) fn left_out(cluster: &Cluster) -> Option<Doubt> {
+pub(crate) fn left_out(cluster: &Cluster) -> Option<WarningMessage> {
     let (with, without): (Vec<_>, Vec<_>) = cluster
         .nodes
         .iter()
         .partition(|node| node.handle.has_disk());
     with.first()
         .and(without.first())
-        .map(|node| Doubt::PowerLossLeftOut(node.handle.id().shown().to_owned()))
+        .map(|node| WarningMessage::PowerLossLeftOut(node.handle.id().display_name().to_owned()))
 }
 
 /// A change of these lists changes the schedules of stored seeds, and so needs a new [`Drawing`].

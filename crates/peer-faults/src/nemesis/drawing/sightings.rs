@@ -49,7 +49,7 @@ impl Log {
         match sign {
             Sign::Line(line) if self.lines.len() < LINES => {
                 self.lines.push(LogEntry {
-                    text: truncate::start(line, LINE_BYTES).to_owned(),
+                    text: truncate::prefix(line, LINE_BYTES).to_owned(),
                     rank,
                     at,
                 });
@@ -230,7 +230,7 @@ fn shared_text(group: &[&LogEntry]) -> Option<String> {
     };
     let runs = words
         .split(is_value)
-        .map(|run| truncate::start(run.join(" ").trim(), TEXT.1).to_owned());
+        .map(|run| truncate::prefix(run.join(" ").trim(), TEXT.1).to_owned());
     runs.filter(|text| text.len() >= TEXT.0 && is_shared(text))
         .rev()
         .max_by_key(String::len)

@@ -139,7 +139,7 @@ impl Cluster {
     pub(crate) fn rank_of(&self, node: &Peer) -> Option<usize> {
         self.nodes
             .iter()
-            .position(|known| known.handle.is(&node.handle))
+            .position(|known| known.handle.is_same_peer(&node.handle))
     }
 
     /// Checks that each node has a directory on this machine, in which no other node works.
@@ -155,7 +155,8 @@ impl Cluster {
             let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
             let is_inside = |path: &Path| real(path).starts_with(real(directory));
             let shares = |other: &&Peer| {
-                !other.handle.is(&node.handle) && other.handle.working_dir().is_some_and(is_inside)
+                !other.handle.is_same_peer(&node.handle)
+                    && other.handle.working_dir().is_some_and(is_inside)
             };
             if let Some(other) = self.nodes.iter().find(shares) {
                 return Err(BadFault::SharedDirectory {
@@ -219,7 +220,7 @@ impl Cluster {
     fn sides(&self, hit: &[Peer]) -> [Vec<Peer>; 2] {
         let outsiders = hit.iter().filter(|node| self.rank_of(node).is_none());
         let all: Vec<Peer> = self.nodes.iter().chain(outsiders).cloned().collect();
-        let is_hit = |node: &&&Peer| hit.iter().any(|it| it.handle.is(&node.handle));
+        let is_hit = |node: &&&Peer| hit.iter().any(|it| it.handle.is_same_peer(&node.handle));
         let mut addresses: Vec<_> = by_address(&all)
             .into_iter()
             .map(|it| (it.iter().filter(is_hit).count(), it))
@@ -245,7 +246,7 @@ impl Cluster {
 }
 
 fn name(node: &Peer) -> String {
-    node.handle.id().shown().to_owned()
+    node.handle.id().display_name().to_owned()
 }
 
 /// Groups the nodes that share an address, in the order of their first node.

@@ -96,7 +96,7 @@ impl<'a> Injector<'a> {
             .hindering(self.cluster.disturb_network(&step.action, hit))
             .await;
         if let Some(fault) = network.map_err(|error| self.not_begun(index, error))? {
-            fault.band.iter().for_each(|band| band.remark(remark));
+            fault.band.iter().for_each(|band| band.set_detail(remark));
             self.last(index, Some(|| {})).await;
             let healed = if self.is_excused(index) {
                 fault.heal_without_doubt().await
@@ -121,7 +121,9 @@ impl<'a> Injector<'a> {
             .map(|node| Member::new(node.clone(), self.members.len() as u64, self.recovery));
         let (outsiders, mut members): (Vec<_>, _) = (outsiders.collect(), Vec::new());
         for member in self.members.iter().chain(&outsiders) {
-            if hit.iter().any(|node| node.handle.is(&member.node.handle))
+            if hit
+                .iter()
+                .any(|node| node.handle.is_same_peer(&member.node.handle))
                 && member.turn().await.is_some()
             {
                 members.push(member);
@@ -177,7 +179,7 @@ impl<'a> Injector<'a> {
         };
         let shown = members
             .iter()
-            .map(|member| member.node.handle.id().shown())
+            .map(|member| member.node.handle.id().display_name())
             .collect::<Vec<_>>()
             .join(", ");
         let text = if *target == Target::All {
@@ -185,7 +187,7 @@ impl<'a> Injector<'a> {
         } else {
             format!("{shown}: {label}")
         };
-        Some(self.begin_band(text, members)).inspect(|band| band.remark(remark))
+        Some(self.begin_band(text, members)).inspect(|band| band.set_detail(remark))
     }
 
     fn begin_band(&self, text: String, members: &[&Member]) -> FaultBand {
@@ -196,7 +198,7 @@ impl<'a> Injector<'a> {
                 .map(|member| member.node.handle.id().name.to_string())
                 .collect(),
         );
-        self.cluster.scope.add_band(&band);
+        self.cluster.scope.add_fault_band(&band);
         band
     }
 
@@ -205,7 +207,7 @@ impl<'a> Injector<'a> {
     async fn hindering<T>(&self, work: impl Future<Output = T>) -> T {
         let hindered = self.cluster.nodes.iter().filter(|_| self.has_overlaps);
         let _hindrances: Vec<_> = hindered
-            .map(|node| node.handle.leniency().hinder())
+            .map(|node| node.handle.allowances().begin_hindrance())
             .collect();
         work.await
     }
@@ -222,7 +224,7 @@ impl<'a> Injector<'a> {
             .until(|faults| faults.0.get(&index).is_none_or(|entry| entry.is_released));
         let mut stop = self.stop.subscribe();
         tokio::select! {
-            () = io_thread::is_set(&mut stop) => {}
+            () = io_thread::wait_until_set(&mut stop) => {}
             _ = self.hindering(async { tokio::join!(io_thread::sleep(self.steps[index].lasting), released) }) => {}
         }
         self.board
@@ -242,7 +244,7 @@ impl<'a> Injector<'a> {
                 let withheld = member
                     .node
                     .handle
-                    .withhold_processor(PERIOD - running)
+                    .pause_silently_for(PERIOD - running)
                     .await;
                 withheld.inspect_err(|_| self.stop.send_modify(|stop| *stop = true))?;
                 io_thread::sleep(running).await;
@@ -299,8 +301,8 @@ impl<'a> Injector<'a> {
         let add_remark = || {
             self.cluster
                 .scope
-                .last_band_of(&node.handle.id().name)
-                .inspect(|band| band.remark(remark))
+                .last_fault_band_of(&node.handle.id().name)
+                .inspect(|band| band.set_detail(remark))
         };
         match &self.steps[index].action {
             Action::Pause => {
@@ -352,9 +354,10 @@ impl<'a> Injector<'a> {
                             .map_or_else(Miss::to_string, Damage::to_string)
                     );
                     node.handle.note_fault(&text);
-                    bands.borrow_mut().push(
-                        self.begin_band(format!("{}: {text}", node.handle.id().shown()), &[member]),
-                    );
+                    bands.borrow_mut().push(self.begin_band(
+                        format!("{}: {text}", node.handle.id().display_name()),
+                        &[member],
+                    ));
                     add_remark();
                     let is_damaged = result.is_ok();
                     self.evidence
@@ -416,7 +419,7 @@ async fn at_once<I, T>(
 ) -> (Vec<T>, Result<(), Error>) {
     let mut pending: Vec<Pin<Box<_>>> = items.iter().map(|item| Box::pin(act(item))).collect();
     let (mut done, mut result) = (Vec::new(), Ok(()));
-    while let Some(next) = io_thread::next(&mut pending).await {
+    while let Some(next) = io_thread::next_completed(&mut pending).await {
         result = result.and(next.map(|value| done.push(value)));
     }
     (done, result)

@@ -8,7 +8,7 @@ use peer_base::util::io_thread;
 use peer_base::util::timeouts::Deadline;
 use peer_node::diag::error::Error;
 use peer_runtime::control::peer::Peer;
-use peer_runtime::control::restart::{restart_process, run_each};
+use peer_runtime::control::restart::{restart_process, run_after_restart};
 use tokio::sync::{Mutex, MutexGuard, watch};
 
 use super::holds::{Hold, Holds, Remedy};
@@ -55,7 +55,7 @@ impl Member {
     }
 
     pub(crate) fn is_down(&self) -> bool {
-        self.node.handle.current().life.is_down()
+        self.node.handle.current().lifecycle.is_down()
     }
 
     /// Returns `None` if the node is down for another reason than a fault.
@@ -114,9 +114,9 @@ impl Member {
             biased;
             // If the new process had already crashed before a fault killed it, `first_failure`
             // reports that.
-            () = io_thread::is_set(&mut is_cut_short) => Ok(()),
-            true = async { (process.life.wait_gone().await, process.life.has_left()).1 } => Ok(()),
-            prepared = async { booted?; self.prepare().await } => if process.life.has_left() { Ok(()) } else { prepared },
+            () = io_thread::wait_until_set(&mut is_cut_short) => Ok(()),
+            true = async { (process.lifecycle.wait_gone().await, process.lifecycle.has_allowed_exit()).1 } => Ok(()),
+            prepared = async { booted?; self.prepare().await } => if process.lifecycle.has_allowed_exit() { Ok(()) } else { prepared },
         }
     }
 
@@ -128,19 +128,19 @@ impl Member {
             match self
                 .node
                 .handle
-                .leniency()
-                .watch(run_each(&self.node))
+                .allowances()
+                .track_hindrance(run_after_restart(&self.node))
                 .await
             {
                 (Err(_), true) => {
                     self.node
                         .handle
-                        .leniency()
+                        .allowances()
                         .unhindered_for(Duration::ZERO)
                         .await;
                     recovered = Deadline::after(self.recovery);
                 }
-                (Err(_), false) if !recovered.left().is_zero() => {
+                (Err(_), false) if !recovered.remaining().is_zero() => {
                     io_thread::sleep(BETWEEN_ATTEMPTS).await
                 }
                 (result, _) => return result,

@@ -185,7 +185,7 @@ pub(crate) async fn listen(
     loop {
         tokio::select! {
             biased;
-            Some(never) = io_thread::next(&mut listeners) => return never,
+            Some(never) = io_thread::next_completed(&mut listeners) => return never,
             Some((path, moment, source)) = syncs.recv() => heard(Sign::Sync(moment, &path), source),
         }
     }

@@ -9,24 +9,24 @@ use peer_report::render::palette::Palette;
 use peer_report::render::result::{Rendered, round, word};
 use peer_report::verdict::TestVerdict;
 
-use crate::event::{Event, Summary};
-use crate::report::length;
-use crate::report::message::Message;
-use crate::report::notes::kind;
+use crate::event::{RunEvent, RunSummary};
+use crate::report::message::ReporterMessage;
+use crate::report::notes::unit_kind_name;
 use crate::report::terminal::Terminal;
+use crate::report::verbosity;
 
 /// How many characters a line of the terse format has. Libtest uses the same.
-const COLUMNS: usize = 88;
+const TERSE_COLUMNS: usize = 88;
 
 /// Printed at the first interrupt.
-const INTERRUPTED: &str = "\ninterrupted: stopping the running tests\n";
+const INTERRUPTED_MESSAGE: &str = "\ninterrupted: stopping the running tests\n";
 
 #[derive(Default)]
-pub(crate) struct Human {
+pub(crate) struct HumanReporter {
     /// Whether to print one character for each test instead of one line.
     terse: bool,
-    times: bool,
-    tests: usize,
+    shows_times: bool,
+    test_count: usize,
     terse_characters: usize,
     /// The name and the report of each failure.
     failures: Vec<(String, String)>,
@@ -34,19 +34,19 @@ pub(crate) struct Human {
     flaky: Vec<String>,
 }
 
-impl Human {
+impl HumanReporter {
     pub(crate) fn new(terse: bool, times: bool) -> Self {
         Self {
             terse,
-            times,
+            shows_times: times,
             ..Self::default()
         }
     }
 
-    pub(crate) fn receive(&mut self, message: &Message<'_>, terminal: &mut Terminal) {
+    pub(crate) fn receive(&mut self, message: &ReporterMessage<'_>, terminal: &mut Terminal) {
         match message {
-            Message::Event(Event::RunStarted { tests, seed, .. }) => {
-                self.tests = *tests;
+            ReporterMessage::Event(RunEvent::RunStarted { tests, seed, .. }) => {
+                self.test_count = *tests;
                 let plural = if *tests == 1 { "" } else { "s" };
                 terminal.print(&format!("\nrunning {tests} test{plural}\n"));
                 if let Some(seed) = seed {
@@ -55,45 +55,47 @@ impl Human {
                     ));
                 }
             }
-            Message::Event(Event::UnitWaiting {
+            ReporterMessage::Event(RunEvent::UnitWaiting {
                 name,
                 kind: of,
                 wait,
             }) => {
-                terminal.print(&format!("{} {name} {wait}\n", kind(*of)));
+                terminal.print(&format!("{} {name} {wait}\n", unit_kind_name(*of)));
             }
-            Message::Event(Event::Interrupted) => terminal.print(INTERRUPTED),
-            Message::Event(Event::RunFinished(summary)) => self.finished(summary, terminal),
-            Message::Event(_) => {}
-            Message::Running {
+            ReporterMessage::Event(RunEvent::Interrupted) => terminal.print(INTERRUPTED_MESSAGE),
+            ReporterMessage::Event(RunEvent::RunFinished(summary)) => {
+                self.print_summary(summary, terminal)
+            }
+            ReporterMessage::Event(_) => {}
+            ReporterMessage::StillRunning {
                 running,
                 time,
                 activity,
             } => {
                 let head = format!(
                     "{} {} has been running for {}s",
-                    kind(running.kind),
+                    unit_kind_name(running.kind),
                     running.name,
                     time.as_secs()
                 );
                 terminal.print(&format!("{head}\n{}", activity.text()));
             }
-            Message::Result { result, done } => self.result(result, *done, terminal),
-            Message::Exit(_) => self.print_failures("failures so far:", terminal),
+            ReporterMessage::Result { result, done } => self.print_result(result, *done, terminal),
+            ReporterMessage::Exit(_) => self.print_failures("failures so far:", terminal),
         }
     }
 
-    fn result(&mut self, result: &Rendered<'_>, done: usize, terminal: &mut Terminal) {
+    fn print_result(&mut self, result: &Rendered<'_>, done: usize, terminal: &mut Terminal) {
         let (report, palette) = (result.report, terminal.palette());
         let (name, verdict) = (&report.name, &report.verdict);
         if self.terse {
-            terminal.print(&self.character(verdict, done, palette));
+            terminal.print(&self.next_terse_character(verdict, done, palette));
         } else {
             let word = palette.verdict(verdict, word(verdict));
             let round = round(report)
                 .map(|round| format!(" [{round}]"))
                 .unwrap_or_default();
-            let time = if self.times {
+            let time = if self.shows_times {
                 format!(" <{}>", seconds(result.last.took))
             } else {
                 String::new()
@@ -104,19 +106,24 @@ impl Human {
             self.failures.push((
                 name.clone(),
                 palette
-                    .sanitize(&length::for_terminal(report).failure(palette))
+                    .sanitize(&verbosity::render_for_terminal(report).failure(palette))
                     .into_owned(),
             ));
         }
         if let TestVerdict::Flaky { attempt } = verdict {
             self.flaky.push(format!(
                 "    {name} (passed on attempt {attempt})\n{}",
-                length::for_terminal(report).earlier_text(8)
+                verbosity::render_for_terminal(report).earlier_text(8)
             ));
         }
     }
 
-    fn character(&mut self, verdict: &TestVerdict, done: usize, palette: Palette) -> String {
+    fn next_terse_character(
+        &mut self,
+        verdict: &TestVerdict,
+        done: usize,
+        palette: Palette,
+    ) -> String {
         let character = match verdict {
             verdict if verdict.is_ok() => '.',
             verdict if verdict.is_skip() => 'i',
@@ -124,8 +131,8 @@ impl Human {
         };
         let mut text = palette.verdict(verdict, character);
         self.terse_characters += 1;
-        if self.terse_characters.is_multiple_of(COLUMNS) {
-            let _ = writeln!(text, " {done}/{}", self.tests);
+        if self.terse_characters.is_multiple_of(TERSE_COLUMNS) {
+            let _ = writeln!(text, " {done}/{}", self.test_count);
         }
         text
     }
@@ -149,7 +156,7 @@ impl Human {
         terminal.print(&names);
     }
 
-    fn finished(&mut self, summary: &Summary, terminal: &mut Terminal) {
+    fn print_summary(&mut self, summary: &RunSummary, terminal: &mut Terminal) {
         self.print_failures("failures:", terminal);
         let (palette, mut text) = (terminal.palette(), String::new());
         if !self.flaky.is_empty() {
@@ -165,7 +172,7 @@ impl Human {
             }
             text.push('\n');
         }
-        let Summary {
+        let RunSummary {
             passed,
             failed,
             ignored,
@@ -194,14 +201,14 @@ mod tests {
 
     #[test]
     fn the_terse_format_breaks_lines_as_libtest_and_counts_tests() {
-        let mut human = Human {
-            tests: 91,
-            ..Human::new(true, false)
+        let mut human = HumanReporter {
+            test_count: 91,
+            ..HumanReporter::new(true, false)
         };
         let verdicts = std::iter::repeat_n(TestVerdict::Passed, 87)
             .chain([TestVerdict::Failed, TestVerdict::Passed]);
         let text: String = verdicts
-            .map(|verdict| human.character(&verdict, 3, Palette::Plain))
+            .map(|verdict| human.next_terse_character(&verdict, 3, Palette::Plain))
             .collect();
         assert_eq!(text, format!("{}F 3/91\n.", ".".repeat(87)));
     }

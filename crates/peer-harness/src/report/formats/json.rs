@@ -4,63 +4,69 @@ use peer_report::json::object::Object;
 use peer_report::json::result_json::{self, some};
 
 use crate::declare::Test;
-use crate::event::{Event, Summary};
-use crate::report::message::Message;
-use crate::report::notes::{NodeActivity, kind};
-use crate::report::settings::Format;
+use crate::event::{RunEvent, RunSummary};
+use crate::report::message::ReporterMessage;
+use crate::report::notes::{NodeActivity, unit_kind_name};
+use crate::report::settings::ReportFormat;
 use crate::report::terminal::Terminal;
 
 /// Prints `message` as one line of JSON. Prints nothing if the JSON format has no event for this
 /// kind of message.
-pub(crate) fn print(message: &Message<'_>, terminal: &mut Terminal) {
+pub(crate) fn print(message: &ReporterMessage<'_>, terminal: &mut Terminal) {
     let object = match message {
-        Message::Event(Event::RunStarted { tests, seed, slots }) => {
+        ReporterMessage::Event(RunEvent::RunStarted { tests, seed, slots }) => {
             Object::event("suite", "started")
                 .with("test_count", *tests)
                 .with_some("shuffle_seed", *seed)
                 .with("slots", *slots)
         }
-        Message::Event(Event::UnitStarted { running, attempt }) => {
-            Object::event(kind(running.kind), "started")
+        ReporterMessage::Event(RunEvent::UnitStarted { running, attempt }) => {
+            Object::event(unit_kind_name(running.kind), "started")
                 .with("name", &*running.name)
                 .with("attempt", *attempt)
         }
-        Message::Event(Event::UnitWaiting {
+        ReporterMessage::Event(RunEvent::UnitWaiting {
             name,
             kind: of,
             wait,
-        }) => Object::event(kind(*of), "waiting")
+        }) => Object::event(unit_kind_name(*of), "waiting")
             .with("name", name.as_str())
-            .with("wait_time", wait.time.as_secs_f64())
-            .with("slots", wait.slots)
-            .with("of_slots", wait.of),
-        Message::Event(Event::Interrupted) => Object::event("suite", "interrupted"),
-        Message::Event(Event::Output { name, label, line }) => Object::event("output", "line")
-            .with("name", &**name)
-            .with("text", line.as_str())
-            .with_some("label", label.as_deref()),
-        Message::Event(Event::Campaign(campaign)) => campaign.json(),
-        Message::Event(Event::RunFinished(summary)) => run_finished(summary),
-        Message::Event(_) | Message::Exit(_) => return,
-        Message::Running {
+            .with("wait_time", wait.waited.as_secs_f64())
+            .with("slots", wait.wanted)
+            .with("of_slots", wait.total),
+        ReporterMessage::Event(RunEvent::Interrupted) => Object::event("suite", "interrupted"),
+        ReporterMessage::Event(RunEvent::Output { name, label, line }) => {
+            Object::event("output", "line")
+                .with("name", &**name)
+                .with("text", line.as_str())
+                .with_some("label", label.as_deref())
+        }
+        ReporterMessage::Event(RunEvent::CampaignUpdated(campaign)) => campaign.json(),
+        ReporterMessage::Event(RunEvent::RunFinished(summary)) => run_finished(summary),
+        ReporterMessage::Event(_) | ReporterMessage::Exit(_) => return,
+        ReporterMessage::StillRunning {
             running,
             time,
             activity,
-        } => Object::event(kind(running.kind), "running")
+        } => Object::event(unit_kind_name(running.kind), "running")
             .with("name", running.name.as_str())
             .with("exec_time", time.as_secs_f64())
             .with(
                 "nodes",
-                activity.nodes.iter().map(node_now).collect::<Vec<_>>(),
+                activity
+                    .nodes
+                    .iter()
+                    .map(node_activity_json)
+                    .collect::<Vec<_>>(),
             )
             .with_some("barriers", some(&activity.barriers)),
-        Message::Result { result, .. } => result_json::result(result),
+        ReporterMessage::Result { result, .. } => result_json::result(result),
     };
     terminal.print_raw(&object.line());
 }
 
 /// The JSON object for a node of a running test.
-fn node_now(
+fn node_activity_json(
     NodeActivity {
         name,
         label,
@@ -75,7 +81,7 @@ fn node_now(
         .with("doing", doing.as_str())
 }
 
-pub(super) fn run_finished(summary: &Summary) -> Object<'static> {
+pub(super) fn run_finished(summary: &RunSummary) -> Object<'static> {
     let is_ok = summary.failed == 0 && !summary.interrupted;
     Object::event("suite", if is_ok { "ok" } else { "failed" })
         .with("passed", summary.passed)
@@ -91,8 +97,8 @@ pub(super) fn run_finished(summary: &Summary) -> Object<'static> {
 
 /// Lists the tests as libtest does for `--list`: one line for each test, or libtest's discovery
 /// events in the JSON formats.
-pub(crate) fn list(tests: &[&Test], format: Format) -> String {
-    if !matches!(format, Format::Json | Format::LibtestJson) {
+pub(crate) fn render_test_list(tests: &[&Test], format: ReportFormat) -> String {
+    if !matches!(format, ReportFormat::Json | ReportFormat::LibtestJson) {
         return tests
             .iter()
             .map(|test| format!("{}: test\n", test.path()))

@@ -16,11 +16,11 @@ use quick_junit::{
     NonSuccessKind, Property, Report, TestCase, TestCaseStatus, TestRerun, TestSuite, XmlString,
 };
 
-use crate::event::Event;
-use crate::report::message::Message;
-use crate::report::terminal::{OpenError, Terminal};
+use crate::event::RunEvent;
+use crate::report::message::ReporterMessage;
+use crate::report::terminal::{ReporterStartError, Terminal};
 
-pub(crate) struct JUnit {
+pub(crate) struct JUnitReporter {
     /// The path as the user gave it, for error messages.
     path: PathBuf,
     target: PathBuf,
@@ -32,11 +32,11 @@ pub(crate) struct JUnit {
     names: HashSet<String>,
 }
 
-impl JUnit {
+impl JUnitReporter {
     /// Creates the report file, with a placeholder which says that the run has not finished. The
     /// final report replaces the placeholder.
-    pub(crate) fn create(path: &Path) -> Result<Self, OpenError> {
-        let cannot = |error| OpenError::File {
+    pub(crate) fn create(path: &Path) -> Result<Self, ReporterStartError> {
+        let cannot = |error| ReporterStartError::File {
             flag: "--junit",
             path: path.to_owned(),
             error,
@@ -49,7 +49,9 @@ impl JUnit {
             .parent()
             .map_or(Ok(()), fs::create_dir_all)
             .map_err(cannot)?;
-        let mut suite = TestSuite::new(text(&name::of_program(&name::own_path())));
+        let mut suite = TestSuite::new(xml_text(&name::from_program_path(
+            &name::own_executable_path(),
+        )));
         suite.disabled = None;
         suite.set_time(Duration::ZERO);
         let is_descriptor = ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc"]
@@ -75,16 +77,16 @@ impl JUnit {
         Ok(junit)
     }
 
-    pub(crate) fn receive(&mut self, message: &Message<'_>, terminal: &mut Terminal) {
+    pub(crate) fn receive(&mut self, message: &ReporterMessage<'_>, terminal: &mut Terminal) {
         let written = match message {
-            Message::Event(Event::RunStarted {
+            ReporterMessage::Event(RunEvent::RunStarted {
                 seed: Some(seed), ..
             }) => {
                 self.suite.add_property(("seed", seed.to_string().as_str()));
                 return;
             }
-            Message::Result { result, .. } => return self.add(result),
-            Message::Event(Event::RunFinished(summary)) => {
+            ReporterMessage::Result { result, .. } => return self.add_test_case(result),
+            ReporterMessage::Event(RunEvent::RunFinished(summary)) => {
                 self.suite.set_time(summary.took);
                 if summary.interrupted {
                     self.suite.add_property(("interrupted", "true"));
@@ -93,22 +95,24 @@ impl JUnit {
                 }
                 self.write(self.suite.clone())
             }
-            Message::Exit(why) => self.write_unfinished(why),
+            ReporterMessage::Exit(why) => self.write_unfinished(why),
             _ => return,
         };
         if let Err(error) = written {
-            terminal.write_failed(&format!("--junit {}", self.path.display()), &error);
+            terminal.report_write_error(&format!("--junit {}", self.path.display()), &error);
         }
     }
 
-    fn add(&mut self, result: &Rendered<'_>) {
+    fn add_test_case(&mut self, result: &Rendered<'_>) {
         let report = result.report;
-        let name = self.case_name(result);
+        let name = self.unique_case_name(result);
         // Jenkins' schema allows properties only on suites. So each property is added to the suite,
         // with the test's name as a prefix.
         let mut add = |what: &str, value: &str| {
-            self.suite
-                .add_property(Property::new(text(&format!("{name}: {what}")), text(value)));
+            self.suite.add_property(Property::new(
+                xml_text(&format!("{name}: {what}")),
+                xml_text(value),
+            ));
         };
         if result.report.attempt > 1 {
             add("attempt", &result.report.attempt.to_string());
@@ -129,7 +133,7 @@ impl JUnit {
         for comment in &result.details.comments {
             add("comment", comment);
         }
-        let mut case = TestCase::new(text(&name), status(result));
+        let mut case = TestCase::new(xml_text(&name), test_case_status(result));
         case.set_classname(self.suite.name.clone());
         case.set_time(result.last.took);
         // Jenkins turns an `[[ATTACHMENT|path]]` marker into a link. GitLab does, too, if the path
@@ -145,14 +149,14 @@ impl JUnit {
         let output =
             attachment.collect::<String>() + result.details.timeline(Palette::Plain).trim_start();
         if !output.is_empty() {
-            case.set_system_out(text(&output));
+            case.set_system_out(xml_text(&output));
         }
         self.suite.add_test_case(case);
     }
 
     /// Returns a unique test case name, because CI systems merge test cases with the same name. The
     /// first duplicate becomes `NAME (2)`.
-    fn case_name(&mut self, result: &Rendered<'_>) -> String {
+    fn unique_case_name(&mut self, result: &Rendered<'_>) -> String {
         let report = result.report;
         let round = if report.rounds > 1 {
             format!(" (round {})", report.round)
@@ -170,7 +174,7 @@ impl JUnit {
     /// Writes the results so far, and an error that says that the run has not finished.
     fn write_unfinished(&self, why: &str) -> io::Result<()> {
         let mut status = TestCaseStatus::non_success(NonSuccessKind::Error);
-        status.set_type("not ended").set_message(text(why));
+        status.set_type("not ended").set_message(xml_text(why));
         let mut case = TestCase::new("the run has not finished", status);
         case.set_classname(self.suite.name.clone())
             .set_time(Duration::ZERO);
@@ -200,7 +204,7 @@ impl JUnit {
     }
 }
 
-fn status(result: &Rendered<'_>) -> TestCaseStatus {
+fn test_case_status(result: &Rendered<'_>) -> TestCaseStatus {
     let verdict = &result.report.verdict;
     if verdict.is_skip() {
         let mut status = TestCaseStatus::skipped();
@@ -212,29 +216,29 @@ fn status(result: &Rendered<'_>) -> TestCaseStatus {
             } else {
                 "skipped"
             })
-            .set_message(text(&why));
+            .set_message(xml_text(&why));
         return status;
     }
-    let mut status = match failure(verdict) {
+    let mut status = match failure_kind(verdict) {
         None => TestCaseStatus::success(),
         Some((kind, ty)) => {
             let description = result.cause_text() + &result.details.facts(Palette::Plain);
             let mut status = TestCaseStatus::non_success(kind);
             status
                 .set_type(ty)
-                .set_message(text(&result.headline))
-                .set_description(text(&description));
+                .set_message(xml_text(&result.headline))
+                .set_description(xml_text(&description));
             status
         }
     };
     for earlier in &result.earlier {
         let (kind, ty) =
-            failure(&earlier.attempt.verdict()).unwrap_or((NonSuccessKind::Failure, "failed"));
+            failure_kind(&earlier.attempt.verdict()).unwrap_or((NonSuccessKind::Failure, "failed"));
         let mut rerun = TestRerun::new(kind);
         rerun
             .set_type(ty)
-            .set_message(text(&earlier.headline))
-            .set_description(text(&earlier.text()));
+            .set_message(xml_text(&earlier.headline))
+            .set_description(xml_text(&earlier.text()));
         status.add_rerun(rerun);
     }
     status
@@ -242,7 +246,7 @@ fn status(result: &Rendered<'_>) -> TestCaseStatus {
 
 /// Returns JUnit's kind and type for a failure. If the test did not cause the failure, the kind is
 /// `error`.
-fn failure(verdict: &TestVerdict) -> Option<(NonSuccessKind, &'static str)> {
+fn failure_kind(verdict: &TestVerdict) -> Option<(NonSuccessKind, &'static str)> {
     Some(match verdict {
         TestVerdict::Failed => (NonSuccessKind::Failure, "failed"),
         TestVerdict::TimedOut(_) => (NonSuccessKind::Failure, "timed out"),
@@ -261,7 +265,7 @@ fn failure(verdict: &TestVerdict) -> Option<(NonSuccessKind, &'static str)> {
 
 /// Masks secrets, and replaces U+FFFE and U+FFFF, which XML does not allow. The `quick-junit` crate
 /// already removes color codes and the other forbidden characters.
-fn text(text: &str) -> XmlString {
+fn xml_text(text: &str) -> XmlString {
     XmlString::new(sanitize::masked(text).replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}"))
 }
 
@@ -271,6 +275,6 @@ mod tests {
 
     #[test]
     fn characters_that_xml_does_not_allow_are_replaced() {
-        assert_eq!(text("no\u{ffff} quorum").as_str(), "no\u{fffd} quorum");
+        assert_eq!(xml_text("no\u{ffff} quorum").as_str(), "no\u{fffd} quorum");
     }
 }

@@ -9,50 +9,50 @@ use peer_report::render::palette::Palette;
 use peer_report::render::result::skip_reason;
 
 use super::json;
-use crate::event::{Event, Summary, UnitKind};
-use crate::report::message::Message;
+use crate::event::{RunEvent, RunSummary, UnitKind};
+use crate::report::message::ReporterMessage;
 use crate::report::terminal::Terminal;
 
 #[derive(Default)]
-pub(crate) struct LibtestJson {
+pub(crate) struct LibtestJsonReporter {
     started: BTreeSet<String>,
     /// The results so far. They are needed for the final event if a test calls `exit`.
-    summary: Summary,
+    summary: RunSummary,
 }
 
-impl LibtestJson {
-    pub(crate) fn receive(&mut self, message: &Message<'_>, terminal: &mut Terminal) {
+impl LibtestJsonReporter {
+    pub(crate) fn receive(&mut self, message: &ReporterMessage<'_>, terminal: &mut Terminal) {
         let mut print = |object: Object<'_>| terminal.print_raw(&object.line());
         match message {
-            Message::Event(Event::RunStarted { tests, seed, .. }) => {
+            ReporterMessage::Event(RunEvent::RunStarted { tests, seed, .. }) => {
                 print(
                     Object::event("suite", "started")
                         .with("test_count", *tests)
                         .with_some("shuffle_seed", *seed),
                 );
             }
-            Message::Event(Event::UnitStarted {
+            ReporterMessage::Event(RunEvent::UnitStarted {
                 running,
                 attempt: 1,
             }) if running.kind == UnitKind::Test => {
                 self.started.insert(running.name.clone());
-                print(test("started", &running.name));
+                print(test_event("started", &running.name));
             }
             // A failed hook counts as a test.
-            Message::Result { result, .. }
+            ReporterMessage::Result { result, .. }
                 if result.report.test().is_some() || result.report.verdict.fails() =>
             {
                 let (name, verdict) = (&result.report.name, &result.report.verdict);
                 self.summary.count(UnitKind::Test, verdict);
                 if !self.started.remove(name) {
-                    print(test("started", name));
+                    print(test_event("started", name));
                 }
                 let report = verdict.fails().then(|| {
                     Palette::Plain
                         .sanitize(&result.failure(Palette::Plain))
                         .into_owned()
                 });
-                let event = test(result_json::words(verdict).0, name)
+                let event = test_event(result_json::words(verdict).0, name)
                     .with("exec_time", result.last.took.as_secs_f64());
                 print(
                     event
@@ -60,11 +60,13 @@ impl LibtestJson {
                         .with_some("message", skip_reason(verdict)),
                 );
             }
-            Message::Event(Event::RunFinished(summary)) => print(json::run_finished(summary)),
-            Message::Exit(why) => {
+            ReporterMessage::Event(RunEvent::RunFinished(summary)) => {
+                print(json::run_finished(summary))
+            }
+            ReporterMessage::Exit(why) => {
                 self.started
                     .iter()
-                    .for_each(|name| print(test("failed", name).with("stdout", *why)));
+                    .for_each(|name| print(test_event("failed", name).with("stdout", *why)));
                 self.summary.failed += self.started.len().max(1);
                 print(json::run_finished(&self.summary));
             }
@@ -73,6 +75,6 @@ impl LibtestJson {
     }
 }
 
-fn test<'a>(event: &'a str, name: &'a str) -> Object<'a> {
+fn test_event<'a>(event: &'a str, name: &'a str) -> Object<'a> {
     Object::event("test", event).with("name", name)
 }

@@ -5,31 +5,31 @@
 //! must therefore be printed last. Under `peer::main!()`, a panic is printed only inside a report,
 //! so a panic needs an `Error: ` line too.
 
-use crate::event::Event;
-use crate::report::message::Message;
+use crate::event::RunEvent;
+use crate::report::message::ReporterMessage;
 use crate::report::notes::error_line;
 use crate::report::terminal::Terminal;
 use crate::report::uncaptured;
 
 #[derive(Default)]
-pub(crate) struct Nextest {
+pub(crate) struct NextestReporter {
     headlines: Vec<String>,
 }
 
-impl Nextest {
-    pub(crate) fn receive(&mut self, message: &Message<'_>, terminal: &mut Terminal) {
+impl NextestReporter {
+    pub(crate) fn receive(&mut self, message: &ReporterMessage<'_>, terminal: &mut Terminal) {
         match message {
             // Collect only failures. If a test was skipped because a hook failed, the hook's own
             // headline already gives the reason.
-            Message::Result { result, .. } if result.report.verdict.fails() => {
+            ReporterMessage::Result { result, .. } if result.report.verdict.fails() => {
                 self.headlines.push(result.headline.clone())
             }
-            Message::Result { result, .. } => uncaptured::announce(result),
-            Message::Exit(why) => {
+            ReporterMessage::Result { result, .. } => uncaptured::print_if_skipped_or_flaky(result),
+            ReporterMessage::Exit(why) => {
                 self.headlines.push((*why).to_owned());
                 self.print(terminal);
             }
-            Message::Event(Event::RunFinished(_)) => self.print(terminal),
+            ReporterMessage::Event(RunEvent::RunFinished(_)) => self.print(terminal),
             _ => {}
         }
     }

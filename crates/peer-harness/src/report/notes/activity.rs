@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use peer_report::facts::description::Description;
 use peer_runtime::scope::Scope;
-use peer_runtime::snapshot::Snapshot;
+use peer_runtime::snapshot::PeerSnapshot;
 
-use crate::event::Running;
+use crate::event::RunningAttempt;
 
 /// What a running test or hook is waiting for.
-pub(crate) struct Activity {
+pub(crate) struct AttemptActivity {
     pub(crate) nodes: Vec<NodeActivity>,
     /// The barriers at which the test or hook itself waits, and for how long.
     pub(crate) barriers: Vec<String>,
@@ -24,9 +24,9 @@ pub(crate) struct NodeActivity {
     pub(crate) doing: String,
 }
 
-impl Activity {
-    pub(crate) fn of(running: &Running) -> Self {
-        let of_node = |peer: &Snapshot| {
+impl AttemptActivity {
+    pub(crate) fn capture(running: &RunningAttempt) -> Self {
+        let of_node = |peer: &PeerSnapshot| {
             let Description {
                 id, node, state, ..
             } = peer.description();
@@ -34,18 +34,18 @@ impl Activity {
                 name: node,
                 label: id.label,
                 state,
-                doing: peer.doing(),
+                doing: peer.activity_summary(),
             }
         };
         let nodes = running
             .scope
-            .and_outer()
-            .flat_map(Scope::peers)
+            .self_and_enclosing()
+            .flat_map(Scope::peer_snapshots)
             .map(|peer| of_node(&peer))
             .collect();
         let (labels, barriers) = (
             running.scope.labels(),
-            running.scope.barriers().waits_of_own_threads(),
+            running.scope.barriers().describe_own_waits(),
         );
         Self {
             nodes,

@@ -15,41 +15,44 @@ use peer_report::problem::Problem;
 use peer_report::report::Attempt;
 use peer_runtime::os::{self, loader, processes};
 use peer_runtime::process::client;
-use peer_runtime::process::run::Run;
+use peer_runtime::process::run_identity::RunIdentity;
 use peer_runtime::resources::user_dir;
 use peer_runtime::scope::Scope;
 use rustix::fs::{FlockOperation, flock};
 use serde::de::DeserializeOwned;
 
-use super::wire::{self, Address, Checked, Closed, Closing, Opened, Reach, Request};
+use super::wire::{
+    self, CheckReply, CloseReply, CloseRequest, FixtureAddress, FixtureRequest, FixtureResources,
+    OpenReply,
+};
 use super::{files, roster};
-use crate::outcome::Remote;
-use crate::run::cancel::Cancel;
+use crate::outcome::FixtureEvidence;
+use crate::run::cancel::CancelToken;
 
 /// How long a host may take to inspect its peers.
-const DIAGNOSIS: Duration = Duration::from_secs(60);
+const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a failing test waits until a host has read the output of its peers.
-const DRAIN: Duration = Duration::from_secs(2);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
-pub(crate) struct Client {
-    pub(super) address: Address,
-    pub(super) reach: Reach,
+pub(crate) struct FixtureClient {
+    pub(super) address: FixtureAddress,
+    pub(super) resources: FixtureResources,
     /// Only the host of a hook needs to know who is connected.
     stream: Option<Mutex<UnixStream>>,
     /// The host, if this process has started it.
     child: Mutex<Option<Child>>,
 }
 
-impl Client {
+impl FixtureClient {
     /// Waits until the host has run its hook or function, for which it enforces the time limit. If
     /// there is no host, this starts one for `subject`.
     pub(crate) fn open(
-        address: Address,
+        address: FixtureAddress,
         subject: &str,
-        request: &Request,
-        cancel: &Cancel,
-    ) -> Result<(Self, Opened), Problem> {
+        request: &FixtureRequest,
+        cancel: &CancelToken,
+    ) -> Result<(Self, OpenReply), Problem> {
         loop {
             let not_run = |error| {
                 Problem::NotRun(format!(
@@ -60,8 +63,8 @@ impl Client {
             client::end_with_runner().map_err(not_run)?;
             let unconnected = Self::unconnected(address.clone());
             let (stream, child) =
-                connect(&address, subject).map_err(|error| match error.kind() {
-                    io::ErrorKind::ConnectionRefused => unconnected.lost(),
+                connect_or_spawn(&address, subject).map_err(|error| match error.kind() {
+                    io::ErrorKind::ConnectionRefused => unconnected.process_lost_problem(),
                     _ => not_run(error),
                 })?;
             let (copy, is_new) = (stream.try_clone().map_err(not_run)?, child.is_some());
@@ -72,11 +75,11 @@ impl Client {
                 child: Mutex::new(child),
                 ..unconnected
             };
-            match client.ask(request, None) {
+            match client.send_request(request, None) {
                 Ok((opened, reach)) => {
                     return Ok((
                         Self {
-                            reach,
+                            resources: reach,
                             stream: client.stream.filter(|_| address.is_hook),
                             ..client
                         },
@@ -84,27 +87,28 @@ impl Client {
                     ));
                 }
                 Err(_) if cancel.is_interrupted() => return Err(Problem::Interrupted),
-                Err(_) if is_new || !address.is_hook => return Err(client.lost()),
+                Err(_) if is_new || !address.is_hook => return Err(client.process_lost_problem()),
                 // That host was just ending, so start another one.
                 Err(_) => {}
             }
         }
     }
 
-    pub(super) fn unconnected(address: Address) -> Self {
+    pub(super) fn unconnected(address: FixtureAddress) -> Self {
         Self {
             address,
-            reach: Reach::default(),
+            resources: FixtureResources::default(),
             stream: None,
             child: Mutex::new(None),
         }
     }
 
     /// Waits until the host has read what its peers have printed so far.
-    pub(super) fn drain(&self) {
+    pub(super) fn drain_output(&self) {
         // The check of the test reports the loss of the host.
-        let _ = UnixStream::connect(&self.address.socket)
-            .and_then(|it| ask::<()>(&it, &Request::Drain, Some(DRAIN)));
+        let _ = UnixStream::connect(&self.address.socket).and_then(|it| {
+            round_trip::<()>(&it, &FixtureRequest::DrainOutput, Some(DRAIN_TIMEOUT))
+        });
     }
 
     /// Adds what the host's peers did to a test that has failed at `failed_at`.
@@ -119,23 +123,25 @@ impl Client {
             Some(Problem::Rank(failure)) => Problem::error(&failure.message),
             Some(problem) => problem.clone(),
         };
-        let request = Request::Diagnose {
+        let request = FixtureRequest::Diagnose {
             test: test.name().to_owned(),
             problem,
-            began: SystemTime::now() - test.since().elapsed(),
+            began: SystemTime::now() - test.started_at().elapsed(),
             ago: failed_at.elapsed(),
         };
-        match self.ask::<Remote>(&request, Some(DIAGNOSIS)) {
+        match self.send_request::<FixtureEvidence>(&request, Some(DIAGNOSIS_TIMEOUT)) {
             Ok(remote) => remote.add_to(attempt),
-            Err(_) => attempt.comments.push(self.lost().to_string()),
+            Err(_) => attempt
+                .comments
+                .push(self.process_lost_problem().to_string()),
         }
     }
 
-    pub(crate) fn close(&self, closing: Closing) -> Result<Closed, Problem> {
+    pub(crate) fn close(&self, closing: CloseRequest) -> Result<CloseReply, Problem> {
         let is_last = closing.is_last;
-        let closed: Closed = self
-            .ask(&Request::Close(closing), None)
-            .map_err(|_| self.lost())?;
+        let closed: CloseReply = self
+            .send_request(&FixtureRequest::Close(closing), None)
+            .map_err(|_| self.process_lost_problem())?;
         // The wait fails if a test has reaped the host.
         match self
             .child
@@ -154,35 +160,39 @@ impl Client {
     }
 
     /// Sends a request to check the host's peers.
-    pub(super) fn check(&self, request: &Request) -> Checked {
+    pub(super) fn check(&self, request: &FixtureRequest) -> CheckReply {
         // The loss of a hook's host is reported when the client closes. The servers of a killed run
         // end before its tests.
-        let has_run =
-            || self.address.socket.exists() || processes::Seen::read(Run::whole().pid).is_some();
-        let lost = || (!self.address.is_hook && has_run()).then(|| self.lost().into());
-        self.query(request).unwrap_or_else(|| Checked {
+        let has_run = || {
+            self.address.socket.exists()
+                || processes::ProcessTableEntry::read(RunIdentity::whole_invocation().leader_pid)
+                    .is_some()
+        };
+        let lost =
+            || (!self.address.is_hook && has_run()).then(|| self.process_lost_problem().into());
+        self.query(request).unwrap_or_else(|| CheckReply {
             failures: Vec::from_iter(lost()),
-            ..Checked::default()
+            ..CheckReply::default()
         })
     }
 
     /// Returns `None` if the host is lost.
-    pub(super) fn query<T: DeserializeOwned>(&self, request: &Request) -> Option<T> {
-        self.ask(request, Some(DIAGNOSIS)).ok()
+    pub(super) fn query<T: DeserializeOwned>(&self, request: &FixtureRequest) -> Option<T> {
+        self.send_request(request, Some(DIAGNOSIS_TIMEOUT)).ok()
     }
 
-    fn ask<T: DeserializeOwned>(
+    fn send_request<T: DeserializeOwned>(
         &self,
-        request: &Request,
+        request: &FixtureRequest,
         limit: Option<Duration>,
     ) -> io::Result<T> {
         match &self.stream {
-            Some(stream) => ask(&stream.lock(), request, limit),
-            None => ask(&UnixStream::connect(&self.address.socket)?, request, limit),
+            Some(stream) => round_trip(&stream.lock(), request, limit),
+            None => round_trip(&UnixStream::connect(&self.address.socket)?, request, limit),
         }
     }
 
-    fn lost(&self) -> Problem {
+    fn process_lost_problem(&self) -> Problem {
         let status = self
             .child
             .lock()
@@ -201,9 +211,9 @@ impl Client {
     }
 }
 
-fn ask<T: DeserializeOwned>(
+fn round_trip<T: DeserializeOwned>(
     stream: &UnixStream,
-    request: &Request,
+    request: &FixtureRequest,
     limit: Option<Duration>,
 ) -> io::Result<T> {
     let sent = stream
@@ -216,14 +226,14 @@ fn ask<T: DeserializeOwned>(
 
 /// Connects to the host, and starts it if there is none. The socket of a host that has died refuses
 /// the connection.
-fn connect(
-    Address {
+fn connect_or_spawn(
+    FixtureAddress {
         socket, is_hook, ..
-    }: &Address,
+    }: &FixtureAddress,
     subject: &str,
 ) -> io::Result<(UnixStream, Option<Child>)> {
-    let directory = user_dir::for_sockets();
-    user_dir::open(&directory)?;
+    let directory = user_dir::path_for_sockets();
+    user_dir::create_or_open(&directory)?;
     if !is_hook {
         roster::enter_as_caller();
     }
@@ -231,7 +241,11 @@ fn connect(
         return Ok((stream, None));
     }
     // The hooks of a test file end with its executable, if that runs all its tests.
-    let run = if *is_hook { Run::own() } else { Run::whole() };
+    let run = if *is_hook {
+        RunIdentity::current()
+    } else {
+        RunIdentity::whole_invocation()
+    };
     let lock = File::create(directory.join("fixtures"))?;
     rustix::io::retry_on_intr(|| flock(&lock, FlockOperation::LockExclusive))?;
     let connected = UnixStream::connect(socket)
@@ -244,7 +258,7 @@ fn connect(
             let listener = UnixListener::bind(socket)?;
             Ok((
                 UnixStream::connect(socket)?,
-                Some(start(subject, run, listener)?),
+                Some(spawn_fixture_process(subject, run, listener)?),
             ))
         });
     // Closing the file would not release the lock while a forked child has a copy of the
@@ -253,21 +267,29 @@ fn connect(
     connected
 }
 
-fn start(subject: &str, run: &Run, listener: UnixListener) -> io::Result<Child> {
+fn spawn_fixture_process(
+    subject: &str,
+    run: &RunIdentity,
+    listener: UnixListener,
+) -> io::Result<Child> {
     // Nextest reports a test as leaky if its output stays open.
     let output = || match run.outlives_this_process() {
-        true => Ok(os::stderr_of(run.pid).map_or_else(Stdio::null, Stdio::from)),
+        true => Ok(os::open_stderr_of(run.leader_pid).map_or_else(Stdio::null, Stdio::from)),
         false => io::stderr().as_fd().try_clone_to_owned().map(Stdio::from),
     };
     let mut command = Command::new(processes::own_executable());
-    command.arg0(name::own_path()).args([wire::HOST, subject]);
+    command
+        .arg0(name::own_executable_path())
+        .args([wire::FIXTURE_PROCESS_FLAG, subject]);
     command.args(
-        [run, Run::whole()]
+        [run, RunIdentity::whole_invocation()]
             .into_iter()
-            .flat_map(|run| [run.pid.to_string(), run.id.clone()]),
+            .flat_map(|run| [run.leader_pid.to_string(), run.id.clone()]),
     );
     // Nextest kills the process group of a test that times out.
-    command.process_group(0).envs(loader::variable());
+    command
+        .process_group(0)
+        .envs(loader::library_path_variable());
     command
         .stdin(OwnedFd::from(listener))
         .stdout(output()?)

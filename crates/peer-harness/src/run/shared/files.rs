@@ -6,75 +6,80 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use peer_base::util::name;
-use peer_runtime::process::run::Run;
+use peer_runtime::process::run_identity::RunIdentity;
 use peer_runtime::resources::user_dir;
 
-use super::wire::{self, Failures};
+use super::wire::{self, HookFailures};
 use crate::context::runner;
-use crate::declare::{Arguments, SharedFunction};
+use crate::declare::{EncodedArguments, SharedFunction};
 
 /// The beginning of the names of the files. The pid of the run follows it.
 const PREFIX: &str = "fixture-";
 
-fn in_run(run: &Run, key: impl Hash) -> PathBuf {
-    user_dir::for_sockets().join(run.file_name(PREFIX, key))
+fn path_in_run(run: &RunIdentity, key: impl Hash) -> PathBuf {
+    user_dir::path_for_sockets().join(run.file_name(PREFIX, key))
 }
 
-fn path(init: &str, test: Option<&str>) -> PathBuf {
-    in_run(
-        Run::own(),
-        (runner::iteration(), name::own_path(), init, test),
+fn hook_file(init: &str, test: Option<&str>) -> PathBuf {
+    path_in_run(
+        RunIdentity::current(),
+        (
+            runner::stress_iteration(),
+            name::own_executable_path(),
+            init,
+            test,
+        ),
     )
 }
 
 /// The socket of the host that runs `function` with these arguments.
-pub(crate) fn of_call(function: &SharedFunction, arguments: &Arguments) -> PathBuf {
-    let mut name = Run::whole().file_name(PREFIX, (function.id(), arguments));
+pub(crate) fn function_socket(function: &SharedFunction, arguments: &EncodedArguments) -> PathBuf {
+    let mut name = RunIdentity::whole_invocation().file_name(PREFIX, (function.id(), arguments));
     // The path of a socket has no room for a longer name.
-    let ending = ending(function);
+    let ending = socket_suffix(function);
     name.replace_range(name.len() - ending.len().., &ending);
-    user_dir::for_sockets().join(name)
+    user_dir::path_for_sockets().join(name)
 }
 
 /// The sockets that ended runs have left for `function`. Their hosts may still be stopping.
-pub(super) fn of_ended_runs(function: &SharedFunction) -> Vec<PathBuf> {
-    let ending = ending(function);
-    Run::stale_files(&user_dir::for_sockets(), PREFIX)
+pub(super) fn sockets_of_ended_runs(function: &SharedFunction) -> Vec<PathBuf> {
+    let ending = socket_suffix(function);
+    RunIdentity::stale_files(&user_dir::path_for_sockets(), PREFIX)
         .filter(|path| path.to_string_lossy().ends_with(&ending))
         .collect()
 }
 
 /// The end of the name of a function's sockets, which is the same in every run.
-fn ending(function: &SharedFunction) -> String {
+fn socket_suffix(function: &SharedFunction) -> String {
     let mut hasher = DefaultHasher::new();
     function.name.hash(&mut hasher);
     format!("{:04x}", hasher.finish() & 0xffff)
 }
 
 /// The file that lists the hosts of this run's shared functions, and their callers.
-pub(super) fn roster() -> PathBuf {
-    in_run(Run::whole(), "roster")
+pub(super) fn roster_path() -> PathBuf {
+    path_in_run(RunIdentity::whole_invocation(), "roster")
 }
 
 /// The socket of the host that runs the hook `init` for this run.
-pub(crate) fn socket(init: &str) -> PathBuf {
-    path(init, None)
+pub(crate) fn hook_socket(init: &str) -> PathBuf {
+    hook_file(init, None)
 }
 
 /// Records that the hook `init` has a host. Returns whether that is its first one in this run.
-pub(crate) fn is_first_host(init: &str) -> bool {
-    fs::File::create_new(socket(init).with_extension("opened")).is_ok()
+pub(crate) fn try_mark_first_process(init: &str) -> bool {
+    fs::File::create_new(hook_socket(init).with_extension("opened")).is_ok()
 }
 
 /// Keeps the failures that `test` reports for a fixture. Its retry would otherwise pass, and the
 /// run with it.
-pub(crate) fn keep_for_retry(init: &str, test: &str, failures: &Failures) -> io::Result<()> {
-    fs::write(path(init, Some(test)), wire::encode(failures)?)
+pub(crate) fn keep_for_retry(init: &str, test: &str, failures: &HookFailures) -> io::Result<()> {
+    fs::write(hook_file(init, Some(test)), wire::encode(failures)?)
 }
 
 /// Returns the failures that an earlier attempt of `test` has kept.
-pub(crate) fn kept_failures(init: &str, test: &str) -> Option<Failures> {
-    let path = path(init, Some(test));
+pub(crate) fn kept_failures(init: &str, test: &str) -> Option<HookFailures> {
+    let path = hook_file(init, Some(test));
     let bytes = fs::read(&path).ok()?;
     if !runner::may_retry() {
         // Otherwise a later run removes the file.
@@ -86,7 +91,7 @@ pub(crate) fn kept_failures(init: &str, test: &str) -> Option<Failures> {
 /// Removes the files of runs that have ended. Until then, the socket of a killed host tells the
 /// run's tests of the loss.
 pub(super) fn remove_stale(directory: &Path) {
-    for path in Run::stale_files(directory, PREFIX) {
+    for path in RunIdentity::stale_files(directory, PREFIX) {
         // For a regular file, the error of `connect` differs between Linux and macOS.
         if path.is_file()
             || UnixStream::connect(&path)

@@ -11,20 +11,20 @@ use std::time::{Duration, SystemTime};
 use peer_base::text::secrets::{self, Secret};
 use peer_node::api::codec;
 use peer_report::problem::Problem;
-use peer_runtime::verdicts::warning::Policy;
+use peer_runtime::verdicts::warning::IncidentPolicy;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::declare::Arguments;
-use crate::outcome::Remote;
+use crate::declare::EncodedArguments;
+use crate::outcome::FixtureEvidence;
 
 /// The first argument of a host. The hook or function follows it, and the pid and id of its own and
 /// of the whole run.
-pub(crate) const HOST: &str = "--peer-fixture";
+pub(crate) const FIXTURE_PROCESS_FLAG: &str = "--peer-fixture";
 
 /// Where a host listens.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Address {
+pub(crate) struct FixtureAddress {
     /// The name of the hook or the function.
     pub(crate) name: String,
     pub(crate) socket: PathBuf,
@@ -33,17 +33,17 @@ pub(crate) struct Address {
 
 /// The client of a hook keeps its connection. That of a function connects for each request.
 #[derive(Serialize, Deserialize)]
-pub(crate) enum Request {
+pub(crate) enum FixtureRequest {
     /// The first request. `test` is `None` if the client is the host of a nested group. The reply
-    /// is [`Opened`] with [`Reach`].
+    /// is [`OpenReply`] with [`FixtureResources`].
     Open {
         test: Option<String>,
-        arguments: Arguments,
+        arguments: EncodedArguments,
     },
     /// A test is failing, so the host reads what its peers have printed. It is the only request on
     /// its connection, so that it waits for no other one. The reply is `()`.
-    Drain,
-    /// A test has failed `ago`. The reply is a [`Remote`]. The time at which the test `began` is
+    DrainOutput,
+    /// A test has failed `ago`. The reply is a [`FixtureEvidence`]. The time at which the test `began` is
     /// absolute, so that a delay of the request does not hide its first events.
     Diagnose {
         test: String,
@@ -52,44 +52,44 @@ pub(crate) enum Request {
         ago: Duration,
     },
     /// The lines of output that contain `text` are about `test`. The reply is `()`.
-    Claim { test: String, text: String },
-    /// A test has ended with this policy. The reply is [`Checked`].
+    ClaimOutput { test: String, text: String },
+    /// A test has ended with this policy. The reply is [`CheckReply`].
     Check {
         test: String,
         began: SystemTime,
         ended: SystemTime,
-        policy: Policy,
+        policy: IncidentPolicy,
     },
-    /// Of a function: a process that has called it is exiting. The reply is [`Checked`], with what
+    /// Of a function: a process that has called it is exiting. The reply is [`CheckReply`], with what
     /// no test has seen.
-    CheckRest { policy: Policy },
+    CheckRemaining { policy: IncidentPolicy },
     /// Of a function: the reply has the last lines of its peers.
     Output,
     /// Of a function: a user has failed, so the directory stays. The reply is `()`.
-    Keep,
-    /// Of a hook: the last request. The reply is [`Closed`].
-    Close(Closing),
+    KeepDirectory,
+    /// Of a hook: the last request. The reply is [`CloseReply`].
+    Close(CloseRequest),
 }
 
 /// What the users of a host can reach through it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Reach {
+pub(crate) struct FixtureResources {
     pub(crate) directories: Vec<PathBuf>,
     /// The name and the process id of each server on this machine.
     pub(crate) processes: Vec<(String, u32)>,
     /// The shared functions that it has called, directly or not.
-    pub(crate) functions: Vec<Address>,
+    pub(crate) functions: Vec<FixtureAddress>,
 }
 
 #[derive(Default, Serialize, Deserialize)]
-pub(crate) struct Checked {
+pub(crate) struct CheckReply {
     /// The incidents that fail the test.
-    pub(crate) failures: Vec<Remote>,
+    pub(crate) failures: Vec<FixtureEvidence>,
     pub(crate) warnings: Vec<String>,
 }
 
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Closing {
+pub(crate) struct CloseRequest {
     pub(crate) tests: Vec<String>,
     pub(crate) has_failed: bool,
     /// Whether these tests will come again if they have failed.
@@ -99,18 +99,18 @@ pub(crate) struct Closing {
 }
 
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) enum Opened {
+pub(crate) enum OpenReply {
     /// The encoded fixture, and the policy that the tests inherit from the init hook.
-    Ready(Vec<u8>, Policy),
+    Ready(Vec<u8>, IncidentPolicy),
     /// The init hook or the function has failed or skipped.
-    Refused(Box<Remote>),
+    Refused(Box<FixtureEvidence>),
     /// It has failed, and `test` has reported that. `headline` is the first line of the error.
     FailedBefore { test: String, headline: String },
 }
 
-impl Opened {
+impl OpenReply {
     /// If this is a failure, returns what the other tests get after `test` has got it.
-    pub(crate) fn after(&self, test: &str) -> Option<Self> {
+    pub(crate) fn failure_for_later_tests(&self, test: &str) -> Option<Self> {
         let Self::Refused(remote) = self else {
             return None;
         };
@@ -129,11 +129,11 @@ impl Opened {
 }
 
 /// Failures of hooks, each with the path of its hook.
-pub(crate) type Failures = Vec<(String, Remote)>;
+pub(crate) type HookFailures = Vec<(String, FixtureEvidence)>;
 
 #[derive(Default, Serialize, Deserialize)]
-pub(crate) struct Closed {
-    pub(crate) failures: Failures,
+pub(crate) struct CloseReply {
+    pub(crate) failures: HookFailures,
     pub(crate) warnings: Vec<(String, String)>,
     pub(crate) notes: Vec<String>,
 }

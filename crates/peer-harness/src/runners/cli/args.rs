@@ -13,15 +13,15 @@ use peer_report::verdict::ShouldPanic;
 use peer_runtime::resources::slots;
 
 use super::hints;
-use crate::context::settings::Settings;
+use crate::context::settings::RunSettings;
 use crate::declare::Test;
-use crate::report::{Format, ReportSettings};
+use crate::report::{ReportFormat, ReportSettings};
 
-const FORMATS: &[(&str, Format)] = &[
-    ("pretty", Format::Pretty),
-    ("terse", Format::Terse),
-    ("json", Format::Json),
-    ("libtest-json", Format::LibtestJson),
+const FORMATS: &[(&str, ReportFormat)] = &[
+    ("pretty", ReportFormat::Pretty),
+    ("terse", ReportFormat::Terse),
+    ("json", ReportFormat::Json),
+    ("libtest-json", ReportFormat::LibtestJson),
 ];
 
 const COLORS: &[(&str, ColorSetting)] = &[
@@ -33,11 +33,11 @@ const COLORS: &[(&str, ColorSetting)] = &[
 /// The arguments of a run.
 #[derive(Debug, Parser)]
 #[group(skip)]
-pub(super) struct CommandLine {
+pub(super) struct HarnessArgs {
     #[command(flatten)]
     pub(super) libtest: libtest_mimic::Arguments,
     /// Run at most N nodes at once, across all your runs
-    #[arg(long, short, value_name = "N", value_parser = number(1..=slots::MOST))]
+    #[arg(long, short, value_name = "N", value_parser = number(1..=slots::MAX_BUDGET))]
     jobs: Option<u32>,
     /// Shuffle the tests; the same SEED gives the same order
     #[arg(long, value_name = "SEED", num_args = 0..=1, require_equals = true, value_parser = seed)]
@@ -68,7 +68,7 @@ pub(super) struct CommandLine {
     pub(super) reports: ReportSettings,
 }
 
-impl CommandLine {
+impl HarnessArgs {
     /// Parses the arguments after the program name. Returns `None` for `--help`. If a flag is
     /// repeated, its last value is used.
     pub(super) fn read(
@@ -94,10 +94,10 @@ impl CommandLine {
         let raw = |flag| matches.get_raw(flag).and_then(Iterator::last);
         read.reports = ReportSettings {
             format: match raw("format") {
-                Some(format) => setting::one_of(&format.to_string_lossy(), FORMATS)
+                Some(format) => setting::parse_one_of(&format.to_string_lossy(), FORMATS)
                     .map_err(|error| error.to_string())?,
-                None if read.libtest.quiet => Format::Terse,
-                None => Format::Pretty,
+                None if read.libtest.quiet => ReportFormat::Terse,
+                None => ReportFormat::Pretty,
             },
             color: read
                 .libtest
@@ -110,23 +110,23 @@ impl CommandLine {
             ..ReportSettings::default()
         };
         if read.reports.junit.is_some() && !cfg!(feature = "junit") {
-            return Err(hints::NO_JUNIT.to_owned());
+            return Err(hints::JUNIT_FEATURE_MISSING.to_owned());
         }
         // Libtest runs the tests if it gets both `--bench` and `--test`.
         read.libtest.bench &= !read.libtest.test;
         Ok(Some(read))
     }
 
-    pub(super) fn settings(&self) -> Settings {
+    pub(super) fn settings(&self) -> RunSettings {
         let threads = self
             .libtest
             .test_threads
             .and_then(|threads| threads.try_into().ok());
-        Settings {
+        RunSettings {
             jobs: self.jobs,
             threads,
             seed: self.shuffle.flatten().or(self.shuffle_seed),
-            ..Settings::default()
+            ..RunSettings::default()
         }
     }
 
@@ -136,13 +136,13 @@ impl CommandLine {
 
     /// Whether tests with `#[ignore]` run.
     pub(super) fn runs_ignored(&self) -> bool {
-        !self.libtest.is_ignored(&trial(String::new(), true))
+        !self.libtest.is_ignored(&dummy_trial(String::new(), true))
     }
 
     /// Whether the filters select this test. With `--bench`, no test is selected. This differs from
     /// `libtest_mimic`, which would report all tests as ignored.
-    pub(super) fn chooses(&self, test: &Test) -> bool {
-        let trial = trial(test.path(), test.ignore.is_some());
+    pub(super) fn selects(&self, test: &Test) -> bool {
+        let trial = dummy_trial(test.path(), test.ignore.is_some());
         let is_excluded = self.libtest.bench
             || (self.exclude_should_panic && test.should_panic != ShouldPanic::No);
         !is_excluded
@@ -156,7 +156,7 @@ impl CommandLine {
 /// Creates a dummy `Trial`, which is used only to apply the filters of `libtest_mimic`. This
 /// harness runs the real test itself, because `libtest_mimic` supports neither test groups nor a
 /// limit on concurrent nodes.
-fn trial(name: String, is_ignored: bool) -> Trial {
+fn dummy_trial(name: String, is_ignored: bool) -> Trial {
     Trial::test(name, || Ok(())).with_ignored_flag(is_ignored)
 }
 
@@ -165,17 +165,17 @@ pub(super) fn help() -> String {
 }
 
 fn command() -> Command {
-    CommandLine::command()
+    HarnessArgs::command()
         .no_binary_name(true)
         .args_override_self(true)
-        .bin_name(name::of_program(&name::own_path()))
+        .bin_name(name::from_program_path(&name::own_executable_path()))
         .help_template("Usage: {usage}\n\n{all-args}{after-help}")
-        .after_help(hints::AFTER_FLAGS)
-        .mut_args(adapt)
+        .after_help(hints::HELP_FOOTER)
+        .mut_args(adapt_libtest_flag)
 }
 
 /// Adapts the help text and the parsing of a `libtest_mimic` flag to this harness.
-fn adapt(flag: Arg) -> Arg {
+fn adapt_libtest_flag(flag: Arg) -> Arg {
     match flag.get_id().as_str() {
         "filter" => flag
             .action(ArgAction::Append)
@@ -220,17 +220,17 @@ fn adapt(flag: Arg) -> Arg {
 }
 
 fn number(range: RangeInclusive<u32>) -> impl TypedValueParser<Value = u32> {
-    move |text: &str| setting::number(text, range.clone())
+    move |text: &str| setting::parse_number(text, range.clone())
 }
 
-fn seed(text: &str) -> Result<u64, setting::Expected> {
-    setting::number(text, 0..=u64::MAX)
+fn seed(text: &str) -> Result<u64, setting::ExpectedSetting> {
+    setting::parse_number(text, 0..=u64::MAX)
 }
 
 fn one_of<T: Copy + Send + Sync>(
     choices: &'static [(&'static str, T)],
 ) -> impl TypedValueParser<Value = T> {
-    move |text: &str| setting::one_of(text, choices)
+    move |text: &str| setting::parse_one_of(text, choices)
 }
 
 /// Rejects `--shuffle SEED` without `=`, because the seed would be parsed as a test filter.
@@ -250,8 +250,8 @@ fn refuse_detached_seed(given: &[OsString]) -> Result<(), String> {
 mod tests {
     use super::*;
 
-    fn arguments(given: &str) -> CommandLine {
-        CommandLine::read(given.split_whitespace())
+    fn arguments(given: &str) -> HarnessArgs {
+        HarnessArgs::read(given.split_whitespace())
             .expect("they are valid")
             .expect("they do not ask for help")
     }
@@ -259,7 +259,7 @@ mod tests {
     #[test]
     fn numbers_override_the_environment() {
         let numbers = |given: &str| {
-            let Settings {
+            let RunSettings {
                 jobs,
                 threads,
                 seed,
@@ -294,23 +294,23 @@ mod tests {
         } = &read.reports;
         assert_eq!(
             (format, color, report_time, logfile),
-            (&Format::Terse, &Some(true), &true, &Some("a".into()))
+            (&ReportFormat::Terse, &Some(true), &true, &Some("a".into()))
         );
         assert!(read.libtest.nocapture && read.libtest.quiet);
         assert_eq!(
             arguments("-q --format=JSON --color ALWAYS").reports.format,
-            Format::Json
+            ReportFormat::Json
         );
         assert!(
-            arguments("--test --bench --force-run-in-process --show-output").chooses(&Test::PASSES)
+            arguments("--test --bench --force-run-in-process --show-output").selects(&Test::PASSES)
         );
         let panics = Test {
             should_panic: ShouldPanic::Yes,
             ..Test::PASSES
         };
         assert!(
-            arguments("other passes").chooses(&panics)
-                && !arguments("--exclude-should-panic").chooses(&panics)
+            arguments("other passes").selects(&panics)
+                && !arguments("--exclude-should-panic").selects(&panics)
         );
     }
 
@@ -322,7 +322,7 @@ mod tests {
             .filter(|word| word.starts_with('-'));
         for flag in flags.clone() {
             assert!(
-                CommandLine::read([flag])
+                HarnessArgs::read([flag])
                     .err()
                     .is_none_or(|error| error.contains("needs a value")),
                 "{flag}"
@@ -332,7 +332,7 @@ mod tests {
             flags.count() > 25 && help.lines().all(|line| line.len() <= 100),
             "{help}"
         );
-        assert!(matches!(CommandLine::read(["-qh", "--quux"]), Ok(None)));
+        assert!(matches!(HarnessArgs::read(["-qh", "--quux"]), Ok(None)));
     }
 
     #[test]
@@ -361,7 +361,7 @@ mod tests {
             ),
             ("--shuffle --shuffle-seed=7", "cannot be used with"),
         ] {
-            let error = CommandLine::read(given.split_whitespace()).expect_err("they are invalid");
+            let error = HarnessArgs::read(given.split_whitespace()).expect_err("they are invalid");
             assert!(error.contains(part), "{given}: {error}");
         }
     }

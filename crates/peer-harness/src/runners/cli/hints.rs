@@ -4,7 +4,7 @@ use std::error::Error as _;
 
 use clap::error::{ContextKind, ErrorKind};
 
-pub(super) const AFTER_FLAGS: &str = "\
+pub(super) const HELP_FOOTER: &str = "\
 Exit codes: 0 passed, 101 failed, 2 invalid arguments or variables, 130 interrupted twice.
 
 Environment:
@@ -29,7 +29,7 @@ Environment:
 
 Flags of libtest without effect: --show-output, --force-run-in-process, --test, -Z unstable-options.";
 
-pub(super) const NO_JUNIT: &str = "--junit needs the feature `junit`: add `features = \
+pub(super) const JUNIT_FEATURE_MISSING: &str = "--junit needs the feature `junit`: add `features = \
                                    [\"junit\"]` to the dependency `peer` in Cargo.toml";
 
 /// Formats a clap error in the same style as the errors for invalid environment variables.
@@ -41,7 +41,9 @@ pub(super) fn explain(error: &clap::Error) -> String {
     );
     let flag = usage.split([' ', '[']).next().unwrap_or_default();
     match (error.kind(), value.as_deref(), error.source()) {
-        (ErrorKind::UnknownArgument, ..) => unknown(flag, context(ContextKind::SuggestedArg)),
+        (ErrorKind::UnknownArgument, ..) => {
+            unknown_flag_message(flag, context(ContextKind::SuggestedArg))
+        }
         (ErrorKind::InvalidValue, Some(""), _) => {
             format!("`{flag}` needs a value: write `{usage}`")
         }
@@ -59,7 +61,7 @@ pub(super) fn explain(error: &clap::Error) -> String {
 }
 
 /// The error for an unknown flag.
-fn unknown(flag: &str, similar: Option<String>) -> String {
+fn unknown_flag_message(flag: &str, similar: Option<String>) -> String {
     let name = &*flag.replace('_', "-");
     let tip = match name {
         "--timeout" | "--timetrap" | "--ensure-time" | "--slow-timeout" => {

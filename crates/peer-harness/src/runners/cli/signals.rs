@@ -7,18 +7,18 @@ use peer_base::util::io_thread;
 use peer_runtime::os;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::run::Cancel;
+use crate::run::CancelToken;
 
 /// A SIGTERM that arrives within this time after the first interrupt is ignored as a duplicate. The
 /// `timeout` command causes such duplicates, because it signals both its child and the process
 /// group.
-const SAME_INTERRUPT: Duration = Duration::from_secs(1);
+const DUPLICATE_SIGNAL_WINDOW: Duration = Duration::from_secs(1);
 
 /// The exit status after a second interrupt. Shells use it for a command that SIGINT killed.
-const INTERRUPTED_AGAIN: i32 = 130;
+const SECOND_INTERRUPT_STATUS: i32 = 130;
 
 /// Makes the first signal interrupt the run, and the second one end the process.
-pub(super) fn watch(cancel: &Cancel) -> io::Result<()> {
+pub(super) fn install_handlers(cancel: &CancelToken) -> io::Result<()> {
     let _entered = io_thread::handle().enter();
     let (mut interrupt, mut terminate) = (
         signal(SignalKind::interrupt())?,
@@ -30,11 +30,11 @@ pub(super) fn watch(cancel: &Cancel) -> io::Result<()> {
         loop {
             tokio::select! {
                 _ = interrupt.recv() => {}
-                _ = terminate.recv() => if first.is_some_and(|first| first.elapsed() < SAME_INTERRUPT) { continue },
+                _ = terminate.recv() => if first.is_some_and(|first| first.elapsed() < DUPLICATE_SIGNAL_WINDOW) { continue },
             }
             if cancel.is_interrupted() {
                 // Exit without cleanup: the keeper kills all descendants of this process.
-                os::exit_now(INTERRUPTED_AGAIN);
+                os::exit_now(SECOND_INTERRUPT_STATUS);
             }
             first = Some(Instant::now());
             cancel.interrupt();

@@ -10,13 +10,13 @@ use std::time::{Duration, Instant};
 
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
-use peer_base::util::timeouts::{Deadline, STOP_POLL};
+use peer_base::util::timeouts::{Deadline, STOP_POLL_INTERVAL};
 
 use super::alarm::Alarm;
 use super::session::Session;
 use super::shared::Facts;
 use crate::os::ptrace::{self, Waited};
-use crate::os::{Proc, processes, thread_id};
+use crate::os::{ProcDir, processes, thread_id};
 
 /// The name of each tracing thread.
 pub(super) const NAME: &str = "peer-tracer";
@@ -125,7 +125,7 @@ impl Family<'_> {
         {
             Some((pid, _)) => *pid,
             None if matches!(waited, Waited::Gone(_)) => return,
-            None => processes::of_thread(tid),
+            None => processes::pid_of_thread(tid),
         };
         // A new process can stop before its parent has reported the fork.
         self.adopt(pid, self.sessions.values().any(Session::is_guarded));
@@ -206,13 +206,13 @@ impl Family<'_> {
 /// Waits until no other thread of this library traces `tid`. It polls, because the kernel does not
 /// report a detach.
 pub(super) fn wait_for_other_tracer(tid: u32, deadline: Deadline) {
-    while other_tracer(tid).is_some_and(|name| name == NAME) && !deadline.left().is_zero() {
-        std::thread::park_timeout(STOP_POLL);
+    while other_tracer(tid).is_some_and(|name| name == NAME) && !deadline.remaining().is_zero() {
+        std::thread::park_timeout(STOP_POLL_INTERVAL);
     }
 }
 
 /// Returns the name of the thread that traces `tid`, unless that is the calling thread.
 pub(super) fn other_tracer(tid: u32) -> Option<String> {
-    let tracer = Proc::Id(tid).status().ok()?.number("TracerPid")? as u32;
+    let tracer = ProcDir::Id(tid).status().ok()?.number("TracerPid")? as u32;
     (tracer != 0 && tracer != thread_id()).then(|| processes::name(tracer))
 }

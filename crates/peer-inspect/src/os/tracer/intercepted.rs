@@ -5,7 +5,9 @@
 use std::io;
 use std::time::Duration;
 
-use peer_base::util::timeouts::{Deadline, LOOK_AGAIN, LOOK_AT_CRASH, STOPPED};
+use peer_base::util::timeouts::{
+    CONDITION_POLL_INTERVAL, CRASH_INSPECTION_TIMEOUT, Deadline, THREAD_STOP_TIMEOUT,
+};
 
 use super::editor::Editor;
 use super::family::{self, Family};
@@ -22,10 +24,10 @@ use crate::os::{RunState, processes, run_state};
 /// without `SA_RESTART`, the call fails with `EINTR`, even if it is one that never does so, such as
 /// `execve`. Only a tracer can restart it.
 pub fn guard(tid: u32, done: impl FnOnce() + Send + 'static) {
-    let pid = processes::of_thread(tid);
+    let pid = processes::pid_of_thread(tid);
     let _ = family::send(pid, move |family| {
         if !family.session(pid).is_guarded() {
-            family::wait_for_other_tracer(tid, Deadline::after(STOPPED));
+            family::wait_for_other_tracer(tid, Deadline::after(THREAD_STOP_TIMEOUT));
             family.session(pid).guard(tid);
         }
         done();
@@ -47,9 +49,14 @@ pub fn make_way(pid: u32, caller: u32, done: impl FnOnce(bool) + Send + 'static)
 /// Interrupts a thread, and shows its stops to `editor`. The thread does not notice an interruption
 /// that the editor leaves alone.
 pub fn edit_calls(tid: u32, mut editor: Box<dyn Editor>) {
-    let pid = processes::of_thread(tid);
+    let pid = processes::pid_of_thread(tid);
     let _ = family::send(pid, move |family| {
-        let attached = interrupt(family.session(pid), tid, STOPPED, ptrace::interrupt);
+        let attached = interrupt(
+            family.session(pid),
+            tid,
+            THREAD_STOP_TIMEOUT,
+            ptrace::interrupt,
+        );
         let is_attached = attached.is_ok();
         editor.begin(attached);
         if is_attached {
@@ -65,11 +72,16 @@ pub fn is_repeating(tid: u32) -> bool {
 
 /// Follows the thread `tid` through its suspended `execve`.
 pub fn follow_exec(tid: u32, mut execution: Box<dyn Execution>) {
-    let pid = processes::of_thread(tid);
+    let pid = processes::pid_of_thread(tid);
     let _ = family::send(pid, move |family| {
         family.session(pid).handle_pending();
         // If `execve` fails, the interruption stops the thread on its way back.
-        let attached = interrupt(family.session(pid), tid, LOOK_AT_CRASH, interrupt_suspended);
+        let attached = interrupt(
+            family.session(pid),
+            tid,
+            CRASH_INSPECTION_TIMEOUT,
+            interrupt_suspended,
+        );
         let is_attached = attached.is_ok();
         execution.release(attached);
         if is_attached {
@@ -79,7 +91,7 @@ pub fn follow_exec(tid: u32, mut execution: Box<dyn Execution>) {
 }
 
 fn await_program(family: &mut Family<'_>, pid: u32, tid: u32, execution: &dyn Execution) {
-    family.alarm.set(LOOK_AGAIN);
+    family.alarm.set(CONDITION_POLL_INTERVAL);
     // `execve` waits until the tracer has handled the exits of the other threads, and gives this
     // thread the id `pid`.
     while let Some(waited) = program::next_event(&[family.session(pid).tids(), vec![pid]].concat())
@@ -129,8 +141,9 @@ fn interrupt(
 /// The interruption wakes a suspended thread for a moment. Some kernels discard an answer that
 /// arrives in that moment.
 fn interrupt_suspended(tid: u32) -> bool {
-    let (is_traced, deadline) = (ptrace::interrupt(tid), Deadline::after(STOPPED));
-    while is_traced && run_state(tid) == Some(RunState::Runnable) && !deadline.left().is_zero() {
+    let (is_traced, deadline) = (ptrace::interrupt(tid), Deadline::after(THREAD_STOP_TIMEOUT));
+    while is_traced && run_state(tid) == Some(RunState::Runnable) && !deadline.remaining().is_zero()
+    {
         std::thread::park_timeout(Duration::from_micros(10));
     }
     is_traced

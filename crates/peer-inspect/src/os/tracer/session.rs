@@ -16,7 +16,7 @@ use super::rounds::{Rounds, THREADS_IN_TURN};
 use super::shared::{Difference, Facts, HaltRequest};
 use super::sleeps::Sleep;
 use crate::os::process::{cpu_time, started};
-use crate::os::procfs::Proc;
+use crate::os::procfs::ProcDir;
 use crate::os::ptrace::{self, Follows, Resume, Stop, StopCause, Waited};
 use crate::os::registers::{Call, snapshot};
 use crate::os::thread::{ThreadStatus, set_of};
@@ -144,7 +144,7 @@ impl Session {
                 .into_iter()
                 .filter(|other| *other != tid)
                 .collect();
-            for waited in self.stop(&mut others, peer_base::util::timeouts::STOPPED) {
+            for waited in self.stop(&mut others, peer_base::util::timeouts::THREAD_STOP_TIMEOUT) {
                 if matches!(&waited, Waited::Stopped(stop) if stop.cause != StopCause::Call) {
                     self.editors.remove(&waited.tid());
                     self.repeats
@@ -233,7 +233,7 @@ impl Session {
         let (deadline, mut stops) = (Deadline::after(limit), Vec::new());
         loop {
             running.retain(|tid| self.poll(*tid).map(|waited| stops.push(waited)).is_none());
-            if running.is_empty() || deadline.left().is_zero() {
+            if running.is_empty() || deadline.remaining().is_zero() {
                 return stops;
             }
             // Busy-wait, because `waitpid` cannot wait for just this set of threads. Stopping takes
@@ -317,7 +317,7 @@ impl Session {
     fn seize_all(&mut self) {
         // Repeat until no new thread is found, because a thread that is not yet attached can start
         // further threads.
-        while Proc::of(self.pid)
+        while ProcDir::for_pid(self.pid)
             .threads()
             .filter(|tid| self.seize(*tid))
             .count()

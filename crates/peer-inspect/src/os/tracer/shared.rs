@@ -3,9 +3,9 @@
 use std::sync::mpsc;
 use std::time::Duration;
 
-use peer_base::util::timeouts::READ;
+use peer_base::util::timeouts::PENDING_INPUT_TIMEOUT;
 
-use crate::os::stack_copy::Registers;
+use crate::os::stack_copy::UnwindRegisters;
 
 /// What a tracer knows about its process.
 #[derive(Clone, Copy, Debug, Default)]
@@ -44,7 +44,7 @@ pub(super) struct HaltRequest {
 /// A guard that keeps threads stopped. They resume when the guard is dropped, or when this process
 /// is killed.
 pub(crate) struct Halt {
-    pub(crate) threads: Vec<(u32, Registers)>,
+    pub(crate) threads: Vec<(u32, UnwindRegisters)>,
     /// The threads that were asked to stop, and have not stopped in time.
     pub(crate) late: Vec<u32>,
     /// Whether a signal such as SIGSTOP had already stopped the threads.
@@ -69,7 +69,7 @@ impl HaltRequest {
     /// `resume`.
     pub(super) fn answer(
         self,
-        threads: Vec<(u32, Registers)>,
+        threads: Vec<(u32, UnwindRegisters)>,
         late: Vec<u32>,
         was_stopped: bool,
         resume: impl FnOnce(),
@@ -98,7 +98,7 @@ impl Drop for Halt {
         if self.release.send(resumed).is_ok() {
             // Wait until the tracing thread has resumed the threads, which it signals by dropping
             // the sender. Until then, another halt could not attach to these threads.
-            let _ = end.recv_timeout(READ);
+            let _ = end.recv_timeout(PENDING_INPUT_TIMEOUT);
         }
     }
 }

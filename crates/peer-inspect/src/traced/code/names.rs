@@ -7,7 +7,7 @@ use std::path::Path;
 use addr2line::Context;
 use addr2line::gimli::{DebugAranges, Dwarf, Section};
 use peer_base::diag::location::Location;
-use peer_base::diag::stack_frame::{StackFrame, is_users_file, released_package};
+use peer_base::diag::stack_frame::{StackFrame, is_user_file, versioned_package_name};
 
 use super::sections::{MappedElf, section};
 use super::symbols::{Symbols, demangled};
@@ -83,9 +83,13 @@ impl Names {
             found.push((symbol, location));
         }
         let frame = |(function, location): (String, Option<Location>)| match location {
-            Some(location) => StackFrame::at(function, location, self.root.unwrap_or_default()),
-            None if unit.is_some() || self.root.is_some() => StackFrame::of_library(function),
-            None => StackFrame::named(function, |name| self.dependencies().contains(name)),
+            Some(location) => {
+                StackFrame::with_location(function, location, self.root.unwrap_or_default())
+            }
+            None if unit.is_some() || self.root.is_some() => StackFrame::in_library(function),
+            None => {
+                StackFrame::without_location(function, |name| self.dependencies().contains(name))
+            }
         };
         let frames: Vec<_> = found.into_iter().map(frame).collect();
         self.known.insert((address, lines), frames.clone());
@@ -109,7 +113,7 @@ impl Names {
                 .unwrap_or("src/lib.rs");
             let file = Path::new(units::directory(unit)).join(name);
             (
-                is_users_file(&file.to_string_lossy(), self.root.unwrap_or_default()),
+                is_user_file(&file.to_string_lossy(), self.root.unwrap_or_default()),
                 units::refers_to_others(unit),
             )
         });
@@ -170,7 +174,7 @@ impl Names {
                         .filter(|(folder, _)| folder.ends_with("vendor"))
                 };
                 Some(
-                    released_package(before)
+                    versioned_package_name(before)
                         .or_else(|| Some(vendored()?.1))?
                         .replace('-', "_"),
                 )

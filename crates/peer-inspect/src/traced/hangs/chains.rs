@@ -17,7 +17,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use peer_base::diag::hang::{Activity, Chain, Cycle, End, Link, Party};
+use peer_base::diag::hang::{ChainEnd, ChainLink, PartyActivity, WaitChain, WaitCycle, WaitParty};
 use peer_base::util::sort;
 
 use super::graph::{ActorId, Edge, Graph, Holder, Key};
@@ -31,14 +31,14 @@ const UNORDERED: usize = 4;
 /// A wait chain, with its actors and the index of the cycle that it reaches, if any.
 #[derive(Default)]
 pub(crate) struct Followed {
-    pub(crate) chain: Chain,
+    pub(crate) chain: WaitChain,
     pub(crate) actors: Vec<ActorId>,
     pub(crate) cycle: Option<usize>,
 }
 
 pub(crate) struct Chains<'a> {
     pub(crate) graph: &'a Graph<'a>,
-    pub(crate) cycles: Vec<Cycle>,
+    pub(crate) cycles: Vec<WaitCycle>,
     /// Maps each member of a cycle to the cycle's index in `cycles`.
     pub(crate) members: HashMap<ActorId, usize>,
 }
@@ -54,18 +54,18 @@ impl<'a> Chains<'a> {
             chains
                 .members
                 .extend(cycle.iter().map(|(id, _)| (*id, chains.cycles.len())));
-            let members: Vec<Party> = cycle
+            let members: Vec<WaitParty> = cycle
                 .iter()
                 .filter_map(|(id, _)| chains.party(*id, None))
                 .collect();
             let locks = cycle
                 .iter()
-                .filter(|(_, edge)| edge.link == Link::Holds(WaitKind::Lock));
+                .filter(|(_, edge)| edge.link == ChainLink::Holds(WaitKind::Lock));
             let waiters = chains.distinct(
                 locks.flat_map(|(_, edge)| graph.waiters(edge.key)),
                 &members,
             );
-            chains.cycles.push(Cycle {
+            chains.cycles.push(WaitCycle {
                 members,
                 waiters,
                 way_out,
@@ -76,20 +76,24 @@ impl<'a> Chains<'a> {
         chains
     }
 
-    fn party(&self, id: ActorId, link: Option<Link>) -> Option<Party> {
+    fn party(&self, id: ActorId, link: Option<ChainLink>) -> Option<WaitParty> {
         self.graph.actor(id).party(self.graph.nodes[id.0].id, link)
     }
 
-    /// Converts actors to `Party` values for a report. Omits duplicates and those in `known`.
+    /// Converts actors to `WaitParty` values for a report. Omits duplicates and those in `known`.
     /// Returns at most `UNORDERED` values.
-    fn distinct(&self, actors: impl Iterator<Item = ActorId>, known: &[Party]) -> Vec<Party> {
+    fn distinct(
+        &self,
+        actors: impl Iterator<Item = ActorId>,
+        known: &[WaitParty],
+    ) -> Vec<WaitParty> {
         let mut seen = HashSet::new();
         let parties =
             actors.filter(|id| seen.insert((id.0, self.graph.actor(*id).frames.as_ptr())));
-        let mut all: Vec<Party> = parties.filter_map(|id| self.party(id, None)).collect();
-        all.retain(|party| !known.iter().any(|it| it.is_alike(party)));
-        sort::by_key(&mut all, Party::clone);
-        all.dedup_by(|a, b| a.is_alike(b));
+        let mut all: Vec<WaitParty> = parties.filter_map(|id| self.party(id, None)).collect();
+        all.retain(|party| !known.iter().any(|it| it.has_same_node_and_trace(party)));
+        sort::by_key(&mut all, WaitParty::clone);
+        all.dedup_by(|a, b| a.has_same_node_and_trace(b));
         all.truncate(UNORDERED);
         all
     }
@@ -121,12 +125,16 @@ impl<'a> Chains<'a> {
                 // A task that seems to wait for itself is not reported as a loop: its memory may
                 // still show a guard that it has dropped.
                 let is_own = followed.actors.last() == Some(&holder.id);
-                followed.chain.end = if is_own { End::Unknown } else { End::Loop };
+                followed.chain.end = if is_own {
+                    ChainEnd::Unknown
+                } else {
+                    ChainEnd::Loop
+                };
                 return;
             }
             let edge = match edge.link {
-                Link::Holds(kind) if holder.is_guess => Edge {
-                    link: Link::MayHold(kind),
+                ChainLink::Holds(kind) if holder.is_guess => Edge {
+                    link: ChainLink::MayHold(kind),
                     ..edge
                 },
                 _ => edge,
@@ -150,7 +158,7 @@ impl<'a> Chains<'a> {
             .parties
             .extend(self.party(id, by.map(|edge| edge.link)));
         if let Some(cycle) = self.members.get(&id) {
-            (followed.cycle, followed.chain.end) = (Some(*cycle), End::Cycle);
+            (followed.cycle, followed.chain.end) = (Some(*cycle), ChainEnd::Cycle);
             return None;
         }
         let back = by.and_then(|edge| edge.from).map(|from| from.other());
@@ -165,7 +173,7 @@ impl<'a> Chains<'a> {
             .way_outside(id)
             .filter(|own| waits && next.is_none() && Some(*own) != back)
         {
-            followed.chain.end = End::Socket([own.local, own.remote]);
+            followed.chain.end = ChainEnd::Socket([own.local, own.remote]);
         }
         next
     }
@@ -181,7 +189,7 @@ impl<'a> Chains<'a> {
             );
             is_stalled || self.members.contains_key(&holder.id)
         };
-        let is_only = holders.len() == 1 && edge.link != Link::Holds(WaitKind::Lock);
+        let is_only = holders.len() == 1 && edge.link != ChainLink::Holds(WaitKind::Lock);
         let first = holders.first().filter(|holder| !holder.is_guess || is_only);
         // Prefer the branch that reads the connection: in a `select!`, another branch of the same
         // task may be waiting for a shutdown signal.
@@ -201,17 +209,17 @@ impl<'a> Chains<'a> {
     }
 
     /// Determines how a chain ends when no holder of the last awaited resource can be chosen.
-    fn dead_end(&self, edge: Edge, known: &[Party]) -> End {
+    fn dead_end(&self, edge: Edge, known: &[WaitParty]) -> ChainEnd {
         let (Key::Local(node, _) | Key::Endpoint(node, ..)) = edge.key;
         let node = self.graph.nodes[node].id.clone();
         let other_end = edge.from.and_then(|from| self.graph.socket(from.other()));
         match edge.link {
-            Link::Listener => End::Unaccepted(node),
-            Link::Connection if other_end.is_some_and(|socket| socket.has_unread_data) => {
-                End::Unread(node)
+            ChainLink::Listener => ChainEnd::Unaccepted(node),
+            ChainLink::Connection if other_end.is_some_and(|socket| socket.has_unread_data) => {
+                ChainEnd::Unread(node)
             }
-            Link::Connection => End::Unseen(node),
-            Link::Holds(WaitKind::Lock) => {
+            ChainLink::Connection => ChainEnd::Unseen(node),
+            ChainLink::Holds(WaitKind::Lock) => {
                 // Also list the threads that seem to wait for the lock as possible holders. Such a
                 // thread may already hold the lock through a guard that is a temporary value, which
                 // no variable reveals.
@@ -228,17 +236,19 @@ impl<'a> Chains<'a> {
                     known,
                 );
                 if all.is_empty() {
-                    End::Unknown
+                    ChainEnd::Unknown
                 } else {
-                    End::AnyOf(all)
+                    ChainEnd::AnyOf(all)
                 }
             }
-            Link::Holds(WaitKind::Permit)
-                if known.last().is_some_and(|it| it.state != Activity::Moves) =>
+            ChainLink::Holds(WaitKind::Permit)
+                if known
+                    .last()
+                    .is_some_and(|it| it.state != PartyActivity::Moves) =>
             {
-                End::NoPermit
+                ChainEnd::NoPermit
             }
-            _ => End::Unknown,
+            _ => ChainEnd::Unknown,
         }
     }
 }

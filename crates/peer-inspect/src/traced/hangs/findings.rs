@@ -6,13 +6,13 @@
 
 use std::collections::HashMap;
 
-use peer_base::diag::hang::{Activity, Chain, Hang, Request};
+use peer_base::diag::hang::{HangEvidence, PartyActivity, UnansweredRequest, WaitChain};
 
 use super::chains::{Chains, Followed};
 use super::graph::{ActorId, Graph, NodeState};
 use super::requests::Clients;
 use crate::traced::actor::{Actor, Progress, WaitKind};
-use crate::view::Functions;
+use crate::view::RemoteFunctionPaths;
 
 #[cfg(test)]
 mod tests;
@@ -20,13 +20,17 @@ mod tests;
 /// The results of analysing the nodes.
 #[derive(Default)]
 pub(crate) struct Findings {
-    pub(crate) hang: Hang,
+    pub(crate) hang: HangEvidence,
     /// The reasons why each actor is of interest. Each text completes the phrase "a task that ...".
     pub(crate) marks: HashMap<ActorId, Vec<&'static str>>,
 }
 
 impl Findings {
-    pub(crate) fn of(nodes: &[NodeState<'_>], clients: Clients<'_>, functions: &Functions) -> Self {
+    pub(crate) fn of(
+        nodes: &[NodeState<'_>],
+        clients: Clients<'_>,
+        functions: &RemoteFunctionPaths,
+    ) -> Self {
         let graph = Graph::of(nodes);
         let chains = Chains::of(&graph);
         let mut findings = Self::default();
@@ -40,7 +44,7 @@ impl Findings {
                 nodes[unanswered.node].id.clone(),
                 findings.of_request(unanswered.followed),
             );
-            findings.hang.requests.push(Request {
+            findings.hang.requests.push(UnansweredRequest {
                 node,
                 port: unanswered.port,
                 port_name: None,
@@ -91,7 +95,7 @@ impl Findings {
             actors,
             cycle,
         }: Followed,
-    ) -> Chain {
+    ) -> WaitChain {
         for (at, id) in actors.into_iter().enumerate() {
             self.mark(
                 id,
@@ -143,7 +147,7 @@ impl Findings {
                         true => actor.state(),
                         false => actor
                             .leaves_messages()
-                            .then_some(Activity::LeavesMessages)?,
+                            .then_some(PartyActivity::LeavesMessages)?,
                     };
                     chain.parties.first_mut()?.state = state;
                     self.hang.suspects.extend(cycle.is_none().then_some(chain));
@@ -151,7 +155,7 @@ impl Findings {
                 });
             state
                 .into_iter()
-                .for_each(|state| self.mark(id, state.words()));
+                .for_each(|state| self.mark(id, state.verb_phrase()));
         }
     }
 }

@@ -14,7 +14,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use peer_base::diag::hang::{Link, WayOut};
+use peer_base::diag::hang::{ChainLink, CycleEscape};
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::sort;
 
@@ -47,7 +47,7 @@ pub(crate) enum Key {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Edge {
     pub(crate) key: Key,
-    pub(crate) link: Link,
+    pub(crate) link: ChainLink,
     /// If the actor waits on a connection, the actor's own end of that connection.
     pub(crate) from: Option<Endpoint>,
 }
@@ -260,11 +260,11 @@ impl<'a> Graph<'a> {
         let (key, link) = match is_accepted {
             true => (
                 Key::Endpoint(node, socket.endpoint, stream),
-                Link::Connection,
+                ChainLink::Connection,
             ),
             false => (
                 Key::Endpoint(node, self.nodes[node].sockets.listener(from.remote)?, None),
-                Link::Listener,
+                ChainLink::Listener,
             ),
         };
         Some(Edge {
@@ -290,7 +290,7 @@ impl<'a> Graph<'a> {
                 .and_then(|(from, stream)| self.across(from, stream)),
             _ => Some(Edge {
                 key: Key::Local(id.0, resource),
-                link: Link::Holds(kind),
+                link: ChainLink::Holds(kind),
                 from: None,
             }),
         };
@@ -323,9 +323,9 @@ impl<'a> Graph<'a> {
 
     /// Returns all cycles, each with the event that could break it. Cycles that nothing can break
     /// come first.
-    pub(crate) fn cycles(&self) -> Vec<(Ring, Option<WayOut>)> {
+    pub(crate) fn cycles(&self) -> Vec<(Ring, Option<CycleEscape>)> {
         let (mut cycles, mut seen) = (Vec::new(), HashSet::new());
-        for tolerated in [None, Some(WayOut::Timer), Some(WayOut::Other)] {
+        for tolerated in [None, Some(CycleEscape::Timer), Some(CycleEscape::Other)] {
             let stuck = self.stuck(tolerated);
             for start in &stuck {
                 let next = |(_, edge): &(ActorId, Edge)| {
@@ -364,9 +364,9 @@ impl<'a> Graph<'a> {
         readers.iter().any(|end| readers.contains(&end.other()))
     }
 
-    /// Returns the actors whose waits can never end. A wait that has a `WayOut`, such as a timeout,
-    /// still counts as endless if its `WayOut` is less than or equal to `tolerated`.
-    fn stuck(&self, tolerated: Option<WayOut>) -> Vec<(ActorId, Edge)> {
+    /// Returns the actors whose waits can never end. A wait that has a `CycleEscape`, such as a timeout,
+    /// still counts as endless if its `CycleEscape` is less than or equal to `tolerated`.
+    fn stuck(&self, tolerated: Option<CycleEscape>) -> Vec<(ActorId, Edge)> {
         let mut stuck = self.waiters.clone();
         stuck.retain(|(id, _)| self.actor(*id).is_still() && way_out(self.actor(*id)) <= tolerated);
         // A resource may become free if one of its holders can continue. The actors that wait for
@@ -422,7 +422,7 @@ fn edge_of(waiters: &[(ActorId, Edge)], id: ActorId) -> Option<Edge> {
 
 /// Returns what else could end an actor's wait if the resource that it mainly waits for never
 /// becomes available.
-fn way_out(actor: &Actor) -> Option<WayOut> {
+fn way_out(actor: &Actor) -> Option<CycleEscape> {
     let is_one = |wait: &Wait| *wait == actor.waits[0];
     // These waits can end without the known holder. Another task in a `JoinSet` may finish, and a
     // semaphore permit may be stored in a place that the inspection does not see.
@@ -430,7 +430,7 @@ fn way_out(actor: &Actor) -> Option<WayOut> {
         || actor.waits_for(WaitKind::JoinAny)
         || actor.waits_for(WaitKind::Permit)
     {
-        return Some(WayOut::Other);
+        return Some(CycleEscape::Other);
     }
-    actor.has_timeout.then_some(WayOut::Timer)
+    actor.has_timeout.then_some(CycleEscape::Timer)
 }

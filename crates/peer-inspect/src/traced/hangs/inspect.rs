@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use peer_base::diag::libraries::{Unrecognised, tokio};
+use peer_base::diag::libraries::{UnrecognisedItem, tokio};
 use peer_base::util::timeouts::{self, Deadline};
 
 use super::holders;
@@ -32,7 +32,7 @@ pub(crate) struct Inspection {
     pub(crate) others: [usize; 2],
     /// Notes on which information could not be collected, and why.
     pub(crate) notes: BTreeSet<String>,
-    pub(crate) unrecognised: Vec<Unrecognised>,
+    pub(crate) unrecognised: Vec<UnrecognisedItem>,
 }
 
 impl Inspection {
@@ -55,7 +55,7 @@ impl Inspection {
         };
         let has_runtime = threads
             .iter()
-            .any(|it| it.is_in(tokio::RUNTIME) && !it.is_in_own("util::io_thread"));
+            .any(|it| it.is_in(tokio::RUNTIME_MODULE) && !it.is_in_own("util::io_thread"));
         let executable = module::executable(sample);
         if executable
             .as_ref()
@@ -181,10 +181,10 @@ impl Inspection {
                  async `main`, build the program with `opt-level = 0`",
             );
         }
-        let is_cut = search.left().is_zero();
+        let is_cut = search.remaining().is_zero();
         let in_time = all
             .chunks(64)
-            .take_while(|_| !deadline.left().is_zero())
+            .take_while(|_| !deadline.remaining().is_zero())
             .flatten();
         let mut read: Vec<_> = in_time
             .map(|task| Watched::new(*task, tasks.read(*task)))
@@ -192,7 +192,7 @@ impl Inspection {
         if is_cut || read.len() < all.len() {
             self.note(&format!(
                 "the list of tasks is cut short: the time limit for reading tasks is {}",
-                timeouts::display(budget)
+                timeouts::format_duration(budget)
             ));
         }
         let is_users = |it: &Watched| {

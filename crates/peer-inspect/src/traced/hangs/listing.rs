@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use super::inspect::Inspection;
 use crate::traced::actor::Actor;
-use crate::view::Stack;
+use crate::view::StackGroup;
 
 /// Groups identical actors. `marks` returns the reasons why the actor with a given index is of
 /// interest. Groups with such reasons come first.
@@ -15,7 +15,7 @@ pub(crate) fn stacks<'a>(
     node: &Inspection,
     actors: &[Actor],
     marks: impl Fn(usize) -> &'a [&'static str],
-) -> Vec<Stack> {
+) -> Vec<StackGroup> {
     // Identical tasks share one allocation of frames, so thousands of them can be grouped by
     // pointer, without comparing strings.
     let mut alike = HashMap::new();
@@ -31,7 +31,7 @@ pub(crate) fn stacks<'a>(
     }
     let mut groups = BTreeMap::new();
     for ((_, marks), (actor, count)) in alike {
-        let stack = || Stack {
+        let stack = || StackGroup {
             kind: actor.kind(),
             count: 0,
             evidence: marks.to_vec(),
@@ -49,7 +49,7 @@ pub(crate) fn stacks<'a>(
         .into_iter()
         .zip(node.others)
         .filter(|(_, count)| *count > 0);
-    let others = others.map(|(kind, count)| Stack {
+    let others = others.map(|(kind, count)| StackGroup {
         kind,
         count,
         evidence: Vec::new(),

@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 
-use peer_base::diag::hang::Missing;
+use peer_base::diag::hang::MissingParties;
 use peer_base::util::sort;
 
 use super::graph::NodeState;
@@ -17,7 +17,7 @@ type Sibling<'a> = (NodeState<'a>, &'a Spawned);
 
 /// Returns what is missing in each of these groups of nodes, in an order that is the same in every
 /// run.
-pub(crate) fn of<'a>(groups: impl Iterator<Item = &'a [Sibling<'a>]>) -> Vec<Missing> {
+pub(crate) fn of<'a>(groups: impl Iterator<Item = &'a [Sibling<'a>]>) -> Vec<MissingParties> {
     let mut all: Vec<_> = groups.flat_map(among).collect();
     sort::by_key(&mut all, |it| (it.node.clone(), it.example.clone()));
     all
@@ -26,7 +26,7 @@ pub(crate) fn of<'a>(groups: impl Iterator<Item = &'a [Sibling<'a>]>) -> Vec<Mis
 /// Returns the kinds of threads and tasks that are missing from a node. A kind is missing if all
 /// other nodes have the same count of it, and this node has fewer. At least three nodes are needed
 /// to tell which node is unusual.
-fn among(siblings: &[Sibling<'_>]) -> Vec<Missing> {
+fn among(siblings: &[Sibling<'_>]) -> Vec<MissingParties> {
     let mut all = Vec::new();
     for (at, (node, own)) in siblings.iter().enumerate().filter(|_| siblings.len() > 2) {
         let others: Vec<_> = siblings
@@ -51,7 +51,7 @@ fn among(siblings: &[Sibling<'_>]) -> Vec<Missing> {
                     .iter()
                     .all(|(_, all)| all.get(&spawned) == Some(&counts[1]))
             {
-                all.extend(actor.party(other.id, None).map(|example| Missing {
+                all.extend(actor.party(other.id, None).map(|example| MissingParties {
                     node: node.id.clone(),
                     counts,
                     example,
@@ -96,7 +96,14 @@ mod tests {
     fn missing(nodes: &[&[u64]]) -> Vec<[usize; 2]> {
         let (id, sockets) = (NodeId::named("a"), Sockets::default());
         let place = |kind: u64| Location::parse(&format!("src/kv.rs:{kind}")).unwrap();
-        let frames = |kind| [StackFrame::at("kv::flush".into(), place(kind), "")].into();
+        let frames = |kind| {
+            [StackFrame::with_location(
+                "kv::flush".into(),
+                place(kind),
+                "",
+            )]
+            .into()
+        };
         let node = |all: &&[u64]| {
             let actors: Vec<_> = all
                 .iter()

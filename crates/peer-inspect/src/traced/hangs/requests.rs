@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use peer_base::diag::hang::{Activity, End, Link};
+use peer_base::diag::hang::{ChainEnd, ChainLink, PartyActivity};
 use peer_base::util::sort;
 
 use super::chains::{Chains, Followed};
@@ -74,7 +74,7 @@ impl Clients<'_> {
                     .iter()
                     .map(|holder| graph.actor(holder.id))
                     .peekable();
-                edge.link == Link::Connection
+                edge.link == ChainLink::Connection
                     && actors.peek().is_some()
                     && actors.all(|actor| !actor.frames.is_empty() && !actor.is_handler)
             });
@@ -133,7 +133,7 @@ impl Clients<'_> {
                     .map(|edge| chains.behind_edge(edge))
                     .unwrap_or_default();
                 if edge.is_none() {
-                    followed.chain.end = End::Socket([own.local, own.remote]);
+                    followed.chain.end = ChainEnd::Socket([own.local, own.remote]);
                 }
                 let ended = self
                     .period
@@ -179,13 +179,13 @@ impl Clients<'_> {
                     // A server that only streams data to a subscriber also looks busy. So require
                     // further evidence that a request is unanswered.
                     let is_idle =
-                        |state| matches!(state, Activity::Waits(Some(kind)) if kind.is_idle());
+                        |state| matches!(state, PartyActivity::Waits(Some(kind)) if kind.is_idle());
                     let is_handler = followed
                         .actors
                         .first()
                         .is_some_and(|id| graph.actor(*id).is_handler);
                     let owes = followed.chain.parties.first().is_some_and(|party| {
-                        party.state != Activity::Moves && !is_idle(party.state)
+                        party.state != PartyActivity::Moves && !is_idle(party.state)
                     });
                     if owes || is_handler || followed.actors.len() > 1 || socket.has_unread_data {
                         all.push(Unanswered {
@@ -210,7 +210,7 @@ fn is_busy(chains: &Chains<'_>, edge: Edge) -> bool {
     let has_users = holders
         .iter()
         .any(|it| !chains.graph.actor(it.id).frames.is_empty());
-    edge.link == Link::Listener
+    edge.link == ChainLink::Listener
         || holders
             .iter()
             .any(|it| chains.graph.actor(it.id).is_handler)

@@ -41,9 +41,9 @@ fn neglects_socket(pid: u32) -> bool {
         Deadline::after(ATTENDS),
         Deadline::after(WAKES),
     );
-    while !readable.is_empty() && !busy.left().is_zero() && !idle.left().is_zero() {
+    while !readable.is_empty() && !busy.remaining().is_zero() && !idle.remaining().is_zero() {
         std::thread::sleep(BETWEEN_LOOKS);
-        if processes::busy(pid).is_some() {
+        if processes::cpu_time_if_busy(pid).is_some() {
             idle = Deadline::after(WAKES);
         }
         let still = os::readable_sockets(pid);

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 
 use peer_base::diag::location::Location;
-use peer_base::diag::stack_frame::{StackFrame, is_users_file};
+use peer_base::diag::stack_frame::{StackFrame, is_user_file};
 
 use super::types::{Type, Types};
 use crate::traced::tasks::source_code;
@@ -71,8 +71,11 @@ pub(super) fn frame(
             column: None,
         })
     };
-    if is_users_file(file, root) || !is_users_file(own, root) {
-        return Some((StackFrame::at(function, at(file, *line)?, root), None));
+    if is_user_file(file, root) || !is_user_file(own, root) {
+        return Some((
+            StackFrame::with_location(function, at(file, *line)?, root),
+            None,
+        ));
     }
     // Tokio defines `select!` and `join!` in files with those names, so the file name gives the
     // macro's name. Search the function's source for the line that uses the macro.
@@ -102,7 +105,7 @@ pub(super) fn frame(
         .nth(earlier);
     let line = found.map_or(*start, |(line, _)| line);
     Some((
-        StackFrame::at(function, at(own, line)?, root),
+        StackFrame::with_location(function, at(own, line)?, root),
         found.map(|_| name),
     ))
 }

@@ -3,7 +3,9 @@
 //! [`peer_base::diag::libraries`].
 
 use addr2line::gimli;
-use peer_base::diag::libraries::{Loss, Unrecognised, h2, hyper, matches, tokio};
+use peer_base::diag::libraries::{
+    EvidenceLoss, UnrecognisedItem, h2, hyper, matches_pattern, tokio,
+};
 
 use super::entries::Id;
 use super::types::{Type, Types};
@@ -153,22 +155,24 @@ impl Queue {
     /// zero-sized.
     pub(super) fn of(types: &mut Types, receiver: &'static Type) -> Option<Self> {
         let receiver = Some(receiver).filter(|it| it.path == tokio::RECEIVER)?;
-        let (head, position, block) = known(types, (tokio::CHANNEL, Loss::Waits), |types| {
-            let (pointer, channel) = types.behind(receiver, tokio::CHANNEL)?;
-            let [head, position] =
-                [tokio::CHANNEL_HEAD, tokio::CHANNEL_RECEIVED].map(|it| types.field(channel, it));
-            Some((
-                Route(pointer, head?.0),
-                Route(pointer, position?.0),
-                head?.1,
-            ))
-        })?;
-        let [start, next, filled, slots] = known(types, (tokio::BLOCK, Loss::Waits), |types| {
-            let (_, block) = types.behind(block, tokio::BLOCK)?;
-            let [start, next, filled, slots] =
-                tokio::BLOCK_FIELDS.map(|it| types.field(block, &[it]));
-            Some([start?, next?, filled?, slots?])
-        })?;
+        let (head, position, block) =
+            known(types, (tokio::CHANNEL, EvidenceLoss::Waits), |types| {
+                let (pointer, channel) = types.behind(receiver, tokio::CHANNEL)?;
+                let [head, position] = [tokio::CHANNEL_HEAD, tokio::CHANNEL_RECEIVED]
+                    .map(|it| types.field(channel, it));
+                Some((
+                    Route(pointer, head?.0),
+                    Route(pointer, position?.0),
+                    head?.1,
+                ))
+            })?;
+        let [start, next, filled, slots] =
+            known(types, (tokio::BLOCK, EvidenceLoss::Waits), |types| {
+                let (_, block) = types.behind(block, tokio::BLOCK)?;
+                let [start, next, filled, slots] =
+                    tokio::BLOCK_FIELDS.map(|it| types.field(block, &[it]));
+                Some([start?, next?, filled?, slots?])
+            })?;
         let parameters = types
             .entries
             .get(receiver.id)?
@@ -195,12 +199,12 @@ impl Queue {
 /// `path` has changed.
 fn known<T>(
     types: &mut Types,
-    (path, loss): (&'static str, Loss),
+    (path, loss): (&'static str, EvidenceLoss),
     read: impl FnOnce(&mut Types) -> Option<T>,
 ) -> Option<T> {
     let layout = read(types);
     if layout.is_none() {
-        types.unrecognised.insert(Unrecognised { loss, path });
+        types.unrecognised.insert(UnrecognisedItem { loss, path });
     }
     layout
 }
@@ -212,20 +216,22 @@ fn known_route(
     path: &'static str,
     fields: &[&str],
 ) -> Option<Route> {
-    known(types, (path, Loss::Waits), |types| {
+    known(types, (path, EvidenceLoss::Waits), |types| {
         route(types, of, path, fields)
     })
 }
 
 /// Returns the route from either end of a `oneshot` channel to the state that both share.
 fn oneshot(types: &mut Types, of: &'static Type) -> Option<Route> {
-    known(types, (of.path.as_str(), Loss::Waits), |types| {
+    known(types, (of.path.as_str(), EvidenceLoss::Waits), |types| {
         route(types, of, tokio::ONESHOT_SHARED, &[])
     })
 }
 
 pub(super) fn is_any(patterns: &[&str], path: &str) -> bool {
-    patterns.iter().any(|pattern| matches(pattern, path))
+    patterns
+        .iter()
+        .any(|pattern| matches_pattern(pattern, path))
 }
 
 fn route(types: &mut Types, of: &'static Type, path: &str, fields: &[&str]) -> Option<Route> {
@@ -240,25 +246,25 @@ fn route(types: &mut Types, of: &'static Type, path: &str, fields: &[&str]) -> O
 pub(super) fn awaited(types: &mut Types, of: &'static Type) -> Option<Meaning> {
     let (kind, resource) = match of.path.as_str() {
         tokio::ACQUIRE => {
-            let semaphore = known(types, (tokio::ACQUIRE, Loss::Waits), |_| {
+            let semaphore = known(types, (tokio::ACQUIRE, EvidenceLoss::Waits), |_| {
                 of.member(tokio::ACQUIRE_SEMAPHORE)
             });
             (WaitKind::Permit, semaphore.map(|it| Route(it.offset, 0)))
         }
         tokio::ONESHOT_RECEIVER => (WaitKind::Reply, oneshot(types, of)),
-        tokio::REGISTERED => (WaitKind::Io, None),
+        tokio::POLL_EVENTED => (WaitKind::Io, None),
         "futures_util::lock::mutex::MutexLockFuture" => (WaitKind::Lock, None),
         tokio::RECEIVER | "tokio_util::sync::cancellation_token::WaitForCancellationFuture" => {
             (WaitKind::Message, None)
         }
-        path if !path.starts_with(tokio::ROOT) => return None,
-        path if matches(tokio::JOIN_HANDLE, path) => {
+        path if !path.starts_with(tokio::PATH_PREFIX) => return None,
+        path if matches_pattern(tokio::JOIN_HANDLE, path) => {
             (WaitKind::Join, known_route(types, of, tokio::HEADER, &[]))
         }
-        path if matches(tokio::JOIN_SET, path) => return children(types, of),
-        path if matches(tokio::NOTIFIED_FUTURE, path) => (WaitKind::Event, None),
-        path if matches(tokio::SLEEP, path) => (WaitKind::Timer, None),
-        path if matches(tokio::TCP_STREAM, path) => {
+        path if matches_pattern(tokio::JOIN_SET, path) => return children(types, of),
+        path if matches_pattern(tokio::NOTIFIED_FUTURE, path) => (WaitKind::Event, None),
+        path if matches_pattern(tokio::SLEEP, path) => (WaitKind::Timer, None),
+        path if matches_pattern(tokio::TCP_STREAM, path) => {
             return Some(Meaning::Socket {
                 descriptor: descriptor(types, of)?,
                 is_awaited: true,
@@ -271,13 +277,13 @@ pub(super) fn awaited(types: &mut Types, of: &'static Type) -> Option<Meaning> {
 }
 
 fn children(types: &mut Types, set: &'static Type) -> Option<Meaning> {
-    let (first, head) = known(types, (tokio::SET_LISTS, Loss::Waits), |types| {
+    let (first, head) = known(types, (tokio::SET_LISTS, EvidenceLoss::Waits), |types| {
         let (pointer, lists) = types.behind(set, tokio::SET_LISTS)?;
         types
             .field(lists, tokio::SET_LISTS_HEAD)
             .map(|(at, head)| (Route(pointer, at), head))
     })?;
-    let (value, handle) = known(types, (tokio::SET_ENTRY, Loss::Waits), |types| {
+    let (value, handle) = known(types, (tokio::SET_ENTRY, EvidenceLoss::Waits), |types| {
         let (_, entry) = types.behind(head, tokio::SET_ENTRY)?;
         types.field(entry, tokio::SET_ENTRY_HANDLE)
     })?;
@@ -291,17 +297,20 @@ fn children(types: &mut Types, set: &'static Type) -> Option<Meaning> {
 /// Returns the kind of wait that the tokio async function at `path` performs.
 pub(super) fn of_function(path: &str) -> Option<WaitKind> {
     let is_sending = || {
-        path.starts_with(tokio::MPSC) && tokio::MPSC_SENDING.iter().any(|name| path.contains(name))
+        path.starts_with(tokio::MPSC_MODULE)
+            && tokio::MPSC_SEND_FUNCTIONS
+                .iter()
+                .any(|name| path.contains(name))
     };
     match path {
-        _ if !path.starts_with(tokio::ROOT) => None,
-        _ if is_any(&tokio::LOCKING, path) => Some(WaitKind::Lock),
-        _ if is_any(&tokio::ACQUIRING, path) => Some(WaitKind::Permit),
-        _ if is_any(&tokio::MEETING, path) => Some(WaitKind::Event),
+        _ if !path.starts_with(tokio::PATH_PREFIX) => None,
+        _ if is_any(&tokio::LOCK_FUNCTIONS, path) => Some(WaitKind::Lock),
+        _ if is_any(&tokio::SEMAPHORE_FUNCTIONS, path) => Some(WaitKind::Permit),
+        _ if is_any(&tokio::BARRIER_FUNCTIONS, path) => Some(WaitKind::Event),
         _ if is_sending() => Some(WaitKind::FullChannel),
-        _ if is_any(&tokio::RECEIVING, path) => Some(WaitKind::Message),
-        _ if is_any(&tokio::NETWORKING, path) => Some(WaitKind::Io),
-        _ if is_any(&tokio::TICKING, path) => Some(WaitKind::Timer),
+        _ if is_any(&tokio::RECEIVE_FUNCTIONS, path) => Some(WaitKind::Message),
+        _ if is_any(&tokio::NETWORK_FUNCTIONS, path) => Some(WaitKind::Io),
+        _ if is_any(&tokio::INTERVAL_FUNCTIONS, path) => Some(WaitKind::Timer),
         _ => None,
     }
 }
@@ -328,7 +337,7 @@ pub(super) fn owned(types: &mut Types, of: &'static Type) -> Option<Meaning> {
                 .find_map(|channel| route(types, of, channel, &[]))
         }
         h2::STREAM => {
-            let (id, _) = known(types, (h2::STREAM, Loss::Requests), |types| {
+            let (id, _) = known(types, (h2::STREAM, EvidenceLoss::Requests), |types| {
                 types.field((0, of), h2::STREAM_ID)
             })?;
             return Some(Meaning::Stream {
@@ -365,7 +374,7 @@ pub(super) fn owned(types: &mut Types, of: &'static Type) -> Option<Meaning> {
 }
 
 fn multiplexer(types: &mut Types, of: &'static Type) -> Option<Route> {
-    known(types, (h2::MULTIPLEXER, Loss::Requests), |types| {
+    known(types, (h2::MULTIPLEXER, EvidenceLoss::Requests), |types| {
         route(types, of, h2::MULTIPLEXER, &[])
     })
 }
@@ -386,7 +395,7 @@ fn descriptor(types: &mut Types, socket: &'static Type) -> Option<u64> {
 pub(super) fn survives_calls(of: &Type) -> bool {
     let libraries = [
         "std::sync::",
-        tokio::SYNC,
+        tokio::SYNC_MODULE,
         "lock_api::",
         "crossbeam_channel::",
         "dashmap::",
@@ -398,7 +407,7 @@ pub(super) fn survives_calls(of: &Type) -> bool {
 /// connection. A carrier contains a socket or an HTTP/2 stream. It also contains either a request
 /// handler or the sender for a reply.
 pub(super) fn is_carrier(of: &Type) -> bool {
-    hyper::CARRIERS.contains(&of.path.as_str()) || of.path == h2::CARRIER
+    hyper::TRANSPORT_FUTURES.contains(&of.path.as_str()) || of.path == h2::CONNECTION_FUTURE
 }
 
 /// Returns whether a trait object with this trait name may contain a future or a socket.
@@ -418,7 +427,7 @@ pub(super) fn is_polled(name: &str) -> bool {
 
 /// Returns whether the futures inside a value of this type are request handlers.
 pub(super) fn has_handlers(of: &Type) -> bool {
-    hyper::WITH_HANDLERS.contains(&of.path.as_str())
+    hyper::HANDLER_CONTAINERS.contains(&of.path.as_str())
 }
 
 /// Returns whether the target of this pointer belongs to the task that holds the pointer. Only such

@@ -150,7 +150,7 @@ impl Plans {
                 awaits::frame(&mut self.types, future, state, self.root),
                 None,
             );
-            if let Some((frame, by_macro)) = frame.filter(|(frame, _)| frame.is_of_user()) {
+            if let Some((frame, by_macro)) = frame.filter(|(frame, _)| frame.is_user_code()) {
                 code = Code::of(future, &frame);
                 let callee = by_macro
                     .map(|name| &*name.leak())

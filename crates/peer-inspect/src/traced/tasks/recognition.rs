@@ -3,23 +3,25 @@
 //! Each private name is implied by a public one. If an executable has the public name without the
 //! private one, the report says that it does not recognise the library.
 
-use peer_base::diag::libraries::{Containment, Loss, Outer, Unrecognised, h2, hyper, tokio};
+use peer_base::diag::libraries::{
+    EvidenceLoss, OuterTypes, TypeContainment, UnrecognisedItem, h2, hyper, tokio,
+};
 
 use super::library::{is_any, of_function};
 use super::types::{Type, Types};
 
 /// Returns the functions that are missing from an executable with these symbols of tokio. A program
 /// that only calls `block_on` has no tasks, and needs none of them.
-pub(super) fn missing_functions(symbols: &[(u64, &[u8])]) -> Vec<Unrecognised> {
+pub(super) fn missing_functions(symbols: &[(u64, &[u8])]) -> Vec<UnrecognisedItem> {
     let has = |path: &str| {
         symbols
             .iter()
             .any(|(_, symbol)| symbol.starts_with(path.as_bytes()))
     };
-    if !has(tokio::POLL) && !tokio::SPAWNS.into_iter().any(has) {
+    if !has(tokio::POLL_SYMBOL) && !tokio::SPAWN_SYMBOLS.into_iter().any(has) {
         return Vec::new();
     }
-    tokio::WITH_TASKS
+    tokio::REQUIRED_TASK_SYMBOLS
         .into_iter()
         .filter(|(path, _)| !has(path))
         .map(|(_, missing)| missing)
@@ -36,10 +38,10 @@ pub(super) fn check_type(types: &mut Types, of: &'static Type) {
     let all = [tokio::CONTAINMENTS, hyper::CONTAINMENTS, h2::CONTAINMENTS]
         .into_iter()
         .flatten();
-    for Containment { outer, inner } in all.filter(|it| it.inner.path.starts_with(library)) {
+    for TypeContainment { outer, inner } in all.filter(|it| it.inner.path.starts_with(library)) {
         let is_outer = match *outer {
-            Outer::Named(patterns) => is_any(patterns, &of.path),
-            Outer::WithField(path) => of
+            OuterTypes::Named(patterns) => is_any(patterns, &of.path),
+            OuterTypes::WithField(path) => of
                 .members
                 .iter()
                 .any(|field| types.get(field.of).path == path),
@@ -48,15 +50,18 @@ pub(super) fn check_type(types: &mut Types, of: &'static Type) {
             types.unrecognised.insert(*inner);
         }
     }
-    if of.is_async() && is_any(tokio::ACQUIRERS, &of.path) && of_function(&of.path).is_none() {
-        types.unrecognised.insert(Unrecognised {
-            loss: Loss::Waits,
-            path: tokio::SYNC.trim_end_matches(':'),
+    if of.is_async()
+        && is_any(tokio::ACQUIRING_FUTURES, &of.path)
+        && of_function(&of.path).is_none()
+    {
+        types.unrecognised.insert(UnrecognisedItem {
+            loss: EvidenceLoss::Waits,
+            path: tokio::SYNC_MODULE.trim_end_matches(':'),
         });
     }
     if is_any(&tokio::SPLIT_HALVES, &of.path) && types.behind(of, tokio::SPLIT_SHARED).is_none() {
-        types.unrecognised.insert(Unrecognised {
-            loss: Loss::Waits,
+        types.unrecognised.insert(UnrecognisedItem {
+            loss: EvidenceLoss::Waits,
             path: tokio::SPLIT_SHARED,
         });
     }
@@ -82,11 +87,14 @@ mod tests {
         let scheduler = "7runtime9scheduler14current_thread";
         assert!(missing(&[]).is_empty());
         assert!(missing(&[scheduler, "7process7Command5spawn"]).is_empty());
-        assert!(missing(&[scheduler, "4task5spawn5spawn", tokio::POLL]).is_empty());
+        assert!(missing(&[scheduler, "4task5spawn5spawn", tokio::POLL_SYMBOL]).is_empty());
         assert_eq!(
             missing(&[scheduler, "4task5spawn5spawn"]),
             ["tokio::runtime::task::raw::poll"]
         );
-        assert_eq!(missing(&[tokio::POLL]), ["tokio::runtime::scheduler"]);
+        assert_eq!(
+            missing(&[tokio::POLL_SYMBOL]),
+            ["tokio::runtime::scheduler"]
+        );
     }
 }

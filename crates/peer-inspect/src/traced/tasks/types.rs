@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use addr2line::gimli::{self, DW_AT_type, DW_TAG_member};
-use peer_base::diag::libraries::Unrecognised;
+use peer_base::diag::libraries::UnrecognisedItem;
 
 use super::entries::{DwarfEntry, Entries, Id};
 
@@ -57,7 +57,7 @@ pub(super) struct Types {
     pub(super) entries: Entries,
     known: HashMap<Id, &'static Type>,
     /// The private names of libraries that this file has turned out to lack so far.
-    pub(super) unrecognised: BTreeSet<Unrecognised>,
+    pub(super) unrecognised: BTreeSet<UnrecognisedItem>,
 }
 
 impl Types {

@@ -387,7 +387,7 @@ impl<'a> Walk<'a> {
                 .map(|frame| std::ptr::from_ref(*frame).addr()),
         );
         let frames = self.interned.entry(key).or_insert_with(|| {
-            let callee = (!callee.is_empty()).then(|| StackFrame::of_library(callee.to_owned()));
+            let callee = (!callee.is_empty()).then(|| StackFrame::in_library(callee.to_owned()));
             callee
                 .into_iter()
                 .chain(self.frames.iter().rev().copied().cloned())

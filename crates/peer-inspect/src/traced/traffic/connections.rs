@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use super::exchange::{self, Exchange, Request, Status};
-use crate::os::{self, Proc};
+use crate::os::{self, ProcDir};
 use crate::traced::sockets::Endpoint;
 
 /// How many closed connections are remembered.
@@ -95,7 +95,7 @@ impl Connections {
         let (mut before, now) = (std::mem::take(&mut self.open), Instant::now());
         // Asking each descriptor for its counters is cheaper than finding out first which ones are
         // sockets.
-        for descriptor in Proc::Own.descriptors() {
+        for descriptor in ProcDir::Own.descriptors() {
             let Some(counters) = os::tcp_counters(descriptor) else {
                 continue;
             };

@@ -8,7 +8,7 @@ use std::collections::{HashMap, HashSet};
 use std::time::Instant;
 
 use super::unanswered;
-use crate::os::Proc;
+use crate::os::ProcDir;
 use crate::traced::sockets::{Endpoint, Sockets};
 
 /// Reads the counters of this process's connections, so that [`replies`] can tell earlier replies
@@ -30,11 +30,11 @@ pub fn replies(pids: &[u32], client_ports: &[u16]) -> Vec<(Instant, usize)> {
     let is_served = |address| sockets.values().any(|it| it.listener(address).is_some());
     let namespaces: HashMap<_, _> = pids
         .iter()
-        .map(|pid| (Proc::of(*pid).network_namespace().ok(), *pid))
+        .map(|pid| (ProcDir::for_pid(*pid).network_namespace().ok(), *pid))
         .collect();
     let closed = namespaces
         .into_values()
-        .flat_map(|pid| Proc::of(pid).closed_connections());
+        .flat_map(|pid| ProcDir::for_pid(pid).closed_connections());
     let mut open = unanswered::replies();
     open.retain(|(endpoint, ..)| is_served(endpoint.remote));
     let counted: HashSet<Endpoint> = open

@@ -34,7 +34,7 @@ use peer_base::util::{setting, sort};
 
 use super::connections::{Seen, Tracked};
 use super::exchange::Status;
-use crate::os::Proc;
+use crate::os::ProcDir;
 use crate::traced::budget;
 use crate::traced::memory::Memory;
 use crate::traced::module::Module;
@@ -336,16 +336,16 @@ fn ceiling(status: Status, trace: Option<bool>) -> Option<u64> {
 
 /// The value of `PEER_TRACE` that a process was started with.
 fn trace_setting(pid: u32) -> Option<bool> {
-    let environment = Proc::of(pid).strings("environ").ok()?;
+    let environment = ProcDir::for_pid(pid).read_strings("environ").ok()?;
     let value = environment
         .iter()
         .find_map(|variable| variable.strip_prefix(b"PEER_TRACE="))?;
-    setting::switch(&String::from_utf8_lossy(value)).ok()
+    setting::parse_switch(&String::from_utf8_lossy(value)).ok()
 }
 
 fn cancels_requests(pid: u32) -> bool {
-    Proc::of(pid)
-        .executable()
+    ProcDir::for_pid(pid)
+        .open_executable()
         .ok()
         .and_then(|file| Module::of(&file))
         .is_some_and(Module::has_hyper)

@@ -71,9 +71,9 @@ impl Watch {
         // A test needs no thread while it has no node, or while none of its requests can be old
         // enough.
         let watch = async move {
-            Deadline::after(UNANSWERED).passed().await;
+            Deadline::after(UNANSWERED).wait().await;
             while weak.upgrade().is_some_and(|test| (test.pids)().is_empty()) {
-                Deadline::after(INTERVAL).passed().await;
+                Deadline::after(INTERVAL).wait().await;
             }
             let mut watched = WATCHED.lock();
             watched.tests.push(weak);
@@ -95,7 +95,7 @@ impl Drop for Watch {
 }
 
 pub(super) fn is_off() -> bool {
-    setting::text("PEER_TRACE").is_some_and(|value| setting::is_off(&value))
+    setting::read_text("PEER_TRACE").is_some_and(|value| setting::is_off(&value))
 }
 
 /// Runs until no test is watched.

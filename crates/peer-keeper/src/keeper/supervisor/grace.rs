@@ -3,35 +3,35 @@
 
 use std::time::Duration;
 
-use peer_base::util::timeouts::{Deadline, LEAVE};
+use peer_base::util::timeouts::{DESCENDANT_GRACE, Deadline};
 
 use crate::os::processes;
 
 /// The grace for an orphan that is still running or waiting for a CPU, and so may be on its way
 /// out.
-const BUSY: Duration = Duration::from_secs(2);
+const BUSY_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
-pub(super) struct Grace {
-    idle: Deadline,
-    busy: Deadline,
+pub(super) struct GracePeriod {
+    idle_deadline: Deadline,
+    busy_deadline: Deadline,
     /// The orphans at the time of the exit. Later ones cannot extend the grace. Empty once it is
     /// over.
     orphans: Vec<u32>,
 }
 
-impl Grace {
+impl GracePeriod {
     pub(super) fn new(orphans: Vec<u32>) -> Self {
         Self {
-            idle: Deadline::after(LEAVE),
-            busy: Deadline::after(BUSY),
+            idle_deadline: Deadline::after(DESCENDANT_GRACE),
+            busy_deadline: Deadline::after(BUSY_GRACE_PERIOD),
             orphans,
         }
     }
 
     pub(super) fn is_over(&mut self) -> bool {
-        let is_busy = |pid: &u32| processes::busy(*pid).is_some();
-        if self.idle.left().is_zero()
-            && (self.busy.left().is_zero() || !self.orphans.iter().any(is_busy))
+        let is_busy = |pid: &u32| processes::cpu_time_if_busy(*pid).is_some();
+        if self.idle_deadline.remaining().is_zero()
+            && (self.busy_deadline.remaining().is_zero() || !self.orphans.iter().any(is_busy))
         {
             self.orphans.clear();
         }
@@ -47,9 +47,9 @@ mod tests {
     fn only_a_busy_orphan_extends_the_grace_and_only_to_the_limit() {
         let (passed, never) = (Deadline::after(Duration::ZERO), Deadline::at(None));
         let is_over = |idle, busy, pid| {
-            Grace {
-                idle,
-                busy,
+            GracePeriod {
+                idle_deadline: idle,
+                busy_deadline: busy,
                 orphans: vec![pid],
             }
             .is_over()

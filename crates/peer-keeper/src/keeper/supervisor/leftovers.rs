@@ -14,36 +14,39 @@ use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::os::processes::{self, Seen};
-use crate::os::segments::{self, Listed, Segment, Table};
-use crate::os::{Orphans, directory, secure_dir};
+use crate::os::processes::{self, ProcessTableEntry};
+use crate::os::segments::{self, SegmentRow, SegmentTable, SharedMemorySegment};
+use crate::os::{OrphanTracker, directory, secure_dir};
 
 /// How often an idle keeper looks for segments and descendants, because it does not see the end of
 /// a process that its parent reaps.
-pub(super) const BETWEEN_LOOKS: Duration = Duration::from_secs(1);
+pub(super) const IDLE_SCAN_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
-pub(super) struct Leftovers {
+pub(super) struct LeftoverResources {
     pub(super) directories: HashSet<PathBuf>,
     /// The kernel's table at the last look.
-    table: Table,
+    table: SegmentTable,
     /// Whether a descendant has created each segment. That is decided once, so a reused pid cannot
     /// change it.
-    is_own: HashMap<Segment, bool>,
+    is_own: HashMap<SharedMemorySegment, bool>,
 }
 
-impl Leftovers {
+impl LeftoverResources {
     /// Returns the segments that descendants have created since the last call, each with a process
     /// whose tag the keeper knows: the creator, or one of its ancestors.
-    pub(super) fn new_segments(&mut self, orphans: &mut Orphans) -> Vec<(u32, Segment)> {
+    pub(super) fn new_segments(
+        &mut self,
+        orphans: &mut OrphanTracker,
+    ) -> Vec<(u32, SharedMemorySegment)> {
         let mut new = Vec::new();
-        if let Some(table) = Table::read().filter(|table| *table != self.table) {
+        if let Some(table) = SegmentTable::read().filter(|table| *table != self.table) {
             let known = std::mem::take(&mut self.is_own);
             for row in table.rows() {
                 let child = if known.contains_key(&row.segment) {
                     None
                 } else {
-                    claim(&row, orphans)
+                    find_tagged_owner(&row, orphans)
                 };
                 new.extend(child.map(|child| (child, row.segment)));
                 self.is_own.insert(
@@ -73,21 +76,22 @@ impl Leftovers {
 }
 
 /// If a descendant has created the segment, returns a process that has the creator's tag.
-fn claim(row: &Listed, orphans: &mut Orphans) -> Option<u32> {
-    let creator = row.segment.pid;
+fn find_tagged_owner(row: &SegmentRow, orphans: &mut OrphanTracker) -> Option<u32> {
+    let creator = row.segment.creator_pid;
     // The search fails if an ancestor exits meanwhile, so it gets a second try.
-    let tagged = child_above(creator)
-        .or_else(|| child_above(creator))
-        .or_else(|| orphans.has_strayed(creator).then_some(creator))?;
-    row.is_of(creator, processes::start_time(creator))
+    let tagged = ancestor_among_children(creator)
+        .or_else(|| ancestor_among_children(creator))
+        .or_else(|| orphans.is_escaped_descendant(creator).then_some(creator))?;
+    row.was_created_by(creator, processes::start_time(creator))
         .then_some(tagged)
 }
 
 /// Returns the child of this process that is the process `pid`, or its ancestor.
-fn child_above(pid: u32) -> Option<u32> {
-    let parent =
-        |child: &Seen| Seen::read(child.parent).filter(|parent| parent.started <= child.started);
-    std::iter::successors(Seen::read(pid), parent)
+fn ancestor_among_children(pid: u32) -> Option<u32> {
+    let parent = |child: &ProcessTableEntry| {
+        ProcessTableEntry::read(child.parent).filter(|parent| parent.start_time <= child.start_time)
+    };
+    std::iter::successors(ProcessTableEntry::read(pid), parent)
         .find(|seen| seen.parent == std::process::id())
         .map(|child| child.pid)
 }

@@ -11,23 +11,23 @@ use std::sync::OnceLock;
 
 use rustix::process::Pid;
 
-use super::hold;
-use super::namespaces::Joining;
+use super::exec_stop;
+use super::namespaces::NamespacesToJoin;
 use super::signals::SignalFd;
-use super::user::{Switch, staying_dumpable};
-use crate::os::children::{SpawnPlan, Step};
+use super::user::{UserSwitch, preserve_dumpable_flag};
+use crate::os::children::{SpawnPlan, SpawnStep};
 use crate::os::open_files;
-use crate::os::procfs::Proc;
+use crate::os::procfs::ProcDir;
 
 /// The size of the stack that the child uses before `execve`. A small stack is enough, because the
 /// child only makes system calls.
-const STACK: usize = 64 << 10;
+const CHILD_STACK_SIZE: usize = 64 << 10;
 
 /// The lowest descriptor number after standard input, output and error.
-const FIRST: RawFd = 3;
+const FIRST_NON_STDIO_FD: RawFd = 3;
 
 /// The error of a spawn: the step that failed, and the kernel's error.
-pub(crate) type Problem = (Step, io::Error);
+pub(crate) type SpawnStepError = (SpawnStep, io::Error);
 
 /// The data that parent and child share. The child reads and writes it until it executes its
 /// program.
@@ -35,20 +35,20 @@ struct CloneContext<'a> {
     plan: &'a SpawnPlan<'a>,
     args: Vec<*const c_char>,
     env: Vec<*const c_char>,
-    joining: Option<Joining>,
-    user: Option<Switch>,
+    namespaces: Option<NamespacesToJoin>,
+    user: Option<UserSwitch>,
     parent: libc::pid_t,
     /// The highest open descriptor, or 0 if `close_range` is available to close all descriptors at
     /// once.
-    highest: RawFd,
+    highest_fd: RawFd,
     /// Whether the child has run. It stays false in qemu and valgrind, whose `clone` does not share
     /// memory.
     has_run: bool,
-    problem: Option<(Step, c_int)>,
+    failure: Option<(SpawnStep, c_int)>,
 }
 
 /// Spawns a process that the kernel kills when its parent ends.
-pub(crate) fn spawn(signals: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Problem> {
+pub(crate) fn spawn(signals: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, SpawnStepError> {
     let pointers = |strings: &[CString]| {
         strings
             .iter()
@@ -60,52 +60,52 @@ pub(crate) fn spawn(signals: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Pro
         plan,
         args: pointers(plan.args),
         env: pointers(plan.env),
-        joining: Joining::open(plan.namespaces, plan.directory)
-            .map_err(|error| (Step::Network, error))?,
-        user: plan.user.map(Switch::to),
+        namespaces: NamespacesToJoin::open(plan.namespaces, plan.directory)
+            .map_err(|error| (SpawnStep::Network, error))?,
+        user: plan.user.map(UserSwitch::new),
         // SAFETY: `getpid` always succeeds.
         parent: unsafe { libc::getpid() },
-        highest: if closes_ranges() {
+        highest_fd: if supports_close_range() {
             0
         } else {
             highest_descriptor()
         },
         has_run: false,
-        problem: None,
+        failure: None,
     };
-    let mut stack = vec![0_u128; STACK / size_of::<u128>()];
+    let mut stack = vec![0_u128; CHILD_STACK_SIZE / size_of::<u128>()];
     let top = stack.as_mut_ptr_range().end;
     // SAFETY: the child runs on `stack` and shares this address space. This thread, the only one,
     // is suspended until the child has called `execve` or exited. `child` makes only system calls.
     // All signals are blocked, so no handler runs in the child.
     let mut clone = || unsafe {
         libc::clone(
-            child,
+            child_main,
             top.cast(),
             libc::CLONE_VM | libc::CLONE_VFORK | libc::SIGCHLD,
             (&raw mut context).cast::<c_void>(),
         )
     };
     let pid = if plan.user.is_some() {
-        staying_dumpable(clone)
+        preserve_dumpable_flag(clone)
     } else {
         clone()
     };
     if pid < 0 {
-        return Err((Step::Fork, io::Error::last_os_error()));
+        return Err((SpawnStep::Fork, io::Error::last_os_error()));
     }
     // SAFETY: `context` is alive, and the child no longer uses it. The reads are volatile because
     // the compiler does not know about the child's writes.
     let (has_run, problem) = unsafe {
         (
             ptr::read_volatile(&raw const context.has_run),
-            ptr::read_volatile(&raw const context.problem),
+            ptr::read_volatile(&raw const context.failure),
         )
     };
     match problem {
         None => {
-            if let Some(child) = Pid::from_raw(pid).filter(|_| plan.is_held) {
-                hold::wait_for_stop(signals, child, has_run);
+            if let Some(child) = Pid::from_raw(pid).filter(|_| plan.stops_at_exec) {
+                exec_stop::wait_for_stop(signals, child, has_run);
             }
             Ok(pid.unsigned_abs())
         }
@@ -118,44 +118,44 @@ pub(crate) fn spawn(signals: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Pro
     }
 }
 
-extern "C" fn child(context: *mut c_void) -> c_int {
+extern "C" fn child_main(context: *mut c_void) -> c_int {
     // SAFETY: `spawn` passes a `CloneContext`, and stays suspended until the child has called
     // `execve` or exited.
     let context = unsafe { &mut *context.cast::<CloneContext<'_>>() };
     context.has_run = true;
-    context.problem = prepare_and_execute(context).err();
+    context.failure = prepare_and_execute(context).err();
     // SAFETY: `_exit` accepts any status, and runs none of the parent's exit handlers.
     unsafe { libc::_exit(127) }
 }
 
 /// Runs in the child: must not allocate, lock or unwind.
-fn prepare_and_execute(context: &CloneContext<'_>) -> Result<(), (Step, c_int)> {
+fn prepare_and_execute(context: &CloneContext<'_>) -> Result<(), (SpawnStep, c_int)> {
     let plan = context.plan;
     let is_in_directory = context
-        .joining
+        .namespaces
         .as_ref()
-        .map_or(Ok(false), Joining::join)
-        .map_err(|errno| (Step::Network, errno))?;
+        .map_or(Ok(false), NamespacesToJoin::join)
+        .map_err(|errno| (SpawnStep::Network, errno))?;
     // SAFETY: these are system calls on descriptors and memory that the suspended parent keeps
     // valid. Every result that can matter is checked.
     unsafe {
         let errno = || *libc::__errno_location();
-        end_with(context.parent);
+        die_with_parent(context.parent);
         // Each peer gets its own session, so that its descendants cannot join a process group of
         // another peer.
         if libc::setsid() < 0 {
-            return Err((Step::Fork, errno()));
+            return Err((SpawnStep::Fork, errno()));
         }
-        for (target, fd) in (0..).zip(plan.standard) {
+        for (target, fd) in (0..).zip(plan.stdio) {
             if libc::dup2(fd.as_raw_fd(), target) < 0 {
-                return Err((Step::Fork, errno()));
+                return Err((SpawnStep::Fork, errno()));
             }
         }
         if !is_in_directory
             && libc::fchdir(plan.directory.as_raw_fd()) != 0
-            && plan.directory_matters
+            && plan.is_directory_required
         {
-            return Err((Step::Directory, errno()));
+            return Err((SpawnStep::Directory, errno()));
         }
         let mut limit: libc::rlimit = std::mem::zeroed();
         libc::getrlimit(libc::RLIMIT_LOCKS, &raw mut limit);
@@ -173,12 +173,16 @@ fn prepare_and_execute(context: &CloneContext<'_>) -> Result<(), (Step, c_int)> 
         libc::sigemptyset(&raw mut none);
         libc::sigprocmask(libc::SIG_SETMASK, &raw const none, ptr::null_mut());
         if let Some(intercept) = &plan.interception {
-            intercept()
-                .map_err(|error| (Step::Intercept, error.raw_os_error().unwrap_or_default()))?;
+            intercept().map_err(|error| {
+                (
+                    SpawnStep::Intercept,
+                    error.raw_os_error().unwrap_or_default(),
+                )
+            })?;
         }
-        close_all_but_standard(context.highest);
-        if plan.is_held {
-            hold::stop_at_exec();
+        close_all_but_standard(context.highest_fd);
+        if plan.stops_at_exec {
+            exec_stop::stop_at_exec();
         }
         let mut opened = None;
         if let Some(user) = &context.user {
@@ -188,13 +192,13 @@ fn prepare_and_execute(context: &CloneContext<'_>) -> Result<(), (Step, c_int)> 
                 .find(|program| libc::access(program.as_ptr(), libc::X_OK) == 0);
             opened =
                 program.map(|program| libc::open(program.as_ptr(), libc::O_PATH | libc::O_CLOEXEC));
-            user.make()
-                .map_err(|errno| (Step::User, errno.raw_os_error()))?;
-            end_with(context.parent);
+            user.apply()
+                .map_err(|errno| (SpawnStep::User, errno.raw_os_error()))?;
+            die_with_parent(context.parent);
         }
         // Lower the limit last, because the earlier steps open descriptors beside all those of the
         // keeper.
-        open_files::set(plan.open_files);
+        open_files::set_soft_limit(plan.open_files_limit);
         let mut refused = libc::ENOENT;
         for program in plan.programs {
             libc::execve(
@@ -207,7 +211,7 @@ fn prepare_and_execute(context: &CloneContext<'_>) -> Result<(), (Step, c_int)> 
                 // Remember the error and keep searching, because a later directory in the search
                 // path may still contain an executable file of this name.
                 libc::EACCES => refused = libc::EACCES,
-                other => return Err((Step::Execute, other)),
+                other => return Err((SpawnStep::Execute, other)),
             }
         }
         if let Some(program) = opened {
@@ -218,12 +222,12 @@ fn prepare_and_execute(context: &CloneContext<'_>) -> Result<(), (Step, c_int)> 
             // A closed directory in root's `PATH` must not hide that the program is missing.
             refused = libc::ENOENT;
         }
-        Err((Step::Execute, refused))
+        Err((SpawnStep::Execute, refused))
     }
 }
 
 /// Makes the kernel kill the child when `parent` ends.
-fn end_with(parent: libc::pid_t) {
+fn die_with_parent(parent: libc::pid_t) {
     // SAFETY: these system calls take no pointers.
     unsafe {
         libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL);
@@ -247,16 +251,16 @@ unsafe fn close_all_but_standard(highest: RawFd) {
     // number.
     unsafe {
         if highest == 0 {
-            libc::syscall(libc::SYS_close_range, FIRST, u32::MAX, 0);
+            libc::syscall(libc::SYS_close_range, FIRST_NON_STDIO_FD, u32::MAX, 0);
         }
-        for fd in FIRST..=highest {
+        for fd in FIRST_NON_STDIO_FD..=highest {
             libc::close(fd);
         }
     }
 }
 
 /// Whether `close_range` works. An old kernel lacks it, and a seccomp filter may refuse it.
-fn closes_ranges() -> bool {
+fn supports_close_range() -> bool {
     static CLOSES: OnceLock<bool> = OnceLock::new();
     // SAFETY: no descriptor has the number `u32::MAX`, so the call closes nothing.
     *CLOSES
@@ -264,5 +268,5 @@ fn closes_ranges() -> bool {
 }
 
 fn highest_descriptor() -> RawFd {
-    Proc::Own.descriptors().max().unwrap_or_default()
+    ProcDir::Own.descriptors().max().unwrap_or_default()
 }

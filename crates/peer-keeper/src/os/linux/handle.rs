@@ -19,7 +19,10 @@ impl ProcessHandle {
     pub(crate) const FACILITY: &str = "pidfd_open";
 
     pub fn open(pid: u32) -> io::Result<Self> {
-        Ok(Self(pidfd_open(processes::pid(pid)?, PidfdFlags::empty())?))
+        Ok(Self(pidfd_open(
+            processes::checked_pid(pid)?,
+            PidfdFlags::empty(),
+        )?))
     }
 
     pub(crate) fn signal(&self, signal: Signal) -> io::Result<()> {

@@ -19,7 +19,7 @@ pub struct NameLease {
 
 impl NameLease {
     /// Acquires a name of at most 107 bytes. Fails with `AddrInUse` if the name is already held.
-    pub fn take(name: &[u8]) -> io::Result<Self> {
+    pub fn acquire(name: &[u8]) -> io::Result<Self> {
         Ok(Self {
             _socket: UnixListener::bind_addr(&SocketAddr::from_abstract_name(name)?)?,
         })

@@ -6,24 +6,24 @@ use std::io;
 use std::os::fd::{AsRawFd, BorrowedFd};
 use std::os::unix::ffi::OsStringExt;
 
-use crate::os::procfs::Proc;
+use crate::os::procfs::ProcDir;
 
 /// The namespaces that a new process joins.
-pub(super) struct Joining {
+pub(super) struct NamespacesToJoin {
     namespaces: Vec<File>,
     /// The path of the new process's working directory. The directory descriptor cannot be used: it
     /// belongs to another mount namespace, so `getcwd` would fail.
     directory: CString,
 }
 
-impl Joining {
+impl NamespacesToJoin {
     /// Returns `None` if there is nothing to join.
     pub(super) fn open(paths: &[String], directory: BorrowedFd<'_>) -> io::Result<Option<Self>> {
         if paths.is_empty() {
             return Ok(None);
         }
         let namespaces = paths.iter().map(File::open).collect::<io::Result<_>>()?;
-        let directory = fs::read_link(Proc::Own.descriptor(directory.as_raw_fd()))?;
+        let directory = fs::read_link(ProcDir::Own.descriptor_path(directory.as_raw_fd()))?;
         Ok(Some(Self {
             namespaces,
             directory: CString::new(directory.into_os_string().into_vec())?,

@@ -9,17 +9,17 @@ use std::time::Duration;
 use rustix::process::{Resource, getpid, getrlimit, set_child_subreaper};
 
 use crate::os::process_tag::{self, ProcessTag};
-use crate::os::processes::{self, Seen};
-use crate::os::procfs::Proc;
+use crate::os::processes::{self, ProcessTableEntry};
+use crate::os::procfs::ProcDir;
 
 /// The orphaned processes that descend from peers.
-pub(crate) struct Orphans {
+pub(crate) struct OrphanTracker {
     /// The cached tags, by pid. The cache is valid because an orphan's pid is not reused until the
     /// orphan is reaped.
     tags: HashMap<u32, Option<ProcessTag>>,
 }
 
-impl Orphans {
+impl OrphanTracker {
     /// Makes this process, which must have only one thread, the parent of all orphans below it.
     pub(crate) fn adopt() -> io::Result<Self> {
         set_child_subreaper(Some(getpid()))
@@ -35,16 +35,16 @@ impl Orphans {
 
     /// Records the current descendants of all peers, so that they are found after their parents
     /// have ended. This back end needs no record.
-    pub(crate) fn record(&mut self) {}
+    pub(crate) fn record_descendants(&mut self) {}
 
-    /// Like [`record`](Self::record), unless the last record is younger than this.
-    pub(crate) fn record_every(&mut self, _: Duration) {}
+    /// Like [`record_descendants`](Self::record), unless the last record is younger than this.
+    pub(crate) fn record_if_older_than(&mut self, _: Duration) {}
 
-    /// Like [`record`](Self::record), for a peer whose process group is about to be killed.
+    /// Like [`record_descendants`](Self::record), for a peer whose process group is about to be killed.
     pub(crate) fn record_before_kill(&mut self, _: u32) {}
 
     /// Whether a process that is not below the keeper descends from a peer nevertheless.
-    pub(crate) fn has_strayed(&mut self, _: u32) -> bool {
+    pub(crate) fn is_escaped_descendant(&mut self, _: u32) -> bool {
         false
     }
 
@@ -54,20 +54,20 @@ impl Orphans {
     /// Lists the keeper's children: the peers and the adopted orphans, including those that have
     /// exited but are not yet reaped.
     pub(crate) fn list(&mut self) -> Vec<u32> {
-        Proc::OwnThread.children().unwrap_or_else(|_| {
+        ProcDir::OwnThread.children().unwrap_or_else(|_| {
             let own = std::process::id();
-            processes::all()
-                .filter(|pid| Seen::read(*pid).is_some_and(|seen| seen.parent == own))
+            processes::all_pids()
+                .filter(|pid| ProcessTableEntry::read(*pid).is_some_and(|seen| seen.parent == own))
                 .collect()
         })
     }
 
     /// Returns the tag of a process that `list` has returned.
     pub(crate) fn tag(&mut self, pid: u32) -> Option<ProcessTag> {
-        *self.tags.entry(pid).or_insert_with(|| tag(pid))
+        *self.tags.entry(pid).or_insert_with(|| read_tag(pid))
     }
 
-    pub(crate) fn reaped(&mut self, pid: u32) {
+    pub(crate) fn forget_reaped(&mut self, pid: u32) {
         self.tags.remove(&pid);
     }
 }
@@ -75,34 +75,34 @@ impl Orphans {
 /// Lists the children of all threads of `parent`. Returns `None` if `parent` is gone, or if the
 /// kernel does not list children.
 pub fn listed_children(parent: u32) -> Option<Vec<u32>> {
-    let lists: Vec<_> = Proc::Id(parent)
+    let lists: Vec<_> = ProcDir::Id(parent)
         .threads()
-        .filter_map(|tid| Proc::Task(parent, tid).children().ok())
+        .filter_map(|tid| ProcDir::Task(parent, tid).children().ok())
         .collect();
     (!lists.is_empty()).then(|| lists.concat())
 }
 
 /// The tag of a process: see [`process_tag`].
-fn tag(pid: u32) -> Option<ProcessTag> {
+fn read_tag(pid: u32) -> Option<ProcessTag> {
     // The value `unlimited` fails to parse, which means that the process has no tag.
-    Proc::Id(pid).limits().ok()?.number("Max file locks")
+    ProcDir::Id(pid).limits().ok()?.number("Max file locks")
 }
 
 pub fn has_tag(pid: u32, tags: &HashSet<ProcessTag>) -> bool {
-    tag(pid).is_some_and(|tag| tags.contains(&tag))
+    read_tag(pid).is_some_and(|tag| tags.contains(&tag))
 }
 
 /// Makes a tag from a random number.
 pub fn new_tag(number: u64) -> ProcessTag {
-    process_tag::make(number, getrlimit(Resource::Locks).maximum)
+    process_tag::from_number(number, getrlimit(Resource::Locks).maximum)
 }
 
 /// Whether this process descends from a peer, which is the case if it has a tag.
-pub fn is_below_a_peer() -> bool {
+pub fn descends_from_peer() -> bool {
     let limit = getrlimit(Resource::Locks);
     process_tag::is_tag(limit.current, limit.maximum)
 }
 
 /// Kills a peer whose keeper is lost. Does nothing in this back end, since the kernel has already
 /// killed the peer.
-pub fn kill_unkept(_: u32) {}
+pub fn kill_after_keeper_loss(_: u32) {}

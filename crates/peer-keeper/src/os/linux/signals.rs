@@ -5,8 +5,8 @@ use std::io;
 use std::os::fd::{AsFd, BorrowedFd, FromRawFd, OwnedFd};
 
 use crate::os::processes;
-use crate::os::procfs::Proc;
-use crate::os::{Start, reset_signals};
+use crate::os::procfs::ProcDir;
+use crate::os::{BeforeMain, reset_signals};
 
 /// A descriptor that becomes readable when a child has exited. Holding this value also proves that
 /// the process is single-threaded and blocks all signals.
@@ -21,7 +21,7 @@ impl AsFd for SignalFd {
 
 /// Blocks every signal, and resets its action to the default. Call it only before `main`, in a
 /// process that has one thread and never starts another.
-pub(crate) fn block_signals(_: &Start) -> io::Result<SignalFd> {
+pub(crate) fn block_signals(_: &BeforeMain) -> io::Result<SignalFd> {
     // SAFETY: `sigfillset` and `sigemptyset` initialise the sets; the descriptor is new, and has no
     // other owner.
     unsafe {
@@ -42,14 +42,14 @@ pub(crate) fn block_signals(_: &Start) -> io::Result<SignalFd> {
 
 /// Closes every descriptor numbered `first` or higher. Call it only before `main`, when nothing in
 /// this process owns any of them.
-pub(crate) fn close_from(_: &Start, first: u32) {
+pub(crate) fn close_from(_: &BeforeMain, first: u32) {
     // SAFETY: this runs before `main`, so nothing in this process owns any of these descriptors.
     if unsafe { libc::syscall(libc::SYS_close_range, first, u32::MAX, 0) } == 0 {
         return;
     }
     // `close_range` failed because the kernel is old or a seccomp filter refuses it. Close the
     // descriptors one by one.
-    for fd in Proc::Own
+    for fd in ProcDir::Own
         .descriptors()
         .filter(|fd| fd.unsigned_abs() >= first)
     {

@@ -6,17 +6,17 @@ use std::io;
 use rustix::process::{Gid, Uid, dumpable_behavior, set_dumpable_behavior};
 use rustix::thread::{self, CapabilitySet, CapabilitySets};
 
-use crate::os::children::Credentials;
+use crate::os::children::UserCredentials;
 
 /// A change of user that a new process can make without allocating.
-pub(super) struct Switch {
+pub(super) struct UserSwitch {
     uid: Uid,
     gid: Gid,
     groups: Vec<Gid>,
 }
 
-impl Switch {
-    pub(super) fn to(user: &Credentials) -> Self {
+impl UserSwitch {
+    pub(super) fn new(user: &UserCredentials) -> Self {
         let groups = user.groups.iter().copied().map(Gid::from_raw).collect();
         Self {
             uid: Uid::from_raw(user.uid),
@@ -26,7 +26,7 @@ impl Switch {
     }
 
     /// Becomes the user for good. The kernel then clears the parent-death signal.
-    pub(super) fn make(&self) -> rustix::io::Result<()> {
+    pub(super) fn apply(&self) -> rustix::io::Result<()> {
         thread::set_thread_groups(&self.groups)?;
         thread::set_thread_res_gid(self.gid, self.gid, self.gid)?;
         thread::set_thread_res_uid(self.uid, self.uid, self.uid)?;
@@ -48,7 +48,7 @@ impl Switch {
 
 /// Runs `change`, and restores the dumpable flag. A change of user clears it for all who share the
 /// address space.
-pub(super) fn staying_dumpable<T>(change: impl FnOnce() -> T) -> T {
+pub(super) fn preserve_dumpable_flag<T>(change: impl FnOnce() -> T) -> T {
     let before = dumpable_behavior();
     let result = change();
     // This fails only for a value that the kernel has set, which a change of user leaves as it is.
@@ -57,12 +57,15 @@ pub(super) fn staying_dumpable<T>(change: impl FnOnce() -> T) -> T {
 }
 
 /// Runs `work` on this thread with the effective user `uid`.
-pub(crate) fn acting_as(uid: u32, work: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+pub(crate) fn with_effective_user(
+    uid: u32,
+    work: impl FnOnce() -> io::Result<()>,
+) -> io::Result<()> {
     let (own, on_parent_death) = (
         rustix::process::geteuid(),
         rustix::process::parent_process_death_signal()?,
     );
-    staying_dumpable(|| {
+    preserve_dumpable_flag(|| {
         thread::set_thread_res_uid(None, Uid::from_raw(uid), None)?;
         let result = work();
         thread::set_thread_res_uid(None, own, None)?;

@@ -7,33 +7,33 @@ use rustix::event::{PollFd, Timespec, poll};
 use rustix::io::{Errno, retry_on_intr};
 use rustix::process::{Signal, kill_process};
 
-use crate::os::processes::{self, Seen};
+use crate::os::processes::{self, ProcessTableEntry};
 
 /// The initial interval for polling whether a process has exited. The interval grows up to
-/// `LONGEST`. Polling is needed because no event reports the exit of a process that is not a child.
-const SHORTEST: Duration = Duration::from_millis(1);
-const LONGEST: Duration = Duration::from_millis(50);
+/// `MAX_POLL_INTERVAL`. Polling is needed because no event reports the exit of a process that is not a child.
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(1);
+const MAX_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 #[derive(Debug)]
-pub struct ProcessHandle(Seen);
+pub struct ProcessHandle(ProcessTableEntry);
 
 impl ProcessHandle {
     pub(crate) const FACILITY: &str = "the process table";
 
     pub fn open(pid: u32) -> io::Result<Self> {
-        Ok(Self(Seen::read(pid).ok_or(Errno::SRCH)?))
+        Ok(Self(ProcessTableEntry::read(pid).ok_or(Errno::SRCH)?))
     }
 
     pub(crate) fn signal(&self, signal: Signal) -> io::Result<()> {
         if self.has_ended() {
             return Err(Errno::SRCH.into());
         }
-        Ok(kill_process(processes::pid(self.0.pid)?, signal)?)
+        Ok(kill_process(processes::checked_pid(self.0.pid)?, signal)?)
     }
 
     fn has_ended(&self) -> bool {
-        match Seen::read(self.0.pid) {
-            Some(now) => now.started != self.0.started || now.has_ended(),
+        match ProcessTableEntry::read(self.0.pid) {
+            Some(now) => now.start_time != self.0.start_time || now.has_ended(),
             // `Seen::read` also fails when the calling process has run out of descriptors, so check
             // separately whether the awaited process is gone.
             None => processes::is_exiting(self.0.pid),
@@ -49,7 +49,7 @@ impl ProcessHandle {
         loop {
             let interval = begin
                 .elapsed()
-                .clamp(SHORTEST, LONGEST)
+                .clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL)
                 .min(limit.saturating_sub(begin.elapsed()));
             retry_on_intr(|| poll(&mut polls, Timespec::try_from(interval).ok().as_ref()))?;
             let ended = processes.iter().map(|process| process.has_ended());

@@ -18,7 +18,7 @@ pub struct NameLease {
 }
 
 impl NameLease {
-    pub fn take(name: &[u8]) -> io::Result<Self> {
+    pub fn acquire(name: &[u8]) -> io::Result<Self> {
         // Not in `TMPDIR`, because all runs must find the same directory.
         let folder = PathBuf::from(format!(
             "/tmp/peer-names-{}",

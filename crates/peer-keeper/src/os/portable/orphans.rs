@@ -19,29 +19,29 @@ use std::os::fd::{AsRawFd, OwnedFd};
 use std::time::{Duration, Instant};
 use std::{env, io, thread};
 
-use peer_base::util::timeouts::STOP_POLL;
+use peer_base::util::timeouts::STOP_POLL_INTERVAL;
 use rustix::process::{Signal, kill_process_group};
 
 use crate::os::process_tag::{self, ProcessTag};
-use crate::os::processes::{self, Seen};
+use crate::os::processes::{self, ProcessTableEntry};
 
 /// The environment variable that lists the tags of all peers among a process's ancestors, each
 /// followed by a comma. There can be several tags, since a peer may start peers of its own.
-pub(super) const TAGS: &str = "PEER_TAGS";
+pub(super) const TAGS_VARIABLE: &str = "PEER_TAGS";
 /// How long to wait for a process to finish `exec`, after which its environment can be read.
-const LOADING: Duration = Duration::from_secs(1);
+const EXEC_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of times that one search lists all processes. One listing is not enough: a
 /// listed process may start a child and exit before it is read.
-const LISTINGS: usize = 50;
+const MAX_LISTINGS: usize = 50;
 
-pub(crate) struct Orphans {
+pub(crate) struct OrphanTracker {
     /// The keeper's start time. An older process cannot be a descendant of the keeper.
-    since: u64,
+    keeper_start_time: u64,
     peers: HashMap<ProcessTag, TrackedPeer>,
     last_search: Instant,
     /// The processes that the latest search found, with their tags. A process keeps the tag with
     /// which it was first found.
-    known: BTreeMap<u32, (Seen, Option<ProcessTag>)>,
+    known: BTreeMap<u32, (ProcessTableEntry, Option<ProcessTag>)>,
 }
 
 struct TrackedPeer {
@@ -49,38 +49,38 @@ struct TrackedPeer {
     pid: u32,
     started: Option<u64>,
     /// `None` if the peer shares the standard error of its origin, or has closed its own.
-    stderr: Option<Pipe>,
+    stderr: Option<StderrPipe>,
 }
 
 impl TrackedPeer {
     /// Lets the origin see the end of a pipe that the running peer has closed.
     fn release_closed_stderr(&mut self) {
         self.stderr.take_if(|pipe| {
-            processes::pipe(self.pid, libc::STDERR_FILENO) != Some(pipe.id)
+            processes::pipe_id(self.pid, libc::STDERR_FILENO) != Some(pipe.id)
                 && !processes::is_exiting(self.pid)
         });
     }
 }
 
-struct Pipe {
+struct StderrPipe {
     id: u64,
     /// While the pipe is open, the kernel gives its id to no other one.
     _held: OwnedFd,
 }
 
-impl Pipe {
+impl StderrPipe {
     fn hold(pipe: OwnedFd) -> Option<Self> {
-        let id = processes::pipe(std::process::id(), pipe.as_raw_fd())?;
+        let id = processes::pipe_id(std::process::id(), pipe.as_raw_fd())?;
         Some(Self { id, _held: pipe })
     }
 }
 
-impl Orphans {
+impl OrphanTracker {
     pub(crate) fn adopt() -> io::Result<Self> {
-        let own = Seen::read(std::process::id())
+        let own = ProcessTableEntry::read(std::process::id())
             .ok_or_else(|| io::Error::other("cannot read the process table"))?;
         Ok(Self {
-            since: own.started,
+            keeper_start_time: own.start_time,
             peers: HashMap::new(),
             last_search: Instant::now(),
             known: BTreeMap::new(),
@@ -90,32 +90,35 @@ impl Orphans {
     pub(crate) fn track(&mut self, pid: u32, tag: ProcessTag, stderr: Option<OwnedFd>) {
         let peer = TrackedPeer {
             pid,
-            started: Seen::read(pid).map(|peer| peer.started),
-            stderr: stderr.and_then(Pipe::hold),
+            started: ProcessTableEntry::read(pid).map(|peer| peer.start_time),
+            stderr: stderr.and_then(StderrPipe::hold),
         };
         self.peers.insert(tag, peer);
     }
 
-    pub(crate) fn record(&mut self) {
+    pub(crate) fn record_descendants(&mut self) {
         if !self.peers.is_empty() {
             self.search();
         }
     }
 
-    pub(crate) fn record_every(&mut self, interval: Duration) {
+    pub(crate) fn record_if_older_than(&mut self, interval: Duration) {
         if self.last_search.elapsed() >= interval {
-            self.record();
+            self.record_descendants();
         }
     }
 
     pub(crate) fn record_before_kill(&mut self, peer: u32) {
         // A stopped process starts no child that the record would miss. The group may be empty.
-        let _ = processes::pid(peer).map(|group| kill_process_group(group, Signal::STOP));
-        self.record();
+        let _ = processes::checked_pid(peer).map(|group| kill_process_group(group, Signal::STOP));
+        self.record_descendants();
     }
 
-    pub(crate) fn has_strayed(&mut self, pid: u32) -> bool {
-        if self.peers.is_empty() || Seen::read(pid).is_none_or(|seen| seen.started < self.since) {
+    pub(crate) fn is_escaped_descendant(&mut self, pid: u32) -> bool {
+        if self.peers.is_empty()
+            || ProcessTableEntry::read(pid)
+                .is_none_or(|seen| seen.start_time < self.keeper_start_time)
+        {
             return false;
         }
         self.search();
@@ -153,25 +156,27 @@ impl Orphans {
         self.known.get(&pid)?.1
     }
 
-    pub(crate) fn reaped(&mut self, pid: u32) {
+    pub(crate) fn forget_reaped(&mut self, pid: u32) {
         self.known.remove(&pid);
     }
 
     fn search(&mut self) {
         let (before, mut listed) = (std::mem::take(&mut self.known), HashSet::new());
-        for _ in 0..LISTINGS {
-            let new: Vec<u32> = processes::all().filter(|pid| listed.insert(*pid)).collect();
+        for _ in 0..MAX_LISTINGS {
+            let new: Vec<u32> = processes::all_pids()
+                .filter(|pid| listed.insert(*pid))
+                .collect();
             if new.is_empty() {
                 break;
             }
             for seen in new
                 .into_iter()
-                .filter_map(Seen::read)
-                .filter(|seen| seen.started >= self.since)
+                .filter_map(ProcessTableEntry::read)
+                .filter(|seen| seen.start_time >= self.keeper_start_time)
             {
                 let earlier = before
                     .get(&seen.pid)
-                    .filter(|(earlier, _)| earlier.started == seen.started);
+                    .filter(|(earlier, _)| earlier.start_time == seen.start_time);
                 let tag = earlier.map_or_else(|| self.identify(&seen), |(_, tag)| *tag);
                 self.known.insert(seen.pid, (seen, tag));
             }
@@ -201,44 +206,47 @@ impl Orphans {
         }
     }
 
-    fn tag_of_ancestor(&self, seen: &Seen) -> Option<ProcessTag> {
+    fn tag_of_ancestor(&self, seen: &ProcessTableEntry) -> Option<ProcessTag> {
         [seen.parent, seen.session].iter().find_map(|pid| {
             let (ancestor, tag) = self.known.get(pid)?;
             // A younger process has only reused the ancestor's pid.
-            tag.filter(|_| ancestor.started <= seen.started)
+            tag.filter(|_| ancestor.start_time <= seen.start_time)
         })
     }
 
-    fn identify(&self, seen: &Seen) -> Option<ProcessTag> {
+    fn identify(&self, seen: &ProcessTableEntry) -> Option<ProcessTag> {
         self.tag_of_session(seen)
             .or_else(|| self.tag_of_environment(seen))
             .or_else(|| self.tag_of_stderr(seen))
     }
 
-    fn tag_of_session(&self, seen: &Seen) -> Option<ProcessTag> {
+    fn tag_of_session(&self, seen: &ProcessTableEntry) -> Option<ProcessTag> {
         // A matching session id is not enough. Once the peer's session is empty, an unrelated
         // process may get the same pid and start a session with the same id.
         let is_reused = |peer: &TrackedPeer| {
-            Seen::read(peer.pid).is_some_and(|now| Some(now.started) != peer.started)
+            ProcessTableEntry::read(peer.pid)
+                .is_some_and(|now| Some(now.start_time) != peer.started)
         };
         self.find_peer(|peer| peer.pid == seen.session && !is_reused(peer))
     }
 
-    fn tag_of_environment(&self, seen: &Seen) -> Option<ProcessTag> {
-        tags(seen.pid)
+    fn tag_of_environment(&self, seen: &ProcessTableEntry) -> Option<ProcessTag> {
+        read_tags(seen.pid)
             .into_iter()
             .find(|tag| self.peers.contains_key(tag))
     }
 
-    fn tag_of_stderr(&self, seen: &Seen) -> Option<ProcessTag> {
+    fn tag_of_stderr(&self, seen: &ProcessTableEntry) -> Option<ProcessTag> {
         // A peer can send its pipe to a foreign server, whose session must not be killed.
         if seen.session != seen.pid {
             return None;
         }
-        let id = processes::pipe(seen.pid, libc::STDERR_FILENO)?;
+        let id = processes::pipe_id(seen.pid, libc::STDERR_FILENO)?;
         self.find_peer(|peer| {
             peer.stderr.as_ref().is_some_and(|pipe| pipe.id == id)
-                && peer.started.is_some_and(|started| started <= seen.started)
+                && peer
+                    .started
+                    .is_some_and(|started| started <= seen.start_time)
         })
     }
 
@@ -249,24 +257,29 @@ impl Orphans {
 }
 
 /// Returns the `PEER_TAGS` variable for a new peer, as `NAME=value`.
-pub(super) fn variable(tag: ProcessTag) -> String {
-    format!("{TAGS}={}{tag},", env::var(TAGS).unwrap_or_default())
+pub(super) fn tags_env_entry(tag: ProcessTag) -> String {
+    format!(
+        "{TAGS_VARIABLE}={}{tag},",
+        env::var(TAGS_VARIABLE).unwrap_or_default()
+    )
 }
 
-fn tags(pid: u32) -> Vec<ProcessTag> {
+fn read_tags(pid: u32) -> Vec<ProcessTag> {
     let begin = Instant::now();
     let environment = loop {
         match processes::environment(pid) {
             // Poll, since no event reports that an `exec` has finished.
-            None if begin.elapsed() < LOADING && Seen::read(pid).is_some() => {
-                thread::park_timeout(STOP_POLL)
+            None if begin.elapsed() < EXEC_TIMEOUT && ProcessTableEntry::read(pid).is_some() => {
+                thread::park_timeout(STOP_POLL_INTERVAL)
             }
             read => break read.unwrap_or_default(),
         }
     };
-    let value = environment
-        .iter()
-        .find_map(|variable| variable.strip_prefix(TAGS.as_bytes())?.strip_prefix(b"="));
+    let value = environment.iter().find_map(|variable| {
+        variable
+            .strip_prefix(TAGS_VARIABLE.as_bytes())?
+            .strip_prefix(b"=")
+    });
     String::from_utf8_lossy(value.unwrap_or_default())
         .split(',')
         .filter_map(|tag| tag.parse().ok())
@@ -278,20 +291,20 @@ pub fn listed_children(_: u32) -> Option<Vec<u32>> {
 }
 
 pub fn has_tag(pid: u32, wanted: &HashSet<ProcessTag>) -> bool {
-    tags(pid).iter().any(|tag| wanted.contains(tag))
+    read_tags(pid).iter().any(|tag| wanted.contains(tag))
 }
 
 pub fn new_tag(number: u64) -> ProcessTag {
-    process_tag::make(number, None)
+    process_tag::from_number(number, None)
 }
 
-pub fn is_below_a_peer() -> bool {
-    env::var_os(TAGS).is_some()
+pub fn descends_from_peer() -> bool {
+    env::var_os(TAGS_VARIABLE).is_some()
 }
 
 /// Kills the process group of a peer whose keeper is lost. A search by tag would miss a server that
 /// overwrites its environment.
-pub fn kill_unkept(peer: u32) {
+pub fn kill_after_keeper_loss(peer: u32) {
     // Fails if the group is empty.
-    let _ = processes::pid(peer).map(|group| kill_process_group(group, Signal::KILL));
+    let _ = processes::checked_pid(peer).map(|group| kill_process_group(group, Signal::KILL));
 }

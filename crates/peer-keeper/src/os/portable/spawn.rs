@@ -12,17 +12,17 @@ use rustix::net::RecvFlags;
 use rustix::{process, stdio};
 
 use super::orphans;
-use crate::os::children::{SpawnPlan, Step};
+use crate::os::children::{SpawnPlan, SpawnStep};
 use crate::os::open_files;
 use crate::os::processes;
-use crate::os::{Start, exit_now, reset_signals};
+use crate::os::{BeforeMain, exit_now, reset_signals};
 
 /// Received descriptors need no close-on-exec flag, since [`spawn`] closes all other descriptors in
 /// the child anyway.
-pub(crate) const RECEIVE_PRIVATELY: RecvFlags = RecvFlags::empty();
+pub(crate) const RECV_CLOSE_ON_EXEC: RecvFlags = RecvFlags::empty();
 
 /// The write end of the pipe that [`SignalFd`] reads.
-static CHILD_ENDED: AtomicI32 = AtomicI32::new(-1);
+static SIGCHLD_PIPE_FD: AtomicI32 = AtomicI32::new(-1);
 
 #[derive(Debug)]
 pub(crate) struct SignalFd(PipeReader);
@@ -34,13 +34,13 @@ impl AsFd for SignalFd {
 }
 
 /// Blocks every signal but SIGCHLD, whose handler writes to a pipe.
-pub(crate) fn block_signals(_: &Start) -> io::Result<SignalFd> {
+pub(crate) fn block_signals(_: &BeforeMain) -> io::Result<SignalFd> {
     extern "C" fn notify(_: c_int) {
         // SAFETY: `write` is async-signal-safe. The keeper drains the pipe, so the call succeeds
         // and leaves `errno` unchanged.
         unsafe {
             libc::write(
-                CHILD_ENDED.load(Ordering::Relaxed),
+                SIGCHLD_PIPE_FD.load(Ordering::Relaxed),
                 [0_u8].as_ptr().cast(),
                 1,
             )
@@ -49,7 +49,7 @@ pub(crate) fn block_signals(_: &Start) -> io::Result<SignalFd> {
     reset_signals(processes::changed_signals());
     let (reader, writer) = io::pipe()?;
     ioctl_fionbio(&reader, true).and(ioctl_fionbio(&writer, true))?;
-    CHILD_ENDED.store(writer.into_raw_fd(), Ordering::Relaxed);
+    SIGCHLD_PIPE_FD.store(writer.into_raw_fd(), Ordering::Relaxed);
     // SAFETY: zeroes are a valid action and a valid set.
     unsafe {
         let (mut action, mut set): (libc::sigaction, libc::sigset_t) = std::mem::zeroed();
@@ -63,7 +63,7 @@ pub(crate) fn block_signals(_: &Start) -> io::Result<SignalFd> {
     Ok(SignalFd(reader))
 }
 
-pub(crate) fn close_from(_: &Start, first: u32) {
+pub(crate) fn close_from(_: &BeforeMain, first: u32) {
     for fd in open_descriptors()
         .unwrap_or_default()
         .into_iter()
@@ -80,15 +80,16 @@ pub(super) fn open_descriptors() -> io::Result<Vec<RawFd>> {
         .collect())
 }
 
-pub(crate) fn spawn(_: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, (Step, io::Error)> {
-    let failed = |error| (Step::Fork, error);
-    let tag = CString::new(orphans::variable(plan.tag)).unwrap_or_default();
+pub(crate) fn spawn(_: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, (SpawnStep, io::Error)> {
+    let failed = |error| (SpawnStep::Fork, error);
+    let tag = CString::new(orphans::tags_env_entry(plan.tag)).unwrap_or_default();
     let is_tag = |variable: &CString| {
-        variable.as_bytes().split(|byte| *byte == b'=').next() == Some(orphans::TAGS.as_bytes())
+        variable.as_bytes().split(|byte| *byte == b'=').next()
+            == Some(orphans::TAGS_VARIABLE.as_bytes())
     };
     let (args, env) = (
-        pointers(plan.args),
-        pointers(plan.env.iter().filter(|it| !is_tag(it)).chain([&tag])),
+        null_terminated_pointers(plan.args),
+        null_terminated_pointers(plan.env.iter().filter(|it| !is_tag(it)).chain([&tag])),
     );
     // This pipe reports the outcome. A successful `exec` closes it. After a failure, the child
     // writes the failed step and the error to it.
@@ -99,7 +100,7 @@ pub(crate) fn spawn(_: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, (Step, io
     let pid = unsafe { libc::fork() };
     if pid == 0 {
         let Err((step, errno)) =
-            prepare(plan, &unwanted).and_then(|()| execute(plan.programs, &args, &env));
+            prepare_child(plan, &unwanted).and_then(|()| execute(plan.programs, &args, &env));
         // Fails if the keeper has ended.
         let _ = postcard::to_extend(&(step, errno.raw_os_error()), Vec::new())
             .map(|bytes| report.write_all(&bytes));
@@ -120,7 +121,9 @@ pub(crate) fn spawn(_: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, (Step, io
     Err((step, io::Error::from_raw_os_error(errno)))
 }
 
-fn pointers<'a>(strings: impl IntoIterator<Item = &'a CString>) -> Vec<*const c_char> {
+fn null_terminated_pointers<'a>(
+    strings: impl IntoIterator<Item = &'a CString>,
+) -> Vec<*const c_char> {
     strings
         .into_iter()
         .map(|text| text.as_ptr())
@@ -129,23 +132,23 @@ fn pointers<'a>(strings: impl IntoIterator<Item = &'a CString>) -> Vec<*const c_
 }
 
 /// Runs in the child.
-fn prepare(plan: &SpawnPlan<'_>, unwanted: &[RawFd]) -> Result<(), (Step, Errno)> {
-    let [input, output, errors] = plan.standard;
+fn prepare_child(plan: &SpawnPlan<'_>, unwanted: &[RawFd]) -> Result<(), (SpawnStep, Errno)> {
+    let [input, output, errors] = plan.stdio;
     let redirected = stdio::dup2_stdin(input)
         .and(stdio::dup2_stdout(output))
         .and(stdio::dup2_stderr(errors));
     redirected
         .and(process::setsid())
-        .map_err(|errno| (Step::Fork, errno))?;
+        .map_err(|errno| (SpawnStep::Fork, errno))?;
     if let Err(errno) = process::fchdir(plan.directory)
-        && plan.directory_matters
+        && plan.is_directory_required
     {
-        return Err((Step::Directory, errno));
+        return Err((SpawnStep::Directory, errno));
     }
     // Set the child's nice value. This cannot raise the priority above the keeper's, so it needs no
     // permission.
     let _ = process::setpriority_process(None, plan.nice);
-    open_files::set(plan.open_files);
+    open_files::set_soft_limit(plan.open_files_limit);
     // SAFETY: `umask` and `close` accept any number, and all zeroes is an empty signal set. The
     // child never drops the values that own these descriptors. `setgroups` reads as many groups as
     // the list has.
@@ -160,7 +163,7 @@ fn prepare(plan: &SpawnPlan<'_>, unwanted: &[RawFd]) -> Result<(), (Step, Errno)
                 || libc::setuid(user.uid) != 0)
         {
             return Err((
-                Step::User,
+                SpawnStep::User,
                 Errno::from_io_error(&io::Error::last_os_error()).unwrap_or(Errno::PERM),
             ));
         }
@@ -176,7 +179,7 @@ fn execute(
     programs: &[CString],
     args: &[*const c_char],
     env: &[*const c_char],
-) -> Result<Infallible, (Step, Errno)> {
+) -> Result<Infallible, (SpawnStep, Errno)> {
     let mut refused = Errno::NOENT;
     for program in programs {
         // SAFETY: both lists have C strings, and end with a null pointer.
@@ -184,8 +187,8 @@ fn execute(
         match Errno::from_io_error(&io::Error::last_os_error()) {
             Some(Errno::NOENT | Errno::NOTDIR) | None => {}
             Some(Errno::ACCESS) => refused = Errno::ACCESS,
-            Some(other) => return Err((Step::Execute, other)),
+            Some(other) => return Err((SpawnStep::Execute, other)),
         }
     }
-    Err((Step::Execute, refused))
+    Err((SpawnStep::Execute, refused))
 }

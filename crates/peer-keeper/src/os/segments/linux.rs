@@ -1,24 +1,24 @@
 //! Lists the System V objects of Linux from `/proc`.
 
-use super::rows::{Listed, Segment, SemaphoreSet, time};
+use super::rows::{SegmentRow, SemaphoreSet, SharedMemorySegment, from_unix_seconds};
 use crate::os::procfs;
 
 /// A snapshot of all segments, which is cheap to compare with an earlier one.
 #[derive(Default, PartialEq)]
-pub(crate) struct Table(String);
+pub(crate) struct SegmentTable(String);
 
-impl Table {
+impl SegmentTable {
     /// Returns `None` if the table cannot be read, as on a kernel without System V IPC.
     pub(crate) fn read() -> Option<Self> {
         procfs::shared_memory().ok().map(Self)
     }
 
-    pub(crate) fn rows(&self) -> Vec<Listed> {
+    pub(crate) fn rows(&self) -> Vec<SegmentRow> {
         parse(&self.0)
     }
 }
 
-pub(super) fn parse(table: &str) -> Vec<Listed> {
+pub(super) fn parse(table: &str) -> Vec<SegmentRow> {
     let row = |line: &str| {
         let words: Vec<_> = line.split_ascii_whitespace().collect();
         let [
@@ -41,17 +41,17 @@ pub(super) fn parse(table: &str) -> Vec<Listed> {
         else {
             return None;
         };
-        let segment = Segment {
+        let segment = SharedMemorySegment {
             id: id.parse().ok()?,
             size: size.parse().ok()?,
-            pid: pid.parse().ok()?,
-            uid: uid.parse().ok()?,
+            creator_pid: pid.parse().ok()?,
+            creator_uid: uid.parse().ok()?,
         };
-        let changed = time(changed.parse().ok()?)?;
-        Some(Listed {
+        let changed = from_unix_seconds(changed.parse().ok()?)?;
+        Some(SegmentRow {
             segment,
             is_attached: attached != "0",
-            changed,
+            changed_at: changed,
         })
     };
     table.lines().skip(1).filter_map(row).collect()
@@ -66,8 +66,8 @@ pub(super) fn semaphore_sets() -> Vec<SemaphoreSet> {
         Some(SemaphoreSet {
             id: id.parse().ok()?,
             count: count.parse().ok()?,
-            uid: uid.parse().ok()?,
-            changed: time(changed.parse().ok()?)?,
+            creator_uid: uid.parse().ok()?,
+            changed_at: from_unix_seconds(changed.parse().ok()?)?,
         })
     };
     let table = procfs::semaphores().unwrap_or_default();

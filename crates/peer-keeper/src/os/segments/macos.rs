@@ -15,7 +15,7 @@ const IPCS_SEM_ITER: c_int = 0x20;
 
 /// `struct IPCS_command` of the same header.
 #[repr(C)]
-struct Query {
+struct IpcsCommand {
     magic: c_int,
     operation: c_int,
     /// The first slot to search. The kernel moves it past the slot that it returns.
@@ -25,16 +25,16 @@ struct Query {
 }
 
 #[derive(Default, PartialEq)]
-pub(crate) struct Table(Vec<Listed>);
+pub(crate) struct SegmentTable(Vec<Listed>);
 
-impl Table {
+impl SegmentTable {
     pub(crate) fn read() -> Option<Self> {
         // SAFETY: the struct has only numbers and a raw pointer.
         let all = unsafe { slots::<libc::shmid_ds>(c"kern.sysv.ipcs.shm", IPCS_SHM_ITER) }?;
         let rows = all.into_iter().filter_map(|(slot, row)| {
             Some(Listed {
                 segment: Segment {
-                    id: id(slot, row.shm_perm),
+                    id: object_id(slot, row.shm_perm),
                     size: row.shm_segsz as u64,
                     pid: row.shm_cpid.cast_unsigned(),
                     uid: row.shm_perm.cuid,
@@ -56,7 +56,7 @@ pub(super) fn semaphore_sets() -> Vec<SemaphoreSet> {
     let all = unsafe { slots::<libc::semid_ds>(c"kern.sysv.ipcs.sem", IPCS_SEM_ITER) };
     let sets = all.into_iter().flatten().filter_map(|(slot, row)| {
         Some(SemaphoreSet {
-            id: id(slot, row.sem_perm),
+            id: object_id(slot, row.sem_perm),
             count: row.sem_nsems.into(),
             uid: row.sem_perm.cuid,
             changed: time(row.sem_ctime)?,
@@ -66,7 +66,7 @@ pub(super) fn semaphore_sets() -> Vec<SemaphoreSet> {
 }
 
 /// An id has the slot of the object in its lower half, and counts the uses of that slot above it.
-fn id(slot: c_int, permissions: libc::ipc_perm) -> i32 {
+fn object_id(slot: c_int, permissions: libc::ipc_perm) -> i32 {
     (i32::from(permissions._seq) << 16) | (slot & 0xffff)
 }
 
@@ -74,20 +74,20 @@ fn id(slot: c_int, permissions: libc::ipc_perm) -> i32 {
 ///
 /// # Safety
 /// Any bytes must be a valid `Row`.
-unsafe fn slots<Row>(name: &CStr, operation: c_int) -> Option<Vec<(c_int, Row)>> {
+unsafe fn read_used_slots<Row>(name: &CStr, operation: c_int) -> Option<Vec<(c_int, Row)>> {
     let mut all = Vec::new();
     let mut cursor = 0;
     loop {
         // SAFETY: the caller guarantees that zeroes are valid.
         let mut row: Row = unsafe { std::mem::zeroed() };
-        let mut query = Query {
+        let mut query = IpcsCommand {
             magic: IPCS_MAGIC,
             operation,
             cursor,
             row_size: size_of::<Row>() as c_int,
             row: (&raw mut row).cast(),
         };
-        let mut size = size_of::<Query>();
+        let mut size = size_of::<IpcsCommand>();
         let buffer = (&raw mut query).cast();
         // SAFETY: the kernel writes `size` bytes to the query, and `row_size` bytes to the row.
         if unsafe { libc::sysctlbyname(name.as_ptr(), buffer, &raw mut size, buffer, size) } != 0 {

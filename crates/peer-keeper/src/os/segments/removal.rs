@@ -7,34 +7,36 @@
 use std::ffi::c_int;
 use std::io;
 
-use super::rows::{Listed, Segment, SemaphoreSet};
+use super::rows::{SegmentRow, SemaphoreSet, SharedMemorySegment};
 use crate::os;
 
 /// `PGSemaMagic` in PostgreSQL's `sysv_sema.c`.
-const SIGNATURE: c_int = 537;
+const POSTGRES_SEMAPHORE_MAGIC: c_int = 537;
 
 /// The commands of `sys/sem.h`.
 const GETPID: c_int = if cfg!(target_os = "macos") { 4 } else { 11 };
 const GETVAL: c_int = if cfg!(target_os = "macos") { 5 } else { 12 };
 
-pub(super) fn remove_segment(segment: Segment) -> io::Result<()> {
-    as_creator(segment.uid, || {
+pub(super) fn remove_segment(segment: SharedMemorySegment) -> io::Result<()> {
+    as_creator(segment.creator_uid, || {
         // SAFETY: `IPC_RMID` does not use the pointer.
-        checked(unsafe { libc::shmctl(segment.id, libc::IPC_RMID, std::ptr::null_mut()) })?;
+        check_errno(unsafe { libc::shmctl(segment.id, libc::IPC_RMID, std::ptr::null_mut()) })?;
         Ok(())
     })
 }
 
 /// Removes `set` if the creator of this segment has signed it.
-pub(super) fn remove_if_signed(set: &SemaphoreSet, row: &Listed) -> io::Result<()> {
+pub(super) fn remove_if_signed(set: &SemaphoreSet, row: &SegmentRow) -> io::Result<()> {
     // PostgreSQL creates its segment first. An older set is from an earlier process with that pid.
-    if set.uid != row.segment.uid || set.changed < row.changed {
+    if set.creator_uid != row.segment.creator_uid || set.changed_at < row.changed_at {
         return Ok(());
     }
     // SAFETY: none of the three commands below reads a fourth argument.
-    let control = |command| checked(unsafe { libc::semctl(set.id, set.count - 1, command) });
-    as_creator(set.uid, || {
-        if control(GETVAL)? == SIGNATURE && control(GETPID)?.cast_unsigned() == row.segment.pid {
+    let control = |command| check_errno(unsafe { libc::semctl(set.id, set.count - 1, command) });
+    as_creator(set.creator_uid, || {
+        if control(GETVAL)? == POSTGRES_SEMAPHORE_MAGIC
+            && control(GETPID)?.cast_unsigned() == row.segment.creator_pid
+        {
             control(libc::IPC_RMID)?;
         }
         Ok(())
@@ -44,12 +46,14 @@ pub(super) fn remove_if_signed(set: &SemaphoreSet, row: &Listed) -> io::Result<(
 fn as_creator(uid: u32, work: impl Fn() -> io::Result<()>) -> io::Result<()> {
     match work() {
         // Root needs `CAP_SYS_ADMIN` for another user's object, and lacks it in most containers.
-        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => os::acting_as(uid, work),
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+            os::with_effective_user(uid, work)
+        }
         done => done,
     }
 }
 
-fn checked(result: c_int) -> io::Result<c_int> {
+fn check_errno(result: c_int) -> io::Result<c_int> {
     if result < 0 {
         return Err(io::Error::last_os_error());
     }

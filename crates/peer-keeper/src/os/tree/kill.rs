@@ -6,28 +6,30 @@ use std::collections::{HashMap, HashSet};
 use std::io;
 
 use peer_base::util::sort;
-use peer_base::util::timeouts::{Deadline, KILLED, LOOK_AGAIN, STOP_POLL};
+use peer_base::util::timeouts::{
+    CONDITION_POLL_INTERVAL, Deadline, SIGKILL_TIMEOUT, STOP_POLL_INTERVAL,
+};
 use rustix::event::{Timespec, poll};
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 
-use super::member::{command, signal};
-use super::search::Found;
+use super::process::{command_line, signal};
+use super::search::FoundProcess;
 use crate::os::ProcessHandle;
-use crate::os::processes::{self, Seen, pid};
+use crate::os::processes::{self, ProcessTableEntry, checked_pid};
 
 /// The maximum number of searches per step. The limit is needed because processes may be started as
 /// fast as they are stopped.
-const ROUNDS: usize = 200;
+const MAX_SEARCHES_PER_STEP: usize = 200;
 /// The maximum number of processes that are polled for their exit at once.
-const AWAITED: usize = 16;
+const MAX_POLLED_PROCESSES: usize = 16;
 /// The maximum number of leaked processes that are reported.
-const REPORTED: usize = 200;
+const MAX_REPORTED_LEAKS: usize = 200;
 
 /// The argument that makes a process a keeper.
-pub const KEEPER: &str = "--peer-keeper=1";
+pub const KEEPER_ARGUMENT: &str = "--peer-keeper=1";
 
-type Key = (u32, u64);
+type PidAndStartTime = (u32, u64);
 
 /// A descendant of a peer that was still running after the peer exited, and that the keeper
 /// therefore killed.
@@ -47,57 +49,63 @@ pub struct LeakedProcess {
 /// Ends a subtree of processes in steps. Each step searches for the processes again.
 #[derive(Debug)]
 pub struct SubtreeKill {
-    found: HashSet<Key>,
+    found: HashSet<PidAndStartTime>,
     /// The killed processes. The value is `None` for a process that does not count as leaked. If
     /// the peer started peers of its own, that applies to the peer's own keeper and to that
     /// keeper's descendants, because they would have exited anyway.
-    killed: HashMap<Key, Option<LeakedProcess>>,
+    killed: HashMap<PidAndStartTime, Option<LeakedProcess>>,
     /// The process group of the peer that leaked the processes. If it is `None`, the processes are
     /// not reported.
     group: Option<u32>,
     deadline: Deadline,
     /// Whether the last step found a new process.
-    growing: bool,
+    found_new_process: bool,
 }
 
 impl SubtreeKill {
     pub fn new(group: Option<u32>) -> Self {
-        let deadline = Deadline::after(KILLED);
+        let deadline = Deadline::after(SIGKILL_TIMEOUT);
         Self {
             found: HashSet::new(),
             killed: HashMap::new(),
             group,
             deadline,
-            growing: false,
+            found_new_process: false,
         }
     }
 
     /// Stops and kills the processes that `find` finds, and returns them.
-    pub(crate) fn step(&mut self, mut find: impl FnMut() -> Vec<Found>) -> Vec<Found> {
-        self.growing = false;
+    pub(crate) fn step(
+        &mut self,
+        mut find: impl FnMut() -> Vec<FoundProcess>,
+    ) -> Vec<FoundProcess> {
+        self.found_new_process = false;
         for round in 0.. {
             let mut found = find();
-            self.add_lost(&mut found);
+            self.add_missed_processes(&mut found);
             let before = self.found.len();
-            if self.stop(&found) || round >= ROUNDS {
+            if self.stop(&found) || round >= MAX_SEARCHES_PER_STEP {
                 self.kill(&found);
                 return found;
             }
             if round > 0 && self.found.len() == before {
                 // Sleep briefly, because SIGSTOP takes effect only when the process is next
                 // scheduled on a CPU.
-                let _ = poll(&mut [], Timespec::try_from(STOP_POLL).ok().as_ref());
+                let _ = poll(
+                    &mut [],
+                    Timespec::try_from(STOP_POLL_INTERVAL).ok().as_ref(),
+                );
             }
         }
         Vec::new()
     }
 
     /// Sends SIGSTOP to the processes. Returns whether all of them were already stopped.
-    fn stop(&mut self, found: &[Found]) -> bool {
-        let is_new = |process: &Found| !self.found.contains(&process.key());
+    fn stop(&mut self, found: &[FoundProcess]) -> bool {
+        let is_new = |process: &FoundProcess| !self.found.contains(&process.key());
         let running: Vec<_> = found
             .iter()
-            .filter(|process| is_new(process) || !process.seen.stands_still())
+            .filter(|process| is_new(process) || !process.stat.are_all_threads_stopped())
             .collect();
         // Signal the process groups first. A signal to a group reaches all members at once, so none
         // can escape by forking.
@@ -107,49 +115,50 @@ impl SubtreeKill {
             // Another user's process cannot be stopped, so treat it as stopped. The deadline limits
             // the later wait for its exit.
             let refused = |error: &io::Error| error.kind() == io::ErrorKind::PermissionDenied;
-            still &= signal(&process.seen, Signal::STOP)
+            still &= signal(&process.stat, Signal::STOP)
                 .as_ref()
                 .is_err_and(refused);
-            self.growing |= self.found.insert(process.key());
+            self.found_new_process |= self.found.insert(process.key());
         }
         still
     }
 
-    fn kill(&mut self, found: &[Found]) {
+    fn kill(&mut self, found: &[FoundProcess]) {
         if self.group.is_some() {
-            let mut commands = Commands::default();
+            let mut commands = CommandLineCache::default();
             for process in found
                 .iter()
-                .take(REPORTED.saturating_sub(self.killed.len()))
+                .take(MAX_REPORTED_LEAKS.saturating_sub(self.killed.len()))
             {
                 // Describe the process before killing it, since a killed process has no command
                 // line.
                 self.killed
                     .entry(process.key())
-                    .or_insert_with(|| describe(process, self.group, &mut commands));
+                    .or_insert_with(|| describe_leak(process, self.group, &mut commands));
             }
         }
         signal_groups(found, Signal::KILL);
         for process in found {
             // Ignore errors: the process may have exited, or may belong to another user.
-            let _ = signal(&process.seen, Signal::KILL);
+            let _ = signal(&process.stat, Signal::KILL);
         }
     }
 
     /// Adds to `found` the running processes that an earlier search found but this search missed. A
     /// search misses a process once the ancestors that led to it have exited.
-    fn add_lost(&mut self, found: &mut Vec<Found>) {
-        let found_again: HashSet<_> = found.iter().map(Found::key).collect();
+    fn add_missed_processes(&mut self, found: &mut Vec<FoundProcess>) {
+        let found_again: HashSet<_> = found.iter().map(FoundProcess::key).collect();
         self.found.retain(|key| {
             if found_again.contains(key) {
                 return true;
             }
-            let Some(seen) = Seen::read(key.0).filter(|seen| seen.started == key.1) else {
+            let Some(seen) = ProcessTableEntry::read(key.0).filter(|seen| seen.start_time == key.1)
+            else {
                 return false;
             };
             if !seen.has_ended() {
-                found.push(Found {
-                    seen,
+                found.push(FoundProcess {
+                    stat: seen,
                     ancestors: Vec::new(),
                 });
             }
@@ -163,28 +172,29 @@ impl SubtreeKill {
     }
 
     /// Repeats `step` until no process is found, or only processes that cannot be killed.
-    pub fn finish(&mut self, mut find: impl FnMut() -> Vec<Found>) {
+    pub fn finish(&mut self, mut find: impl FnMut() -> Vec<FoundProcess>) {
         loop {
             let found = self.step(&mut find);
             if found.is_empty() || self.is_overdue() {
                 return;
             }
-            await_end_of_one(&found);
+            wait_for_any_exit(&found);
         }
     }
 
     /// Whether to give up on the remaining processes: the deadline has passed, and the last step
     /// found no new process.
     pub(crate) fn is_overdue(&self) -> bool {
-        self.deadline.left().is_zero() && !self.growing
+        self.deadline.remaining().is_zero() && !self.found_new_process
     }
 
     /// The killed processes, oldest first.
-    pub(crate) fn leaked(self) -> Vec<LeakedProcess> {
+    pub(crate) fn into_leaked(self) -> Vec<LeakedProcess> {
         let alive = |(pid, started)| {
-            Seen::read(pid).is_some_and(|seen| seen.started == started && !seen.has_ended())
+            ProcessTableEntry::read(pid)
+                .is_some_and(|seen| seen.start_time == started && !seen.has_ended())
         };
-        let leaked = |(key, leaked): (Key, Option<_>)| {
+        let leaked = |(key, leaked): (PidAndStartTime, Option<_>)| {
             Some((
                 key.1,
                 LeakedProcess {
@@ -199,36 +209,40 @@ impl SubtreeKill {
     }
 }
 
-impl Found {
-    fn key(&self) -> Key {
-        (self.seen.pid, self.seen.started)
+impl FoundProcess {
+    fn key(&self) -> PidAndStartTime {
+        (self.stat.pid, self.stat.start_time)
     }
 }
 
 /// A cache that holds, for each stopped process, its command line and whether it is a keeper.
 #[derive(Default)]
-struct Commands(HashMap<u32, (String, bool)>);
+struct CommandLineCache(HashMap<u32, (String, bool)>);
 
-impl Commands {
-    fn of(&mut self, pid: u32) -> &(String, bool) {
+impl CommandLineCache {
+    fn get_or_read(&mut self, pid: u32) -> &(String, bool) {
         self.0
             .entry(pid)
-            .or_insert_with(|| (command(pid), is_keeper(pid)))
+            .or_insert_with(|| (command_line(pid), is_keeper(pid)))
     }
 }
 
 /// Describes a leaked process. `group` is the process group of the peer that leaked it. Returns
 /// `None` for a keeper and its descendants, which do not count as leaked.
-fn describe(found: &Found, group: Option<u32>, commands: &mut Commands) -> Option<LeakedProcess> {
-    let Seen {
+fn describe_leak(
+    found: &FoundProcess,
+    group: Option<u32>,
+    commands: &mut CommandLineCache,
+) -> Option<LeakedProcess> {
+    let ProcessTableEntry {
         pid,
         group: own_group,
         ..
-    } = found.seen;
-    let (command, mut below_keeper) = commands.of(pid).clone();
+    } = found.stat;
+    let (command, mut below_keeper) = commands.get_or_read(pid).clone();
     let mut ancestors = Vec::new();
     for pid in &found.ancestors {
-        let (command, is_keeper) = commands.of(*pid);
+        let (command, is_keeper) = commands.get_or_read(*pid);
         below_keeper |= is_keeper;
         ancestors.push((*pid, command.clone()));
     }
@@ -243,18 +257,18 @@ fn describe(found: &Found, group: Option<u32>, commands: &mut Commands) -> Optio
 
 /// Signals the process groups of the given processes, except this process's own group. This is safe
 /// because all members of a group descend from the same peer.
-fn signal_groups<'a>(of: impl IntoIterator<Item = &'a Found>, signal: Signal) {
+fn signal_groups<'a>(of: impl IntoIterator<Item = &'a FoundProcess>, signal: Signal) {
     let own = rustix::process::getpgrp();
-    let members: HashMap<u32, Seen> = of
+    let members: HashMap<u32, ProcessTableEntry> = of
         .into_iter()
-        .map(|found| (found.seen.group, found.seen))
+        .map(|found| (found.stat.group, found.stat))
         .collect();
     for (group, member) in members {
-        let Ok(id) = pid(group) else { continue };
+        let Ok(id) = checked_pid(group) else { continue };
         // Check that the process is still in the group. While a group has a member, its id cannot
         // be reused.
-        let is_its = Seen::read(member.pid)
-            .is_some_and(|now| (now.started, now.group) == (member.started, group));
+        let is_its = ProcessTableEntry::read(member.pid)
+            .is_some_and(|now| (now.start_time, now.group) == (member.start_time, group));
         if id != own && is_its {
             // The group may be empty, or belong to another user.
             let _ = rustix::process::kill_process_group(id, signal);
@@ -265,15 +279,19 @@ fn signal_groups<'a>(of: impl IntoIterator<Item = &'a Found>, signal: Signal) {
 fn is_keeper(pid: u32) -> bool {
     processes::arguments(pid)
         .get(1)
-        .is_some_and(|argument| argument == KEEPER.as_bytes())
+        .is_some_and(|argument| argument == KEEPER_ARGUMENT.as_bytes())
 }
 
-fn await_end_of_one(found: &[Found]) {
+fn wait_for_any_exit(found: &[FoundProcess]) {
     let held: Vec<_> = found
         .iter()
-        .take(AWAITED)
-        .filter_map(|found| ProcessHandle::open(found.seen.pid).ok())
+        .take(MAX_POLLED_PROCESSES)
+        .filter_map(|found| ProcessHandle::open(found.stat.pid).ok())
         .collect();
     // On an error, the caller searches again at once.
-    let _ = ProcessHandle::poll(&held.iter().collect::<Vec<_>>(), Vec::new(), LOOK_AGAIN);
+    let _ = ProcessHandle::poll(
+        &held.iter().collect::<Vec<_>>(),
+        Vec::new(),
+        CONDITION_POLL_INTERVAL,
+    );
 }

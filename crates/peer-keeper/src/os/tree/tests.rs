@@ -5,9 +5,9 @@ use std::io::{BufRead, BufReader};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 
-use peer_base::util::timeouts::{Deadline, KILLED};
+use peer_base::util::timeouts::{Deadline, SIGKILL_TIMEOUT};
 
-use super::member::{command, signal};
+use super::process::{command_line, signal};
 use super::*;
 use crate::os::process_tag::ProcessTag;
 
@@ -26,8 +26,8 @@ fn start(tag: ProcessTag, script: &str) -> Child {
     child
 }
 
-fn pids(found: &[Found]) -> HashSet<u32> {
-    found.iter().map(|found| found.seen.pid).collect()
+fn pids(found: &[FoundProcess]) -> HashSet<u32> {
+    found.iter().map(|found| found.stat.pid).collect()
 }
 
 const TREE: &str = "sleep 100 & sh -c 'sleep 101 & sleep 102 & wait' & echo ready; wait";
@@ -35,35 +35,38 @@ const TREE: &str = "sleep 100 & sh -c 'sleep 101 & sleep 102 & wait' & echo read
 #[test]
 fn both_ways_of_searching_find_the_same() {
     let mut shell = start(1 << 41 | 1, TREE);
-    let roots = Roots::Pids(vec![shell.id()]);
-    let deadline = Deadline::after(KILLED);
+    let roots = SearchRoots::Pids(vec![shell.id()]);
+    let deadline = Deadline::after(SIGKILL_TIMEOUT);
     // The inner shell may start its processes after the outer one has printed `ready`.
     let all = loop {
-        let found = Search::default().below(&roots);
+        let found = SubtreeSearch::default().find_subtrees(&roots);
         // A child has the command line of its shell until it has called `exec`.
         let has_started = found
             .iter()
-            .any(|found| command(found.seen.pid) == "sleep 101");
-        if found.len() == 5 && has_started || deadline.left().is_zero() {
+            .any(|found| command_line(found.stat.pid) == "sleep 101");
+        if found.len() == 5 && has_started || deadline.remaining().is_zero() {
             break found;
         }
         std::thread::yield_now();
     };
     assert_eq!(all.len(), 5, "{all:?}");
-    assert_eq!(pids(&all), pids(&Search::scanning().below(&roots)));
     assert_eq!(
         pids(&all),
-        pids(&Search::default().below(&Roots::Tags([1 << 41 | 1].into())))
+        pids(&SubtreeSearch::scanning().find_subtrees(&roots))
+    );
+    assert_eq!(
+        pids(&all),
+        pids(&SubtreeSearch::default().find_subtrees(&SearchRoots::Tags([1 << 41 | 1].into())))
     );
     let inner = all
         .iter()
-        .find(|found| command(found.seen.pid) == "sleep 101")
+        .find(|found| command_line(found.stat.pid) == "sleep 101")
         .unwrap();
     assert_eq!((inner.ancestors.len(), inner.ancestors[1]), (2, shell.id()));
 
     let mut ending = SubtreeKill::new(Some(shell.id()));
-    ending.finish(|| Search::default().below(&roots));
-    let leaked = ending.leaked();
+    ending.finish(|| SubtreeSearch::default().find_subtrees(&roots));
+    let leaked = ending.into_leaked();
     assert_eq!(leaked.len(), 5, "{leaked:?}");
     assert!(leaked.iter().all(|left| left.in_group && !left.alive));
     shell.wait().unwrap();
@@ -72,11 +75,11 @@ fn both_ways_of_searching_find_the_same() {
 #[test]
 fn a_later_process_of_the_same_pid_is_left_alone() {
     let mut shell = start(1 << 41 | 3, "echo ready; exec sleep 100");
-    let seen = Seen::read(shell.id()).unwrap();
+    let seen = ProcessTableEntry::read(shell.id()).unwrap();
     let mut earlier = seen;
-    earlier.started -= 1;
+    earlier.start_time -= 1;
     assert!(signal(&earlier, rustix::process::Signal::KILL).is_err());
-    assert!(!Seen::read(shell.id()).unwrap().has_ended());
+    assert!(!ProcessTableEntry::read(shell.id()).unwrap().has_ended());
     signal(&seen, rustix::process::Signal::KILL).unwrap();
     shell.wait().unwrap();
 }

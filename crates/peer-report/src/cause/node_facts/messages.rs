@@ -91,10 +91,10 @@ fn shortened(message: String) -> String {
         return message;
     }
     // The reason often comes last, behind a list of fields.
-    let end = truncate::start(&message, message.len() - LONGEST / 2).len();
+    let end = truncate::prefix(&message, message.len() - LONGEST / 2).len();
     format!(
         "{} .. {}",
-        truncate::start(&message, LONGEST / 2),
+        truncate::prefix(&message, LONGEST / 2),
         &message[end..]
     )
 }

@@ -6,7 +6,7 @@
 
 use std::net::SocketAddr;
 
-use peer_base::diag::hang::{Child, End};
+use peer_base::diag::hang::{ChainEnd, ServingChild};
 use peer_base::text::{sanitize, truncate};
 use peer_base::util::sort;
 
@@ -27,8 +27,8 @@ pub(in crate::cause) struct Sessions<'a> {
 
 impl<'a> Sessions<'a> {
     /// Continues a chain that ends at a socket, if a node has the other end.
-    pub(in crate::cause) fn follow(self, end: &mut End) {
-        let End::Socket([local, remote]) = *end else {
+    pub(in crate::cause) fn follow(self, end: &mut ChainEnd) {
+        let ChainEnd::Socket([local, remote]) = *end else {
             return;
         };
         for node in self.nodes {
@@ -39,14 +39,14 @@ impl<'a> Sessions<'a> {
                 .rposition(|process| process.connections.contains(&[remote, local]))
             {
                 None => {}
-                Some(0) => *end = End::Unseen(node.id.clone()),
-                Some(at) => *end = End::Child(self.child(node, &node.processes[at])),
+                Some(0) => *end = ChainEnd::Unseen(node.id.clone()),
+                Some(at) => *end = ChainEnd::Child(self.child(node, &node.processes[at])),
             }
         }
     }
 
     /// Returns for each database the most notable of its sessions that is doing at least `least`.
-    pub(in crate::cause) fn notable(self, least: Work) -> Vec<Child> {
+    pub(in crate::cause) fn notable(self, least: Work) -> Vec<ServingChild> {
         // The test itself may have a transaction open when an assertion fails.
         let counts = |(work, session): &(Work, &Process)| {
             *work == Work::WaitsForLock
@@ -88,7 +88,7 @@ impl<'a> Sessions<'a> {
             .collect()
     }
 
-    fn child(self, node: &'a Standing, process: &Process) -> Child {
+    fn child(self, node: &'a Standing, process: &Process) -> ServingChild {
         let is_session =
             |it: &&Process| !it.connections.is_empty() || titles::state(&it.title).is_some();
         let (title, mut others) = (
@@ -100,7 +100,7 @@ impl<'a> Sessions<'a> {
         others.dedup();
         let is_busy = titles::state(&process.title)
             .is_some_and(|state| matches!(Work::of(state), Work::WaitsForLock | Work::Other));
-        Child {
+        ServingChild {
             node: node.id.clone(),
             title,
             is_busy,
@@ -148,7 +148,7 @@ pub(super) fn has_mark(text: &str, mark: &str) -> bool {
 
 fn shown(Process { title, .. }: &Process) -> String {
     let title = sanitize::without_cookies(titles::state(title).unwrap_or(title));
-    truncate::start(&title, LONGEST).replace(char::is_control, " ")
+    truncate::prefix(&title, LONGEST).replace(char::is_control, " ")
 }
 
 #[cfg(test)]
@@ -207,10 +207,10 @@ mod tests {
                     claims: &["mine".to_owned()],
                     connections: &[],
                 },
-                End::Socket(connection(1, 5432)),
+                ChainEnd::Socket(connection(1, 5432)),
             );
             sessions.follow(&mut end);
-            let End::Child(child) = end else {
+            let ChainEnd::Child(child) = end else {
                 panic!("{end:?}")
             };
             assert_eq!(child.title, "UPDATE waiting");

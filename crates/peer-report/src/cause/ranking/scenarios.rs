@@ -4,7 +4,10 @@
 
 use std::time::Duration;
 
-use peer_base::diag::hang::{Activity, Chain, Cycle, Hang, Missing, Request, WaitKind, WayOut};
+use peer_base::diag::hang::{
+    CycleEscape, HangEvidence, MissingParties, PartyActivity, UnansweredRequest, WaitChain,
+    WaitCycle, WaitKind,
+};
 use peer_base::diag::node_id::NodeId;
 
 use super::{Diagnosis, rank};
@@ -44,7 +47,7 @@ fn listed(evidence: &Evidence) -> Vec<Listed> {
 }
 
 /// A failure that says nothing about a time-out or a node.
-fn wrong_value(hang: Hang) -> Evidence {
+fn wrong_value(hang: HangEvidence) -> Evidence {
     Evidence {
         hang,
         ..Evidence::default()
@@ -52,17 +55,17 @@ fn wrong_value(hang: Hang) -> Evidence {
 }
 
 /// Three healthy nodes, each with a producer that waits for its slow consumer.
-fn slow_work() -> Hang {
-    let producers =
-        ["a", "b", "c"].map(|node| chain(node, 43, Activity::Waits(Some(WaitKind::FullChannel))));
-    Hang {
+fn slow_work() -> HangEvidence {
+    let producers = ["a", "b", "c"]
+        .map(|node| chain(node, 43, PartyActivity::Waits(Some(WaitKind::FullChannel))));
+    HangEvidence {
         suspects: producers.into(),
-        ..Hang::default()
+        ..HangEvidence::default()
     }
 }
 
-fn spinning_thread(node: &str, at: u32) -> Chain {
-    let mut chain = chain(node, at, Activity::Spins);
+fn spinning_thread(node: &str, at: u32) -> WaitChain {
+    let mut chain = chain(node, at, PartyActivity::Spins);
     chain.parties[0].is_thread = true;
     chain
 }
@@ -115,7 +118,7 @@ fn a_panic_outranks_a_long_poll_and_is_counted() {
     ];
     let evidence = Evidence {
         panics,
-        ..time_out(Hang {
+        ..time_out(HangEvidence {
             requests: long_poll().requests,
             ..slow_work()
         })
@@ -130,7 +133,7 @@ fn a_panic_outranks_a_long_poll_and_is_counted() {
 
 #[test]
 fn a_long_poll_is_no_cause() {
-    let evidence = time_out(Hang {
+    let evidence = time_out(HangEvidence {
         requests: long_poll().requests,
         ..slow_work()
     });
@@ -150,20 +153,20 @@ fn slow_work_is_one_candidate_for_all_nodes() {
 
 #[test]
 fn a_deadlock_heads_any_failure() {
-    let cycles = vec![Cycle {
+    let cycles = vec![WaitCycle {
         holds_up_request: true,
         age: Some(Duration::from_secs(1)),
         ..cycle("b", 1, None)
     }];
     let requests = vec![request(
         "b",
-        chain("b", 1, Activity::Waits(Some(WaitKind::Lock))),
+        chain("b", 1, PartyActivity::Waits(Some(WaitKind::Lock))),
     )];
     assert_eq!(
-        listed(&wrong_value(Hang {
+        listed(&wrong_value(HangEvidence {
             cycles,
             requests,
-            ..Hang::default()
+            ..HangEvidence::default()
         })),
         [Proof(1)]
     );
@@ -172,8 +175,8 @@ fn a_deadlock_heads_any_failure() {
 #[test]
 fn a_spinning_task_heads_any_failure() {
     assert_eq!(
-        listed(&wrong_value(Hang {
-            stalls: vec![chain("b", 1, Activity::Spins)],
+        listed(&wrong_value(HangEvidence {
+            stalls: vec![chain("b", 1, PartyActivity::Spins)],
             ..slow_work()
         })),
         [Proof(1)]
@@ -182,9 +185,9 @@ fn a_spinning_task_heads_any_failure() {
 
 #[test]
 fn a_spinning_thread_is_a_bystander_unless_a_client_has_waited_for_it() {
-    let mut evidence = wrong_value(Hang {
+    let mut evidence = wrong_value(HangEvidence {
         stalls: vec![spinning_thread("b", 1)],
-        ..Hang::default()
+        ..HangEvidence::default()
     });
     assert_eq!(listed(&evidence), [Bystander(1)]);
     evidence
@@ -197,14 +200,14 @@ fn a_spinning_thread_is_a_bystander_unless_a_client_has_waited_for_it() {
 #[test]
 fn a_slow_request_is_a_path_unless_it_has_ended_long_ago() {
     let of = |age| {
-        let handler = chain("b", 1, Activity::Waits(Some(WaitKind::Event)));
-        let requests = vec![Request {
+        let handler = chain("b", 1, PartyActivity::Waits(Some(WaitKind::Event)));
+        let requests = vec![UnansweredRequest {
             age: Some(Duration::from_secs(age)),
             ..request("b", handler)
         }];
-        listed(&wrong_value(Hang {
+        listed(&wrong_value(HangEvidence {
             requests,
-            ..Hang::default()
+            ..HangEvidence::default()
         }))
     };
     assert_eq!([of(1), of(9)], [[Path(1)], [Aside(1)]]);
@@ -227,12 +230,12 @@ fn a_finished_tool_is_no_cause_of_a_stuck_request() {
 
 #[test]
 fn a_missing_task_is_a_fact() {
-    let missing = Missing {
+    let missing = MissingParties {
         node: NodeId::named("b"),
         counts: [0, 1],
-        example: party("a", 1, Activity::Moves),
+        example: party("a", 1, PartyActivity::Moves),
     };
-    let evidence = wrong_value(Hang {
+    let evidence = wrong_value(HangEvidence {
         missing: vec![missing.clone()],
         ..slow_work()
     });
@@ -244,9 +247,9 @@ fn a_missing_task_is_a_fact() {
 
 #[test]
 fn a_deadlock_outranks_the_call_that_waits_on_another_node() {
-    let mut evidence = time_out(Hang {
+    let mut evidence = time_out(HangEvidence {
         cycles: vec![cycle("b", 1, None)],
-        ..Hang::default()
+        ..HangEvidence::default()
     });
     (evidence.calls, evidence.symptom.nodes) = (vec![call("a", 2)], vec![NodeId::named("a")]);
     assert_eq!(listed(&evidence), [Proof(1), Path(2)]);
@@ -264,7 +267,7 @@ fn a_call_outranks_a_cast_of_the_same_function() {
     assert_eq!(
         listed(&Evidence {
             calls,
-            ..time_out(Hang::default())
+            ..time_out(HangEvidence::default())
         }),
         [Path(2)]
     );
@@ -314,24 +317,24 @@ fn a_crash_heads_the_failure_of_a_test_that_polls() {
 #[test]
 fn a_time_out_accuses_whatever_an_assertion_accuses() {
     let hangs = [
-        Hang::default(),
+        HangEvidence::default(),
         slow_work(),
         long_poll(),
-        Hang {
-            stalls: vec![chain("a", 1, Activity::Spins)],
-            ..Hang::default()
+        HangEvidence {
+            stalls: vec![chain("a", 1, PartyActivity::Spins)],
+            ..HangEvidence::default()
         },
-        Hang {
+        HangEvidence {
             stalls: vec![spinning_thread("a", 1)],
-            ..Hang::default()
+            ..HangEvidence::default()
         },
-        Hang {
+        HangEvidence {
             cycles: vec![cycle("a", 1, None)],
-            ..Hang::default()
+            ..HangEvidence::default()
         },
-        Hang {
-            cycles: vec![cycle("a", 1, Some(WayOut::Timer))],
-            ..Hang::default()
+        HangEvidence {
+            cycles: vec![cycle("a", 1, Some(CycleEscape::Timer))],
+            ..HangEvidence::default()
         },
     ];
     let events = [

@@ -1,4 +1,4 @@
-use peer_base::diag::hang::{Hang, WaitKind};
+use peer_base::diag::hang::{HangEvidence, WaitKind};
 
 use super::super::evidence::{Call, Symptom};
 use super::super::first_cause::Class;
@@ -31,11 +31,15 @@ fn the_first_row_of_the_table_that_applies_is_the_cause() {
     evidence.hang.stopped = vec![NodeId::named("c")];
     evidence.hang.cycles = vec![cycle("d", 30, None)];
     evidence.hang.stalls = vec![
-        chain("e", 60, Activity::Spins),
-        chain("a", 40, Activity::BlocksRuntime),
+        chain("e", 60, PartyActivity::Spins),
+        chain("a", 40, PartyActivity::BlocksRuntime),
     ];
     evidence.panics = vec![panic("f", 50, 60, Role::Original)];
-    evidence.hang.suspects = vec![chain("g", 90, Activity::Waits(Some(WaitKind::FullChannel)))];
+    evidence.hang.suspects = vec![chain(
+        "g",
+        90,
+        PartyActivity::Waits(Some(WaitKind::FullChannel)),
+    )];
     type Remove = fn(&mut Evidence);
     let rows: [((Class, u32), Remove); 9] = [
         ((Class::Proof, 10), |it| _ = it.exits.remove(0)),
@@ -64,14 +68,14 @@ fn a_proof_needs_no_time_out_and_a_path_does() {
         })
     };
     assert_eq!(
-        of(Hang {
-            stalls: vec![chain("a", 1, Activity::Spins)],
+        of(HangEvidence {
+            stalls: vec![chain("a", 1, PartyActivity::Spins)],
             ..long_poll()
         }),
         Some((Class::Proof, 1))
     );
     assert_eq!(
-        of(Hang {
+        of(HangEvidence {
             cycles: vec![cycle("b", 2, None)],
             ..long_poll()
         }),
@@ -141,16 +145,16 @@ fn a_cycle_with_a_way_out_is_a_proof_only_if_something_suffers_from_it() {
         };
         head(&Evidence {
             symptom,
-            ..time_out(Hang {
+            ..time_out(HangEvidence {
                 cycles: vec![cycle],
-                ..Hang::default()
+                ..HangEvidence::default()
             })
         })
         .map(|(class, _)| class)
     };
     let (timed, other) = (
-        cycle("a", 1, Some(WayOut::Timer)),
-        cycle("a", 1, Some(WayOut::Other)),
+        cycle("a", 1, Some(CycleEscape::Timer)),
+        cycle("a", 1, Some(CycleEscape::Other)),
     );
     assert_eq!(
         [class(timed.clone(), false), class(timed, true)],
@@ -159,7 +163,7 @@ fn a_cycle_with_a_way_out_is_a_proof_only_if_something_suffers_from_it() {
     assert_eq!(class(other.clone(), true), Some(Class::Unknown));
     assert_eq!(
         class(
-            Cycle {
+            WaitCycle {
                 holds_up_request: true,
                 ..other
             },
@@ -169,7 +173,7 @@ fn a_cycle_with_a_way_out_is_a_proof_only_if_something_suffers_from_it() {
     );
     assert_eq!(
         class(
-            Cycle {
+            WaitCycle {
                 age: Some(Duration::ZERO),
                 ..cycle("a", 1, None)
             },
@@ -249,7 +253,7 @@ fn a_cast_is_a_path_only_at_a_barrier() {
         NodeId::named("a"),
         "serve".to_owned(),
         Place::of_reply("at kv.rs:5".into()),
-        Chain::default(),
+        WaitChain::default(),
     );
     let cast = Call {
         node,
@@ -261,7 +265,7 @@ fn a_cast_is_a_path_only_at_a_barrier() {
     };
     let mut evidence = Evidence {
         calls: vec![cast],
-        ..time_out(Hang::default())
+        ..time_out(HangEvidence::default())
     };
     assert_eq!(head(&evidence), None);
     evidence.symptom.is_barrier = true;
@@ -293,7 +297,7 @@ fn a_stuck_request_precedes_an_unlinked_crash() {
     assert_eq!(
         head(&Evidence {
             exits: exits.clone(),
-            ..time_out(Hang::default())
+            ..time_out(HangEvidence::default())
         }),
         Some((Class::Proof, 1))
     );
@@ -311,9 +315,9 @@ fn a_stuck_request_precedes_an_unlinked_crash() {
 
 #[test]
 fn a_spin_on_an_uninvolved_node_follows_the_failure() {
-    let hang = Hang {
-        stalls: vec![chain("b", 1, Activity::Spins)],
-        ..Hang::default()
+    let hang = HangEvidence {
+        stalls: vec![chain("b", 1, PartyActivity::Spins)],
+        ..HangEvidence::default()
     };
     let mut evidence = Evidence {
         hang,
@@ -368,7 +372,7 @@ fn a_panic_before_many_replies_explains_a_time_out_but_no_wrong_result() {
     assert_eq!(
         head(&Evidence {
             panics: vec![old],
-            ..time_out(Hang::default())
+            ..time_out(HangEvidence::default())
         }),
         Some((Class::Proof, 1))
     );
@@ -380,7 +384,7 @@ fn a_barrier_leads_to_the_missing_node() {
         node: NodeId::named(node),
         function: "meet".to_owned(),
         place: Place::of_reply(format!("at kv.rs:{at}")),
-        chain: Chain::default(),
+        chain: WaitChain::default(),
         is_awaited: true,
         is_named: true,
     };
@@ -391,7 +395,7 @@ fn a_barrier_leads_to_the_missing_node() {
     let mut evidence = Evidence {
         barrier,
         calls: vec![call("a", 1), call("b", 2)],
-        ..time_out(Hang::default())
+        ..time_out(HangEvidence::default())
     };
     assert_eq!(head(&evidence), Some((Class::Path, 2)));
     evidence.calls.pop();
@@ -404,15 +408,15 @@ fn a_barrier_leads_to_the_missing_node() {
 
 #[test]
 fn a_node_that_lacks_several_kinds_of_tasks_has_another_role() {
-    let missing = |(node, at)| Missing {
+    let missing = |(node, at)| MissingParties {
         node: NodeId::named(node),
         counts: [0, 1],
-        example: party("a", at, Activity::Moves),
+        example: party("a", at, PartyActivity::Moves),
     };
     let lacks = |all: &[(&'static str, u32)]| {
-        let hang = Hang {
+        let hang = HangEvidence {
             missing: all.iter().copied().map(missing).collect(),
-            ..Hang::default()
+            ..HangEvidence::default()
         };
         rank(&time_out(hang))
             .cause
@@ -425,21 +429,22 @@ fn a_node_that_lacks_several_kinds_of_tasks_has_another_role() {
 
 #[test]
 fn threads_at_one_lock_are_listed_once_as_its_holders() {
-    let blocked = |at| party("a", at, Activity::BlocksRuntime);
-    let waits = |at, others: [u32; 2]| Chain {
+    let blocked = |at| party("a", at, PartyActivity::BlocksRuntime);
+    let waits = |at, others: [u32; 2]| WaitChain {
         parties: vec![blocked(at)],
-        end: End::AnyOf(others.map(blocked).into()),
+        end: ChainEnd::AnyOf(others.map(blocked).into()),
     };
     let lists = |second| {
         let mut through_a_task = waits(20, [10, 30]);
-        through_a_task
-            .parties
-            .insert(0, party("a", 40, Activity::Waits(Some(WaitKind::Join))));
+        through_a_task.parties.insert(
+            0,
+            party("a", 40, PartyActivity::Waits(Some(WaitKind::Join))),
+        );
         let stalls = vec![waits(10, [20, 30]), waits(20, second)];
-        let evidence = time_out(Hang {
+        let evidence = time_out(HangEvidence {
             stalls,
             requests: vec![request("a", through_a_task)],
-            ..Hang::default()
+            ..HangEvidence::default()
         });
         crate::render::findings::block(&rank(&evidence).cause.unwrap())
             .matches("holder is unknown")
@@ -465,7 +470,7 @@ fn a_lost_error_leads_only_if_it_is_certain_and_came_first() {
         let evidence = Evidence {
             lost_errors: vec![lost.clone()],
             panics: panics.to_vec(),
-            ..time_out(Hang::default())
+            ..time_out(HangEvidence::default())
         };
         let Diagnosis { cause, asides, .. } = rank(&evidence);
         let proofs = cause.unwrap_or_default().proofs;

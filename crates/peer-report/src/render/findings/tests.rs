@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use peer_base::diag::hang::{Activity, Cycle, Link, Party, WaitKind};
+use peer_base::diag::hang::{ChainLink, PartyActivity, WaitCycle, WaitKind, WaitParty};
 use peer_base::diag::node_id::NodeId;
 
 use super::*;
 use crate::cause::evidence::Role;
 use crate::cause::samples::{self, call, chain, cycle, long_poll, party, request};
 
-const LOCK: Activity = Activity::Waits(Some(WaitKind::Lock));
+const LOCK: PartyActivity = PartyActivity::Waits(Some(WaitKind::Lock));
 
 fn once(finding: Finding) -> Counted {
     Counted {
@@ -18,10 +18,10 @@ fn once(finding: Finding) -> Counted {
     }
 }
 
-fn lost_task() -> Missing {
+fn lost_task() -> MissingParties {
     let mut example = party("a", 1, LOCK);
     example.trace.frames[0].function = "renew".to_owned();
-    Missing {
+    MissingParties {
         node: NodeId::named("b"),
         counts: [0, 1],
         example,
@@ -66,13 +66,13 @@ fn a_block_without_a_proof_says_that_the_cause_is_unknown() {
 
 #[test]
 fn a_deadlock_says_who_waits_for_whom() {
-    let of = |members: &[Party]| Cycle {
+    let of = |members: &[WaitParty]| WaitCycle {
         members: members.to_vec(),
         ..cycle("a", 1, None)
     };
     let (task, thread) = (
         |node| party(node, 1, LOCK),
-        Party {
+        WaitParty {
             is_thread: true,
             ..party("a", 2, LOCK)
         },
@@ -96,7 +96,7 @@ fn a_deadlock_says_who_waits_for_whom() {
             " with `b` and `c`: their tasks wait for each other",
         ),
         (
-            of(&[party("a", 1, Activity::Waits(Some(WaitKind::Permit)))]),
+            of(&[party("a", 1, PartyActivity::Waits(Some(WaitKind::Permit)))]),
             ": the tasks that hold the permits of a semaphore wait for one more permit",
         ),
     ];
@@ -106,7 +106,7 @@ fn a_deadlock_says_who_waits_for_whom() {
             format!("`a` has a deadlock{title}")
         );
     }
-    let past = Cycle {
+    let past = WaitCycle {
         waiters: vec![thread],
         age: Some(Duration::from_millis(1500)),
         ..of(&[task("a"), task("b")])
@@ -125,16 +125,20 @@ fn a_deadlock_says_who_waits_for_whom() {
 
 #[test]
 fn a_chain_says_what_each_task_does() {
-    let next = |node, link, kind| Party {
+    let next = |node, link, kind| WaitParty {
         link: Some(link),
-        ..party(node, 2, Activity::Waits(Some(kind)))
+        ..party(node, 2, PartyActivity::Waits(Some(kind)))
     };
-    let mut blocked = chain("a", 1, Activity::BlocksRuntime);
+    let mut blocked = chain("a", 1, PartyActivity::BlocksRuntime);
     blocked.parties.extend([
-        next("a", Link::Holds(WaitKind::Lock), WaitKind::FullChannel),
-        next("a", Link::Holds(WaitKind::FullChannel), WaitKind::Permit),
-        next("a", Link::Holds(WaitKind::Permit), WaitKind::Lock),
-        next("b", Link::Connection, WaitKind::Reply),
+        next("a", ChainLink::Holds(WaitKind::Lock), WaitKind::FullChannel),
+        next(
+            "a",
+            ChainLink::Holds(WaitKind::FullChannel),
+            WaitKind::Permit,
+        ),
+        next("a", ChainLink::Holds(WaitKind::Permit), WaitKind::Lock),
+        next("b", ChainLink::Connection, WaitKind::Reply),
     ]);
     let expected = "`a` has a task that blocks its async runtime, at kv.rs:1
   the lock is held by a task that waits to send on a full channel, at kv.rs:2
@@ -144,7 +148,7 @@ fn a_chain_says_what_each_task_does() {
   the chain is lost here: no thread or task was found that owes this reply";
     assert_eq!(waits::chain(&blocked), expected);
     assert_eq!(
-        waits::chain(&chain("a", 1, Activity::Spins)),
+        waits::chain(&chain("a", 1, PartyActivity::Spins)),
         "`a` has a task that spins, at kv.rs:1"
     );
 }
@@ -152,7 +156,7 @@ fn a_chain_says_what_each_task_does() {
 #[test]
 fn a_request_has_its_port_and_its_times() {
     let [waited, ended, age] = [3500, 6500, 7500].map(|it| Some(Duration::from_millis(it)));
-    let ended = Request {
+    let ended = UnansweredRequest {
         port_name: Some("rpc".to_owned()),
         waited,
         ended,
@@ -235,7 +239,7 @@ fn a_panic_in_a_library_asks_for_a_backtrace() {
 
 #[test]
 fn a_finding_that_explains_nothing_is_marked() {
-    let spin = once(Finding::Chain(chain("a", 1, Activity::Spins)));
+    let spin = once(Finding::Chain(chain("a", 1, PartyActivity::Spins)));
     let expected = format!("perhaps unrelated: {}", counted(&spin, false));
     assert_eq!([aside(&spin), bystander(&spin)], [&*expected; 2]);
     let outlived = once(Finding::Panic(Panic {

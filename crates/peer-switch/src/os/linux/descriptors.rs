@@ -7,7 +7,7 @@ use std::ffi::c_long;
 use std::io;
 use std::os::fd::RawFd;
 
-use peer_base::os::procfs::Proc;
+use peer_base::os::procfs::ProcDir;
 use rustix::io::Errno;
 
 const KCMP_FILE: c_long = 0;
@@ -26,7 +26,7 @@ pub(super) struct Table {
 
 impl Table {
     pub(super) fn of(tid: u32) -> io::Result<Self> {
-        let status = Proc::Id(tid).status()?;
+        let status = ProcDir::Id(tid).status()?;
         let (pid, size) = status
             .number("Tgid")
             .zip(status.number("FDSize"))
@@ -50,13 +50,13 @@ impl Table {
                     && (stat.st_mode & libc::S_IFMT, stat.st_ino) == (libc::S_IFSOCK, inode)
             };
         }
-        Proc::Id(self.tid).socket(fd) == Some(inode)
+        ProcDir::Id(self.tid).socket_inode(fd) == Some(inode)
     }
 
     pub(super) fn is_closed_on_exec(&self, fd: RawFd) -> io::Result<bool> {
-        let flags = Proc::Id(self.tid)
+        let flags = ProcDir::Id(self.tid)
             .descriptor_info(fd)?
-            .number_in(8, "flags")
+            .number_with_radix(8, "flags")
             .ok_or(Errno::SRCH)?;
         Ok(flags & libc::O_CLOEXEC as u64 != 0)
     }

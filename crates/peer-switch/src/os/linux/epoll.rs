@@ -10,7 +10,7 @@ use std::os::fd::{AsRawFd, RawFd};
 use std::thread;
 
 use peer_base::os::open_files;
-use peer_base::os::procfs::Proc;
+use peer_base::os::procfs::ProcDir;
 use rustix::io::{dup2, fcntl_dupfd_cloexec};
 use socket2::Socket;
 
@@ -28,7 +28,7 @@ impl Registration {
     /// instance of a thread.
     pub(super) fn find(epoll: RawFd, tid: u32, fd: RawFd, inode: u64) -> Option<Self> {
         let (start, inode) = (format!("tfd: {fd:8} "), format!("ino:{inode:x}"));
-        let lines = BufReader::new(Proc::Id(tid).open(&format!("fdinfo/{epoll}")).ok()?).lines();
+        let lines = BufReader::new(ProcDir::Id(tid).open(&format!("fdinfo/{epoll}")).ok()?).lines();
         lines.map_while(Result::ok).find_map(|line| {
             match line
                 .strip_prefix(&start)?

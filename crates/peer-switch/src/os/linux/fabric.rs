@@ -17,7 +17,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 
 use peer_base::os::open_files;
-use peer_base::os::procfs::{Proc, TcpRow, TcpState, set_sysctl};
+use peer_base::os::procfs::{ProcDir, TcpRow, TcpState, set_sysctl};
 use rustix::event::{Timespec, epoll};
 use socket2::{Domain, Socket, Type};
 
@@ -67,7 +67,7 @@ impl Fabric {
     /// Moves this process, which must be single-threaded, into new namespaces. Inside them,
     /// `/etc/hosts` begins with `names`, and every host has the MAC address `mac`.
     pub(crate) fn new(names: &str, mac: [u8; 6]) -> io::Result<Self> {
-        open_files::raise_to(open_files::PLENTY);
+        open_files::raise_to(open_files::KEEPER_LIMIT);
         become_owner()?;
         let mounts = new_mounts().map_err(of_namespaces("create a mount namespace"))?;
         mounts::add_names(names).map_err(of_namespaces("mount /etc/hosts for the nodes"))?;
@@ -118,7 +118,7 @@ impl Fabric {
         mounts::show_interfaces()?;
         Ok(Host {
             network,
-            name: Proc::Own.open("ns/uts")?,
+            name: ProcDir::Own.open("ns/uts")?,
             mounts,
             netlink,
             cable,
@@ -138,7 +138,7 @@ impl Fabric {
             [mounts, network, name].map(|file| format!("fd/{}", file.as_raw_fd()));
         ["ns/user", &mounts, &network, &name]
             .map(|path| {
-                Proc::Id(std::process::id())
+                ProcDir::Id(std::process::id())
                     .path(path)
                     .display()
                     .to_string()
@@ -209,7 +209,7 @@ impl Fabric {
         };
         let is_connected =
             |row: &&TcpRow| !matches!(row.state, TcpState::Listening | TcpState::Unconnected);
-        let table = Proc::OwnThread.tcp_table();
+        let table = ProcDir::OwnThread.tcp_table();
         Ok(table
             .iter()
             .filter(is_connected)
@@ -233,13 +233,13 @@ fn become_owner() -> io::Result<()> {
     ];
     files
         .iter()
-        .try_for_each(|(name, text)| fs::write(Proc::Own.path(name), text))
+        .try_for_each(|(name, text)| fs::write(ProcDir::Own.path(name), text))
         .map_err(refused)
 }
 
 fn new_mounts() -> io::Result<File> {
     unshare(libc::CLONE_NEWNS)?;
-    Proc::Own.open("ns/mnt")
+    ProcDir::Own.open("ns/mnt")
 }
 
 fn new_network() -> io::Result<(File, Netlink)> {
@@ -254,7 +254,7 @@ fn new_network() -> io::Result<(File, Netlink)> {
     let _ = set_sysctl("net/ipv4/tcp_invalid_ratelimit", "0");
     // Reuse the ports of closed connections, which the kernel does by default only on loopback.
     let _ = set_sysctl("net/ipv4/tcp_tw_reuse", "1");
-    Ok((Proc::Own.open("ns/net")?, Netlink::open()?))
+    Ok((ProcDir::Own.open("ns/net")?, Netlink::open()?))
 }
 
 /// Binds a packet socket to the switch's end of a cable.

@@ -6,7 +6,7 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 
-use peer_base::os::procfs::Proc;
+use peer_base::os::procfs::ProcDir;
 
 use super::descriptors::Table;
 
@@ -20,7 +20,7 @@ impl Memories {
     pub(super) fn keep(&mut self, tid: u32) {
         self.0
             .retain(|_, memory| read_file(memory, 0, &mut [0]).is_some());
-        if let (Ok(table), Ok(memory)) = (Table::of(tid), Proc::Id(tid).memory()) {
+        if let (Ok(table), Ok(memory)) = (Table::of(tid), ProcDir::Id(tid).open_memory()) {
             self.0.insert(table.pid, memory);
         }
     }
@@ -51,7 +51,7 @@ impl Memories {
         if read >= 0 || io::Error::last_os_error().raw_os_error() == Some(libc::EFAULT) {
             return Some(usize::try_from(read) == Ok(bytes.len()));
         }
-        match Proc::Id(tid).memory() {
+        match ProcDir::Id(tid).open_memory() {
             // A sandbox forbids only the system call.
             Ok(memory) => read_file(&memory, at, bytes),
             Err(_) => read_file(self.0.get(&Table::of(tid).ok()?.pid)?, at, bytes),

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use peer_base::os::procfs::{Proc, sysctl};
+use peer_base::os::procfs::{ProcDir, sysctl};
 use rustix::io::Errno;
 use rustix::thread::{CapabilitySet, capabilities};
 
@@ -40,7 +40,7 @@ pub(super) fn of_namespaces(step: &'static str) -> impl Fn(io::Error) -> io::Err
                  user.max_mnt_namespaces=15000`"
             }
             Some(Errno::OPNOTSUPP | Errno::AFNOSUPPORT) => "run `sudo modprobe -a veth af_packet`",
-            Some(Errno::INVAL) if Proc::Own.threads().count() > 1 => {
+            Some(Errno::INVAL) if ProcDir::Own.threads().count() > 1 => {
                 "disable anything that starts a thread before `main`, such as jemalloc's \
                  `background_thread`"
             }

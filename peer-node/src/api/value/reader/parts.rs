@@ -3,41 +3,45 @@
 use serde::de::{DeserializeSeed, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
-use super::Reader;
+use super::ValueReader;
 use crate::api::value::error::{Result, ValueError};
-use crate::api::value::token::{MAX_DEPTH, Token, damaged, tag, too_deep};
+use crate::api::value::token::{MAX_DEPTH, ValueToken, damaged_error, tag, too_deep_error};
 
 /// The names of the fields or the variants that a type reads.
-pub(super) type Names = &'static [&'static str];
+pub(super) type ExpectedNames = &'static [&'static str];
 
 /// What the parts are, and how the visitor gets them.
 #[derive(Clone, Copy)]
-pub(super) enum Layout<'de> {
+pub(super) enum CompoundLayout<'de> {
     Items,
     /// These bytes, as a sequence.
     Bytes(&'de [u8]),
     /// The fields of a struct, as a sequence.
-    FieldValues(Names),
+    FieldValues(ExpectedNames),
     Entries,
     /// The fields of a struct, as a map.
     Fields,
     /// The fields of a struct, as a map. Each key is the one of these names that resembles the
     /// written name, or else the position of the field.
-    RenamedFields(Names),
+    RenamedFields(ExpectedNames),
     /// The variant with this name, as a map with one entry.
     Variant(&'de str),
 }
 
-pub(super) struct Parts<'a, 'de> {
-    reader: &'a mut Reader<'de>,
-    layout: Layout<'de>,
+pub(super) struct CompoundReader<'a, 'de> {
+    reader: &'a mut ValueReader<'de>,
+    layout: CompoundLayout<'de>,
     count: usize,
     /// How many parts have been begun.
     position: usize,
 }
 
-impl<'a, 'de> Parts<'a, 'de> {
-    pub(super) fn new(reader: &'a mut Reader<'de>, layout: Layout<'de>, count: usize) -> Self {
+impl<'a, 'de> CompoundReader<'a, 'de> {
+    pub(super) fn new(
+        reader: &'a mut ValueReader<'de>,
+        layout: CompoundLayout<'de>,
+        count: usize,
+    ) -> Self {
         reader.is_json_key = false;
         Self {
             reader,
@@ -49,12 +53,12 @@ impl<'a, 'de> Parts<'a, 'de> {
 
     pub(super) fn visit<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value> {
         if self.reader.depth >= MAX_DEPTH {
-            return Err(too_deep());
+            return Err(too_deep_error());
         }
 
         self.reader.depth += 1;
         let result = match self.layout {
-            Layout::Items | Layout::Bytes(_) | Layout::FieldValues(_) => {
+            CompoundLayout::Items | CompoundLayout::Bytes(_) | CompoundLayout::FieldValues(_) => {
                 visitor.visit_seq(&mut self)
             }
             _ => visitor.visit_map(&mut self),
@@ -86,27 +90,32 @@ impl<'a, 'de> Parts<'a, 'de> {
             self.position += 1;
 
             self.reader.pending = match self.layout {
-                Layout::Items | Layout::Entries => None,
-                Layout::Bytes(bytes) => Some(Token::Unsigned {
+                CompoundLayout::Items | CompoundLayout::Entries => None,
+                CompoundLayout::Bytes(bytes) => Some(ValueToken::Unsigned {
                     value: bytes[position].into(),
                     tag: tag::U8,
                 }),
-                Layout::Variant(name) => Some(Token::Str(name)),
-                Layout::Fields => {
-                    let Some(name) = self.reader.input.field()? else {
+                CompoundLayout::Variant(name) => Some(ValueToken::Str(name)),
+                CompoundLayout::Fields => {
+                    let Some(name) = self.reader.input.read_field_name()? else {
                         continue;
                     };
-                    Some(Token::Str(name))
+                    Some(ValueToken::Str(name))
                 }
-                Layout::RenamedFields(fields) => {
-                    let Some(name) = self.reader.input.field()? else {
+                CompoundLayout::RenamedFields(fields) => {
+                    let Some(name) = self.reader.input.read_field_name()? else {
                         continue;
                     };
-                    Some(self.renamed(name, position, fields))
+                    Some(self.renamed_field_key(name, position, fields))
                 }
-                Layout::FieldValues(fields) => {
-                    let name = self.reader.input.field()?.ok_or_else(damaged)?;
-                    self.reader.doubts.may_be_shifted |= is_elsewhere(name, position, fields);
+                CompoundLayout::FieldValues(fields) => {
+                    let name = self
+                        .reader
+                        .input
+                        .read_field_name()?
+                        .ok_or_else(damaged_error)?;
+                    self.reader.ambiguities.may_be_shifted |=
+                        is_at_other_position(name, position, fields);
                     None
                 }
             };
@@ -115,17 +124,22 @@ impl<'a, 'de> Parts<'a, 'de> {
         Ok(None)
     }
 
-    fn renamed(&mut self, name: &'de str, position: usize, fields: Names) -> Token<'de> {
+    fn renamed_field_key(
+        &mut self,
+        name: &'de str,
+        position: usize,
+        fields: ExpectedNames,
+    ) -> ValueToken<'de> {
         if fields.contains(&name) {
-            return Token::Str(name);
+            return ValueToken::Str(name);
         }
         if let Some(similar) = fields.iter().find(|field| is_similar(field, name)) {
-            return Token::Str(similar);
+            return ValueToken::Str(similar);
         }
         // The names include aliases. Without those, another count means that one side skips a
         // field.
-        self.reader.doubts.may_be_shifted |= self.count != fields.len();
-        Token::Unsigned {
+        self.reader.ambiguities.may_be_shifted |= self.count != fields.len();
+        ValueToken::Unsigned {
             value: position as u128,
             tag: tag::U64,
         }
@@ -133,11 +147,11 @@ impl<'a, 'de> Parts<'a, 'de> {
 }
 
 /// Whether the reading type has a field of this name at another position.
-fn is_elsewhere(name: &str, position: usize, fields: Names) -> bool {
+fn is_at_other_position(name: &str, position: usize, fields: ExpectedNames) -> bool {
     fields.get(position) != Some(&name) && fields.contains(&name)
 }
 
-impl<'de> SeqAccess<'de> for Parts<'_, 'de> {
+impl<'de> SeqAccess<'de> for CompoundReader<'_, 'de> {
     type Error = ValueError;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>> {
@@ -152,7 +166,7 @@ impl<'de> SeqAccess<'de> for Parts<'_, 'de> {
     }
 }
 
-impl<'de> MapAccess<'de> for Parts<'_, 'de> {
+impl<'de> MapAccess<'de> for CompoundReader<'_, 'de> {
     type Error = ValueError;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>> {
@@ -175,33 +189,33 @@ impl<'de> MapAccess<'de> for Parts<'_, 'de> {
 }
 
 /// A variant whose name or index is the reader's next value.
-pub(super) struct Variant<'a, 'de> {
-    reader: &'a mut Reader<'de>,
+pub(super) struct VariantReader<'a, 'de> {
+    reader: &'a mut ValueReader<'de>,
     has_value: bool,
 }
 
-impl<'a, 'de> Variant<'a, 'de> {
+impl<'a, 'de> VariantReader<'a, 'de> {
     /// Returns `None` if `token` cannot begin a variant. As in JSON, a string and a map with one
     /// entry can.
     pub(super) fn begin(
-        reader: &'a mut Reader<'de>,
-        token: Token<'de>,
-        variants: Names,
+        reader: &'a mut ValueReader<'de>,
+        token: ValueToken<'de>,
+        variants: ExpectedNames,
     ) -> Result<Option<Self>> {
         let (identifier, has_value) = match token {
-            Token::Variant {
+            ValueToken::Variant {
                 index,
                 name,
                 has_value,
             } if reader.is_by_position() => {
                 let at_index = variants.get(index as usize);
                 if at_index != Some(&name) && variants.contains(&name) {
-                    (Token::Str(name), has_value)
+                    (ValueToken::Str(name), has_value)
                 } else {
-                    reader.doubts.may_be_shifted |=
+                    reader.ambiguities.may_be_shifted |=
                         !at_index.is_some_and(|other| is_similar(other, name));
                     (
-                        Token::Unsigned {
+                        ValueToken::Unsigned {
                             value: index.into(),
                             tag: tag::U32,
                         },
@@ -209,26 +223,31 @@ impl<'a, 'de> Variant<'a, 'de> {
                     )
                 }
             }
-            Token::Variant {
+            ValueToken::Variant {
                 index,
                 name,
                 has_value,
             } => {
                 let index = index as usize;
-                reader.doubts.has_unknown_name |= if variants.get(index) == Some(&name) {
+                reader.ambiguities.has_unknown_name |= if variants.get(index) == Some(&name) {
                     // `rename_all` can give two variants the same name.
                     variants[..index].contains(&name)
                 } else {
                     !variants.contains(&name)
                 };
-                (Token::Str(name), has_value)
+                (ValueToken::Str(name), has_value)
             }
-            Token::Str(_) | Token::Char(_) | Token::Unsigned { .. } => (token, false),
-            Token::Map(1) => (reader.next()?, true),
-            Token::Struct {
+            ValueToken::Str(_) | ValueToken::Char(_) | ValueToken::Unsigned { .. } => {
+                (token, false)
+            }
+            ValueToken::Map(1) => (reader.next()?, true),
+            ValueToken::Struct {
                 count: 1,
                 has_skips: false,
-            } => (Token::Str(reader.input.field()?.ok_or_else(damaged)?), true),
+            } => (
+                ValueToken::Str(reader.input.read_field_name()?.ok_or_else(damaged_error)?),
+                true,
+            ),
             _ => return Ok(None),
         };
 
@@ -237,7 +256,7 @@ impl<'a, 'de> Variant<'a, 'de> {
         Ok(Some(Self { reader, has_value }))
     }
 
-    fn value<T>(self, read: impl FnOnce(&mut Reader<'de>) -> Result<T>) -> Result<T> {
+    fn read_value<T>(self, read: impl FnOnce(&mut ValueReader<'de>) -> Result<T>) -> Result<T> {
         if !self.has_value {
             return Err(ValueError::new(
                 "invalid type: unit variant, expected a variant with a value",
@@ -249,16 +268,16 @@ impl<'a, 'de> Variant<'a, 'de> {
 
 /// Whether `rename_all` could turn one name into the other.
 fn is_similar(name: &str, other: &str) -> bool {
-    letters(name).eq(letters(other))
+    normalized_letters(name).eq(normalized_letters(other))
 }
 
-fn letters(name: &str) -> impl Iterator<Item = char> {
+fn normalized_letters(name: &str) -> impl Iterator<Item = char> {
     name.chars()
         .filter(|letter| letter.is_alphanumeric())
         .map(|letter| letter.to_ascii_lowercase())
 }
 
-impl<'de> EnumAccess<'de> for Variant<'_, 'de> {
+impl<'de> EnumAccess<'de> for VariantReader<'_, 'de> {
     type Error = ValueError;
     type Variant = Self;
 
@@ -267,7 +286,7 @@ impl<'de> EnumAccess<'de> for Variant<'_, 'de> {
     }
 }
 
-impl<'de> VariantAccess<'de> for Variant<'_, 'de> {
+impl<'de> VariantAccess<'de> for VariantReader<'_, 'de> {
     type Error = ValueError;
 
     fn unit_variant(self) -> Result<()> {
@@ -279,14 +298,18 @@ impl<'de> VariantAccess<'de> for Variant<'_, 'de> {
     }
 
     fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value> {
-        self.value(|reader| seed.deserialize(reader))
+        self.read_value(|reader| seed.deserialize(reader))
     }
 
     fn tuple_variant<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value> {
-        self.value(|reader| reader.deserialize_seq(visitor))
+        self.read_value(|reader| reader.deserialize_seq(visitor))
     }
 
-    fn struct_variant<V: Visitor<'de>>(self, fields: Names, visitor: V) -> Result<V::Value> {
-        self.value(|reader| reader.deserialize_struct("", fields, visitor))
+    fn struct_variant<V: Visitor<'de>>(
+        self,
+        fields: ExpectedNames,
+        visitor: V,
+    ) -> Result<V::Value> {
+        self.read_value(|reader| reader.deserialize_struct("", fields, visitor))
     }
 }

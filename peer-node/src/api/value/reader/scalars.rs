@@ -3,90 +3,96 @@
 use serde::de::Visitor;
 
 use crate::api::value::error::Result;
-use crate::api::value::token::{Token, damaged, narrow, tag};
+use crate::api::value::token::{ValueToken, damaged_error, narrow, tag};
 
 /// Presents the scalar with the type that it was written as.
-pub(super) fn visit<'de, V: Visitor<'de>>(token: Token<'de>, visitor: V) -> Result<V::Value> {
+pub(super) fn visit<'de, V: Visitor<'de>>(token: ValueToken<'de>, visitor: V) -> Result<V::Value> {
     match token {
-        Token::Unit => visitor.visit_unit(),
-        Token::None => visitor.visit_none(),
-        Token::Bool(value) => visitor.visit_bool(value),
-        Token::Unsigned {
+        ValueToken::Unit => visitor.visit_unit(),
+        ValueToken::None => visitor.visit_none(),
+        ValueToken::Bool(value) => visitor.visit_bool(value),
+        ValueToken::Unsigned {
             value,
             tag: tag::U8,
         } => visitor.visit_u8(narrow(value)?),
-        Token::Unsigned {
+        ValueToken::Unsigned {
             value,
             tag: tag::U16,
         } => visitor.visit_u16(narrow(value)?),
-        Token::Unsigned {
+        ValueToken::Unsigned {
             value,
             tag: tag::U32,
         } => visitor.visit_u32(narrow(value)?),
-        Token::Unsigned {
+        ValueToken::Unsigned {
             value,
             tag: tag::U64,
         } => visitor.visit_u64(narrow(value)?),
-        Token::Unsigned { value, .. } => visitor.visit_u128(value),
-        Token::Signed {
+        ValueToken::Unsigned { value, .. } => visitor.visit_u128(value),
+        ValueToken::Signed {
             value,
             tag: tag::I8,
         } => visitor.visit_i8(narrow(value)?),
-        Token::Signed {
+        ValueToken::Signed {
             value,
             tag: tag::I16,
         } => visitor.visit_i16(narrow(value)?),
-        Token::Signed {
+        ValueToken::Signed {
             value,
             tag: tag::I32,
         } => visitor.visit_i32(narrow(value)?),
-        Token::Signed {
+        ValueToken::Signed {
             value,
             tag: tag::I64,
         } => visitor.visit_i64(narrow(value)?),
-        Token::Signed { value, .. } => visitor.visit_i128(value),
-        Token::F32(value) => visitor.visit_f32(value),
-        Token::F64(value) => visitor.visit_f64(value),
-        Token::Char(value) => visitor.visit_char(value),
-        Token::Str(text) | Token::Variant { name: text, .. } => visitor.visit_borrowed_str(text),
-        Token::Bytes(bytes) => visitor.visit_borrowed_bytes(bytes),
-        Token::Some | Token::ByteList(_) | Token::Seq(_) | Token::Map(_) | Token::Struct { .. } => {
-            Err(damaged())
+        ValueToken::Signed { value, .. } => visitor.visit_i128(value),
+        ValueToken::F32(value) => visitor.visit_f32(value),
+        ValueToken::F64(value) => visitor.visit_f64(value),
+        ValueToken::Char(value) => visitor.visit_char(value),
+        ValueToken::Str(text) | ValueToken::Variant { name: text, .. } => {
+            visitor.visit_borrowed_str(text)
         }
+        ValueToken::Bytes(bytes) => visitor.visit_borrowed_bytes(bytes),
+        ValueToken::Some
+        | ValueToken::ByteList(_)
+        | ValueToken::Seq(_)
+        | ValueToken::Map(_)
+        | ValueToken::Struct { .. } => Err(damaged_error()),
     }
 }
 
 /// Presents the scalar with the type that serde_json would give it, if that loses nothing.
 pub(super) fn visit_as_json<'de, V: Visitor<'de>>(
-    token: Token<'de>,
+    token: ValueToken<'de>,
     visitor: V,
 ) -> Result<V::Value> {
     const MIN: i128 = i64::MIN as i128;
     const MAX: i128 = u64::MAX as i128;
     match token {
-        Token::None => visitor.visit_unit(),
-        Token::Unsigned { value, .. } if value <= MAX as u128 => visitor.visit_u64(value as u64),
-        Token::Signed {
+        ValueToken::None => visitor.visit_unit(),
+        ValueToken::Unsigned { value, .. } if value <= MAX as u128 => {
+            visitor.visit_u64(value as u64)
+        }
+        ValueToken::Signed {
             value: value @ 0..=MAX,
             ..
         } => visitor.visit_u64(value as u64),
-        Token::Signed {
+        ValueToken::Signed {
             value: value @ MIN..0,
             ..
         } => visitor.visit_i64(value as i64),
-        Token::Char(value) => visitor.visit_str(value.encode_utf8(&mut [0; 4])),
+        ValueToken::Char(value) => visitor.visit_str(value.encode_utf8(&mut [0; 4])),
         _ => visit(token, visitor),
     }
 }
 
 /// The string that JSON has for a key that is a number or a `bool`.
-pub(super) fn key_text(token: Token<'_>) -> Option<String> {
+pub(super) fn key_text(token: ValueToken<'_>) -> Option<String> {
     match token {
-        Token::Bool(value) => Some(value.to_string()),
-        Token::Unsigned { value, .. } => Some(value.to_string()),
-        Token::Signed { value, .. } => Some(value.to_string()),
-        Token::F32(value) => Some(format!("{value:?}")),
-        Token::F64(value) => Some(format!("{value:?}")),
+        ValueToken::Bool(value) => Some(value.to_string()),
+        ValueToken::Unsigned { value, .. } => Some(value.to_string()),
+        ValueToken::Signed { value, .. } => Some(value.to_string()),
+        ValueToken::F32(value) => Some(format!("{value:?}")),
+        ValueToken::F64(value) => Some(format!("{value:?}")),
         _ => None,
     }
 }

@@ -7,7 +7,7 @@ use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread;
 use peer_base::util::timeouts::{self, Deadline};
 use peer_node::diag::error::{Error, ErrorKind};
-use peer_runtime::verdicts::caveat::Doubt;
+use peer_runtime::verdicts::pending_warning::WarningMessage;
 
 use super::{Injector, at_once};
 use crate::nemesis::custom::{Callback, Custom};
@@ -32,12 +32,18 @@ impl Injector<'_> {
         let mut allowances = Vec::new();
         for member in members.iter().filter(|_| custom.stops_node) {
             // A crash that has already begun is not excused.
-            member.node.handle.current().life.finish_crash().await;
+            member
+                .node
+                .handle
+                .current()
+                .lifecycle
+                .wait_gone_if_exiting()
+                .await;
             allowances.extend(
                 member
                     .turn()
                     .await
-                    .map(|_| (*member, member.node.handle.leniency().exits.allow())),
+                    .map(|_| (*member, member.node.handle.allowances().exits.allow())),
             );
         }
         let (_, begun) = at_once(members, async |member| {
@@ -51,7 +57,7 @@ impl Injector<'_> {
             let process = member.node.handle.current();
             leavers.push((
                 member,
-                RefCell::new(Some(process.life.exits.allow())),
+                RefCell::new(Some(process.lifecycle.exit_allowance.allow())),
                 process,
             ));
         }
@@ -62,7 +68,7 @@ impl Injector<'_> {
             Err(_) => self.stop.send_modify(|stop| *stop = true),
         }
         for (_, _, process) in &leavers {
-            io_thread::within(leaving, process.life.wait_gone()).await;
+            io_thread::within(leaving, process.lifecycle.wait_gone()).await;
         }
         let (_, ended) = at_once(members, async |member| {
             self.call(index, "end", &custom.end, member).await
@@ -72,18 +78,30 @@ impl Injector<'_> {
             .change(index, |entry| entry.stage = Stage::Restoring);
         let (_, healed) = at_once(&leavers, async |(member, allowance, process)| {
             // A node that another fault pauses or cuts off learns only later that it has to exit.
-            if self.overlapped.borrow().contains(&index) && !process.life.is_down() {
+            if self.overlapped.borrow().contains(&index) && !process.lifecycle.is_down() {
                 tokio::select! {
-                    reason = process.life.wait_gone() => {
+                    reason = process.lifecycle.wait_gone() => {
                         self.doubt_late_exit(index, member, reason);
                     }
-                    () = member.node.handle.leniency().unhindered_for(grace) => {}
+                    () = member.node.handle.allowances().unhindered_for(grace) => {}
                 }
             }
-            member.node.handle.current().life.finish_crash().await;
+            member
+                .node
+                .handle
+                .current()
+                .lifecycle
+                .wait_gone_if_exiting()
+                .await;
             allowance.take();
             // Wait again, for an exit that began just before the allowance ended.
-            member.node.handle.current().life.finish_crash().await;
+            member
+                .node
+                .handle
+                .current()
+                .lifecycle
+                .wait_gone_if_exiting()
+                .await;
             self.release(index, member).await
         })
         .await;
@@ -91,16 +109,19 @@ impl Injector<'_> {
     }
 
     fn doubt_late_exit(&self, index: usize, Member { node, .. }: &Member, reason: Reason) {
-        if reason != Reason::Exited(0) && !node.handle.current().life.was_killed() {
+        if reason != Reason::Exited(0) && !node.handle.current().lifecycle.was_killed() {
             let (node, fault) = (
                 node.handle.id().name.to_string(),
                 self.steps[index].to_string(),
             );
-            self.cluster.scope.incidents().raise(Doubt::LeftLate {
-                node,
-                fault,
-                reason: reason.to_string(),
-            });
+            self.cluster
+                .scope
+                .incidents()
+                .raise_warning(WarningMessage::LateExit {
+                    node,
+                    fault,
+                    reason: reason.to_string(),
+                });
         }
     }
 
@@ -122,8 +143,8 @@ impl Injector<'_> {
             result = function.call(&member.node) => result.map_err(|failure| {
                 error(ErrorKind::Returned, format!("{what} failed: {failure}\nat {}", failure.location()))
             }),
-            () = member.node.handle.leniency().unhindered_for(self.recovery) => {
-                let what = format!("{what} did not return within {}", timeouts::display(self.recovery));
+            () = member.node.handle.allowances().unhindered_for(self.recovery) => {
+                let what = format!("{what} did not return within {}", timeouts::format_duration(self.recovery));
                 Err(error(ErrorKind::Timeout, what).hint("if it needs more time, raise `Nemesis::recovery`"))
             }
         }

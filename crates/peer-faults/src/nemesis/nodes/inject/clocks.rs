@@ -7,8 +7,8 @@ use peer_node::diag::error::Error;
 use peer_report::facts::clock_fault::ClockFault;
 use peer_runtime::Clocks;
 use peer_runtime::control::peer::Peer;
-use peer_runtime::faults::clock::Passage;
-use peer_runtime::verdicts::caveat::Caveat;
+use peer_runtime::faults::clock::ClockSkip;
+use peer_runtime::verdicts::pending_warning::PendingWarning;
 
 use super::Injector;
 use crate::clock::{self, ActiveFault, NodeClock};
@@ -26,15 +26,15 @@ impl Injector<'_> {
         took_effect: impl FnOnce(),
     ) -> Result<(), Error> {
         if let ClockFault::Skip(time) = fault {
-            let passage = Passage {
-                time,
+            let passage = ClockSkip {
+                duration: time,
                 is_stepped: false,
             };
             let skipped = async { clock::skip(Clocks::of(hit).devices(passage)?, passage).await };
             let (band, unread) = skipped
                 .await
                 .map_err(|error| self.not_begun(index, error))?;
-            band.remark(remark);
+            band.set_detail(remark);
             self.last(index, Some(|| {})).await;
             self.judge_clocks(index, &[&unread], took_effect);
             return Ok(());
@@ -43,7 +43,9 @@ impl Injector<'_> {
         let begun = hit.iter().try_for_each(|node| {
             on_clock(node, |clock| clock.begin(OPERATION, fault)).map(|it| active.push(it))
         });
-        active.iter().for_each(|fault| fault.band.remark(remark));
+        active
+            .iter()
+            .for_each(|fault| fault.band.set_detail(remark));
         if begun.is_ok() {
             self.last(index, Some(|| {})).await;
         }
@@ -65,8 +67,10 @@ impl Injector<'_> {
         })
     }
 
-    fn judge_clocks(&self, index: usize, unread: &[&Caveat], took_effect: impl FnOnce()) {
-        let is_read = unread.iter().any(|caveat| caveat.standing().is_none());
+    fn judge_clocks(&self, index: usize, unread: &[&PendingWarning], took_effect: impl FnOnce()) {
+        let is_read = unread
+            .iter()
+            .any(|caveat| caveat.active_message().is_none());
         if is_read || self.is_excused(index) {
             unread.iter().for_each(|caveat| caveat.withdraw());
         }

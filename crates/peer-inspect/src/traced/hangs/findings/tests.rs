@@ -1,6 +1,6 @@
 use std::time::{Duration, Instant};
 
-use peer_base::diag::hang::{End, Party, WayOut};
+use peer_base::diag::hang::{ChainEnd, CycleEscape, WaitParty};
 use peer_base::diag::location::Location;
 use peer_base::diag::node_id::NodeId;
 use peer_base::diag::stack_frame::StackFrame;
@@ -17,7 +17,7 @@ const TEST: u16 = 999;
 
 /// Creates an actor at the given source line.
 fn actor(line: u32, waits: &[Wait], holds: &[Resource]) -> Actor {
-    let frames = [StackFrame::at(
+    let frames = [StackFrame::with_location(
         format!("kv::f{line}"),
         Location {
             file: "src/kv.rs".to_owned(),
@@ -64,7 +64,7 @@ fn endpoint(local: u16, remote: u16) -> Endpoint {
 /// Analyses these nodes while the test waits for a reply from the first one. Each connection is
 /// given as (client port, client node, server node). Each node listens on the port that equals its
 /// index.
-fn found(nodes: &[&[Actor]], connections: &[(u16, usize, usize)]) -> Hang {
+fn found(nodes: &[&[Actor]], connections: &[(u16, usize, usize)]) -> HangEvidence {
     let open = |endpoint, is_listener| Socket {
         endpoint,
         is_listener,
@@ -122,7 +122,7 @@ fn found(nodes: &[&[Actor]], connections: &[(u16, usize, usize)]) -> Hang {
     Findings::of(
         &states,
         clients,
-        &Functions {
+        &RemoteFunctionPaths {
             remote: Vec::new(),
             in_flight: Vec::new(),
         },
@@ -130,14 +130,14 @@ fn found(nodes: &[&[Actor]], connections: &[(u16, usize, usize)]) -> Hang {
     .hang
 }
 
-fn lines(parties: &[Party]) -> Vec<u32> {
+fn lines(parties: &[WaitParty]) -> Vec<u32> {
     parties
         .iter()
         .map(|party| party.trace.location().unwrap().line)
         .collect()
 }
 
-fn cycles(actors: &[Actor]) -> Vec<(Vec<u32>, Option<WayOut>)> {
+fn cycles(actors: &[Actor]) -> Vec<(Vec<u32>, Option<CycleEscape>)> {
     found(&[actors], &[])
         .cycles
         .iter()
@@ -173,14 +173,14 @@ fn a_cycle_of_locks_is_a_deadlock_unless_something_can_end_it() {
     );
     assert_eq!(
         with(actor(2, &[lock(2), lock(3)], &[one])),
-        [(vec![1, 2], Some(WayOut::Other))]
+        [(vec![1, 2], Some(CycleEscape::Other))]
     );
     assert_eq!(
         with(Actor {
             has_timeout: true,
             ..second
         }),
-        [(vec![1, 2], Some(WayOut::Timer))]
+        [(vec![1, 2], Some(CycleEscape::Timer))]
     );
 }
 
@@ -300,7 +300,7 @@ fn neither_a_waiter_nor_a_guess_is_named_as_the_holder() {
     ]
     .map(thread);
     let chain = found(&[&actors], &[]).requests.remove(0).chain;
-    let End::AnyOf(unordered) = chain.end else {
+    let ChainEnd::AnyOf(unordered) = chain.end else {
         panic!("{chain:?}")
     };
     assert_eq!(
@@ -342,7 +342,7 @@ fn a_semaphore_without_a_holder_says_so() {
         ];
         found(&[&actors], &[]).requests.remove(0).chain.end
     };
-    assert_eq!([end(1), end(2)], [End::Unknown, End::NoPermit]);
+    assert_eq!([end(1), end(2)], [ChainEnd::Unknown, ChainEnd::NoPermit]);
 }
 
 #[test]
@@ -401,7 +401,7 @@ fn a_request_that_the_test_has_given_up_comes_first() {
     let hang = Findings::of(
         &nodes,
         clients,
-        &Functions {
+        &RemoteFunctionPaths {
             remote: Vec::new(),
             in_flight: Vec::new(),
         },

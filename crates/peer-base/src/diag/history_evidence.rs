@@ -1,0 +1,101 @@
+//! What reports show of a history: the operations that prove a consistency violation, and the pace
+//! of the workload.
+
+use serde::Serialize;
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+/// The evidence that a history is invalid.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct HistoryViolation {
+    /// The first line of the explanation.
+    pub headline: String,
+    pub rows: Vec<OperationSpan>,
+    /// The dependencies between the transactions of `rows`, if they form a cycle.
+    pub cycle: Vec<TransactionDependency>,
+}
+
+impl HistoryViolation {
+    /// The time in which the system went wrong: from the last two good replies before the wrong
+    /// one, until that one. Two are needed, because a successful write does not show that the state
+    /// was still right.
+    pub fn period(&self) -> Option<RangeInclusive<Duration>> {
+        let wrong = self
+            .rows
+            .iter()
+            .find(|row| row.kind == OperationSpanKind::Wrong)?;
+        let mut good = Vec::from_iter(
+            self.rows
+                .iter()
+                .filter(|row| row.kind == OperationSpanKind::Ok && row.begin <= wrong.begin),
+        );
+        good.sort_by_key(|row| std::cmp::Reverse(row.end));
+        Some(
+            good.iter()
+                .take(2)
+                .map(|row| row.begin)
+                .min()
+                .unwrap_or_default()..=wrong.end,
+        )
+    }
+}
+
+/// One edge of a cycle of transactions. `from` and `to` are labels of rows.
+#[derive(Clone, Debug, Serialize)]
+pub struct TransactionDependency {
+    pub from: String,
+    pub to: String,
+    pub kind: &'static str,
+    /// A sentence that says why `from` comes before `to`.
+    pub text: String,
+}
+
+/// The operations that ended in one period of a workload.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct WorkloadPeriod {
+    pub at: Duration,
+    pub took: Duration,
+    pub ok: usize,
+    pub fail: usize,
+    pub unknown: usize,
+    /// The median latency of the successful operations.
+    pub median: Option<Duration>,
+    /// The highest latency of the successful operations.
+    pub slowest: Option<Duration>,
+}
+
+/// One client operation in a counterexample. Its times are measured from the start of the test
+/// attempt.
+#[derive(Clone, Debug, Serialize)]
+pub struct OperationSpan {
+    pub kind: OperationSpanKind,
+    pub begin: Duration,
+    pub end: Duration,
+    pub client: usize,
+    /// The name by which the explanation refers to a transaction, such as `T1`.
+    pub label: Option<String>,
+    pub text: String,
+    /// Explains how this operation relates to the wrong reply.
+    pub note: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub enum OperationSpanKind {
+    Ok,
+    Fail,
+    Unknown,
+    /// The operation got a reply that a correct system cannot give.
+    Wrong,
+}
+
+impl OperationSpanKind {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Ok => "ok",
+            Self::Fail => "fail",
+            Self::Unknown => "unknown",
+            Self::Wrong => "wrong",
+        }
+    }
+}

@@ -1,0 +1,48 @@
+//! Saves the last output of a crashing node that reads its own console output from a pipe. A fatal
+//! signal would otherwise discard the output that is still in the pipe.
+
+use std::ffi::{CString, c_int, c_void};
+use std::os::fd::{AsRawFd, OwnedFd};
+use std::sync::OnceLock;
+
+/// The path of the file to write, and the descriptor from which the remaining output is read.
+static DUMP_TARGET: OnceLock<(CString, c_int)> = OnceLock::new();
+
+/// Makes the crash handler write the unread contents of `output` to `file`, in the format of an
+/// Erlang crash dump. [`catch_crashes`](super::catch_crashes) must be called too.
+pub fn save_output_on_crash(file: CString, output: &'static OwnedFd) {
+    // The node calls this function only once, so `set` cannot fail.
+    let _ = DUMP_TARGET.set((file, output.as_raw_fd()));
+}
+
+/// Writes the remaining output to the file. Runs in the signal handler.
+pub(super) fn save(signal: c_int) {
+    let Some((file, output)) = DUMP_TARGET.get() else {
+        return;
+    };
+    let mut slogan = *b"=erl_crash_dump:0.5\nSlogan: killed by signal 00\n";
+    let end = slogan.len() - 3;
+    slogan[end] += u8::try_from(signal / 10).unwrap_or_default();
+    slogan[end + 1] += u8::try_from(signal % 10).unwrap_or_default();
+    let mut buffer = [0_u8; 512];
+    // SAFETY: the pointers are valid for the given lengths, and all these functions are
+    // async-signal-safe. The `output` descriptor is non-blocking, and stays open as long as the
+    // process runs.
+    unsafe {
+        let file = libc::open(
+            file.as_ptr(),
+            libc::O_WRONLY | libc::O_CREAT | libc::O_TRUNC | libc::O_CLOEXEC,
+            0o600,
+        );
+        libc::write(file, slogan.as_ptr().cast::<c_void>(), slogan.len());
+        // Copy at most 64 KiB, the capacity of a pipe.
+        for _ in 0..128 {
+            let read = libc::read(*output, buffer.as_mut_ptr().cast(), buffer.len());
+            let Ok(length @ 1..) = usize::try_from(read) else {
+                break;
+            };
+            libc::write(file, buffer.as_ptr().cast(), length);
+        }
+        libc::close(file);
+    }
+}

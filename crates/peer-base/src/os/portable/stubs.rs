@@ -1,0 +1,54 @@
+//! Stubs for the features that POSIX does not provide. The user guide's page on platforms lists the
+//! consequences.
+
+use std::ffi::{CStr, CString};
+use std::os::fd::{BorrowedFd, OwnedFd};
+
+use crate::os::stack_copy::ProcessStackCopy;
+use crate::util::timeouts::Deadline;
+
+// There are no crash handlers. The exit status still reports a crash.
+
+pub fn report_stack_overflow() {}
+pub fn install_signal_stack() {}
+pub fn announce_crashes(_: BorrowedFd<'static>) {}
+pub fn mark_crash_inspected() {}
+pub fn expect_exit() {}
+pub fn install_crash_handlers() {}
+pub fn save_output_on_crash(_: CString, _: &'static OwnedFd) {}
+
+/// A new thread does not learn which thread has started it.
+pub fn on_thread_spawn(_: fn() -> Option<crate::util::threads::ThreadPrologue>) {}
+
+// These functions only tune optional settings, so the stubs do nothing.
+
+pub fn set_process_name(_: &CStr) {}
+pub fn set_session_priority(_: i32) {}
+pub fn send_tcp_ack_now(_: &OwnedFd) {}
+
+// These functions only provide optional information, so the stubs return a neutral value.
+
+pub fn dies_with_parent() -> bool {
+    false
+}
+
+#[derive(Debug)]
+pub struct MainThreadSnapshot;
+
+impl MainThreadSnapshot {
+    pub fn now() -> Self {
+        Self
+    }
+
+    pub fn has_waited_since(&self) -> bool {
+        true
+    }
+}
+
+pub fn copy_other_stacks(_: Deadline) -> Option<ProcessStackCopy> {
+    None
+}
+
+pub fn awaits_inspection_or_disarm() -> bool {
+    false
+}

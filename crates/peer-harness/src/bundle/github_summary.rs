@@ -1,0 +1,87 @@
+//! Writes the GitHub Actions job summary: one line of Markdown for each attempt that failed, was
+//! skipped or was flaky.
+
+use std::fs::File;
+use std::io::{self, Write};
+
+use peer_base::util::setting;
+
+use super::error::BundleWriteError;
+use super::run_directory;
+use super::run_index::IndexEntry;
+
+/// The environment variable that names the Markdown file which GitHub shows on the job's page.
+const SUMMARY_VARIABLE: &str = "GITHUB_STEP_SUMMARY";
+/// GitHub drops the whole summary of a step if it exceeds 1 MiB.
+const MAX_SUMMARY_BYTES: u64 = 1_000_000;
+
+pub(crate) fn append_entry(entry: &IndexEntry<'_>) -> Result<(), BundleWriteError> {
+    let Some(path) = setting::read_text(SUMMARY_VARIABLE) else {
+        return Ok(());
+    };
+    let attempt = if entry.attempt.is_empty() {
+        String::new()
+    } else {
+        format!(" on {}", entry.attempt)
+    };
+    let what = match entry.verdict {
+        "passed" => return Ok(()),
+        "flaky" => format!("is **flaky**: it passed{attempt}"),
+        "skipped" => format!("was skipped: {}", code_span(entry.headline)),
+        _ => format!("**failed**{attempt}: {}", code_span(entry.headline)),
+    };
+    let line = format!(
+        "- {} in {} {what}\n",
+        code_span(entry.name),
+        code_span(&run_directory::executable_name())
+    );
+    let written = File::options()
+        .append(true)
+        .create(true)
+        .open(&path)
+        .and_then(|mut file| {
+            if file.metadata()?.len() > MAX_SUMMARY_BYTES {
+                return Err(io::Error::other("GitHub accepts only 1 MiB"));
+            }
+            // Append the line in a single write, because other tests append to the same file.
+            file.write_all(line.as_bytes())
+        });
+    written.map_err(|error| BundleWriteError::JobSummary {
+        path,
+        variable: SUMMARY_VARIABLE,
+        error,
+    })
+}
+
+/// Formats `text` as a Markdown code span, so that no character acts as markup. The delimiter is
+/// longer than any run of backticks in the text.
+fn code_span(text: &str) -> String {
+    let longest = text
+        .split(|c| c != '`')
+        .map(str::len)
+        .max()
+        .unwrap_or_default();
+    let (fence, space) = (
+        "`".repeat(longest + 1),
+        if longest > 0 || text.is_empty() {
+            " "
+        } else {
+            ""
+        },
+    );
+    format!(
+        "{fence}{space}{}{space}{fence}",
+        text.replace(['\n', '\r'], " ")
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_text_leaves_its_code_span() {
+        assert_eq!(code_span("Vec<u8> *a*\n# b"), "`Vec<u8> *a* # b`");
+        assert_eq!(code_span("`a` ``<b>``"), "``` `a` ``<b>`` ```");
+    }
+}

@@ -1,0 +1,198 @@
+//! The run directory, which holds the bundles of one `cargo test` run. All test executables of the
+//! run share it. Whichever needs it first creates it.
+//!
+//! An absolute `PEER_DUMP_DIR` names the parent of the run directories for every build. Without it,
+//! the parent is:
+//!
+//! | build | directory |
+//! |---|---|
+//! | default, a workspace member, `--target`, `build.build-dir` | `target/peer-dumps` of the workspace |
+//! | `--target-dir`, `CARGO_TARGET_DIR`, `build.target-dir` | `peer-dumps` in that directory |
+//! | a nextest archive | `target/peer-dumps` of the remapped workspace, or `peer-dumps` in `CARGO_TARGET_DIR` |
+//! | a test executable that was copied elsewhere | none, and the report says so |
+
+use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
+use std::time::SystemTime;
+use std::{fs, io};
+
+use peer_base::util::{name, setting, sort};
+use peer_report::page;
+use peer_runtime::os::processes::start_time;
+use peer_runtime::os::secure_dir;
+use peer_runtime::process::client;
+use peer_runtime::resources::retention;
+use peer_runtime::util::cargo;
+
+/// The environment variable that selects a directory for bundles instead of `peer-dumps`. A
+/// relative path is resolved in cargo's target directory. An empty value or `off` disables bundles.
+pub(super) const DUMP_DIR_VARIABLE: &str = "PEER_DUMP_DIR";
+
+/// The name of the directory of this run.
+pub(super) static NAME: LazyLock<String> = LazyLock::new(|| {
+    let runner = client::runner_pid().unwrap_or_else(std::process::id);
+    // GitHub does not allow colons in the file names of an artifact.
+    format!(
+        "{}-{runner}",
+        humantime::format_rfc3339_seconds(start_time(runner))
+    )
+    .replace(':', ".")
+});
+
+pub(crate) fn is_enabled() -> bool {
+    std::env::var_os(DUMP_DIR_VARIABLE).is_none() || setting::is_on(DUMP_DIR_VARIABLE)
+}
+
+/// The directory that contains all run directories. `None` if cargo did not build this executable
+/// and `PEER_DUMP_DIR` names no directory.
+pub(super) fn parent() -> Option<PathBuf> {
+    let chosen = setting::read_text(DUMP_DIR_VARIABLE)
+        .filter(|text| setting::parse_switch(text).is_err())
+        .map(PathBuf::from);
+    let Some(target) = cargo::target_dir() else {
+        return std::path::absolute(chosen?).ok();
+    };
+    let chosen = chosen.unwrap_or_else(|| "peer-dumps".into());
+    Some(
+        target.join(
+            ["target", "./target"]
+                .iter()
+                .find_map(|own| chosen.strip_prefix(own).ok())
+                .unwrap_or(&chosen),
+        ),
+    )
+}
+
+/// Removes a run directory if it contains only hidden files, which means that it has no bundle.
+pub(super) fn remove_if_empty(run: &Path) {
+    let entries: Vec<_> = fs::read_dir(run).into_iter().flatten().flatten().collect();
+    let is_hidden_file = |it: &fs::DirEntry| {
+        it.file_name().as_encoded_bytes().starts_with(b".") && it.path().is_file()
+    };
+    if entries.iter().all(is_hidden_file) {
+        // Ignore errors: if another test process is writing a bundle just now, the directory stays.
+        entries
+            .iter()
+            .for_each(|entry| drop(fs::remove_file(entry.path())));
+        let _ = fs::remove_dir(run);
+    }
+}
+
+/// Returns the directory of this run. If it does not exist yet, creates it and removes the
+/// directories of old runs.
+pub(super) fn create() -> io::Result<PathBuf> {
+    let parent = parent().ok_or(io::ErrorKind::NotFound)?;
+    let run = parent.join(&*NAME);
+    if !run.exists() {
+        fs::create_dir_all(&parent)?;
+        remove_old_runs(&parent)?;
+    }
+    // In CI, use default permissions: a job may run its tests in a container and upload the bundles
+    // as another user.
+    let created = if setting::is_on("CI") {
+        fs::create_dir(&run)
+    } else {
+        secure_dir::create(&run)
+    };
+    match created {
+        // Accept an existing directory if this user owns it. Do not check its permissions, because
+        // some file systems do not report the permissions that were set.
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists && secure_dir::is_own(&run) => {
+            Ok(run)
+        }
+        created => created.map(|()| run),
+    }
+}
+
+/// Writes a file of this process that belongs to no bundle into the directory of the run.
+pub(crate) fn save_run_file(suffix: &str, text: &str) -> io::Result<PathBuf> {
+    let file = create()?.join(format!(
+        "{}-{}-{suffix}",
+        name::from_program_path(&name::own_executable_path()),
+        std::process::id()
+    ));
+    fs::write(&file, text).map(|()| file)
+}
+
+/// The name of this executable, prefixed with its package name as in nextest. The prefix is needed
+/// because test targets in different packages often have the same name, such as `tests/it.rs`.
+pub(crate) fn executable_name() -> String {
+    let name = name::from_program_path(&name::own_executable_path());
+    let package = std::env::var("CARGO_PKG_NAME")
+        .ok()
+        .filter(|package| package.replace('-', "_") != name);
+    package.map_or_else(|| name.clone(), |package| format!("{package}::{name}"))
+}
+
+/// Creates the directory `name`. If it exists, as for a later round of the same test, tries
+/// `name-2`, `name-3` and so on.
+pub(super) fn create_unique_dir(parent: &Path, name: &str) -> io::Result<PathBuf> {
+    let mut path = parent.join(name);
+    for n in 2_u32.. {
+        match fs::create_dir(&path) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+                path = parent.join(format!("{name}-{n}"))
+            }
+            made => return made.map(|()| path),
+        }
+    }
+    Err(io::ErrorKind::AlreadyExists.into())
+}
+
+fn remove_old_runs(parent: &Path) -> io::Result<()> {
+    let mut runs = Vec::new();
+    for entry in fs::read_dir(parent)? {
+        runs.extend(
+            entry?
+                .file_name()
+                .to_str()
+                .and_then(|name| Some((parse_start_time(name)?, name.to_owned()))),
+        );
+    }
+    sort::by_key(&mut runs, Clone::clone);
+    // Keep a run whose index has changed recently: a long run may still be adding bundles.
+    let changed = |(started, name): &(SystemTime, String)| {
+        fs::metadata(parent.join(name).join(page::FILE))
+            .and_then(|list| list.modified())
+            .unwrap_or(*started)
+    };
+    for (_, old) in retention::expired_runs(&runs, changed) {
+        // Ignore errors: another run may be removing the same directory.
+        let _ = fs::remove_dir_all(parent.join(old));
+    }
+    Ok(())
+}
+
+/// Parses the start time from the name of a run directory, such as `2026-03-31T09.30.00Z-4711`.
+/// Returns `None` for any other name.
+pub(super) fn parse_start_time(name: &str) -> Option<SystemTime> {
+    let (time, pid) = name.rsplit_once('-').filter(|_| !name.contains(':'))?;
+    pid.parse::<u32>().ok()?;
+    humantime::parse_rfc3339(&time.replace('.', ":")).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_directories_of_runs_are_removed() {
+        assert!(parse_start_time("2026-03-31T09.30.00Z-4711").is_some());
+        for other in [
+            "important",
+            "2026-03-31",
+            "2026-03-31T09.30.00Z",
+            "2026-03-31T09:30:00Z-4711",
+            "backup-4711",
+            "",
+        ] {
+            assert_eq!(parse_start_time(other), None, "{other}");
+        }
+    }
+
+    #[test]
+    fn the_start_of_a_process_is_known() {
+        let age = start_time(std::process::id()).elapsed().unwrap_or_default();
+        assert!(age.as_secs() < 24 * 60 * 60, "{age:?}");
+    }
+}

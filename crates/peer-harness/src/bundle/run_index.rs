@@ -1,0 +1,144 @@
+//! The index page of a test run. No test process knows whether it is the last of the run. So each
+//! process only appends its rows, and the page itself computes the totals.
+//!
+//! The run directory is not created before the first failure. Until then, the rows are kept in a
+//! journal file in cargo's `tmp` directory.
+//!
+//! The page lists each `#[peer_test]` that ran, failed and flaky ones first, each with its cause
+//! and its first fact. Tests with the same cause stand together.
+
+use std::fs::{self, File};
+use std::io::{self, Read, Write};
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+
+use peer_base::util::timeouts::MIN_BUNDLE_RETENTION;
+use peer_report::page::{self, escaped};
+use peer_runtime::os::secure_dir;
+use peer_runtime::resources;
+use rustix::fs::{FlockOperation, flock};
+
+use super::run_directory;
+
+/// The result of one attempt.
+pub(crate) struct IndexEntry<'a> {
+    pub(crate) name: &'a str,
+    /// The verdict, spelled as in JSON reports.
+    pub(crate) verdict: &'static str,
+    /// A label such as `attempt 1 of 3`. Empty if the test has neither rounds nor retries.
+    pub(crate) attempt: String,
+    /// Whether an earlier attempt failed.
+    pub(crate) is_retry: bool,
+    pub(crate) took: Duration,
+    /// One line that says why the attempt failed or was skipped.
+    pub(crate) headline: &'a str,
+    /// The first fact about the nodes. May be empty.
+    pub(crate) first_fact: &'a str,
+    /// A text that failures with the same cause share. Empty if the cause cannot be compared.
+    pub(crate) cause_key: &'a str,
+    pub(crate) page: Option<&'a Path>,
+    /// The page of the test's campaign.
+    pub(crate) campaign_page: Option<&'a Path>,
+}
+
+pub(crate) fn append_entry(entry: &IndexEntry<'_>) -> io::Result<()> {
+    let Some(run) = run_directory::parent().map(|parent| parent.join(&*run_directory::NAME)) else {
+        return Ok(());
+    };
+    let journal = lock_journal();
+    if !secure_dir::is_own(&run) {
+        return journal?.0.write_all(render_row(entry, &run).as_bytes());
+    }
+    let mut index = File::options()
+        .append(true)
+        .create(true)
+        .open(run.join(page::FILE))?;
+    let mut text = String::new();
+    if index.metadata()?.len() == 0 {
+        let started =
+            run_directory::parse_start_time(&run_directory::NAME).unwrap_or_else(SystemTime::now);
+        text = page::of_run(&humantime::format_rfc3339_seconds(started).to_string());
+        // If the journal could not be opened, continue without it. The index then lacks only the
+        // tests that passed before the first failure.
+        if let Ok(LockedIndexJournal(journal)) = &journal {
+            (&*journal).read_to_string(&mut text)?;
+        }
+    }
+    index.write_all((text + &render_row(entry, &run)).as_bytes())
+}
+
+struct LockedIndexJournal(File);
+
+impl Drop for LockedIndexJournal {
+    fn drop(&mut self) {
+        // Unlock explicitly: closing the file is not enough while a forked child shares the
+        // descriptor. Ignore errors, because the lock is still released when the last descriptor is
+        // closed.
+        let _ = flock(&self.0, FlockOperation::Unlock);
+    }
+}
+
+/// Opens and locks the journal of this run. The lock also guards the index. When the journal is
+/// first created, the journals of old runs are removed.
+fn lock_journal() -> io::Result<LockedIndexJournal> {
+    let folder = resources::priv_dir_base()
+        .join(format!("peer-runs-{}", rustix::process::geteuid().as_raw()));
+    secure_dir::create_or_open(&folder)?;
+    let path = folder.join(&*run_directory::NAME);
+    if !path.exists() {
+        for old in fs::read_dir(&folder)?.flatten() {
+            let changed = old.metadata().and_then(|old| old.modified());
+            if changed.is_ok_and(|at| at.elapsed().is_ok_and(|age| age > MIN_BUNDLE_RETENTION)) {
+                // Ignore errors: another run may be removing the same file.
+                let _ = fs::remove_file(old.path());
+            }
+        }
+    }
+    let file = File::options()
+        .read(true)
+        .append(true)
+        .create(true)
+        .open(path)?;
+    flock(&file, FlockOperation::LockExclusive)?;
+    Ok(LockedIndexJournal(file))
+}
+
+fn render_row(entry: &IndexEntry<'_>, run: &Path) -> String {
+    let IndexEntry {
+        name,
+        verdict,
+        attempt,
+        is_retry,
+        took,
+        headline,
+        first_fact: fact,
+        cause_key: cause,
+        page,
+        campaign_page: campaign,
+    } = entry;
+    let (fact, cause) = (escaped(fact), escaped(cause));
+    let (name, executable, headline) = (
+        escaped(name),
+        escaped(&run_directory::executable_name()),
+        escaped(headline),
+    );
+    // The path needs no escaping: bundle directory names contain no characters that are special in
+    // a URL.
+    let link = |page: &Option<&Path>| {
+        Some(format!(
+            " href=\"{}\"",
+            (*page)?.strip_prefix(run).ok()?.display()
+        ))
+    };
+    let campaign = link(campaign)
+        .map(|link| format!(" <a{link}>campaign summary</a>"))
+        .unwrap_or_default();
+    let (link, took) = (link(page).unwrap_or_default(), took.as_secs_f64());
+    let ended = humantime::format_rfc3339_millis(SystemTime::now());
+    format!(
+        "<tr data-verdict=\"{verdict}\" data-retry=\"{is_retry}\" data-ended=\"{ended}\" \
+         data-cause=\"{cause}\"><td>{verdict}<td><a{link}>{name}</a> \
+         <small>{attempt}{campaign}</small><pre>{headline}</pre><pre>{fact}</pre><td>{executable}<td>{took:.3} \
+         s\n"
+    )
+}

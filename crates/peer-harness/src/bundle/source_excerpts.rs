@@ -1,0 +1,60 @@
+//! The source code around the locations in a report.
+
+use std::collections::HashSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use peer_base::diag::location::Location;
+use peer_report::facts::files::Excerpt;
+use peer_runtime::util::cargo;
+
+/// The maximum number of excerpts in a bundle.
+const MAX_EXCERPTS: usize = 200;
+/// How many lines an excerpt has before and after its location.
+const CONTEXT_LINES: usize = 4;
+/// The size limit for source files, in bytes. Larger files are assumed to be generated.
+const MAX_SOURCE_BYTES: u64 = 4 << 20;
+/// Only files with these extensions are excerpted. A message may also point into a configuration
+/// file, which can hold secrets.
+const SOURCE_EXTENSIONS: [&str; 8] = ["rs", "c", "cc", "cpp", "h", "erl", "ex", "exs"];
+
+/// Reads the source code around the first [`MAX_EXCERPTS`] distinct locations that exist on this
+/// machine.
+pub(crate) fn read_excerpts(locations: &[Location]) -> Vec<Excerpt> {
+    let mut seen = HashSet::new();
+    locations
+        .iter()
+        .filter(|location| seen.insert(*location))
+        .filter_map(read_excerpt)
+        .take(MAX_EXCERPTS)
+        .collect()
+}
+
+/// Reads the source lines around `location`. Returns `None` if the file or the line does not exist
+/// on this machine, or if the file is not source code.
+fn read_excerpt(location: &Location) -> Option<Excerpt> {
+    let (file, line) = (Path::new(&location.file), location.line as usize);
+    file.extension()?
+        .to_str()
+        .filter(|extension| SOURCE_EXTENSIONS.contains(extension))?;
+    let mut paths = cargo::workspace_root()
+        .into_iter()
+        .chain([PathBuf::new()])
+        .map(|root| root.join(file));
+    let path = paths.find(|path| {
+        fs::metadata(path).is_ok_and(|file| file.is_file() && file.len() <= MAX_SOURCE_BYTES)
+    })?;
+    let source = fs::read_to_string(path).ok()?;
+    source.lines().nth(line.checked_sub(1)?)?;
+    let first_line = line.saturating_sub(CONTEXT_LINES).max(1);
+    let lines: Vec<&str> = source
+        .lines()
+        .take(line + CONTEXT_LINES)
+        .skip(first_line - 1)
+        .collect();
+    Some(Excerpt {
+        location: location.clone(),
+        first_line,
+        text: lines.join("\n"),
+    })
+}

@@ -1,0 +1,58 @@
+//! Boots several peers concurrently, because a member of a cluster may not become ready without the
+//! others.
+
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use peer_node::diag::error::Error;
+use peer_runtime::control::boot::Start;
+use peer_runtime::control::peer::Peer;
+
+pub(crate) enum BootProgress {
+    Pending(Start),
+    Ended(Result<Peer, Error>),
+}
+
+impl BootProgress {
+    /// Polls the start, unless it has ended. The first poll begins it.
+    pub(crate) fn advance(&mut self, cx: &mut Context<'_>) {
+        if let Self::Pending(start) = self
+            && let Poll::Ready(result) = Pin::new(start).poll(cx)
+        {
+            *self = Self::Ended(result);
+        }
+    }
+}
+
+/// Which failed boot ends the wait.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum BootErrorOrder {
+    ByRank,
+    ByTime,
+}
+
+/// Waits until all peers have booted. An error kills those that are still booting.
+pub(crate) async fn wait_for_all(
+    mut boots: Vec<BootProgress>,
+    first: BootErrorOrder,
+) -> Result<Vec<Peer>, Error> {
+    poll_fn(|cx| {
+        // A node of another release is spawned only when its start is polled again after the build.
+        boots.iter_mut().for_each(|boot| boot.advance(cx));
+        let mut peers = Vec::new();
+        for boot in &boots {
+            match boot {
+                BootProgress::Ended(result) => peers.push(result.clone()?),
+                BootProgress::Pending(_) if first == BootErrorOrder::ByRank => break,
+                BootProgress::Pending(_) => {}
+            }
+        }
+        if peers.len() == boots.len() {
+            Poll::Ready(Ok(peers))
+        } else {
+            Poll::Pending
+        }
+    })
+    .await
+}

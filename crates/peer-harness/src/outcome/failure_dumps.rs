@@ -1,0 +1,41 @@
+//! Makes the files that a test has asked for with `peer::dump_on_failure`.
+
+use std::time::Duration;
+
+use peer_base::util::threads;
+use peer_base::util::timeouts::Deadline;
+use peer_runtime::scope::{FailureDump, Scope};
+
+/// After this time, no further dump begins.
+const DUMP_TIME_BUDGET: Duration = Duration::from_secs(10);
+
+/// Attaches the dumps of a failed test and of its groups to `scope`, and returns those that have
+/// succeeded.
+pub(super) fn create_and_attach(scope: &Scope) -> Vec<FailureDump> {
+    let deadline = Deadline::after(DUMP_TIME_BUDGET);
+    let mut attached = Vec::new();
+    for dump in scope.self_and_enclosing().flat_map(Scope::dumps) {
+        if deadline.remaining().is_zero() {
+            scope.add_comment(format!(
+                "the dumps have taken {DUMP_TIME_BUDGET:?}, so the bundle lacks the rest"
+            ));
+            break;
+        }
+        match run_dump_function(dump.clone(), scope.clone()) {
+            Ok(content) => {
+                scope.attach(&dump.file_name, content);
+                attached.push(dump);
+            }
+            Err(why) => scope.add_comment(format!("the bundle lacks `{}`: {why}", dump.file_name)),
+        }
+    }
+    attached
+}
+
+fn run_dump_function(dump: FailureDump, scope: Scope) -> Result<Vec<u8>, String> {
+    let result = threads::run_on_new_thread("peer-dump", move || {
+        let _entered = scope.enter();
+        (dump.make_content)()
+    });
+    result.unwrap_or_else(|| Err("its function has panicked".to_owned()))
+}

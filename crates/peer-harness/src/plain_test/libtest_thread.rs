@@ -1,0 +1,49 @@
+//! Recognises the thread of a plain test. Libtest starts it from the main thread, and names it
+//! after the test.
+
+use peer_base::diag::libraries::libtest;
+use peer_runtime::os::functions::{callers, has_symbols, name_contains};
+
+use crate::context::runner;
+use crate::context::selection::TestFilter;
+
+/// Whether a thread with this name runs a test, given that the main thread has started it.
+pub(super) fn is_test_name(name: &str) -> bool {
+    let is_path = name
+        .chars()
+        .all(|c| !c.is_ascii() || c.is_ascii_alphanumeric() || "_:#".contains(c));
+    match TestFilter::of_this_process().exact_names() {
+        [] => is_path && runner::has_libtest(),
+        selected => is_path && selected.iter().any(|test| test == name),
+    }
+}
+
+/// Whether the calling thread runs a test, in a build that does not know who has started a thread.
+pub(super) fn runs_test() -> bool {
+    std::thread::current()
+        .name()
+        .is_some_and(|name| name != "main" && is_test_name(name))
+        && (!TestFilter::of_this_process().exact_names().is_empty()
+            || may_be_called_by(libtest::TEST_CALLER_SYMBOLS))
+}
+
+/// Whether the calling thread is printing the error that its test has returned.
+pub(super) fn is_printing_result() -> bool {
+    may_be_called_by(libtest::PRINT_RESULT_SYMBOLS)
+}
+
+fn may_be_called_by(functions: &'static [&'static str]) -> bool {
+    name_contains(&callers(), functions) || !has_symbols()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_thread_with_the_name_of_a_test_is_no_test() {
+        assert!(runs_test());
+        let named = std::thread::Builder::new().name("store::another_test".to_owned());
+        assert!(!named.spawn(runs_test).unwrap().join().unwrap());
+    }
+}

@@ -1,0 +1,158 @@
+//! The crate-internal handle to an Erlang node in this process. The node runs as long as its
+//! [`Node`](super::Node) exists.
+
+use std::io;
+use std::net::IpAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::control::DistMessage;
+use super::epmd::server;
+use super::functions::{RpcOutcome, execute_cast_arguments};
+use super::local_node::{LocalNode, NodeMonitor};
+use super::process::Process;
+use super::process_table::OutgoingSignal;
+use super::{built_in, call};
+use crate::diag::error::Error;
+use crate::term::{Atom, Pid, Term};
+
+/// A handle to a node of this process.
+#[derive(Clone, Debug)]
+pub struct LocalNodeHandle(pub(super) Arc<LocalNode>);
+
+impl PartialEq for LocalNodeHandle {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+impl Eq for LocalNodeHandle {}
+
+impl LocalNodeHandle {
+    pub fn name(&self) -> &str {
+        self.0.identity.name.as_str()
+    }
+
+    pub fn cookie(&self) -> &str {
+        &self.0.identity.cookie
+    }
+
+    pub fn epmd_port(&self) -> u16 {
+        self.0.lookup.epmd_port
+    }
+
+    /// Makes the shared EPMD also listen on `ip`, so that the cluster can find nodes whose host has
+    /// this address.
+    pub async fn serve_epmd_on(&self, ip: IpAddr) -> io::Result<()> {
+        server::also_listen_on(self.epmd_port(), ip).await
+    }
+
+    pub fn monitor_nodes(&self) -> NodeMonitor {
+        self.0.monitor_nodes(None)
+    }
+
+    pub fn create_process(&self) -> Process {
+        Process::new(Arc::clone(&self.0))
+    }
+
+    /// Runs a built-in node function, such as `erlang:nodes/0`, and yields its encoded result.
+    /// Returns `None` if the call is not to such a function.
+    pub(crate) fn run_node_function(
+        &self,
+        module: &str,
+        function: &str,
+        arguments: &[Term],
+    ) -> Option<Pin<Box<dyn Future<Output = Vec<u8>> + Send>>> {
+        built_in::run_node_function(&self.0, module, function, arguments)
+    }
+
+    pub async fn connect(&self, node: &str) {
+        // Ignore a failure here: each later operation tries to connect again, and reports its own
+        // error.
+        let _ = self.0.connect(&Atom::new(node.to_owned())).await;
+    }
+
+    /// Calls a function on `node` with an encoded argument list. The function's output goes to the
+    /// group leader `leader`.
+    pub async fn call(
+        &self,
+        leader: Pid,
+        node: &Atom,
+        function: [&str; 2],
+        arguments: &[u8],
+        timeout: Duration,
+    ) -> Result<RpcOutcome, Error> {
+        call::erpc_call(
+            Arc::clone(&self.0),
+            Some(leader),
+            node,
+            function,
+            arguments,
+            timeout,
+        )
+        .await
+    }
+
+    /// Calls a function of a connected node, and does not wait for it.
+    pub fn cast(
+        &self,
+        process: &Process,
+        node: &Atom,
+        [module, function]: [&str; 2],
+        arguments: &[u8],
+    ) {
+        let arguments = (3, execute_cast_arguments(module, function, arguments));
+        self.0.request_spawn(
+            process.pid(),
+            node,
+            ["erpc", "execute_cast"],
+            arguments,
+            false,
+            Some(process.pid().clone()),
+        );
+    }
+
+    /// Sends an encoded message. As in Erlang, the message is silently lost if its node is
+    /// unreachable.
+    pub async fn send(&self, to: &Pid, message: Vec<u8>) {
+        self.route(&to.node, DistMessage::Send { to: to.clone() }, message)
+            .await;
+    }
+
+    /// Sends an encoded message to a connected node, and waits until it is written or the
+    /// connection has ended.
+    pub(crate) async fn send_and_flush(&self, to: &Pid, message: Vec<u8>) {
+        self.0.route(vec![OutgoingSignal::new(
+            to,
+            DistMessage::Send { to: to.clone() },
+            message,
+        )]);
+        if let Some(connection) = self.0.connection(&to.node) {
+            connection.flush().await;
+        }
+    }
+
+    pub async fn send_to_name(&self, node: &Atom, name: &Atom, message: Vec<u8>) {
+        let from = self.create_process().pid().clone();
+        self.route(
+            node,
+            DistMessage::SendToName {
+                from,
+                name: name.clone(),
+            },
+            message,
+        )
+        .await;
+    }
+
+    async fn route(&self, node: &Atom, control: DistMessage, payload: Vec<u8>) {
+        if self.0.prepare_to_send(node).await.is_ok() {
+            self.0.route(vec![OutgoingSignal {
+                node: node.clone(),
+                control,
+                payload,
+            }]);
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! Records the errors of a peer's calls and messages that no caller receives.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use peer_node::api::mailbox::DeliveryProblem;
+use peer_node::diag::error::{Error, ErrorKind};
+
+use crate::link::pending_calls::{CallAnswer, CallName, ReceivedAnswer};
+use crate::state::incarnation::Incarnation;
+use crate::state::peer_state::PeerState;
+use crate::verdicts::incident::Incident;
+use crate::verdicts::lost_error::{ErrorReceipt, LostError, LostErrorKind};
+use crate::verdicts::owner::PeerEvent;
+
+/// The node has reported that a cast has failed, or that it has lost a message.
+pub(super) fn record_from_node(peer: &Incarnation, text: &str) {
+    record(peer, LostError::new(LostErrorKind::Error, text));
+    peer.console.note(text);
+}
+
+/// A cast or a message could not be sent to the peer.
+pub(crate) fn record_unsent(peer: &Incarnation, error: &Error) {
+    let status = peer.lifecycle.status();
+    let is_down = error.is_noconnection() && status.state != PeerState::Booting;
+    let is_ended_by_test = status.is_stopping
+        || peer.lifecycle.exit_allowance.is_allowed()
+        || peer.lifecycle.has_allowed_exit();
+    if !(is_down && is_ended_by_test) {
+        let kind = if is_down {
+            LostErrorKind::NodeDown
+        } else {
+            LostErrorKind::Error
+        };
+        record(peer, LostError::new(kind, &error.unwatched_summary()));
+    }
+    peer.console
+        .note(&error.clone().without_output().to_string());
+}
+
+/// A message of the peer has not reached an open mailbox.
+pub(super) fn record_undelivered(peer: &Incarnation, problem: &DeliveryProblem) {
+    let text = problem.to_string();
+    // A node that has outlived its test may go on sending to it.
+    let has_outlived_test = problem.is_after_scope() && peer.owner.has_ended();
+    if problem.is_loss() && !has_outlived_test {
+        record(peer, LostError::new(LostErrorKind::Error, &text));
+    }
+    peer.notify_owner(PeerEvent::Note(&text));
+}
+
+/// The caller has stopped waiting for this answer.
+pub(super) fn record_abandoned_answer(
+    peer: &Incarnation,
+    name: &CallName,
+    arrival: &ReceivedAnswer,
+) {
+    // The node has printed its panic, which is an incident already.
+    if !matches!(arrival.answer, CallAnswer::Panic(_))
+        && let Some(failure) = arrival.answer.describe_failure()
+    {
+        record(peer, from_call_failure(name, &failure, arrival.at));
+    }
+}
+
+pub(super) fn from_call_failure(name: &CallName, failure: &str, at: Instant) -> LostError {
+    LostError {
+        at,
+        ..LostError::new(
+            LostErrorKind::Error,
+            &format!("call to `{name}`: {failure}"),
+        )
+    }
+}
+
+/// Returns `None` if the error of a call may be dropped. After a time-out, the function runs on and
+/// can still report its own error. The end of a node is judged by itself.
+pub(super) fn from_call_error(error: &Error, at: Instant) -> Option<LostError> {
+    let kind = match error.unwatched_kind() {
+        ErrorKind::Timeout | ErrorKind::NoConnection(_) | ErrorKind::NoProcess(_) => return None,
+        ErrorKind::Panic(_) => LostErrorKind::Panic,
+        _ => LostErrorKind::Error,
+    };
+    Some(LostError {
+        at,
+        ..LostError::new(kind, &error.unwatched_summary())
+    })
+}
+
+/// Adds the error to the incidents, unless the test had begun to end the peer before it.
+pub(super) fn record(peer: &Incarnation, lost: LostError) -> Option<Arc<LostError>> {
+    if peer
+        .lifecycle
+        .end_requested_at
+        .get()
+        .is_some_and(|request| *request <= lost.at)
+    {
+        return None;
+    }
+
+    let node = Some(Arc::clone(&peer.identity.name));
+    let lost = Arc::new(LostError {
+        node,
+        crashes: peer.identity.options.given.crashes,
+        ..lost
+    });
+    peer.incidents().add(Incident::Lost(Arc::clone(&lost)));
+    if lost.kind == LostErrorKind::Error && lost.receipt() == ErrorReceipt::Lost {
+        peer.notify_owner(PeerEvent::Lost(&lost));
+    }
+    Some(lost)
+}

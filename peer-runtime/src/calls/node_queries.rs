@@ -1,0 +1,119 @@
+//! Backtraces of panics in a node. The origin fetches a backtrace from the node only when the
+//! backtrace is first read. Before stopping the node, the origin fetches every backtrace that may
+//! still be read.
+
+use std::sync::{Arc, LazyLock};
+
+use peer_base::util::timeouts::{BACKTRACE_TIMEOUT, Deadline};
+use peer_base::util::{io_thread, threads};
+use peer_node::api::codec;
+use peer_node::diag::panic::RemotePanic;
+use peer_node::protocol::wire::message::{self, ToPeer};
+use tokio::sync::oneshot;
+
+use crate::link::pending_calls::{CallAnswer, CallName, CallerKind, INTERNAL_QUERY};
+use crate::options::peer_kind::Dialect;
+use crate::os::stack_copy::ProcessStackCopy;
+use crate::state::incarnation::Incarnation;
+
+/// Makes `panic` fetch its backtrace on demand from the peer that reported the panic.
+pub fn attach_lazy_backtrace(peer: &Arc<Incarnation>, panic: &mut RemotePanic) {
+    let of = Arc::downgrade(peer);
+    let backtrace = panic.fetch_with(move |number| {
+        of.upgrade()
+            .map(|peer| fetch_with_default_timeout(&peer, number))
+            .unwrap_or_default()
+    });
+    let mut all = peer.link.backtraces.lock();
+    all.retain(|backtrace| backtrace.strong_count() > 0);
+    all.extend(backtrace);
+}
+
+fn fetch_with_default_timeout(peer: &Incarnation, panic: u64) -> String {
+    fetch_backtrace(peer, panic, Deadline::after(BACKTRACE_TIMEOUT))
+}
+
+/// Asks the peer for the backtrace of a panic, as returned by
+/// [`backtrace`](crate::diag::panic::backtrace).
+pub(crate) fn fetch_backtrace(peer: &Incarnation, panic: u64, deadline: Deadline) -> String {
+    let found = query_node(peer, deadline, &|seq| ToPeer::Backtrace { seq, panic });
+    String::from_utf8_lossy(&found).into_owned()
+}
+
+/// Asks the peer where its running async functions are waiting. Returns the name and the source
+/// location of each function.
+pub(crate) fn fetch_await_locations(
+    peer: &Incarnation,
+    deadline: Deadline,
+) -> Vec<(String, String)> {
+    codec::from_postcard(&query_node(peer, deadline, &|seq| ToPeer::AwaitLocations {
+        seq,
+    }))
+    .unwrap_or_default()
+}
+
+/// Asks the node to copy the stacks of all its threads and send them to the origin.
+pub(crate) fn fetch_stacks(peer: &Incarnation, deadline: Deadline) -> Option<ProcessStackCopy> {
+    codec::from_postcard(&query_node(peer, deadline, &|seq| ToPeer::Stacks { seq })).ok()
+}
+
+/// Asks the peer whether its own code has caught the most recent panic at this source location.
+pub(crate) fn is_panic_caught(peer: &Incarnation, location: &str, deadline: Deadline) -> bool {
+    !query_node(peer, deadline, &|seq| ToPeer::IsCaught { seq, location }).is_empty()
+}
+
+/// Sends a query to the peer and returns the reply. The result is empty if the peer does not answer
+/// or is not a Rust node. The wait does not use tokio, because this function may block a runtime
+/// thread.
+fn query_node<'a>(
+    peer: &Incarnation,
+    deadline: Deadline,
+    question: &dyn Fn(u64) -> ToPeer<'a>,
+) -> Vec<u8> {
+    let is_rust = peer.identity.kind.dialect() == Some(Dialect::Rust);
+    let may_answer = is_rust
+        && !peer.link.is_legacy_protocol
+        && !peer.pause.is_paused()
+        && !peer.process.is_stopped();
+    if !may_answer || deadline.remaining().is_zero() {
+        return Vec::new();
+    }
+    let seq = peer.link.calls.allocate_seq();
+    let answer = peer.link.calls.add(
+        seq,
+        CallName::new(INTERNAL_QUERY),
+        CallerKind::Library,
+        deadline,
+    );
+    if !peer.link.outbox.send(&message::to_frame(&question(seq))) {
+        return Vec::new();
+    }
+    match threads::block_on(answer).map(|arrival| arrival.answer) {
+        Ok(CallAnswer::Reply(found)) => found,
+        _ => Vec::new(),
+    }
+}
+
+/// Fetches all backtraces that may still be read.
+pub(crate) async fn fetch_pending_backtraces(peer: &Incarnation) {
+    let all: Vec<_> = peer
+        .link
+        .backtraces
+        .lock()
+        .drain(..)
+        .filter_map(|backtrace| backtrace.upgrade())
+        .collect();
+    if all.is_empty() {
+        return;
+    }
+    let (done, fetched) = oneshot::channel::<()>();
+    let fetch = move || {
+        for backtrace in &all {
+            LazyLock::force(backtrace);
+        }
+        drop(done);
+    };
+    // If no thread can start, the backtraces are lost. `done` is dropped in any case.
+    let _ = threads::spawn("peer-backtraces", fetch);
+    let _ = io_thread::within(Deadline::after(BACKTRACE_TIMEOUT), fetched).await;
+}

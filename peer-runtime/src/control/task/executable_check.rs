@@ -1,0 +1,77 @@
+//! Detects an executable that cannot become a node because it does not contain this crate.
+
+use std::fs::File;
+use std::future::pending;
+use std::io::{self, Read};
+use std::path::Path;
+use std::time::Duration;
+
+use peer_base::util::timeouts::Deadline;
+use peer_node::protocol::wire::NODE_WITH_MAIN_ARG;
+
+use crate::os::processes;
+use crate::state::incarnation::Incarnation;
+
+/// How long the origin waits after spawning an executable before it checks whether the executable
+/// can become a node.
+const CHECK_DELAY: Duration = Duration::from_secs(1);
+
+const READ_BLOCK_BYTES: usize = 1 << 20;
+
+/// Completes if the peer cannot become a node: it has not sent its hello message after `CHECK_DELAY`,
+/// and the executable in the option `exec` does not contain this crate.
+///
+/// Never completes for a script or for a command prefix such as `ssh`. These can start a node even
+/// though they do not contain this crate.
+pub(super) async fn detect_non_node(peer: &Incarnation) {
+    let Some(exec) = peer
+        .identity
+        .options
+        .exec
+        .as_ref()
+        .filter(|exec| exec.args.is_empty())
+    else {
+        return pending().await;
+    };
+    Deadline::after(CHECK_DELAY).wait().await;
+    let (pid, program) = (peer.process.pid, exec.program.clone());
+    // Search off the I/O thread, because the executable may be large.
+    let looked = tokio::task::spawn_blocking(move || {
+        Ok::<_, io::Error>(
+            runs_directly(pid, &program)
+                && !executable_contains(pid, NODE_WITH_MAIN_ARG.as_bytes())?,
+        )
+    });
+    if peer.link.hello.get().is_some() || !matches!(looked.await, Ok(Ok(true))) {
+        pending().await
+    }
+}
+
+/// Whether the process executes `program` directly, as opposed to an interpreter that runs
+/// `program` as a script.
+fn runs_directly(pid: u32, program: &Path) -> bool {
+    processes::arguments(pid)
+        .first()
+        .is_some_and(|first| first == program.as_os_str().as_encoded_bytes())
+}
+
+/// Whether the executable of a process contains `text`.
+fn executable_contains(pid: u32, text: &[u8]) -> io::Result<bool> {
+    let mut file = File::open(processes::executable(pid))?;
+    let mut block = Vec::with_capacity(READ_BLOCK_BYTES + text.len());
+    loop {
+        // Keep the tail of the previous block, because `text` may span two blocks.
+        block.drain(..block.len().saturating_sub(text.len()));
+        if file
+            .by_ref()
+            .take(READ_BLOCK_BYTES as u64)
+            .read_to_end(&mut block)?
+            == 0
+        {
+            return Ok(false);
+        }
+        if block.windows(text.len()).any(|window| window == text) {
+            return Ok(true);
+        }
+    }
+}

@@ -1,0 +1,385 @@
+//! The values that differ for each start of an Erlang node, and the command line built from them.
+//!
+//! The user's `post_process_args` runs only once, before these values are known. The per-start
+//! flags are therefore inserted afterwards, into the arguments that `post_process_args` returned.
+//!
+//! Only this file defines the order of the per-start flags. `erlang` collects their values as data.
+
+use std::ffi::{OsStr, OsString};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::path::PathBuf;
+
+use crate::options::EnvValue;
+use crate::process::client::SpawnRequest;
+
+/// The per-start flags are inserted after these arguments. They thus precede the user's flags,
+/// which can override them.
+pub(super) const ANCHOR_ARGS: [&str; 2] = ["-user", "peer"];
+
+/// The paths and settings that the origin has prepared for one start of an Erlang node.
+#[derive(Debug, Default)]
+pub(crate) struct StartFlags {
+    /// The real `erl` executable, if the `erl` command is a version manager's shim.
+    pub(crate) erl: Option<PathBuf>,
+    /// The path for the node's crash dump. `None` if the user has chosen a path.
+    pub(crate) crash_dump: Option<PathBuf>,
+    /// How the node connects back to its origin. `None` if it uses standard I/O.
+    pub(crate) origin: Option<OriginFlag>,
+    /// The directories that contain Elixir's modules.
+    pub(crate) elixir_libraries: Vec<PathBuf>,
+    pub(crate) release: ReleaseSettings,
+    pub(crate) name: Option<ErlangNodeName>,
+    pub(crate) cluster: Option<ClusterSettings>,
+}
+
+/// How the node finds its origin.
+#[derive(Debug)]
+pub(crate) enum OriginFlag {
+    /// The origin's TCP addresses, which all have the same port.
+    Tcp(Vec<SocketAddr>),
+    /// The encoded Erlang pid of the process in the origin that controls the node.
+    Process(String),
+}
+
+/// The settings that replace a release's start script. Empty if the node does not run a release.
+#[derive(Debug, Default)]
+pub(crate) struct ReleaseSettings {
+    /// The environment variables that the start script would set. The option `env` overrides them.
+    pub(crate) default_variables: Vec<(&'static str, OsString)>,
+    /// The environment variables that `env.sh` exports.
+    pub(crate) exported_variables: Vec<(String, OsString)>,
+    /// The node's copies of `vm.args` and `sys.config`.
+    pub(crate) vm_args: Option<PathBuf>,
+    pub(crate) config: Option<PathBuf>,
+    pub(crate) system_libraries: Option<PathBuf>,
+}
+
+#[derive(Debug)]
+pub(crate) struct ErlangNodeName {
+    /// The node name, as `name` or `name@host`.
+    pub(crate) text: String,
+    pub(crate) is_long: bool,
+    /// Whether to add an `erl` flag that binds the node to loopback, unless the user's flags choose
+    /// an interface. This is for a node on another machine, which cannot read the configuration
+    /// file that local nodes use for this setting.
+    pub(crate) needs_loopback_flag: bool,
+}
+
+/// How a node on this machine joins a cluster.
+#[derive(Debug)]
+pub(crate) struct ClusterSettings {
+    pub(crate) epmd_port: u16,
+    /// The path of a file that contains the output of [`interface_config`].
+    pub(crate) interface_config_file: Option<PathBuf>,
+    /// The directory with `.erlang.cookie`.
+    pub(crate) cookie_home: PathBuf,
+    /// The value of `HOME` in the option `env`, if the user has set it.
+    pub(crate) user_home: Option<OsString>,
+}
+
+/// The configuration that makes a node listen on one address.
+pub(crate) fn interface_config(ip: Ipv4Addr) -> String {
+    format!(
+        "[{{kernel, [{{inet_dist_use_interface, {{{}}}}}]}}].\n",
+        ip.to_string().replace('.', ",")
+    )
+}
+
+impl StartFlags {
+    /// Builds the spawn request for this start. `base` is the request built from the options alone.
+    pub(crate) fn spawn_request(&self, base: &SpawnRequest) -> SpawnRequest {
+        SpawnRequest {
+            program: self.erl.as_ref().unwrap_or(&base.program).clone(),
+            args: insert_after_anchor(&base.args, self.flags(&base.args)),
+            env: self.env_changes(&base.env),
+            ..base.clone()
+        }
+    }
+
+    fn flags(&self, given: &[OsString]) -> Vec<OsString> {
+        let mut all = Vec::new();
+        let mut add = |words: &[&dyn AsRef<OsStr>]| {
+            all.extend(words.iter().map(|word| word.as_ref().to_owned()))
+        };
+        let (cluster, release) = (self.cluster.as_ref(), &self.release);
+        // `erl` is started with `HOME` set to the directory of the cookie file. Restore the user's
+        // `HOME` with `-env`, which takes effect only after `erl` has read the cookie.
+        if let Some(home) = cluster.and_then(|cluster| cluster.user_home.as_ref()) {
+            add(&[&"-env", &"HOME", home]);
+        }
+        if let Some(name) = &self.name {
+            if name.needs_loopback_flag && !given.iter().any(|arg| arg == "inet_dist_use_interface")
+            {
+                add(&[&"-kernel", &"inet_dist_use_interface", &"loopback"]);
+            }
+            add(&[&if name.is_long { "-name" } else { "-sname" }, &name.text]);
+        }
+        if let Some(cluster) = cluster {
+            add(&[&"-start_epmd", &"false"]);
+            // Pass this as the first configuration file, so that all of the user's configuration
+            // overrides it.
+            cluster
+                .interface_config_file
+                .iter()
+                .for_each(|file| add(&[&"-config", file]));
+        }
+        release
+            .system_libraries
+            .iter()
+            .for_each(|directory| add(&[&"-boot_var", &"SYSTEM_LIB_DIR", directory]));
+        release
+            .config
+            .iter()
+            .for_each(|file| add(&[&"-config", file]));
+        release
+            .vm_args
+            .iter()
+            .for_each(|file| add(&[&"-args_file", file]));
+        self.elixir_libraries
+            .iter()
+            .for_each(|directory| add(&[&"-pa", directory]));
+        match &self.origin {
+            Some(OriginFlag::Process(pid)) => add(&[&"-origin", pid]),
+            Some(OriginFlag::Tcp(addresses)) => {
+                let ips: Vec<_> = addresses
+                    .iter()
+                    .map(|address| address.ip().to_string())
+                    .collect();
+                addresses.iter().take(1).for_each(|first| {
+                    add(&[&"-origin", &ips.join(","), &first.port().to_string()])
+                });
+            }
+            None => {}
+        }
+        all
+    }
+
+    /// Returns the changes to the node's environment. If a variable appears twice, the later value
+    /// wins.
+    fn env_changes(&self, given: &[(OsString, EnvValue)]) -> Vec<(OsString, EnvValue)> {
+        let set = |name: &str, value: &dyn AsRef<OsStr>| {
+            (name.into(), EnvValue::Set(value.as_ref().to_owned()))
+        };
+        let release = &self.release;
+        let mut all: Vec<_> = release
+            .default_variables
+            .iter()
+            .map(|(name, value)| set(name, value))
+            .collect();
+        all.extend(
+            self.crash_dump
+                .iter()
+                .map(|file| set("ERL_CRASH_DUMP", file)),
+        );
+        all.extend(
+            release
+                .exported_variables
+                .iter()
+                .map(|(name, value)| set(name, value)),
+        );
+        all.extend_from_slice(given);
+        all.extend(
+            release
+                .config
+                .iter()
+                .map(|file| set("RELEASE_SYS_CONFIG", &file.with_extension(""))),
+        );
+        if let Some(cluster) = &self.cluster {
+            all.extend([
+                set("ERL_EPMD_PORT", &cluster.epmd_port.to_string()),
+                set("HOME", &cluster.cookie_home),
+            ]);
+        }
+        all
+    }
+}
+
+/// Returns `args` with `flags` inserted after [`ANCHOR_ARGS`], or appended if `post_process_args` has
+/// removed the anchor.
+fn insert_after_anchor(args: &[OsString], flags: Vec<OsString>) -> Vec<OsString> {
+    if let Some(at) = args
+        .windows(ANCHOR_ARGS.len())
+        .position(|words| words == ANCHOR_ARGS)
+    {
+        let (before, after) = args.split_at(at + ANCHOR_ARGS.len());
+        return [before, &flags, after].concat();
+    }
+    // `post_process_args` may have joined the arguments into one shell command, so also search
+    // inside each argument.
+    let (mut args, joined) = (args.to_vec(), ANCHOR_ARGS.join(" "));
+    for line in &mut args {
+        if let Some(at) = line
+            .as_bytes()
+            .windows(joined.len())
+            .position(|text| text == joined.as_bytes())
+        {
+            let (before, after) = line.as_bytes().split_at(at + joined.len());
+            let words: Vec<u8> = flags
+                .iter()
+                .flat_map(|flag| [b" ", shell_quote(flag).as_bytes()].concat())
+                .collect();
+            *line = OsString::from_vec([before, &words, after].concat());
+            return args;
+        }
+    }
+    [args, flags].concat()
+}
+
+/// Quotes `word` as a single shell word. A word with a NUL byte is returned unchanged, because
+/// spawning rejects it later.
+pub(super) fn shell_quote(word: &OsStr) -> OsString {
+    shlex::bytes::try_quote(word.as_bytes())
+        .map_or_else(|_| word.into(), |word| OsStr::from_bytes(&word).into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::process::client::StdinMode;
+
+    fn base(args: &[&str], env: &[(&str, &str)]) -> SpawnRequest {
+        SpawnRequest {
+            env: env
+                .iter()
+                .map(|(name, value)| (name.into(), EnvValue::Set(value.into())))
+                .collect(),
+            stdin: StdinMode::Pipe,
+            ..SpawnRequest::new("erl", args.iter().map(OsString::from).collect())
+        }
+    }
+
+    fn line(start: &StartFlags, args: &[&str]) -> OsString {
+        start
+            .spawn_request(&base(args, &[]))
+            .args
+            .join(OsStr::new(" "))
+    }
+
+    fn of_release() -> StartFlags {
+        StartFlags {
+            erl: Some("/otp/erl".into()),
+            crash_dump: Some("/n/dump".into()),
+            origin: Some(OriginFlag::Process("PID".to_owned())),
+            elixir_libraries: Vec::new(),
+            release: ReleaseSettings {
+                default_variables: vec![
+                    ("RELEASE_MODE", "interactive".into()),
+                    ("RELEASE_NAME", "shop".into()),
+                ],
+                exported_variables: vec![("RELEASE_MODE".to_owned(), "embedded".into())],
+                vm_args: Some("/n/vm.args".into()),
+                config: Some("/n/sys.config".into()),
+                system_libraries: Some("/otp/lib".into()),
+            },
+            name: Some(ErlangNodeName {
+                text: "n@localhost".to_owned(),
+                is_long: false,
+                needs_loopback_flag: false,
+            }),
+            cluster: Some(ClusterSettings {
+                epmd_port: 4000,
+                interface_config_file: Some("/n/ip.config".into()),
+                cookie_home: "/n".into(),
+                user_home: Some("/home".into()),
+            }),
+        }
+    }
+
+    #[test]
+    fn the_flags_of_the_user_come_last() {
+        let expected = "+S 1:1 -user peer -env HOME /home -sname n@localhost -start_epmd false \
+                        -config /n/ip.config -boot_var SYSTEM_LIB_DIR /otp/lib -config \
+                        /n/sys.config -args_file /n/vm.args -origin PID -config own -extra a";
+        assert_eq!(
+            line(
+                &of_release(),
+                &[
+                    "+S", "1:1", "-user", "peer", "-config", "own", "-extra", "a"
+                ]
+            ),
+            expected
+        );
+        assert_eq!(
+            line(&StartFlags::default(), &["-user", "peer", "-x"]),
+            "-user peer -x"
+        );
+    }
+
+    #[test]
+    fn the_variables_of_the_user_override_all_but_those_of_the_cluster_and_the_copy() {
+        let given = [
+            ("RELEASE_NAME", "own"),
+            ("ERL_CRASH_DUMP", "own"),
+            ("HOME", "/home"),
+            ("RELEASE_SYS_CONFIG", "own"),
+        ];
+        let request = of_release().spawn_request(&base(&[], &given));
+        let value = |name| request.effective_variable(name, None).unwrap();
+        assert_eq!(
+            given.map(|(name, _)| value(name)),
+            ["own", "own", "/n", "/n/sys"]
+        );
+        assert_eq!(
+            ["RELEASE_MODE", "ERL_EPMD_PORT"].map(value),
+            ["embedded", "4000"]
+        );
+        assert_eq!(
+            of_release()
+                .spawn_request(&base(&[], &[]))
+                .effective_variable("ERL_CRASH_DUMP", None)
+                .unwrap(),
+            "/n/dump"
+        );
+        assert_eq!(request.program, PathBuf::from("/otp/erl"));
+    }
+
+    #[test]
+    fn flags_are_quoted_in_a_line_for_a_shell() {
+        let start = StartFlags {
+            elixir_libraries: vec!["/my lib".into()],
+            ..StartFlags::default()
+        };
+        let args = |args| start.spawn_request(&base(args, &[])).args;
+        assert_eq!(
+            args(&["-c", "erl -user peer -x"]),
+            ["-c", "erl -user peer -pa '/my lib' -x"]
+        );
+        assert_eq!(args(&["-x"]), ["-x", "-pa", "/my lib"]);
+    }
+
+    #[test]
+    fn a_node_dials_all_addresses_of_its_origin() {
+        let addresses = ["127.0.0.1:7", "[::1]:7"].map(|address| address.parse().unwrap());
+        let start = StartFlags {
+            origin: Some(OriginFlag::Tcp(addresses.into())),
+            ..StartFlags::default()
+        };
+        assert_eq!(
+            line(&start, &ANCHOR_ARGS),
+            "-user peer -origin 127.0.0.1,::1 7"
+        );
+    }
+
+    #[test]
+    fn a_node_elsewhere_stays_on_loopback_unless_the_user_chooses_an_interface() {
+        let name = ErlangNodeName {
+            text: "n@127.0.0.1".to_owned(),
+            is_long: true,
+            needs_loopback_flag: true,
+        };
+        let start = StartFlags {
+            name: Some(name),
+            ..StartFlags::default()
+        };
+        assert_eq!(
+            line(&start, &ANCHOR_ARGS),
+            "-user peer -kernel inet_dist_use_interface loopback -name n@127.0.0.1"
+        );
+        let own = ["-user", "peer", "-kernel", "inet_dist_use_interface", "any"];
+        assert_eq!(
+            line(&start, &own),
+            "-user peer -name n@127.0.0.1 -kernel inet_dist_use_interface any"
+        );
+    }
+}

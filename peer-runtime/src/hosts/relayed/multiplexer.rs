@@ -1,0 +1,349 @@
+//! Multiplexes the pipes of many processes over one stream between an origin and a relay. Both
+//! sides use the same code.
+//!
+//! Each pipe of a process has its own flow-control window, so an unread console does not block the
+//! other pipes.
+
+use std::collections::HashMap;
+use std::io;
+use std::os::fd::OwnedFd;
+use std::sync::Arc;
+use std::time::Duration;
+
+use peer_base::util::io_thread;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::timeouts::{self, Deadline, MAX_MISSED_HEARTBEATS};
+use peer_node::protocol::link::reader::{AsyncFdReader, TryReadOutcome};
+use peer_node::protocol::wire::frame::{FrameStream, StreamItem};
+use peer_node::protocol::wire::message;
+use rustix::io::Errno;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
+use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::task::JoinHandle;
+
+use crate::hosts::wire::{
+    MAX_CHUNK_BYTES, MAX_RELAY_FRAME_BYTES, PipeId, RelayMessage, WINDOW_BYTES,
+};
+use crate::link::outbox::Outbox;
+use crate::os;
+
+/// Why the stream ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum MultiplexerEnd {
+    Closed,
+    /// The other side missed its heartbeats.
+    HeartbeatTimeout,
+}
+
+#[derive(Debug)]
+pub(super) struct PipeMultiplexer {
+    pub(super) outbox: Outbox,
+    /// For each pipe, the channel that receives its incoming data.
+    sinks: Mutex<HashMap<PipeId, mpsc::UnboundedSender<Vec<u8>>>>,
+    /// The flow-control window of each pipe: how many more bytes may be sent. `None` once the
+    /// connection is lost.
+    windows: Mutex<Option<HashMap<PipeId, Arc<Semaphore>>>>,
+}
+
+impl PipeMultiplexer {
+    pub(super) fn new() -> Self {
+        let windows = Mutex::new(Some(HashMap::new()));
+        Self {
+            outbox: Outbox::default(),
+            sinks: Mutex::default(),
+            windows,
+        }
+    }
+
+    pub(super) fn send_control<M: Serialize>(&self, message: M) {
+        self.send(&RelayMessage::Control(message), &[]);
+    }
+
+    fn send<M: Serialize>(&self, message: &RelayMessage<M>, payload: &[u8]) {
+        let mut frame = Vec::new();
+        // An oversized frame is dropped. This can happen only for a spawn request whose arguments
+        // the kernel would reject anyway. Pipe data is sent in chunks that always fit.
+        if message::append(&mut frame, MAX_RELAY_FRAME_BYTES, message, payload).is_ok() {
+            // If the connection is closed, the frame is dropped here and `receive` reports the
+            // loss.
+            self.outbox.send(&frame);
+        }
+    }
+
+    /// Starts a task that writes the incoming data of `pipe` to `fd`, which must be non-blocking.
+    pub(super) fn forward_to_fd(self: &Arc<Self>, pipe: PipeId, fd: OwnedFd) -> JoinHandle<()> {
+        let data = self.open_incoming(pipe);
+        let trunk = Arc::clone(self);
+        io_thread::spawn(async move { trunk.write_incoming(pipe, fd, data).await })
+    }
+
+    /// Returns a channel with the incoming data of `pipe`. The caller must acknowledge consumed
+    /// bytes with [`taken`](Self::taken).
+    pub(super) fn open_incoming(&self, pipe: PipeId) -> mpsc::UnboundedReceiver<Vec<u8>> {
+        let (sink, data) = mpsc::unbounded_channel();
+        self.sinks.lock().insert(pipe, sink);
+        data
+    }
+
+    /// Acknowledges that this side has consumed `bytes` bytes of `pipe`. The other side may then
+    /// send that many more.
+    pub(super) fn acknowledge(&self, pipe: PipeId, bytes: usize) {
+        let taken = u32::try_from(bytes).unwrap_or(u32::MAX); // At most `CHUNK`.
+        self.send(&RelayMessage::<()>::Ack(pipe, taken), &[]);
+    }
+
+    async fn write_incoming(
+        &self,
+        pipe: PipeId,
+        fd: OwnedFd,
+        mut data: mpsc::UnboundedReceiver<Vec<u8>>,
+    ) {
+        let Ok(sink) = os::register_async_fd(fd, Interest::WRITABLE) else {
+            return;
+        };
+        let mut is_open = true;
+        while let Some(bytes) = data.recv().await {
+            // If the pipe has no reader, discard the remaining data but still acknowledge it, so
+            // that the sender does not block.
+            is_open = is_open && write_all(&sink, &bytes).await.is_ok();
+            self.acknowledge(pipe, bytes.len());
+        }
+    }
+
+    /// Starts a task that sends the data from `fd`, which must be non-blocking, to the other side.
+    /// The task stops at end of file, or when `ending` is true and no more data is available.
+    pub(super) fn forward_from_fd(
+        self: &Arc<Self>,
+        pipe: PipeId,
+        fd: OwnedFd,
+        ending: watch::Receiver<bool>,
+    ) -> JoinHandle<()> {
+        let window = self.open_window(pipe);
+        let trunk = Arc::clone(self);
+        io_thread::spawn(async move {
+            if let Ok(reader) = AsyncFdReader::new(fd) {
+                trunk.send_outgoing(pipe, &reader, &window, ending).await;
+            }
+            trunk.end_pipe(pipe);
+        })
+    }
+
+    /// Sends `bytes` as the complete content of `pipe`. Several pipes can share one flow-control
+    /// window, which stays registered until [`close_window`](Self::close_window). Returns false if
+    /// the connection is lost.
+    pub(super) async fn send_bytes(
+        &self,
+        pipe: PipeId,
+        bytes: &[u8],
+        window: &Arc<Semaphore>,
+    ) -> bool {
+        self.add_window(pipe, window);
+        for piece in bytes.chunks(MAX_CHUNK_BYTES) {
+            if !self.send_chunk(pipe, window, piece).await {
+                return false;
+            }
+        }
+        self.send(&RelayMessage::<()>::Data(pipe), &[]);
+        !window.is_closed()
+    }
+
+    fn open_window(&self, pipe: PipeId) -> Arc<Semaphore> {
+        let window = Arc::new(Semaphore::new(WINDOW_BYTES));
+        self.add_window(pipe, &window);
+        window
+    }
+
+    fn add_window(&self, pipe: PipeId, window: &Arc<Semaphore>) {
+        match &mut *self.windows.lock() {
+            Some(windows) => drop(windows.insert(pipe, Arc::clone(window))),
+            None => window.close(),
+        }
+    }
+
+    pub(super) fn close_window(&self, pipe: PipeId) {
+        self.windows
+            .lock()
+            .as_mut()
+            .map(|windows| windows.remove(&pipe));
+    }
+
+    /// Sends at most [`CHUNK`] bytes, as soon as the other side has room. Returns false when the
+    /// connection is lost.
+    async fn send_chunk(&self, pipe: PipeId, window: &Semaphore, piece: &[u8]) -> bool {
+        let Ok(room) = window
+            .acquire_many(u32::try_from(piece.len()).unwrap_or(u32::MAX))
+            .await
+        else {
+            return false;
+        };
+        room.forget();
+        self.send(&RelayMessage::<()>::Data(pipe), piece);
+        true
+    }
+
+    fn end_pipe(&self, pipe: PipeId) {
+        self.send(&RelayMessage::<()>::Data(pipe), &[]);
+        self.close_window(pipe);
+    }
+
+    /// Discards any further data for a process that could not be spawned.
+    pub(super) fn discard_pipes_of(&self, process: u64) {
+        self.sinks.lock().retain(|pipe, _| pipe.process != process);
+    }
+
+    async fn send_outgoing(
+        &self,
+        pipe: PipeId,
+        reader: &AsyncFdReader,
+        window: &Semaphore,
+        mut ending: watch::Receiver<bool>,
+    ) {
+        let mut buffer = vec![0; MAX_CHUNK_BYTES];
+        let mut is_ending = false;
+        loop {
+            let bytes = if is_ending {
+                match reader.try_read(&mut buffer) {
+                    TryReadOutcome::Bytes(bytes) => bytes,
+                    TryReadOutcome::WouldBlock | TryReadOutcome::End => return,
+                }
+            } else {
+                tokio::select! {
+                    biased;
+                    () = io_thread::wait_until_set(&mut ending) => {
+                        is_ending = true;
+                        continue;
+                    }
+                    read = reader.read(&mut buffer) => match read {
+                        Ok(bytes) if bytes > 0 => bytes,
+                        _ => return,
+                    },
+                }
+            };
+            if !self.send_chunk(pipe, window, &buffer[..bytes]).await {
+                return;
+            }
+        }
+    }
+
+    /// Handles incoming messages until the stream ends.
+    pub(super) async fn receive<M: DeserializeOwned>(
+        &self,
+        reader: &AsyncFdReader,
+        stream: &mut FrameStream,
+        mut control: impl FnMut(M),
+    ) -> MultiplexerEnd {
+        loop {
+            loop {
+                let frame = match stream.next() {
+                    Ok(Some(StreamItem::Frame(frame))) => frame,
+                    Ok(_) => break,
+                    // The frame is invalid, so something between the two sides has corrupted the
+                    // stream.
+                    Err(_) => return MultiplexerEnd::Closed,
+                };
+                match message::decode::<RelayMessage<M>>(frame) {
+                    Ok((RelayMessage::Control(message), _)) => control(message),
+                    Ok((RelayMessage::Data(pipe), data)) => self.deliver_data(pipe, data),
+                    Ok((RelayMessage::Ack(pipe, bytes), _)) => {
+                        if let Some(window) = self
+                            .windows
+                            .lock()
+                            .as_ref()
+                            .and_then(|windows| windows.get(&pipe))
+                        {
+                            window.add_permits(bytes as usize);
+                        }
+                    }
+                    Ok((RelayMessage::Heartbeat, _)) => {}
+                    Err(_) => return MultiplexerEnd::Closed,
+                }
+            }
+            let room = stream.unfilled_mut().len();
+            let bytes = tokio::select! {
+                read = reader.read(stream.unfilled_mut()) => read.unwrap_or(0),
+                () = Deadline::after(heartbeat_timeout()).wait() => return MultiplexerEnd::HeartbeatTimeout,
+            };
+            if bytes == 0 {
+                return MultiplexerEnd::Closed;
+            }
+            stream.mark_filled(bytes);
+            self.outbox.on_data_received();
+            // Yield after a full read, so that a host that sends continuously cannot monopolize the
+            // I/O thread.
+            if bytes == room {
+                tokio::task::yield_now().await;
+            }
+        }
+    }
+
+    fn deliver_data(&self, pipe: PipeId, data: &[u8]) {
+        let mut sinks = self.sinks.lock();
+        if data.is_empty() {
+            // Empty data marks the end of the pipe. The pipe closes once all earlier data has been
+            // written.
+            sinks.remove(&pipe);
+        } else if let Some(sink) = sinks.get(&pipe) {
+            // Sending fails if the writer task has exited because it could not register its
+            // descriptor.
+            let _ = sink.send(data.to_vec());
+        }
+    }
+
+    /// Starts a task that sends queued frames and heartbeats until it is aborted.
+    pub(super) fn spawn_sender(self: &Arc<Self>) -> JoinHandle<()> {
+        let trunk = Arc::clone(self);
+        io_thread::spawn(async move {
+            tokio::join!(trunk.outbox.drive(), trunk.send_heartbeats());
+        })
+    }
+
+    /// Sends a heartbeat at regular intervals.
+    async fn send_heartbeats(&self) {
+        loop {
+            self.send(&RelayMessage::<()>::Heartbeat, &[]);
+            Deadline::after(timeouts::heartbeat_send_interval())
+                .wait()
+                .await;
+        }
+    }
+
+    /// Closes all pipes.
+    pub(super) fn close(&self) {
+        self.outbox.close();
+        self.sinks.lock().clear();
+        for window in self.windows.lock().take().unwrap_or_default().into_values() {
+            window.close();
+        }
+    }
+}
+
+/// How long the other side may stay silent before the connection counts as lost.
+pub(super) fn heartbeat_timeout() -> Duration {
+    timeouts::heartbeat_interval() * MAX_MISSED_HEARTBEATS
+}
+
+/// Writes all of `bytes` to a non-blocking descriptor.
+pub(super) async fn write_all(sink: &AsyncFd<OwnedFd>, mut bytes: &[u8]) -> io::Result<()> {
+    while !bytes.is_empty() {
+        let mut ready = sink.writable().await?;
+        match rustix::io::write(sink, bytes) {
+            Ok(written) => bytes = &bytes[written..],
+            Err(Errno::AGAIN) => ready.clear_ready(),
+            Err(Errno::INTR) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(())
+}
+
+/// Creates a non-blocking pipe, and returns its read end and its write end.
+pub(super) fn nonblocking_pipe() -> io::Result<(OwnedFd, OwnedFd)> {
+    let (read, write) = io::pipe()?;
+    let ends = (OwnedFd::from(read), OwnedFd::from(write));
+    rustix::io::ioctl_fionbio(&ends.0, true)?;
+    rustix::io::ioctl_fionbio(&ends.1, true)?;
+    Ok(ends)
+}

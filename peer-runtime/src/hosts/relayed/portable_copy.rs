@@ -1,0 +1,127 @@
+//! A portable copy of this executable: one folder with the executable, its loader and all its
+//! libraries.
+//!
+//! A container always mounts this folder. Any other host first tries the plain executable, and asks
+//! for the copy if that does not run (`hosts/command/start.sh`). So an old C library on the host
+//! causes no error, and no code has to compare library versions.
+//!
+//! The copy keeps its debug sections, because a node symbolizes the backtraces of its own panics.
+
+use std::ffi::{OsStr, OsString};
+use std::fs::{self, File, Permissions};
+use std::io;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use object::Endianness;
+use object::elf::{FileHeader64, PT_INTERP, ProgramHeader64};
+use object::read::elf::{FileHeader, ProgramHeader};
+use peer_base::util::name;
+
+use crate::os::loader::{EXECUTABLE, LOADER, PORTABLE_SUFFIX};
+use crate::os::{self, processes, secure_dir};
+use crate::resources;
+
+/// How long a portable copy is kept after its last use. It cannot be removed at once, because a
+/// container of another test may still be running it.
+const UNUSED_COPY_LIFETIME: Duration = Duration::from_secs(60 * 60);
+
+/// The permissions of the copy. It is readable and executable for everyone, because a container may
+/// run as any user.
+const COPY_MODE: u32 = 0o755;
+
+/// Creates the portable copy that containers mount, unless an earlier run of the same build has
+/// created it. Returns its folder.
+pub(super) fn create_or_reuse() -> io::Result<PathBuf> {
+    // The base directory is private to this user, so that no other user can replace the code that a
+    // container runs.
+    let base = resources::priv_dir_base().join(format!(
+        "peer-copies-{}",
+        rustix::process::geteuid().as_raw()
+    ));
+    secure_dir::create_or_open(&base)?;
+    let folder = base.join(format!("{:032x}", os::build_id()));
+    if let Ok(made) = File::open(&folder) {
+        made.set_modified(SystemTime::now())?;
+        return Ok(folder);
+    }
+    remove_old(&base);
+    let unfinished = base.join(name::random_name("new"));
+    fs::create_dir(&unfinished)?;
+    if let Err(error) = write_files(&unfinished).and_then(|()| fs::rename(&unfinished, &folder)) {
+        let _ = fs::remove_dir_all(&unfinished); // `remove_old` tries again.
+        // The error is harmless if another process has created the same copy in the meantime.
+        if !folder.join(EXECUTABLE).is_file() {
+            return Err(io::Error::new(
+                error.kind(),
+                format!("cannot create `{}`: {error}", folder.display()),
+            ));
+        }
+    }
+    Ok(folder)
+}
+
+/// Removes copies that no test has used for a while.
+fn remove_old(base: &Path) {
+    for entry in fs::read_dir(base).into_iter().flatten().flatten() {
+        let age = || entry.metadata().ok()?.modified().ok()?.elapsed().ok();
+        if age().is_some_and(|age| age > UNUSED_COPY_LIFETIME) {
+            let _ = fs::remove_dir_all(entry.path()); // A failure only wastes disk space.
+        }
+    }
+}
+
+fn write_files(folder: &Path) -> io::Result<()> {
+    for (name, content) in read_files(PORTABLE_SUFFIX)? {
+        let path = folder.join(name);
+        fs::write(&path, content)?;
+        fs::set_permissions(path, Permissions::from_mode(COPY_MODE))?;
+    }
+    fs::set_permissions(folder, Permissions::from_mode(COPY_MODE))
+}
+
+/// Returns the name and content of each file in a portable copy that will run from `folder`. The
+/// executable comes last.
+pub(super) fn read_files(folder: &str) -> io::Result<Vec<(OsString, Vec<u8>)>> {
+    let mut executable = fs::read(processes::own_executable())?;
+    let mut files = Vec::new();
+    if let Some(loader) = set_loader(&mut executable, folder) {
+        files.push((LOADER.into(), fs::read(loader)?));
+    }
+    for library in os::loaded_libraries() {
+        files.push((
+            library.file_name().unwrap_or_default().to_owned(),
+            fs::read(library)?,
+        ));
+    }
+    files.push((EXECUTABLE.into(), executable));
+    Ok(files)
+}
+
+/// Patches a 64-bit ELF executable to use the dynamic loader in `folder`. Returns the path of the
+/// previous loader, or `None` if the executable has no loader.
+pub(super) fn set_loader(elf: &mut Vec<u8>, folder: &str) -> Option<PathBuf> {
+    let file = FileHeader64::<Endianness>::parse(&**elf).ok()?;
+    let endian = file.endian().ok()?;
+    let headers = file.program_headers(endian, &**elf).ok()?;
+    let index = headers
+        .iter()
+        .position(|header| header.p_type(endian) == PT_INTERP)?;
+    let previous = OsStr::from_bytes(headers[index].interpreter(endian, &**elf).ok()??).into();
+    let (table, count, end) = (
+        usize::try_from(file.e_phoff(endian)).ok()?,
+        headers.len(),
+        elf.len(),
+    );
+    let (headers, _) =
+        object::slice_from_bytes_mut::<ProgramHeader64<Endianness>>(&mut elf[table..], count)
+            .ok()?;
+    // The new path may be longer than the previous one, so it goes to the end of the file.
+    let path = format!("{folder}/{LOADER}\0");
+    headers[index].p_offset.set(endian, end as u64);
+    headers[index].p_filesz.set(endian, path.len() as u64);
+    elf.extend_from_slice(path.as_bytes());
+    Some(previous)
+}

@@ -1,0 +1,71 @@
+//! Defers a fatal signal until the test reports are written. If the user installs a handler for the
+//! same signal, that handler takes precedence. Tokio's signal handling is not used, because it
+//! cannot give the user's handler precedence.
+
+use std::ffi::c_int;
+use std::os::fd::IntoRawFd;
+use std::os::unix::net::UnixStream;
+use std::sync::atomic::{AtomicI32, AtomicU32, Ordering};
+
+static NOTIFY_SOCKET: AtomicI32 = AtomicI32::new(-1);
+static INSTALLER_PID: AtomicU32 = AtomicU32::new(0);
+
+/// Installs a handler for each of `signals` that still has its default action. The handler writes
+/// the signal number to `writer` as one byte.
+pub fn defer_signals(signals: &[rustix::process::Signal], writer: UnixStream) {
+    NOTIFY_SOCKET.store(writer.into_raw_fd(), Ordering::SeqCst);
+    INSTALLER_PID.store(std::process::id(), Ordering::SeqCst);
+    for signal in signals
+        .iter()
+        .map(|signal| signal.as_raw())
+        .filter(|signal| current_handler(*signal) == libc::SIG_DFL)
+    {
+        // SAFETY: the handler makes only async-signal-safe calls.
+        unsafe { libc::signal(signal, forward_signal as *const () as usize) };
+    }
+}
+
+fn current_handler(signal: c_int) -> libc::sighandler_t {
+    // SAFETY: all zeroes is a valid `sigaction`, which the call fills in. With a null new action,
+    // the call changes nothing.
+    unsafe {
+        let mut action: libc::sigaction = std::mem::zeroed();
+        libc::sigaction(signal, std::ptr::null(), &raw mut action);
+        action.sa_sigaction
+    }
+}
+
+#[inline(never)]
+extern "C" fn forward_signal(signal: c_int) {
+    // If the user has since installed a handler that chains to this one, leave the signal to the
+    // user's handler.
+    if current_handler(signal) != forward_signal as *const () as usize {
+        return;
+    }
+    if INSTALLER_PID.load(Ordering::SeqCst) != std::process::id() {
+        return die_of_signal(signal); // A forked child has no reports to write.
+    }
+    let (byte, flags) = ([signal as u8], libc::MSG_DONTWAIT | libc::MSG_NOSIGNAL);
+    // SAFETY: the buffer has one byte, and the socket is never closed.
+    if unsafe {
+        libc::send(
+            NOTIFY_SOCKET.load(Ordering::SeqCst),
+            byte.as_ptr().cast(),
+            1,
+            flags,
+        )
+    } != 1
+    {
+        die_of_signal(signal);
+    }
+}
+
+/// Raises `signal` with its default action, which normally kills this process. The function returns
+/// only if the thread blocks the signal, or if this process is pid 1 of a container.
+pub fn die_of_signal(signal: c_int) {
+    // SAFETY: both calls take any signal, and are async-signal-safe.
+    unsafe {
+        libc::signal(signal, libc::SIG_DFL);
+        libc::raise(signal);
+    }
+}

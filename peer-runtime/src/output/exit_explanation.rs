@@ -1,0 +1,277 @@
+//! Finds the lines in the last output of a process that explain its exit.
+
+use std::fmt;
+
+use peer_base::diag::backtrace::user_location;
+use peer_base::diag::location::Location;
+use peer_base::diag::reason::Reason;
+use peer_base::text::truncate;
+
+use super::crashes::PrintedCrashReport;
+
+/// The maximum length of a line that explains an exit, in bytes. Longer lines are truncated.
+const MAX_MESSAGE_BYTES: usize = 300;
+/// The headings of the parts that follow the first line of an error.
+const SECTION_HEADINGS: [&str; 3] = ["Caused by:", "Location:", "Stack backtrace:"];
+const ABORTED: Reason = Reason::Killed(6);
+
+/// The part of a process's output that explains its exit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum ExitMessage {
+    Panic {
+        location: Location,
+        message: String,
+    },
+    /// The last error of a program that failed, and the user's line at which it was created.
+    Error {
+        location: Location,
+        message: String,
+    },
+    /// The message of an abort, or the last line of a program that failed.
+    Line(String),
+}
+
+impl ExitMessage {
+    pub(crate) fn from_printed_crash(
+        PrintedCrashReport {
+            location, message, ..
+        }: PrintedCrashReport,
+    ) -> Self {
+        match location.as_deref().and_then(Location::parse) {
+            Some(location) => Self::Panic { location, message },
+            None => Self::Line(message),
+        }
+    }
+
+    /// Finds the explanation in the `output` of a process that went down for `reason`, and printed
+    /// no report of it.
+    pub(crate) fn find(output: &str, reason: &Reason) -> Option<Self> {
+        let lines: Vec<&str> = output
+            .lines()
+            .filter(|line| !line.trim().is_empty())
+            .collect();
+        if let Some(error) = matches!(reason, Reason::Exited(1..))
+            .then(|| Self::parse_error(&lines))
+            .flatten()
+        {
+            return Some(error);
+        }
+        let lines: Vec<&str> = lines.into_iter().map(str::trim).collect();
+        let line = match (reason, &lines[..]) {
+            // Each C library has its own wording for a failed assertion.
+            (&ABORTED, _) => lines.iter().rfind(|line| line.contains("ssertion "))?,
+            // After an invalid option, many programs print a hint about `--help` last. The actual
+            // error comes before it.
+            (Reason::Exited(1..), [before @ .., previous, last]) if last.contains("--help") => {
+                before
+                    .iter()
+                    .chain([previous])
+                    .rfind(|line| line.starts_with("error"))
+                    .unwrap_or(previous)
+            }
+            (Reason::Exited(1..), [.., last]) => last,
+            _ => return None,
+        };
+        Some(Self::Line(
+            truncate::prefix(line, MAX_MESSAGE_BYTES).to_owned(),
+        ))
+    }
+
+    /// Reads an error that ends with sections, such as the causes and the backtrace that `anyhow`
+    /// and `eyre` print, or with the indented frames of a stack.
+    fn parse_error(lines: &[&str]) -> Option<Self> {
+        let is_heading = |line: &str| {
+            SECTION_HEADINGS
+                .iter()
+                .any(|heading| line.eq_ignore_ascii_case(heading))
+        };
+        let is_frame = |line: &str| {
+            line.trim_start()
+                .split_once(": ")
+                .is_some_and(|(it, _)| it.parse::<u32>().is_ok())
+        };
+        let is_part = |line: &&str| {
+            is_heading(line)
+                || is_frame(line)
+                || line.starts_with("  ")
+                || line.starts_with('\t')
+                || line.contains("RUST_BACKTRACE")
+        };
+        let at = lines.iter().rposition(|line| !is_part(line))?;
+        let (first, rest) = (lines[at].trim(), &lines[at + 1..]);
+        let section = |heading: &str| {
+            let start = rest
+                .iter()
+                .position(|line| line.eq_ignore_ascii_case(heading))
+                .map_or(rest.len(), |at| at + 1);
+            rest[start..]
+                .iter()
+                .copied()
+                .take_while(|line| !is_heading(line))
+        };
+        let has_stack = rest.iter().any(|line| line.trim_start().starts_with("at "));
+        if !has_stack && !rest.iter().any(|line| is_heading(line)) {
+            return None;
+        }
+        // color-eyre lists all errors below an `Error:` without text.
+        let listed = rest
+            .iter()
+            .copied()
+            .take_while(|line| first.ends_with(':') && is_frame(line));
+        let causes = listed
+            .chain(section(SECTION_HEADINGS[0]))
+            .filter(|line| !line.contains("RUST_BACKTRACE"));
+        let cause = |line: &str| {
+            line.split_once(": ")
+                .filter(|_| is_frame(line))
+                .map_or(line, |it| it.1)
+                .trim()
+                .to_owned()
+        };
+        let message = std::iter::once(first.trim_end_matches(':').to_owned())
+            .chain(causes.map(cause))
+            .collect::<Vec<_>>();
+        let message = truncate::prefix(&message.join(": "), MAX_MESSAGE_BYTES).to_owned();
+        let named = section(SECTION_HEADINGS[1])
+            .next()
+            .and_then(|line| Location::parse(line.trim()));
+        Some(
+            match named.or_else(|| {
+                user_location(
+                    &section(SECTION_HEADINGS[2]).collect::<Vec<_>>().join("\n"),
+                    "",
+                )
+            }) {
+                Some(location) => Self::Error { location, message },
+                None => Self::Line(message),
+            },
+        )
+    }
+}
+
+/// Formats the explanation as one line.
+impl fmt::Display for ExitMessage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Panic { location, message } => write!(f, "panicked at {location}: {message}"),
+            Self::Error { location, message } => write!(f, "{message}, at {location}"),
+            Self::Line(line) => f.write_str(line),
+        }
+    }
+}
+
+/// An explanation of why a process exited.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ExitExplanation {
+    /// The explanation, as a single line.
+    pub(crate) text: String,
+    /// The source location of the panic or crash that `text` mentions.
+    pub(crate) location: Option<Location>,
+    /// Whether `text` only says where the process crashed, as in `at src/kv.rs:7:5`.
+    pub(crate) is_crash_site: bool,
+}
+
+impl ExitExplanation {
+    pub(crate) fn without_location(text: impl Into<String>) -> Self {
+        Self {
+            text: text.into(),
+            location: None,
+            is_crash_site: false,
+        }
+    }
+}
+
+/// Formats `reason`, followed by its explanation.
+pub(crate) fn format_exit(reason: &Reason, explanation: Option<&ExitExplanation>) -> String {
+    format!("{reason}{}", explanation_suffix(explanation))
+}
+
+/// Formats `explanation` as the text that follows a [`Reason`]. A crash site continues the phrase,
+/// and any other explanation follows a colon.
+pub(crate) fn explanation_suffix(explanation: Option<&ExitExplanation>) -> String {
+    match explanation {
+        Some(ExitExplanation {
+            text,
+            is_crash_site: true,
+            ..
+        }) => format!(" {text}"),
+        Some(ExitExplanation { text, .. }) => format!(": {text}"),
+        None => String::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_output_explains_an_exit() {
+        let explanation =
+            |text: &str, reason| ExitMessage::find(text, &reason).map(|words| words.to_string());
+        let option = "up\nerror: unexpected argument '--prot' found\n\nUsage: kv\n\n\
+                      For more information, try '--help'.\n";
+        assert_eq!(
+            explanation(option, Reason::Exited(2)).unwrap(),
+            "error: unexpected argument '--prot' found"
+        );
+        let option = "ls: invalid option -- 'z'\nTry 'ls --help' for more information.\n";
+        assert_eq!(
+            explanation(option, Reason::Exited(2)).unwrap(),
+            "ls: invalid option -- 'z'"
+        );
+        let assertion = "up\nAssertion failed: term >= own (raft.c: vote: 7)\n";
+        assert_eq!(
+            explanation(assertion, ABORTED).unwrap(),
+            "Assertion failed: term >= own (raft.c: vote: 7)"
+        );
+        let full = "starting\n[peer] no space left on device\n\n";
+        assert_eq!(
+            explanation(full, Reason::Exited(3)).unwrap(),
+            "[peer] no space left on device"
+        );
+        let frames = "   0: anyhow::new\n  at /c/registry/src/x/anyhow-1.0.1/src/e.rs:1:2\n   \
+                      1: kv::open\n  at ./src/store.rs:80:5\n 131: _start\n";
+        for (text, expected) in [
+            (
+                format!("up\nError: no log\n\nStack backtrace:\n{frames}"),
+                "Error: no log, at src/store.rs:80:5",
+            ),
+            (
+                "Error: no log\n\nCaused by:\n    0: open\n    1: denied\n".to_owned(),
+                "Error: no log: open: denied",
+            ),
+            (
+                "ERROR kv: no log\n\nCaused by:\n    denied\n\nStack backtrace:\n   0: _start"
+                    .to_owned(),
+                "ERROR kv: no log: denied",
+            ),
+            (
+                "Error: \n   0: no log\n\nLocation:\n   src/kv.rs:3\n\n\
+                 Backtrace omitted. Run with RUST_BACKTRACE=1"
+                    .to_owned(),
+                "Error: no log, at src/kv.rs:3",
+            ),
+            (
+                "java.io.EOFException: no log\n\tat Kv.main(Kv.java:3)\n\t... 2 more".to_owned(),
+                "java.io.EOFException: no log",
+            ),
+            (
+                "cannot read the options\n  line 3 is empty".to_owned(),
+                "line 3 is empty",
+            ),
+        ] {
+            assert_eq!(explanation(&text, Reason::Exited(1)).unwrap(), expected);
+        }
+        let unexplained = [
+            Reason::Exited(0),
+            Reason::Killed(9),
+            Reason::Killed(11),
+            ABORTED,
+        ];
+        assert!(
+            unexplained
+                .into_iter()
+                .all(|reason| explanation(full, reason).is_none())
+        );
+    }
+}

@@ -1,0 +1,142 @@
+//! Captures the state of the nodes at the moment when a test fails. Events before the failure may
+//! have caused it; later events cannot have.
+//!
+//! When a test panics or converts an error with `?`, its thread waits until the I/O thread has read
+//! what the peers have printed, and asks the kernel which peers are exiting. This happens before
+//! the test drops anything. A later event may be a consequence of the failure, such as a server
+//! that panics because the test has closed its connection.
+
+use std::sync::{Arc, mpsc};
+use std::time::{Duration, Instant};
+
+use peer_base::util::io_thread;
+use peer_base::util::timeouts::{EXIT_REPORT_TIMEOUT, PENDING_INPUT_TIMEOUT};
+use peer_node::diag::panic::PanicRecord;
+
+use super::survivors;
+use crate::scope::current;
+use crate::scope::handle::Scope;
+use crate::state::exit_detection;
+use crate::state::incarnation::Incarnation;
+use crate::verdicts::unexpected_exit::UnexpectedExit;
+
+/// How long a failing test waits for peers that are exiting at the moment of the failure.
+const BRIEF_EXIT_TIMEOUT: Duration = Duration::from_millis(50);
+
+/// How long to wait for exiting peers when a test panics. Their crash is then mentioned in a line
+/// before the panic message. This wait counts against the test's time limit.
+const PANIC_EXIT_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long [`wait_for_exiting_peers`] waits for processes to exit. The limit is long because this is the
+/// last chance to record in the report how they exited.
+const FINAL_EXIT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Reads the output that the peers have printed so far, and waits briefly for peers that are
+/// exiting. Call this on the failing thread, before that thread drops anything.
+pub fn sync_with_peers(scope: &Scope) {
+    let linked = scope
+        .self_and_enclosing()
+        .flat_map(|scope| scope.0.peers.running_linked());
+    drain_output_and_wait_for_exits(linked.chain(survivors::running_peers()), BRIEF_EXIT_TIMEOUT);
+    if scope
+        .self_and_enclosing()
+        .any(|scope| !scope.incidents().printed_crashes().is_empty())
+    {
+        peer_inspect::count_replies();
+    }
+}
+
+/// Waits until the peers that have begun to exit are gone. Covers the linked peers of `scope` and
+/// of its groups, and the survivors of all scopes.
+pub fn wait_for_exiting_peers(scope: &Scope) {
+    // A group's peer that only seems to crash may live on, and would then delay each failing test
+    // by the whole limit.
+    let of_groups = scope
+        .enclosing_scopes()
+        .iter()
+        .flat_map(|group| group.0.peers.running_linked())
+        .filter(|peer| exit_detection::is_dying(peer));
+    let peers: Vec<_> = scope
+        .0
+        .peers
+        .running_linked()
+        .into_iter()
+        .chain(of_groups)
+        .chain(survivors::running_peers())
+        .collect();
+    drain_output_and_wait_for_exits(peers.iter().cloned(), FINAL_EXIT_TIMEOUT);
+    // The exit of a crashed process is reported only after its stack has been symbolized.
+    drain_output_and_wait_for_exits(
+        peers.into_iter().filter(|peer| peer.process.has_ended()),
+        EXIT_REPORT_TIMEOUT,
+    );
+}
+
+/// Waits until the linked peers of `scope` that cannot recover are gone.
+pub(super) fn wait_for_dying_peers(scope: &Scope) {
+    drain_output_and_wait_for_exits(
+        scope
+            .0
+            .peers
+            .running_linked()
+            .into_iter()
+            .filter(|peer| exit_detection::is_dying(peer)),
+        FINAL_EXIT_TIMEOUT,
+    );
+}
+
+fn drain_output_and_wait_for_exits(peers: impl Iterator<Item = Arc<Incarnation>>, limit: Duration) {
+    let (mut has_peers, mut exiting) = (false, Vec::new());
+    for peer in peers {
+        has_peers = true;
+        if exit_detection::check_for_exit(&peer) {
+            exiting.push(peer);
+        }
+    }
+    if has_peers {
+        let (done, settled) = mpsc::channel();
+        io_thread::spawn(async move {
+            io_thread::read_pending_input().await;
+            // This send and the next one fail if the receiver has timed out.
+            let _ = done.send(());
+            for peer in exiting {
+                peer.lifecycle.wait_gone().await;
+            }
+            let _ = done.send(());
+        });
+        // If a wait times out, the report shows whatever is known by then.
+        let _ = settled.recv_timeout(PENDING_INPUT_TIMEOUT);
+        let _ = settled.recv_timeout(limit);
+    }
+}
+
+/// Calls [`sync_with_peers`] for the test that the calling thread belongs to, if there is one.
+pub fn sync_failing_test() {
+    if let Some(test) = current::test_scope() {
+        sync_with_peers(&test);
+        test.0.teardown.record_test_failure(Instant::now());
+    }
+}
+
+/// Returns the earliest crash of a linked peer that the calling thread's test has not observed.
+/// Waits briefly for peers that are exiting.
+pub fn first_unobserved_crash() -> Option<Arc<UnexpectedExit>> {
+    let test = current::test_scope()?;
+    drain_output_and_wait_for_exits(
+        test.self_and_enclosing()
+            .flat_map(|scope| scope.0.peers.running_linked()),
+        PANIC_EXIT_TIMEOUT,
+    );
+    let exits = test
+        .self_and_enclosing()
+        .flat_map(|scope| scope.incidents().linked_exits());
+    exits
+        .filter(|exit| exit.is_crash() && exit.may_explain_failure_at(Instant::now()))
+        .min_by_key(|exit| (exit.is_ignored(), exit.at))
+}
+
+/// Records a panic for the report of the calling thread's test. Returns false if the caller must
+/// print the panic. That is the case if the thread belongs to no test, if the report is already
+/// written, or if `PRINTS_LIVE` is set and the test displays its output live.
+pub fn capture_panic<const PRINTS_LIVE: bool>(record: &PanicRecord) -> bool {
+    current::test_scope().is_some_and(|test| test.capture_panic(record, PRINTS_LIVE))
+}

@@ -1,0 +1,57 @@
+//! Tells the origin of this node which of the node's own peers have crashed unnoticed, and which of
+//! their errors were lost.
+//!
+//! A node may be killed at any moment, so it sends the list after each change, and not only at its
+//! exit.
+
+use peer_base::util::mutex::Mutex;
+use peer_node::api::codec;
+use peer_node::node;
+
+use super::peer_sync;
+use crate::scope::current;
+use crate::scope::handle::Scope;
+use crate::verdicts::incident::NestedPeerCrash;
+use crate::verdicts::lost_error::LostError;
+use crate::verdicts::verdict::IncidentJudgement;
+use crate::verdicts::warning::Warning;
+
+/// How many crashes are reported. One is enough for the verdict.
+const MAX_REPORTED_CRASHES: usize = 3;
+
+/// Sends the crashes in `scope`, if it is the root scope of a node and they have changed.
+pub(crate) fn send_crashes(scope: &Scope) {
+    static SENT: Mutex<Vec<NestedPeerCrash>> = Mutex::new(Vec::new());
+    if scope.is_test() || !node::is_node() {
+        return;
+    }
+    let mut sent = SENT.lock();
+    let crashes = scope
+        .incidents()
+        .unsettled()
+        .into_iter()
+        .filter(|it| it.verdict == IncidentJudgement::Fails(None));
+    let crashes = crashes
+        .take(MAX_REPORTED_CRASHES)
+        .filter_map(|it| NestedPeerCrash::from_failure(&it));
+    let earlier = std::mem::replace(&mut *sent, crashes.collect());
+    if earlier != *sent {
+        node::send_internal_to_origin(NestedPeerCrash::MAILBOX, codec::to_postcard_vec(&*sent));
+    }
+}
+
+/// Passes on a lost error, if `scope` is the root scope of a node.
+pub(crate) fn send_lost_error(scope: &Scope, lost: &LostError) {
+    if !scope.is_test() && !scope.incidents().policy().allows(Warning::Lost) {
+        let peer = lost.node.as_deref().unwrap_or_default();
+        node::report_lost(&format!("in its peer `{peer}`, {}", lost.text));
+    }
+}
+
+/// Waits for the crashes that are in progress, so that the end of this node does not hide them.
+pub(crate) fn report_crashes_before_halt() {
+    if let Some(root) = current::ROOT_SCOPE.get() {
+        peer_sync::wait_for_dying_peers(root);
+        send_crashes(root);
+    }
+}

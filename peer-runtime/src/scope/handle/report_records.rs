@@ -1,0 +1,307 @@
+//! The data that a scope records for its test's report, and the methods that read this data.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Instant;
+
+use peer_base::util::mutex::Mutex;
+use peer_base::util::sort;
+use peer_node::diag::panic::PanicRecord;
+use peer_report::facts::labels::Labels;
+use peer_report::facts::line::Line;
+use peer_report::facts::timeline::BandSpan;
+
+use super::Scope;
+use crate::control::peer::Peer;
+use crate::scope::panics::TestPanics;
+use crate::snapshot::PeerSnapshot;
+use crate::util::bounded_log::BoundedLog;
+use crate::verdicts::fault_band::FaultBand;
+
+/// The memory limit, in bytes, for the comments that a test adds with `peer::add_comment`.
+const MAX_COMMENT_BYTES: usize = 1 << 20;
+/// The maximum number of fault bands (fault intervals on the timeline) that a test keeps. The
+/// oldest are dropped first.
+const MAX_FAULT_BANDS: usize = 2_000;
+
+/// The name and the content of a file for the bundle, which is the set of diagnostic files that a
+/// failed test leaves.
+pub type BundleAttachment = (String, Arc<[u8]>);
+
+/// A file that is made only when a test fails.
+#[derive(Clone)]
+pub struct FailureDump {
+    pub file_name: String,
+    /// The shell command that loads the file, without the file's path at its end.
+    pub load_command: String,
+    pub make_content: Arc<dyn Fn() -> Result<Vec<u8>, String> + Send + Sync>,
+}
+
+/// What a scope records only for the report of its test.
+pub(super) struct ReportRecords {
+    comments: Mutex<BoundedLog<String>>,
+    fault_bands: Mutex<BoundedLog<FaultBand>>,
+    attachments: Mutex<Vec<BundleAttachment>>,
+    dumps: Mutex<Vec<FailureDump>>,
+    panics: TestPanics,
+    test_started_at: Mutex<Option<Instant>>,
+    shared_servers: Mutex<SharedServers>,
+    /// The names of the clusters that have begun to start.
+    cluster_names: Mutex<Vec<String>>,
+}
+
+impl ReportRecords {
+    pub(super) fn new() -> Self {
+        Self {
+            comments: Mutex::new(BoundedLog::new(MAX_COMMENT_BYTES)),
+            fault_bands: Mutex::new(BoundedLog::new(MAX_FAULT_BANDS)),
+            attachments: Mutex::default(),
+            dumps: Mutex::default(),
+            panics: TestPanics::new(),
+            test_started_at: Mutex::default(),
+            shared_servers: Mutex::default(),
+            cluster_names: Mutex::default(),
+        }
+    }
+}
+
+impl Scope {
+    /// Returns a name for the labels of a new cluster, which no label in this scope or its groups
+    /// has yet.
+    pub fn reserve_cluster_name(&self) -> String {
+        let labels = self.0.names.all().into_iter().filter_map(|id| id.label);
+        let mut taken: Vec<_> = labels
+            .filter_map(|label| Some(label.split_once('[')?.0.to_owned()))
+            .collect();
+        taken.extend(
+            self.0
+                .enclosing_scopes
+                .iter()
+                .flat_map(|outer| outer.0.records.cluster_names.lock().clone()),
+        );
+        let (mut own, mut name, mut number) =
+            (self.0.records.cluster_names.lock(), "cluster".to_owned(), 1);
+        while taken.contains(&name) || own.contains(&name) {
+            number += 1;
+            name = format!("cluster{number}");
+        }
+        own.push(name.clone());
+        name
+    }
+
+    /// Every peer that was started in the scope, in its current state.
+    pub fn peer_snapshots(&self) -> Vec<PeerSnapshot> {
+        // Query the barriers only after releasing the lock on the peers. An arrival at a barrier
+        // locks the barriers first and then the peers, so the reverse order could deadlock.
+        let with_waits = |peer: PeerSnapshot| {
+            let waits = self.0.barriers.waits_of_node(peer.name());
+            peer.with_barriers(waits)
+        };
+        self.0
+            .peers
+            .snapshots()
+            .into_iter()
+            .map(with_waits)
+            .collect()
+    }
+
+    /// The handles of all peers that were started in the scope.
+    pub fn peer_handles(&self) -> Vec<Peer> {
+        self.0.peers.all()
+    }
+
+    /// The labels of the peers that were started in the scope.
+    pub fn labels(&self) -> Labels {
+        Labels::new(self.0.names.all())
+    }
+
+    /// When the scope began.
+    pub fn started_at(&self) -> Instant {
+        self.0.transcript.started_at()
+    }
+
+    /// When the test began. A plain test gets its scope only when it first needs one, which may be
+    /// at its failure.
+    pub fn test_started_at(&self) -> Instant {
+        self.0
+            .records
+            .test_started_at
+            .lock()
+            .unwrap_or(self.started_at())
+    }
+
+    pub fn set_test_started_at(&self, at: Instant) {
+        *self.0.records.test_started_at.lock() = Some(at);
+    }
+
+    pub fn panics(&self) -> &TestPanics {
+        &self.0.records.panics
+    }
+
+    pub fn directory(&self) -> Option<PathBuf> {
+        self.0.resources.priv_dir.created_path()
+    }
+
+    /// Lets a later run remove the directory if this process is killed before a call of
+    /// `keep_directory`.
+    pub fn make_directory_disposable(&self) {
+        self.0.resources.priv_dir.make_disposable();
+    }
+
+    pub fn keep_directory(&self) {
+        self.0.resources.priv_dir.keep();
+    }
+
+    pub fn add_shared_servers(&self, servers: SharedServers) {
+        self.0.records.shared_servers.lock().extend(servers);
+    }
+
+    /// The shared servers of this scope and of its groups.
+    pub fn shared_servers(&self) -> SharedServers {
+        let mut all = SharedServers::default();
+        self.self_and_enclosing()
+            .for_each(|scope| all.extend(scope.0.records.shared_servers.lock().clone()));
+        all
+    }
+
+    /// Stops or resumes the live display of the peers' output. The output is kept in either case.
+    pub fn set_muted(&self, is_muted: bool) {
+        self.0.transcript.set_muted(is_muted);
+    }
+
+    pub fn add_comment(&self, text: String) {
+        let bytes = size_of::<String>() + text.len();
+        self.0.records.comments.lock().push(text, bytes);
+    }
+
+    pub fn take_comments(&self) -> Vec<String> {
+        let (mut comments, dropped) = self.0.records.comments.lock().take();
+        if dropped > 0 {
+            comments.insert(0, format!("({dropped} earlier comments were dropped)"));
+        }
+        comments
+    }
+
+    pub fn add_fault_band(&self, band: &FaultBand) {
+        let mut bands = self.0.records.fault_bands.lock();
+        // A fault of several peers arrives once from each.
+        if !bands
+            .iter()
+            .next_back()
+            .is_some_and(|last| last.is_same_band(band))
+        {
+            bands.push(band.clone(), 1);
+        }
+    }
+
+    /// Returns the newest band that affects only this peer, which may belong to an enclosing group.
+    pub fn last_fault_band_of(&self, node: &str) -> Option<FaultBand> {
+        let of_scope = |scope: &Self| {
+            scope
+                .0
+                .records
+                .fault_bands
+                .lock()
+                .iter()
+                .rfind(|band| band.affects_only(node))
+                .cloned()
+        };
+        self.self_and_enclosing()
+            .filter_map(of_scope)
+            .max_by_key(FaultBand::began_at)
+    }
+
+    /// Returns the fault bands of this scope and its enclosing groups since this scope began,
+    /// oldest first.
+    pub fn fault_bands(&self) -> Vec<BandSpan> {
+        let mut spans = Vec::new();
+        for scope in self.self_and_enclosing() {
+            spans.extend(
+                scope
+                    .0
+                    .records
+                    .fault_bands
+                    .lock()
+                    .iter()
+                    .filter_map(|band| band.span(self.started_at())),
+            );
+        }
+        sort::by_key(&mut spans, |span| span.at);
+        spans
+    }
+
+    /// Adds a file to the bundle that the test leaves if it fails. It replaces an earlier file of
+    /// this name.
+    pub fn attach(&self, name: &str, content: impl Into<Vec<u8>>) {
+        let mut attachments = self.0.records.attachments.lock();
+        attachments.retain(|(earlier, _)| earlier != name);
+        attachments.push((name.to_owned(), content.into().into()));
+    }
+
+    pub(crate) fn add_dump(&self, dump: FailureDump) {
+        self.0.records.dumps.lock().push(dump);
+    }
+
+    pub fn dumps(&self) -> Vec<FailureDump> {
+        self.0.records.dumps.lock().clone()
+    }
+
+    pub fn attachments(&self) -> Vec<BundleAttachment> {
+        self.0.records.attachments.lock().clone()
+    }
+
+    /// Records a panic from a thread of this scope, for the report. Returns false if the caller
+    /// must print the panic.
+    pub(in crate::scope) fn capture_panic(
+        &self,
+        record: &PanicRecord,
+        prints_if_live: bool,
+    ) -> bool {
+        let is_printed = prints_if_live && self.0.transcript.is_live();
+        self.0.records.panics.add(record, is_printed) && !is_printed
+    }
+
+    /// Returns the output of the peers of this scope and of the scopes in `others`, merged by time
+    /// with the panics of this scope's threads. If `last` is true, later panics are printed instead
+    /// of recorded.
+    pub fn collect_output(&self, others: &[Self], last: bool) -> Vec<Line> {
+        self.collect_newest_output(others, last, usize::MAX)
+    }
+
+    /// Like [`collect_output`](Self::output), but reads and returns only the `newest` lines.
+    pub fn collect_newest_output(&self, others: &[Self], last: bool, newest: usize) -> Vec<Line> {
+        let mut lines = self.0.transcript.logged_lines_with(
+            others.iter().map(|other| &*other.0.transcript),
+            last,
+            newest,
+        );
+        lines.extend(self.0.records.panics.take_lines(last));
+        // The sort is stable, so lines with the same timestamp keep their order.
+        sort::by_key(&mut lines, |line| line.at);
+        lines.drain(..lines.len().saturating_sub(newest));
+        lines.shrink_to_fit();
+        lines
+    }
+}
+
+/// The servers of shared functions and shared hooks.
+#[derive(Clone, Debug, Default)]
+pub struct SharedServers {
+    /// The directories of those functions and hooks.
+    pub directories: BTreeSet<PathBuf>,
+    /// By name, the process id of each server on this machine, and when the test got the server.
+    pub processes: BTreeMap<String, (u32, Instant)>,
+    /// The texts that mark the test's own lines in the output of the servers.
+    pub output_claims: Vec<String>,
+}
+
+impl SharedServers {
+    pub(crate) fn extend(&mut self, other: Self) {
+        self.directories.extend(other.directories);
+        for (name, process) in other.processes {
+            self.processes.entry(name).or_insert(process);
+        }
+        self.output_claims.extend(other.output_claims);
+    }
+}

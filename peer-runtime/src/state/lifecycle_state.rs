@@ -1,0 +1,214 @@
+//! The lifecycle state that a peer's handles share with its control task. The handles send
+//! requests, and read the state that the control task publishes.
+
+use std::sync::{Arc, OnceLock};
+use std::time::Instant;
+
+use peer_base::diag::reason::Reason;
+use peer_base::util::io_thread;
+use peer_base::util::mutex::Mutex;
+use tokio::sync::{mpsc, oneshot, watch};
+
+use super::machine::LifecycleRequest;
+use super::peer_state::PeerState;
+use crate::verdicts::ending::ProcessEnding;
+use crate::verdicts::fault_allowances::ExitAllowance;
+use crate::verdicts::observation::Observations;
+use crate::verdicts::unexpected_exit::UnexpectedExit;
+
+/// A request, and an optional channel that notifies the requester. The sender is dropped without an
+/// answer if the process exits for another reason first.
+pub(crate) type QueuedRequest = (LifecycleRequest, Option<oneshot::Sender<()>>);
+
+pub struct LifecycleState {
+    status: Mutex<LifecycleStatus>,
+    requests: mpsc::UnboundedSender<QueuedRequest>,
+    gone: watch::Sender<bool>,
+    /// When the process was first seen to be exiting. Reset to `None` whenever the process is seen
+    /// to be healthy.
+    pub(crate) ending_since: Mutex<Option<Instant>>,
+    /// When the process became ready.
+    pub(crate) ready_at: OnceLock<Instant>,
+    /// When the test or the end of its scope first tried to end the process.
+    pub(crate) end_requested_at: OnceLock<Instant>,
+    /// How the process ended. Set before the state becomes `Down`.
+    pub(crate) ending: OnceLock<ProcessEnding>,
+    /// Set if the process exited without being asked to, or if a requested stop failed.
+    pub(crate) unexpected: OnceLock<Arc<UnexpectedExit>>,
+    pub(crate) observations: Arc<Observations>,
+    /// The faults that allow this process to exit.
+    pub exit_allowance: ExitAllowance,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct LifecycleStatus {
+    pub(crate) state: PeerState,
+    /// Whether a stop has been requested. A process accepts only one stop request.
+    pub(crate) is_stopping: bool,
+    /// Whether one call to `stop` will still succeed although the peer is down.
+    /// `PeerDown::Continue` allows this.
+    pub(crate) accepts_stop_when_down: bool,
+}
+
+impl LifecycleState {
+    pub(crate) fn new() -> (Self, mpsc::UnboundedReceiver<QueuedRequest>) {
+        let (orders, inbox) = mpsc::unbounded_channel();
+        let status = Mutex::new(LifecycleStatus {
+            state: PeerState::Booting,
+            is_stopping: false,
+            accepts_stop_when_down: false,
+        });
+        let (ending_since, ending, unexpected, observations, exits) = Default::default();
+        (
+            Self {
+                status,
+                requests: orders,
+                gone: watch::channel(false).0,
+                ending_since,
+                ready_at: OnceLock::new(),
+                end_requested_at: OnceLock::new(),
+                ending,
+                unexpected,
+                observations,
+                exit_allowance: exits,
+            },
+            inbox,
+        )
+    }
+
+    pub(crate) fn state(&self) -> PeerState {
+        self.status.lock().state.clone()
+    }
+
+    pub fn is_down(&self) -> bool {
+        matches!(self.status.lock().state, PeerState::Down(_))
+    }
+
+    /// Whether the process is down because the test has killed it or cut its power.
+    pub fn was_killed(&self) -> bool {
+        self.is_down() && self.ending.get().is_some_and(ProcessEnding::is_by_kill)
+    }
+
+    /// Whether the process has ended while a fault allowed that.
+    pub fn has_allowed_exit(&self) -> bool {
+        self.ending.get().is_some_and(|ending| {
+            ending.requests.is_exit_allowed && !ending.exit.shows_crash_signal()
+        })
+    }
+
+    pub(crate) fn status(&self) -> LifecycleStatus {
+        self.status.lock().clone()
+    }
+
+    /// Publishes a new state to the handles. Only the control task calls this.
+    pub(crate) fn publish(&self, state: PeerState, is_kept: bool) {
+        if state == PeerState::Running {
+            self.ready_at.get_or_init(Instant::now);
+        }
+        let mut status = self.status.lock();
+        (status.state, status.accepts_stop_when_down) = (state, is_kept);
+    }
+
+    /// Announces that the process is gone. The control task calls this as its last step.
+    pub(crate) fn publish_gone(&self) {
+        self.gone.send_replace(true);
+    }
+
+    /// Drops all pending orders and rejects future ones, so that their requesters stop waiting.
+    /// Only the control task calls this.
+    pub(crate) fn close_requests(&self, inbox: &mut mpsc::UnboundedReceiver<QueuedRequest>) {
+        // Every order is sent under this lock. Without the lock, an order sent concurrently with
+        // `close` could stay in the channel forever.
+        let status = self.status.lock();
+        inbox.close();
+        drop(status);
+        while inbox.try_recv().is_ok() {}
+    }
+
+    pub(crate) fn request(&self, request: LifecycleRequest) {
+        let _status = self.status.lock();
+        // The send fails if the process has already exited.
+        let _ = self.requests.send((request, None));
+    }
+
+    /// Sends a [`LifecycleRequest::Stop`] or a [`LifecycleRequest::Abandon`]. If the peer is already stopping or
+    /// down, returns its status as the error. The exception is a peer with `is_kept` set, for which
+    /// one request succeeds immediately.
+    pub(crate) fn request_stop(
+        &self,
+        request: LifecycleRequest,
+    ) -> Result<oneshot::Receiver<()>, LifecycleStatus> {
+        let mut status = self.status.lock();
+        let (done, wait) = oneshot::channel();
+        if std::mem::take(&mut status.accepts_stop_when_down) {
+            let _ = done.send(()); // Cannot fail, because the receiver `wait` is still alive.
+        } else if status.is_stopping || matches!(status.state, PeerState::Down(_)) {
+            return Err(status.clone());
+        } else {
+            status.is_stopping = true;
+            // The send fails if the process has already exited. The caller learns that through
+            // `wait`.
+            let _ = self.requests.send((request, Some(done)));
+        }
+        Ok(wait)
+    }
+
+    /// Waits until all earlier requests are delivered. If the process has begun to crash, also
+    /// waits for it to exit. Returns whether the process is still running.
+    pub(crate) fn confirm_running(&self) -> impl Future<Output = bool> + Send + use<> {
+        let (_status, (done, wait)) = (self.status.lock(), oneshot::channel());
+        // The send fails if the process has already exited. The caller learns that through `wait`.
+        let _ = self.requests.send((LifecycleRequest::Confirm, Some(done)));
+        async { wait.await.is_ok() }
+    }
+
+    /// Waits until the process has ended and its name and ports are free. Returns why it went down.
+    pub async fn wait_gone(&self) -> Reason {
+        io_thread::wait_until_set(&mut self.gone.subscribe()).await;
+        self.ending
+            .get()
+            .map_or(Reason::ConnectionClosed, |ending| ending.reason().clone())
+    }
+
+    /// When the process began to exit on its own, or else when its end was requested.
+    pub(crate) fn end_began_at(&self) -> Option<Instant> {
+        self.unexpected
+            .get()
+            .map(|exit| exit.at)
+            .or(self.end_requested_at.get().copied())
+    }
+
+    /// Returns the exit reason if the process had begun to exit on its own by `time`.
+    pub(crate) fn own_exit_before(&self, time: Instant) -> Option<Reason> {
+        let exit = self
+            .unexpected
+            .get()
+            .filter(|exit| exit.at <= time && !exit.was_stopping())?;
+        Some(exit.ending.exit.clone())
+    }
+}
+
+// These methods are used when a test's scope ends, and for the peers that are still running then.
+impl LifecycleState {
+    /// Begins to stop the peer because its scope is ending. Does nothing if the peer is already
+    /// stopping or down.
+    pub(crate) fn end_with_scope(&self) {
+        let _ = self.request_stop(LifecycleRequest::Stop(Reason::ScopeEnded));
+    }
+
+    /// Kills the peer because its scope has no time left to wait for a normal stop.
+    pub(crate) fn abandon_with_scope(&self) {
+        self.request(LifecycleRequest::Abandon(Reason::ScopeEnded));
+    }
+
+    /// If the process has begun to exit, waits until the peer is gone.
+    pub async fn wait_gone_if_exiting(&self) {
+        if !self.confirm_running().await {
+            self.wait_gone().await;
+        }
+    }
+
+    pub fn unexpected_exit(&self) -> Option<Arc<UnexpectedExit>> {
+        self.unexpected.get().cloned()
+    }
+}

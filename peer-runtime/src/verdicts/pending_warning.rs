@@ -1,0 +1,435 @@
+//! Caveats: reasons why a passing test proves less than it seems to. A passing test prints a line
+//! for each caveat.
+//!
+//! An injected fault, for example, may turn out to have no effect. So the code that injects the
+//! fault raises a [`PendingWarning`] immediately, and withdraws it when the fault takes effect. Because the
+//! caveat is raised first, an early return or a dropped future cannot lose it.
+//!
+//! A history, a fault of a disk or a clock, and each fault in the list of a nemesis raise a caveat
+//! when they begin. A caveat that is not withdrawn is an incident.
+
+use std::fmt;
+use std::panic::RefUnwindSafe;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use peer_base::util::timeouts::format_duration;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum WarningMessage {
+    /// A history contains operations that were never checked.
+    UncheckedHistory { was_checked_before: bool },
+    /// The doubt of the checker about a valid history.
+    InHistory(String),
+    /// A client of a workload had no success at its end. `last` describes the client's last error.
+    SilentClient {
+        client: usize,
+        what: String,
+        last: Option<String>,
+    },
+    /// Without any fault in effect, the clients had only a few successes within the time of a
+    /// recovery.
+    PoorRecovery {
+        successes: usize,
+        operations: usize,
+        within: Duration,
+    },
+    /// The final phase of a history left this killed node down, because another node has its name.
+    NotRestarted(String),
+    /// The nemesis ended before it injected this fault.
+    FaultNotRun(String),
+    /// The nemesis injected this fault, but it never found anything to act on.
+    FaultIdle(String),
+    /// The nemesis never injected this fault, because its event did not occur while it was armed.
+    TriggerNotFired(String),
+    /// The nemesis asked for this role, and never got a node.
+    RoleNotFound(String),
+    /// The default faults of the nemesis had no power loss, because only some nodes have disks, and
+    /// this one has none.
+    PowerLossLeftOut(String),
+    /// No fault of the nemesis's lane with these faults overlapped a fault of another lane.
+    LaneNeverOverlapped(String),
+    /// A schedule file has `fault` begin during the faults `during`, but they were not in effect
+    /// then.
+    OverlapMissed { fault: String, during: String },
+    /// A node went down after the end of a custom fault that allowed it to, while another fault
+    /// could have delayed it.
+    LateExit {
+        node: String,
+        fault: String,
+        reason: String,
+    },
+    /// This network fault did not affect any traffic.
+    NoTraffic(String),
+    /// The network lost this many frames through overload, not through an injected fault.
+    Overload { frames: u64, are_buffers_full: bool },
+    /// This disk fault did not affect any sync call.
+    NoSync { node: String, fault: String },
+    /// This disk fault did not make any write fail.
+    NoWrite(String),
+    /// No process read a wrong time during this clock fault.
+    ClockNotRead(String),
+    /// No process had a timer during this skip, or read a clock after it.
+    SkipNotRead(String),
+    /// A process of a node reads the true time, as `what` says.
+    ClockMissed { node: String, what: String },
+    /// A program of a node whose clock had a fault made a system call that uses the true time.
+    ClockNotFollowed {
+        node: String,
+        program: String,
+        call: &'static str,
+        remedy: &'static str,
+    },
+    /// A power loss found no file in the directory of this node.
+    NoFile(String),
+    /// No torn power loss of this node found an unsynced change.
+    NoTear(String),
+    /// The workload of an exploration recorded no acknowledgement.
+    NothingAcknowledged,
+    /// This file in the test's directory changed during the workload of an exploration, and is on
+    /// no disk.
+    StrayFile(PathBuf),
+    /// An exploration skipped this many crash states, including all states of `whole_syncs` syncs.
+    StatesSkipped { states: usize, whole_syncs: usize },
+    /// The nemesis injected power losses, but each one happened before any node had synced a file
+    /// in its directory.
+    NothingSynced,
+    /// A power loss did not affect a file that the node syncs, because the file is outside the
+    /// node's directory.
+    FileOutside { node: String, path: PathBuf },
+    /// A power loss did not affect a file, because the node opened that file for synchronous
+    /// writes.
+    ExemptFile { node: String, path: PathBuf },
+    /// No page of this file stayed dropped, because the node shifted the file's data before or
+    /// after a failed sync.
+    SparedPages { node: String, path: PathBuf },
+    /// A node was restarted with a changed version of a file in its start option `files`. The new
+    /// version was not copied, because that option never overwrites a file.
+    FileNotCopied { node: String, path: PathBuf },
+    /// The start option `files` has left out a symbolic link.
+    LinkNotCopied { node: String, path: PathBuf },
+    /// The program of a peer is older than its sources, as this text says.
+    Outdated(String),
+    /// A node did not stop when asked, and was killed with SIGKILL. `place` says where it hung.
+    Killed {
+        node: String,
+        why: StopEscalation,
+        place: Option<String>,
+    },
+    /// The origin could not find out whether a node was crashing, for the reason `why`.
+    NotInspected { node: String, why: &'static str },
+    /// A wait ended with an answer that may mean "not yet".
+    UnclearAnswer { wait: String, answer: String },
+}
+
+impl WarningMessage {
+    /// The name of the node, if the doubt is about a crash that the node may have had.
+    pub(crate) fn crashed_node(&self) -> Option<&str> {
+        match self {
+            Self::Killed { node, .. } | Self::NotInspected { node, .. } => Some(node),
+            _ => None,
+        }
+    }
+}
+
+/// The reason why a stop was escalated to SIGKILL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StopEscalation {
+    /// The stop took longer than this time limit.
+    Overdue(Duration),
+    Suspended,
+    ScopeDeadline,
+}
+
+impl fmt::Display for StopEscalation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Overdue(grace) => write!(f, "did not stop within {}", format_duration(*grace)),
+            Self::Suspended => {
+                f.write_str("did not run, because a signal such as SIGSTOP had stopped it")
+            }
+            Self::ScopeDeadline => {
+                f.write_str("did not stop within the cleanup time limit of its test or group")
+            }
+        }
+    }
+}
+
+impl fmt::Display for WarningMessage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::UncheckedHistory {
+                was_checked_before: false,
+            } => f.write_str("a history was never checked; call `history.check().await?`"),
+            Self::UncheckedHistory {
+                was_checked_before: true,
+            } => f.write_str(
+                "a history has operations that were never checked; call `history.check().await?` \
+                 after the last operation",
+            ),
+            Self::InHistory(doubt) | Self::Outdated(doubt) => f.write_str(doubt),
+            Self::SilentClient { client, what, last } => {
+                write!(f, "client {client} {what}")?;
+                last.iter()
+                    .try_for_each(|last| write!(f, "; its last error: {last}"))
+            }
+            Self::NotRestarted(node) => {
+                write!(
+                    f,
+                    "`finally` did not restart `{node}` after its kill, because its name is in \
+                     use"
+                )
+            }
+            Self::FaultNotRun(fault) => {
+                write!(
+                    f,
+                    "the fault `{fault}` of the nemesis never ran, so the test did not cover that \
+                     fault"
+                )
+            }
+            Self::FaultIdle(fault) => {
+                write!(
+                    f,
+                    "the fault `{fault}` of the nemesis never ran with any effect: it began, but \
+                     found nothing to act on"
+                )
+            }
+            Self::TriggerNotFired(fault) => {
+                write!(
+                    f,
+                    "the trigger `{fault}` of the nemesis never fired; check that a node produces \
+                     its event"
+                )
+            }
+            Self::PoorRecovery {
+                successes,
+                operations,
+                within,
+            } => write!(
+                f,
+                "the cluster hardly recovered: only {successes} of {operations} operations \
+                 succeeded within {}, although no fault was in effect",
+                format_duration(*within)
+            ),
+            Self::RoleNotFound(role) => {
+                write!(
+                    f,
+                    "the nemesis never found a node with the role `{role}`, so it aimed no fault \
+                     at that role"
+                )
+            }
+            Self::PowerLossLeftOut(node) => write!(
+                f,
+                "the default faults of the nemesis have no power loss, because `{node}` has no \
+                 disk; give it one, leave it out of `Nemesis::new`, or list the faults"
+            ),
+            Self::LaneNeverOverlapped(faults) => {
+                write!(
+                    f,
+                    "the lane of the nemesis with {faults} never overlapped a fault of another \
+                     lane"
+                )
+            }
+            Self::OverlapMissed { fault, during } => {
+                write!(
+                    f,
+                    "the fault `{fault}` of the nemesis did not overlap {during}, although its \
+                     schedule says so"
+                )
+            }
+            Self::LateExit {
+                node,
+                fault,
+                reason,
+            } => write!(
+                f,
+                "`{node}` went down after `{fault}` had ended ({reason}); that is no crash only \
+                 because another fault may have delayed its exit"
+            ),
+            Self::NoTraffic(fault) => write!(f, "the fault `{fault}` met no traffic"),
+            Self::Overload {
+                frames,
+                are_buffers_full,
+            } => {
+                let limit = if *are_buffers_full {
+                    "; the sysctl `net.core.rmem_max` limits the network's buffers"
+                } else {
+                    ""
+                };
+                write!(
+                    f,
+                    "the simulated network was overloaded and lost frames that no fault had \
+                     dropped; lost frames: {frames}{limit}"
+                )
+            }
+            Self::NoSync { node, fault } => write!(f, "the fault `{node}: {fault}` met no sync"),
+            Self::NoWrite(fault) => write!(f, "the fault `{fault}` met no write"),
+            Self::ClockNotRead(fault) => {
+                write!(
+                    f,
+                    "the fault `{fault}` had no effect, because no process read a wrong time from \
+                     the wall clock"
+                )
+            }
+            Self::SkipNotRead(skip) => {
+                write!(
+                    f,
+                    "`{skip}` had no effect, because no process had a timer or read a clock \
+                     afterwards"
+                )
+            }
+            Self::ClockMissed { node, what } => write!(f, "in `{node}`, {what}"),
+            Self::ClockNotFollowed {
+                node,
+                program,
+                call,
+                remedy,
+            } => {
+                write!(
+                    f,
+                    "in `{node}`, `{program}` uses {call}, which does not follow the node's clock; \
+                     {remedy}"
+                )
+            }
+            Self::NoFile(node) => {
+                write!(
+                    f,
+                    "the power loss of `{node}` tested nothing, because the node had no file in \
+                     its directory"
+                )
+            }
+            Self::NoTear(node) => {
+                write!(
+                    f,
+                    "nothing was torn on the disk of `{node}`, because no torn power loss met an \
+                     unsynced change"
+                )
+            }
+            Self::StatesSkipped {
+                states,
+                whole_syncs,
+            } => {
+                write!(
+                    f,
+                    "the exploration is incomplete; skipped crash states: {states}, syncs without \
+                     any check: {whole_syncs}"
+                )
+            }
+            Self::StrayFile(path) => write!(
+                f,
+                "the exploration did not test {path:?}, because that file changed outside the \
+                 node's directory; if the store writes it, give the store a relative path"
+            ),
+            Self::NothingAcknowledged => f.write_str(
+                "the workload of the exploration recorded no acknowledgement, so its check could \
+                 not notice a lost write",
+            ),
+            Self::NothingSynced => f.write_str(
+                "the power losses affected no data file: no node had synced a file in its \
+                 directory; make each node keep its data in its own directory",
+            ),
+            Self::FileOutside { node, path } => {
+                write!(
+                    f,
+                    "the power loss of `{node}` did not test {path:?}, because the node syncs that \
+                     file outside its directory"
+                )
+            }
+            Self::ExemptFile { node, path } => {
+                write!(
+                    f,
+                    "the power loss of `{node}` did not test {path:?}, because the node opened \
+                     that file for synchronous writes"
+                )
+            }
+            Self::SparedPages { node, path } => write!(
+                f,
+                "no page of {path:?} stayed dropped after a failed sync, because `{node}` called \
+                 `fallocate` to shift the data of that file"
+            ),
+            Self::LinkNotCopied { node, path } => write!(
+                f,
+                "`{node}` started without the symbolic link {path:?}; the option `files` copies \
+                 such a link only if it also copies the target, and nothing else to the link's \
+                 place"
+            ),
+            Self::FileNotCopied { node, path } => {
+                write!(
+                    f,
+                    "`{node}` restarted without the new {path:?}, since the option `files` never \
+                     overwrites a file; write the file into the node's `priv_dir()`"
+                )
+            }
+            Self::Killed { node, why, place } => {
+                write!(f, "`{node}` {why}, and was killed with SIGKILL")?;
+                if matches!(why, StopEscalation::Overdue(_)) {
+                    f.write_str(
+                        " (PEER_TIMETRAP_FACTOR multiplies this limit, unless it is `Graceful`)",
+                    )?;
+                }
+                place
+                    .iter()
+                    .try_for_each(|place| write!(f, "; it hung: {place}"))
+            }
+            Self::NotInspected { node, why } => write!(
+                f,
+                "`peer` could not check whether `{node}` was crashing: {why}"
+            ),
+            Self::UnclearAnswer { wait, answer } => write!(f, "{wait} accepted {answer}"),
+        }
+    }
+}
+
+/// A warning that a passing test may prove less than it seems to. It is printed unless it is
+/// withdrawn. Clones refer to the same warning.
+#[derive(Clone)]
+pub struct PendingWarning(Arc<PendingWarningState>);
+
+struct PendingWarningState {
+    message: WarningMessage,
+    is_withdrawn: AtomicBool,
+    is_refuted: Box<dyn Fn() -> bool + Send + Sync + RefUnwindSafe>,
+}
+
+impl PendingWarning {
+    pub fn new(doubt: WarningMessage) -> Self {
+        Self::unless(doubt, || false)
+    }
+
+    /// Creates a caveat for an effect that causes no event. It counts as withdrawn while
+    /// `is_refuted` returns true.
+    pub fn unless(
+        doubt: WarningMessage,
+        is_refuted: impl Fn() -> bool + Send + Sync + RefUnwindSafe + 'static,
+    ) -> Self {
+        Self(Arc::new(PendingWarningState {
+            message: doubt,
+            is_withdrawn: false.into(),
+            is_refuted: Box::new(is_refuted),
+        }))
+    }
+
+    pub fn withdraw(&self) {
+        self.0.is_withdrawn.store(true, Ordering::Release);
+    }
+
+    pub fn message(&self) -> &WarningMessage {
+        &self.0.message
+    }
+
+    /// Returns the doubt, unless it was withdrawn.
+    pub fn active_message(&self) -> Option<&WarningMessage> {
+        (!(self.0.is_refuted)() && !self.0.is_withdrawn.load(Ordering::Acquire))
+            .then_some(&self.0.message)
+    }
+}
+
+impl fmt::Debug for PendingWarning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Caveat")
+            .field(&self.active_message())
+            .finish()
+    }
+}
