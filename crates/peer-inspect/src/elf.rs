@@ -7,6 +7,7 @@ use std::path::Path;
 use object::elf::FileHeader64;
 use object::read::elf::{FileHeader, SectionHeader};
 use object::{NativeEndian, ReadCache};
+use peer_base::util::search_path;
 
 /// An executable. Only the parts that are asked for are read.
 pub struct Elf(ReadCache<File>);
@@ -25,9 +26,7 @@ impl Elf {
         } else {
             std::env::var_os("PATH")?
         };
-        let path = std::env::split_paths(&folders)
-            .map(|folder| folder.join(program))
-            .find(|path| path.is_file())?;
+        let path = search_path::find_file(&folders, program)?;
         Some(Self(ReadCache::new(File::open(path).ok()?)))
     }
 

@@ -1,0 +1,44 @@
+//! Looks for programs in `PATH`.
+//!
+//! The caller passes the value of the variable, because a peer may have another `PATH` than this
+//! process.
+
+use std::env;
+use std::ffi::{OsStr, OsString};
+use std::path::{Path, PathBuf};
+
+/// Returns the `PATH` of this process, which is empty if the variable is not set.
+pub fn current() -> OsString {
+    env::var_os("PATH").unwrap_or_default()
+}
+
+/// Returns the path that `program` would have in each directory of `search_path`, in order.
+///
+/// An empty entry stands for the working directory. An absolute `program` is returned unchanged.
+pub fn candidates(search_path: &OsStr, program: &Path) -> impl Iterator<Item = PathBuf> {
+    env::split_paths(search_path).map(move |directory| directory.join(program))
+}
+
+/// Returns the first of the [`candidates`] that is a file. It need not be executable.
+pub fn find_file(search_path: &OsStr, program: &Path) -> Option<PathBuf> {
+    candidates(search_path, program).find(|candidate| candidate.is_file())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn candidates_keep_the_order_of_the_directories() {
+        let found: Vec<_> = candidates(OsStr::new("/b::/a"), Path::new("erl")).collect();
+        assert_eq!(found, ["/b/erl", "erl", "/a/erl"].map(PathBuf::from));
+    }
+
+    #[test]
+    fn only_a_file_is_found() {
+        let search_path = OsStr::new("/nonexistent:/:/bin");
+        let find = |program| find_file(search_path, Path::new(program));
+        assert_eq!(find("sh"), Some(PathBuf::from("/bin/sh")));
+        assert_eq!(find("bin"), None);
+    }
+}
