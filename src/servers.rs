@@ -39,6 +39,7 @@ mod programs;
 mod redis;
 mod settings;
 mod url;
+mod url_parts;
 mod versions;
 
 pub use error::{Error, ErrorKind};

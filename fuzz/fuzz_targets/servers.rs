@@ -28,6 +28,8 @@ mod script;
 mod sections;
 #[path = "../../src/servers/url.rs"]
 mod url;
+#[path = "../../src/servers/url_parts.rs"]
+mod url_parts;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let text = String::from_utf8_lossy(input);

@@ -7,6 +7,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_perc
 use serde::{Deserialize, Serialize};
 
 use super::error::{ErrorKind, Result};
+use super::url_parts::UrlParts;
 
 const MALFORMED: &str = "it is malformed; percent-encode any `/`, `?`, `@` or `%` in the password";
 
@@ -121,18 +122,18 @@ impl Url {
         if !schemes.contains(&scheme) {
             return Err("its scheme is not supported");
         }
-        let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
-        let (authority, mut database) = rest.split_once('/').unwrap_or((rest, ""));
-        if database.contains('@') {
+        let parts = UrlParts::split(rest);
+        if parts.path.contains('@') {
             return Err(MALFORMED);
         }
-        let (login, address) = authority.rsplit_once('@').unwrap_or(("", authority));
-        let (mut user, mut password) = login.split_once(':').unwrap_or((login, ""));
-        let (mut host, mut port) = match address.rsplit_once(':') {
-            Some(parts) if !address.ends_with(']') => parts,
-            _ => (address, ""),
-        };
 
+        let login = parts.login.unwrap_or_default();
+        let (mut user, mut password) = login.split_once(':').unwrap_or((login, ""));
+        let mut host = parts.host;
+        let mut port = parts.port.unwrap_or_default();
+        let mut database = parts.path;
+
+        let query = parts.query.unwrap_or_default();
         let mut others = Vec::new();
         for pair in query.split('&').filter(|pair| !pair.is_empty()) {
             match pair.split_once('=').ok_or(MALFORMED)? {

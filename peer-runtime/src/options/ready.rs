@@ -13,6 +13,7 @@ use super::values::Exec;
 
 mod check;
 mod url;
+mod url_parts;
 
 pub(crate) use check::ReadyCheck;
 pub(crate) use url::{HttpRequest, ReadyUrl, UrlHost};

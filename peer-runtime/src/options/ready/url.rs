@@ -8,6 +8,8 @@ use base64::engine::general_purpose::STANDARD;
 use peer_base::text::secrets;
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 
+use super::url_parts::UrlParts;
+
 /// The ASCII characters that a request line cannot contain.
 const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'<').add(b'>');
 
@@ -59,62 +61,64 @@ impl ReadyUrl {
             .split_once("://")
             .filter(|(scheme, _)| is_scheme(scheme))
             .unwrap_or(("http", text));
-        let (authority, path) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
-        let (user, authority) = authority
-            .rsplit_once('@')
-            .map_or((None, authority), |(user, rest)| (Some(user), rest));
+        let without_fragment = rest.split('#').next().unwrap_or_default();
+        let parts = UrlParts::split(without_fragment);
+
         let request = match &*scheme.to_ascii_lowercase() {
-            "http" => build_request(user, authority, path),
+            "http" => build_request(&parts),
             "https" => Err(
                 "`peer` does not speak TLS; use `Ready::Tcp`, or `Ready::Check` with an HTTPS \
                  client",
             ),
             _ => Err("the scheme must be `http`"),
         };
-        let shown = match rest.rsplit_once('@') {
+
+        let login_end = if request.is_err() {
             // A `/` in the password makes the URL invalid, but the password must still be hidden.
-            Some((_, after)) if request.is_err() => format!("{scheme}://***@{after}"),
-            _ if user.is_some() => format!("{scheme}://***@{authority}{path}"),
-            _ => text.to_owned(),
+            rest.rfind('@')
+        } else {
+            parts.login.map(str::len)
         };
-        Self {
-            masked: shown,
-            request,
-        }
+        let masked = match login_end {
+            Some(end) => format!("{scheme}://***{}", &rest[end..]),
+            None => text.to_owned(),
+        };
+        Self { masked, request }
     }
 }
 
-fn build_request(
-    user: Option<&str>,
-    authority: &str,
-    path: &str,
-) -> Result<HttpRequest, &'static str> {
-    let (host, port) = match authority.rsplit_once(':') {
-        Some((host, port)) if !authority.ends_with(']') => (host, Some(port)),
-        _ => (authority, None),
+fn build_request(url: &UrlParts<'_>) -> Result<HttpRequest, &'static str> {
+    if url.host.is_empty() && url.port.is_none() {
+        return Err(URL_FORMAT_HINT);
+    }
+    let host = parse_host(url.host).ok_or(URL_FORMAT_HINT)?;
+    let port = match url.port.map(str::parse) {
+        None => DEFAULT_PORT,
+        Some(Ok(0) | Err(_)) => return Err("the port must be a number from 1 to 65535"),
+        Some(Ok(port)) => port,
     };
-    let server = parse_host(host)
-        .filter(|_| !authority.is_empty())
-        .ok_or(URL_FORMAT_HINT)?;
-    let number = port
-        .map_or(Some(DEFAULT_PORT), |port| port.parse().ok())
-        .filter(|port| *port != 0);
-    let number = number.ok_or("the port must be a number from 1 to 65535")?;
-    let host = if host.is_empty() { "localhost" } else { host };
-    let port = port.map(|_| format!(":{number}")).unwrap_or_default();
-    let path = path.split('#').next().unwrap_or_default();
-    let root = if path.starts_with('/') { "" } else { "/" };
-    let path = utf8_percent_encode(path, ESCAPED);
-    let authorization = user.map(authorization_header).unwrap_or_default();
+
+    let host_name = if url.host.is_empty() {
+        "localhost"
+    } else {
+        url.host
+    };
+    let address = match url.port {
+        Some(_) => format!("{host_name}:{port}"),
+        None => host_name.to_owned(),
+    };
+    let target = match url.query {
+        Some(query) => format!("/{}?{query}", url.path),
+        None => format!("/{}", url.path),
+    };
+    let target = utf8_percent_encode(&target, ESCAPED);
+    let authorization = url.login.map(authorization_header).unwrap_or_default();
+
     let text = format!(
-        "GET {root}{path} HTTP/1.1\r\nHost: {host}{port}\r\nUser-Agent: peer\r\nAccept: */*\r\n\
+        "GET {target} HTTP/1.1\r\nHost: {address}\r\nUser-Agent: peer\r\nAccept: */*\r\n\
          {authorization}Connection: close\r\n\r\n"
     );
-    Ok(HttpRequest {
-        host: server,
-        port: number,
-        text,
-    })
+    Ok(HttpRequest { host, port, text })
 }
 
 fn parse_host(host: &str) -> Option<UrlHost> {

@@ -1,0 +1,1 @@
+../../peer-runtime/src/options/ready/url_parts.rs
