@@ -1,8 +1,8 @@
 //! The state of a node when its test failed, and what the test had done to it. Times count from the
 //! start of the attempt.
 //!
-//! `snapshot/standing.rs` of `peer-runtime` fills these fields. The harness passes them on
-//! (`outcome/standings.rs`), but of a shared server it knows only the resources and processes.
+//! `snapshot/node_status.rs` of `peer-runtime` fills these fields. The harness passes them on
+//! (`outcome/node_statuses.rs`), but of a shared server it knows only the resources and processes.
 
 use std::net::IpAddr;
 use std::ops::Range;
