@@ -12,35 +12,35 @@ const NO_SYMBOLS: &str = "   the executable has no symbols, so its frames have n
 pub fn parse(backtrace: &str, root: &str) -> Vec<StackFrame> {
     let mut frames: Vec<StackFrame> = Vec::new();
     for line in backtrace.lines().map(str::trim) {
-        match (line.strip_prefix("at "), frames.last_mut()) {
-            (Some(location), Some(frame)) => {
-                if let Some(location) = Location::parse(location.trim_start_matches("./")) {
-                    *frame = StackFrame::with_location(frame.function.clone(), location, root);
-                }
+        if let Some(location) = line.strip_prefix("at ")
+            && let Some(frame) = frames.last_mut()
+        {
+            if let Some(location) = Location::parse(location.trim_start_matches("./")) {
+                *frame = StackFrame::with_location(frame.function.clone(), location, root);
             }
-            _ => {
-                let function = line
-                    .split_once(": ")
-                    .map_or(line, |(_, function)| function)
-                    .to_owned();
-                frames.push(StackFrame::in_library(function));
-            }
+        } else {
+            let function = without_frame_number(line).to_owned();
+            frames.push(StackFrame::in_library(function));
         }
     }
     frames
+}
+
+fn without_frame_number(line: &str) -> &str {
+    line.split_once(": ").map_or(line, |(_, function)| function)
 }
 
 /// The source location of the innermost user frame in a printed backtrace, ignoring the frames of
 /// any panic hook.
 pub fn user_location(backtrace: &str, root: &str) -> Option<Location> {
     let frames = parse(backtrace, root);
-    let hook = frames
+    let hook_frame_count = frames
         .iter()
         .position(|frame| frame.function.contains("rust_begin_unwind"))
         .unwrap_or(0);
     frames
         .into_iter()
-        .skip(hook)
+        .skip(hook_frame_count)
         .find(StackFrame::is_user_code)?
         .location
 }
@@ -49,59 +49,92 @@ pub fn user_location(backtrace: &str, root: &str) -> Option<Location> {
 /// it omits the frames that handle the panic, and the outer frames through which this library or a
 /// runtime called that code.
 pub fn format_for_report(backtrace: &str, whole: bool) -> String {
-    let mut frames: Vec<Vec<&str>> = Vec::new();
-    for line in backtrace.lines() {
-        let starts = line
-            .trim_start()
-            .split_once(": ")
-            .is_some_and(|(n, _)| n.parse::<u32>().is_ok());
-        match frames.last_mut() {
-            Some(frame) if !starts => frame.push(line),
-            _ => frames.push(vec![line]),
-        }
-    }
-    let machinery = [
-        "rust_begin_unwind",
-        "core::panicking::",
-        "std::panicking::",
-        "__rustc::",
-    ];
-    let of_panic = |name: &str| {
-        machinery.iter().any(|part| name.contains(part))
-            && !name.contains("catch_unwind")
-            && !name.contains("do_call")
-    };
+    let frames = split_frames(backtrace);
+
     // Every backtrace of a panic contains functions such as `rust_begin_unwind`. If none is found,
     // the backtrace has no function names.
-    let Some(last) = frames.iter().rposition(|frame| of_panic(frame[0])) else {
+    let Some(last_panic_frame) = frames.iter().rposition(PrintedFrame::handles_panic) else {
         return NO_SYMBOLS.to_owned();
     };
     if whole {
         return backtrace.trim_end().to_owned();
     }
-    let ends = [libtest::BEGIN_BACKTRACE, tokio::TASK_MODULE];
-    let after = &frames[last + 1..];
+
     // Skip the leading library frames, such as those of a panic in `unwrap`.
-    let first = after
+    let callers = &frames[last_panic_frame + 1..];
+    let first_shown = callers
         .iter()
-        .position(|frame| !is_library(frame[0]))
+        .position(|frame| !frame.is_library())
         .unwrap_or_default();
-    let is_end =
-        |name: &str| own_code::mentions(name, "") || ends.iter().any(|end| name.contains(end));
-    let own = after[first..].iter().take_while(|frame| !is_end(frame[0]));
-    let left_out = ["core::ops::function", "<unknown>"];
-    let own = own.filter(|frame| !left_out.iter().any(|part| frame[0].contains(part)));
-    own.flatten().copied().collect::<Vec<_>>().join("\n")
+
+    let lines: Vec<&str> = callers[first_shown..]
+        .iter()
+        .take_while(|frame| !frame.is_runner())
+        .filter(|frame| !frame.is_uninformative())
+        .flat_map(|frame| frame.lines.iter().copied())
+        .collect();
+    lines.join("\n")
 }
 
-fn is_library(frame: &str) -> bool {
-    let name = frame
-        .split_once(": ")
-        .map_or(frame, |(_, name)| name)
-        .trim_start_matches('<');
-    ["core::", "std::", "alloc::", tokio::PATH_PREFIX]
-        .iter()
-        .any(|library| name.starts_with(library))
+/// Groups the lines of a backtrace. A line that begins with a number starts a new frame.
+fn split_frames(backtrace: &str) -> Vec<PrintedFrame<'_>> {
+    let mut frames: Vec<PrintedFrame<'_>> = Vec::new();
+    for line in backtrace.lines() {
+        let starts_frame = line
+            .trim_start()
+            .split_once(": ")
+            .is_some_and(|(number, _)| number.parse::<u32>().is_ok());
+        match frames.last_mut() {
+            Some(frame) if !starts_frame => frame.lines.push(line),
+            _ => frames.push(PrintedFrame { lines: vec![line] }),
+        }
+    }
+    frames
+}
+
+/// One frame, as the standard library has printed it.
+struct PrintedFrame<'a> {
+    /// Has at least one line.
+    lines: Vec<&'a str>,
+}
+
+impl PrintedFrame<'_> {
+    /// Returns the line with the frame's number and function.
+    fn heading(&self) -> &str {
+        self.lines[0]
+    }
+
+    fn mentions_any(&self, names: &[&str]) -> bool {
+        names.iter().any(|name| self.heading().contains(name))
+    }
+
+    /// Whether the function raises or reports a panic. The functions that catch one do not count.
+    fn handles_panic(&self) -> bool {
+        let machinery = [
+            "rust_begin_unwind",
+            "core::panicking::",
+            "std::panicking::",
+            "__rustc::",
+        ];
+        self.mentions_any(&machinery) && !self.mentions_any(&["catch_unwind", "do_call"])
+    }
+
+    fn is_library(&self) -> bool {
+        let function = without_frame_number(self.heading()).trim_start_matches('<');
+        ["core::", "std::", "alloc::", tokio::PATH_PREFIX]
+            .iter()
+            .any(|library| function.starts_with(library))
+    }
+
+    /// Whether this library or a runtime calls the user's code through this frame.
+    fn is_runner(&self) -> bool {
+        own_code::mentions(self.heading(), "")
+            || self.mentions_any(&[libtest::BEGIN_BACKTRACE, tokio::TASK_MODULE])
+    }
+
+    fn is_uninformative(&self) -> bool {
+        self.mentions_any(&["core::ops::function", "<unknown>"])
+    }
 }
 
 #[cfg(test)]

@@ -53,8 +53,8 @@ mod tests {
             "frames".to_owned(),
             true,
         );
-        let ((place, details, is_overflow), location) =
-            (older.clone(), Location::parse("src/kv.rs:7:5"));
+        let (place, details, is_overflow) = older.clone();
+        let location = Location::parse("src/kv.rs:7:5");
         let report = CrashReport {
             place,
             details,
@@ -62,18 +62,21 @@ mod tests {
             frames: location.iter().cloned().collect(),
             location,
         };
+
         let bytes = postcard::to_extend(&report, Vec::new()).unwrap();
         assert_eq!(postcard::from_bytes::<CrashReport>(&bytes).unwrap(), report);
         assert_eq!(
             postcard::from_bytes::<WithoutLocation>(&bytes).unwrap(),
             older
         );
+
         let report = CrashReport {
             frames: Vec::new(),
             ..report
         };
         let bytes = postcard::to_extend(&(&older, &report.location), Vec::new()).unwrap();
         assert_eq!(postcard::from_bytes::<CrashReport>(&bytes).unwrap(), report);
+
         let bytes = postcard::to_extend(&older, Vec::new()).unwrap();
         assert_eq!(
             postcard::from_bytes::<CrashReport>(&bytes).unwrap(),

@@ -25,19 +25,17 @@ impl HistoryViolation {
             .rows
             .iter()
             .find(|row| row.kind == OperationSpanKind::Wrong)?;
-        let mut good = Vec::from_iter(
-            self.rows
-                .iter()
-                .filter(|row| row.kind == OperationSpanKind::Ok && row.begin <= wrong.begin),
-        );
-        good.sort_by_key(|row| std::cmp::Reverse(row.end));
-        Some(
-            good.iter()
-                .take(2)
-                .map(|row| row.begin)
-                .min()
-                .unwrap_or_default()..=wrong.end,
-        )
+
+        let mut good_rows: Vec<_> = self
+            .rows
+            .iter()
+            .filter(|row| row.kind == OperationSpanKind::Ok && row.begin <= wrong.begin)
+            .collect();
+        good_rows.sort_by_key(|row| std::cmp::Reverse(row.end));
+
+        let last_two = good_rows.iter().take(2);
+        let begin = last_two.map(|row| row.begin).min().unwrap_or_default();
+        Some(begin..=wrong.end)
     }
 }
 

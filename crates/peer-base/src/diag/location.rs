@@ -15,28 +15,30 @@ pub struct Location {
 impl Location {
     /// Reads `file:line` or `file:line:column`, the form that panics and backtraces have.
     pub fn parse(text: &str) -> Option<Self> {
-        let number = |text: &str| {
-            let (rest, digits) = text.rsplit_once(':')?;
-            Some((rest.to_owned(), digits.parse().ok()?))
-        };
-        let (rest, last) = number(text)?;
-        Some(match number(&rest) {
-            Some((file, line)) => Self {
-                file,
+        let (rest, last_number) = split_trailing_number(text)?;
+        match split_trailing_number(rest) {
+            Some((file, line)) => Some(Self {
+                file: file.to_owned(),
                 line,
-                column: Some(last),
-            },
-            None => Self {
-                file: rest,
-                line: last,
+                column: Some(last_number),
+            }),
+            None => Some(Self {
+                file: rest.to_owned(),
+                line: last_number,
                 column: None,
-            },
-        })
+            }),
+        }
     }
 
     pub fn is_same_line(&self, other: &Self) -> bool {
         self.file == other.file && self.line == other.line
     }
+}
+
+/// Splits `rest:7` into `rest` and 7.
+fn split_trailing_number(text: &str) -> Option<(&str, u32)> {
+    let (rest, digits) = text.rsplit_once(':')?;
+    Some((rest, digits.parse().ok()?))
 }
 
 impl From<&std::panic::Location<'_>> for Location {
@@ -52,7 +54,10 @@ impl From<&std::panic::Location<'_>> for Location {
 impl fmt::Display for Location {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", self.file, self.line)?;
-        self.column.map_or(Ok(()), |column| write!(f, ":{column}"))
+        if let Some(column) = self.column {
+            write!(f, ":{column}")?;
+        }
+        Ok(())
     }
 }
 
@@ -66,7 +71,7 @@ mod tests {
             assert_eq!(Location::parse(text).unwrap().to_string(), text);
         }
         assert_eq!(
-            Location::parse("src/kv.rs:7").map(|it| (it.line, it.column)),
+            Location::parse("src/kv.rs:7").map(|location| (location.line, location.column)),
             Some((7, None))
         );
         assert_eq!(

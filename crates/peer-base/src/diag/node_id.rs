@@ -29,16 +29,16 @@ impl NodeId {
     }
 }
 
-// Deriving it would enable serde's feature `rc` for all of the user's crates.
+// Deriving the traits would enable serde's feature `rc` for all of the user's crates.
 impl Serialize for NodeId {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        (&*self.name, self.label.as_deref()).serialize(to)
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        (&*self.name, self.label.as_deref()).serialize(serializer)
     }
 }
 
 impl<'de> Deserialize<'de> for NodeId {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        let (name, label) = <(String, Option<String>)>::deserialize(from)?;
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let (name, label) = <(String, Option<String>)>::deserialize(deserializer)?;
         Ok(Self {
             name: name.into(),
             label: label.map(Into::into),

@@ -29,42 +29,42 @@ const CRATES: &[(&str, &[&str])] = &[
     ("peer_switch", &[]),
 ];
 
-/// Whether `rest`, a path within the crate `name`, is in a module of this library.
-fn is_own_module(name: &str, rest: &str) -> bool {
-    let module = rest.split([':', '/', '.']).next().unwrap_or_default();
-    CRATES
-        .iter()
-        .any(|(own, modules)| *own == name && (modules.is_empty() || modules.contains(&module)))
+/// Whether `path_in_crate`, the path of an item or of a file, is in a module of this library.
+fn is_own_module(crate_name: &str, path_in_crate: &str) -> bool {
+    let module = path_in_crate
+        .split([':', '/', '.'])
+        .next()
+        .unwrap_or_default();
+    CRATES.iter().any(|(name, modules)| {
+        *name == crate_name && (modules.is_empty() || modules.contains(&module))
+    })
 }
 
 /// Whether a source file belongs to this library.
 pub(crate) fn is_own_file(path: &str) -> bool {
-    path.rsplit_once("/src/").is_some_and(|(folder, rest)| {
-        is_own_module(
-            &folder
-                .rsplit('/')
-                .next()
-                .unwrap_or_default()
-                .replace('-', "_"),
-            rest,
-        )
-    })
+    let Some((package_folder, path_in_crate)) = path.rsplit_once("/src/") else {
+        return false;
+    };
+    let package = package_folder.rsplit('/').next().unwrap_or_default();
+    is_own_module(&package.replace('-', "_"), path_in_crate)
 }
 
 /// Whether `path` begins with one of this library's crates, followed by `module`. An empty `module`
 /// matches the whole crate.
 pub fn starts_with(path: &str, module: &str) -> bool {
-    path.split_once("::")
-        .is_some_and(|(name, rest)| is_own_module(name, rest) && rest.starts_with(module))
+    path.split_once("::").is_some_and(|(crate_name, rest)| {
+        is_own_module(crate_name, rest) && rest.starts_with(module)
+    })
 }
 
 /// Like [`starts_with`], but at any position, such as in a generic argument or in
 /// `<T as Trait>::method`.
 pub fn mentions(path: &str, module: &str) -> bool {
-    let begins_word =
-        |at: usize| !path[..at].ends_with(|c: char| c.is_alphanumeric() || c == '_' || c == ':');
+    let begins_path = |offset: usize| {
+        !path[..offset].ends_with(|c: char| c.is_alphanumeric() || c == '_' || c == ':')
+    };
     path.match_indices("peer_")
-        .any(|(at, _)| begins_word(at) && starts_with(&path[at..], module))
+        .any(|(offset, _)| begins_path(offset) && starts_with(&path[offset..], module))
 }
 
 #[cfg(test)]

@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::os;
 
+/// A shell whose command was killed exits with this status plus the number of the signal.
+const SHELL_SIGNAL_BASE: i32 = 128;
+
 /// Why a peer is down. If several reasons occur, only the earliest is recorded.
 ///
 /// Mirrors the reason in OTP's `{down, Reason}`.
@@ -57,8 +60,7 @@ impl Reason {
     /// was asked to stop, or if another node has exited.
     #[doc(hidden)]
     pub fn is_trap(&self) -> bool {
-        matches!(self, Self::Killed(signal) if os::is_trap(*signal))
-            || matches!(self, Self::Exited(status @ 129..) if os::is_trap(status - 128))
+        self.direct_or_shell_signal().is_some_and(os::is_trap)
     }
 
     /// Whether the process died from a processor trap, or from another signal that reports its own
@@ -72,8 +74,18 @@ impl Reason {
     /// signal's number.
     #[doc(hidden)]
     pub fn shows_crash_signal(&self) -> bool {
-        self.is_crash_signal()
-            || matches!(self, Self::Exited(status @ 129..) if os::is_crash_signal(status - 128))
+        self.direct_or_shell_signal()
+            .is_some_and(os::is_crash_signal)
+    }
+
+    /// Returns the signal that killed the process, or the signal that a shell reports with this
+    /// exit status.
+    fn direct_or_shell_signal(&self) -> Option<i32> {
+        match *self {
+            Self::Killed(signal) => Some(signal),
+            Self::Exited(status) if status > SHELL_SIGNAL_BASE => Some(status - SHELL_SIGNAL_BASE),
+            _ => None,
+        }
     }
 
     /// Whether this is an exit status that does not stand for a crash signal.
@@ -96,12 +108,12 @@ impl fmt::Display for Reason {
             },
             Self::ConnectionClosed => f.write_str("the control connection closed"),
             Self::Silent => f.write_str("no heartbeat on the control connection"),
-            Self::Protocol(what) => write!(f, "broke the protocol: {what}"),
+            Self::Protocol(violation) => write!(f, "broke the protocol: {violation}"),
             Self::KeeperLost => f.write_str("killed with the keeper"),
-            Self::HostLost(why) => write!(f, "lost the connection to host {why}"),
-            Self::Unheard(why) => write!(
+            Self::HostLost(details) => write!(f, "lost the connection to host {details}"),
+            Self::Unheard(details) => write!(
                 f,
-                "the origin could not read from this peer: {why}; see `ulimit -n`"
+                "the origin could not read from this peer: {details}; see `ulimit -n`"
             ),
             Self::NoNode => f.write_str("the peer's executable does not use the crate `peer-node`"),
             Self::BootTimeout => f.write_str("did not start in time"),

@@ -29,7 +29,7 @@ impl UserTrace {
     /// Formats the innermost user frame and the function that it called:
     /// ``at src/kv.rs:7:5 in `Mutex::lock` ``.
     pub fn format_location(&self) -> String {
-        let at = match self.frames.first() {
+        let position = match self.frames.first() {
             Some(UserFrame {
                 location: Some(location),
                 ..
@@ -37,20 +37,24 @@ impl UserTrace {
             Some(UserFrame { function, .. }) => format!("at `{function}`"),
             None => "in a library".to_owned(),
         };
-        self.callee
-            .iter()
-            .fold(at, |at, callee| format!("{at} in `{callee}`"))
+
+        match &self.callee {
+            Some(callee) => format!("{position} in `{callee}`"),
+            None => position,
+        }
     }
 
-    /// Like [`format_location`](Self::place), with a further line for each caller.
+    /// Like [`Self::format_location`], with a further line for each caller.
     pub fn format_with_callers(&self) -> String {
-        self.frames.iter().skip(1).fold(
-            self.format_location(),
-            |text, UserFrame { function, location }| match location {
-                Some(location) if function.is_empty() => format!("{text}\n  from {location}"),
-                Some(location) => format!("{text}\n  from {location} (`{function}`)"),
-                None => format!("{text}\n  from `{function}`"),
-            },
-        )
+        let mut text = self.format_location();
+        for UserFrame { function, location } in self.frames.iter().skip(1) {
+            let line = match location {
+                Some(location) if function.is_empty() => format!("\n  from {location}"),
+                Some(location) => format!("\n  from {location} (`{function}`)"),
+                None => format!("\n  from `{function}`"),
+            };
+            text.push_str(&line);
+        }
+        text
     }
 }

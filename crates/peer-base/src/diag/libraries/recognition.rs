@@ -43,7 +43,9 @@ impl fmt::Display for UnrecognisedItem {
             EvidenceLoss::Requests => "the paths of requests may be missing",
             EvidenceLoss::Workers => "threads that block an async runtime may be missing",
         };
-        let (path, library) = (self.path, self.path.split("::").next().unwrap_or_default());
+
+        let path = self.path;
+        let library = path.split("::").next().unwrap_or_default();
         write!(
             f,
             "{missing}: `peer` does not recognise this version of {library}, in which `{path}` has \
@@ -69,6 +71,7 @@ pub enum OuterTypes {
     WithField(&'static str),
 }
 
+/// States that the types that match a pattern of `outer` contain the private type `path`.
 pub(super) const fn contains(
     outer: &'static [&'static str],
     path: &'static str,
