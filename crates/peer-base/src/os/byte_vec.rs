@@ -12,7 +12,8 @@ use serde::de::{Error, Visitor};
 /// Returns the bytes of `items`, the argument of a serializer's `collect_seq`, if it is a
 /// `&Vec<u8>` or a `&[u8]`.
 pub fn as_bytes<I>(items: &I) -> Option<&[u8]> {
-    let (id, items) = (typeid::of::<I>(), ptr::from_ref(items));
+    let id = typeid::of::<I>();
+    let items = ptr::from_ref(items);
     if id == TypeId::of::<&Vec<u8>>() {
         // SAFETY: the type ids show that `I` is `&Vec<u8>` with some lifetime. That lifetime
         // outlives the borrow of `items`.
@@ -70,8 +71,8 @@ mod tests {
         }
 
         serde::forward_to_deserialize_any! {
-            bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf option unit unit_struct
-            newtype_struct seq tuple tuple_struct map struct enum identifier ignored_any
+            bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf option unit
+            unit_struct newtype_struct seq tuple tuple_struct map struct enum identifier ignored_any
         }
     }
 

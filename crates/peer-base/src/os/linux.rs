@@ -2,19 +2,19 @@
 
 mod crash;
 mod crash_output;
+mod dynamic_section;
 mod main_thread;
 mod offset_table;
 mod own_process;
 mod own_stack;
 mod register_snapshot;
+mod signal_stack;
 mod spawned_threads;
 mod wakeups;
 
-pub use crash::install_crash_handlers;
-pub use crash::{CRASH_SIGNALS, has_exit_site};
 pub use crash::{
-    announce_crashes, awaits_inspection_or_disarm, expect_exit, install_signal_stack,
-    mark_crash_inspected,
+    CRASH_SIGNALS, announce_crashes, awaits_inspection_or_disarm, expect_exit, has_exit_site,
+    install_crash_handlers, mark_crash_inspected,
 };
 pub use crash_output::save_output_on_crash;
 pub use main_thread::MainThreadSnapshot;
@@ -24,5 +24,6 @@ pub use own_process::{
 };
 pub use own_stack::{copy_other_stacks, copy_own_stack, copy_stack, thread_id};
 pub use register_snapshot::RegisterSnapshot;
+pub use signal_stack::install_signal_stack;
 pub use spawned_threads::{on_thread_spawn, report_stack_overflow};
 pub use wakeups::{StreamReadiness, Wakeups, send_tcp_ack_now};

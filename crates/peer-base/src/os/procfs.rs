@@ -82,7 +82,7 @@ impl ProcDir {
         let bytes = read_bytes(&self.path(name))?;
         Ok(bytes
             .split_inclusive(|byte| *byte == 0)
-            .map(|it| it.strip_suffix(b"\0").unwrap_or(it).to_vec())
+            .map(|string| string.strip_suffix(b"\0").unwrap_or(string).to_vec())
             .collect())
     }
 
@@ -127,33 +127,31 @@ impl ProcDir {
     /// Lists the TCP sockets of the network namespace. The kernel takes milliseconds for each
     /// address family.
     pub fn tcp_table(self) -> Vec<TcpRow> {
-        [true, false]
-            .map(|is_ipv4| self.tcp_table_of_family(is_ipv4))
-            .concat()
+        [self.socket_table("net/tcp"), self.socket_table("net/tcp6")].concat()
     }
 
+    /// Like [`Self::tcp_table`], for only IPv4 or only IPv6.
     pub fn tcp_table_of_family(self, is_ipv4: bool) -> Vec<TcpRow> {
-        // A kernel without IPv6 lacks the second table.
-        let table = self.read_text(if is_ipv4 { "net/tcp" } else { "net/tcp6" });
-        table
-            .unwrap_or_default()
-            .lines()
-            .filter_map(tcp::parse_row)
-            .collect()
+        self.socket_table(if is_ipv4 { "net/tcp" } else { "net/tcp6" })
+    }
+
+    fn socket_table(self, name: &str) -> Vec<TcpRow> {
+        // A kernel without IPv6 lacks the tables of that family.
+        let table = self.read_text(name).unwrap_or_default();
+        table.lines().filter_map(tcp::parse_row).collect()
     }
 
     /// Lists the TCP connections of the network namespace that were closed in the last minute, each
     /// with a time after which it was closed.
     pub fn closed_connections(self) -> Vec<tcp::ClosedConnection> {
-        let closed =
+        let read_table =
             |name| tcp::closed_connections(|| File::open(self.path(name)), std::time::Instant::now);
-        ["net/tcp", "net/tcp6"].map(closed).concat()
+        ["net/tcp", "net/tcp6"].map(read_table).concat()
     }
 
     /// Lists the UDP sockets of the network namespace.
     pub fn udp_table(self) -> Vec<TcpRow> {
-        let tables = ["net/udp", "net/udp6"].map(|name| self.read_text(name).unwrap_or_default());
-        tables.concat().lines().filter_map(tcp::parse_row).collect()
+        [self.socket_table("net/udp"), self.socket_table("net/udp6")].concat()
     }
 
     /// Lists the thread ids. A process that is gone has none.
@@ -190,13 +188,9 @@ impl ProcDir {
 
     /// Returns the inode number of the socket that `fd` refers to.
     pub fn socket_inode(self, fd: RawFd) -> Option<u64> {
-        fs::read_link(self.descriptor_path(fd))
-            .ok()?
-            .to_str()?
-            .strip_prefix("socket:[")?
-            .strip_suffix(']')?
-            .parse()
-            .ok()
+        let link = fs::read_link(self.descriptor_path(fd)).ok()?;
+        let inode = link.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?;
+        inode.parse().ok()
     }
 
     /// Lists the sockets as pairs of descriptor and inode number. Duplicated descriptors share an
@@ -241,16 +235,18 @@ pub fn set_sysctl(name: &str, value: &str) -> io::Result<()> {
 }
 
 fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
-    // The files report no size, so `fs::read` would need several small reads. `take` saves the
-    // request for the size.
+    // The files report no size, so `fs::read` would need several small reads. With `take`,
+    // `read_to_end` does not ask the kernel for the size.
     let mut bytes = Vec::with_capacity(4 << 10);
     File::open(path)?.take(u64::MAX).read_to_end(&mut bytes)?;
     Ok(bytes)
 }
 
 fn read_text(path: &Path) -> io::Result<String> {
-    Ok(String::from_utf8(read_bytes(path)?)
-        .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned()))
+    match String::from_utf8(read_bytes(path)?) {
+        Ok(text) => Ok(text),
+        Err(error) => Ok(String::from_utf8_lossy(error.as_bytes()).into_owned()),
+    }
 }
 
 fn numeric_entries(directory: &Path) -> Vec<u32> {
@@ -270,10 +266,9 @@ mod tests {
     fn no_name_of_a_thread_breaks_a_parser() {
         let read = || {
             rustix::thread::set_name(c"\xff) Z\nState: Z").unwrap();
-            let (stat, status) = (
-                ProcDir::OwnThread.stat().unwrap(),
-                ProcDir::OwnThread.status().unwrap(),
-            );
+            let stat = ProcDir::OwnThread.stat().unwrap();
+            let status = ProcDir::OwnThread.status().unwrap();
+
             assert_eq!(
                 [stat.state(), status.state()],
                 [Some(RunState::Runnable); 2]

@@ -17,11 +17,14 @@ pub fn true_time() -> SystemTime {
             tv_sec: 0,
             tv_nsec: 0,
         };
+
         // SAFETY: the kernel writes one `timespec` to `now`.
-        if unsafe { libc::syscall(libc::SYS_clock_gettime, clock, &raw mut now) } == 0 {
-            return SystemTime::UNIX_EPOCH
-                + std::time::Duration::new(now.tv_sec as u64, now.tv_nsec as u32);
+        let status = unsafe { libc::syscall(libc::SYS_clock_gettime, clock, &raw mut now) };
+        if status == 0 {
+            let since_epoch = std::time::Duration::new(now.tv_sec as u64, now.tv_nsec as u32);
+            return SystemTime::UNIX_EPOCH + since_epoch;
         }
     }
+
     SystemTime::now()
 }

@@ -16,12 +16,10 @@ mod waker;
 
 pub use build_id::{build_id, knows_value_encoding};
 pub use byte_search::find_bytes;
-pub use constructor::Constructor;
 pub(crate) use constructor::remove_variable;
-pub use constructor::{BeforeMain, before_main, set_variable};
+pub use constructor::{BeforeMain, Constructor, before_main, set_variable};
 pub use descriptors::{SEND_NO_SIGPIPE, register_async_fd, set_writable_only_when_sent};
 pub use exit::{at_exit, exit_now};
-pub use signals::reset_signals;
-pub use signals::{dumps_core, ignore_sigpipe, is_handled_or_ignored};
+pub use signals::{dumps_core, ignore_sigpipe, is_handled_or_ignored, reset_signals};
 pub(crate) use signals::{is_crash_signal, is_trap, signal_name};
 pub use waker::poll_observed;

@@ -3,6 +3,14 @@
 use std::ffi::{c_int, c_void};
 
 const NT_GNU_BUILD_ID: u32 = 3;
+/// A note begins with three 4-byte words: the size of its name, the size of its content, and its
+/// kind. The name and the content follow.
+const NOTE_HEADER_SIZE: usize = 12;
+/// The name and the content of a note are each padded to a multiple of this size.
+const NOTE_ALIGNMENT: usize = 4;
+
+/// A result of a callback that ends `dl_iterate_phdr`.
+const STOP_ITERATION: c_int = 1;
 
 // Every linker defines these symbols for the start and the end of the constructor table.
 unsafe extern "C" {
@@ -13,10 +21,13 @@ unsafe extern "C" {
 /// Returns the addresses of the executable's constructors, in execution order. Library constructors
 /// run before them.
 pub(crate) fn constructors() -> Vec<usize> {
-    let (start, end) = (&raw const __init_array_start, &raw const __init_array_end);
+    let start = &raw const __init_array_start;
+    let end = &raw const __init_array_end;
+    let count = (end.addr() - start.addr()) / size_of::<usize>();
+
     // SAFETY: between its bounds, the table holds one word for each constructor.
-    let table = (0..(end.addr() - start.addr()) / size_of::<usize>())
-        .map(|at| unsafe { start.add(at).read() });
+    let table = (0..count).map(|index| unsafe { start.add(index).read() });
+    // The values 0 and -1 are not addresses of functions.
     table
         .filter(|word| ![0, usize::MAX].contains(word))
         .collect()
@@ -24,11 +35,11 @@ pub(crate) fn constructors() -> Vec<usize> {
 
 /// Returns the build id that the linker wrote into a note section of the running executable.
 pub(crate) fn linker_id() -> Option<Vec<u8>> {
-    let mut found: Option<Vec<u8>> = None;
-    // SAFETY: the callback gets the pointer to `found`, which outlives the call, and is called on
-    // this thread before `dl_iterate_phdr` returns.
-    unsafe { libc::dl_iterate_phdr(Some(read_executable_notes), (&raw mut found).cast()) };
-    found
+    let mut build_id: Option<Vec<u8>> = None;
+    // SAFETY: the callback gets the pointer to `build_id`, which outlives the call, and is called
+    // on this thread before `dl_iterate_phdr` returns.
+    unsafe { libc::dl_iterate_phdr(Some(read_executable_notes), (&raw mut build_id).cast()) };
+    build_id
 }
 
 /// The `dl_iterate_phdr` callback. Reads the notes of the first object, which is the executable,
@@ -36,35 +47,40 @@ pub(crate) fn linker_id() -> Option<Vec<u8>> {
 unsafe extern "C" fn read_executable_notes(
     info: *mut libc::dl_phdr_info,
     _: usize,
-    found: *mut c_void,
+    build_id: *mut c_void,
 ) -> c_int {
     // SAFETY: the loader passes a valid `info`, whose headers describe mapped memory of the
-    // executable. `found` is the pointer that `linker_id` passed. The size of each note is checked
-    // against the size of its segment.
+    // executable. `build_id` is the pointer that `linker_id` passed. The size of each note is
+    // checked against the size of its segment.
     unsafe {
         let info = &*info;
-        let found = &mut *found.cast::<Option<Vec<u8>>>();
-        for at in 0..usize::from(info.dlpi_phnum) {
-            let header = &*info.dlpi_phdr.add(at);
-            if header.p_type == libc::PT_NOTE {
+        let build_id = &mut *build_id.cast::<Option<Vec<u8>>>();
+        for index in 0..usize::from(info.dlpi_phnum) {
+            let header = &*info.dlpi_phdr.add(index);
+            if build_id.is_none() && header.p_type == libc::PT_NOTE {
                 let start = (info.dlpi_addr + header.p_vaddr) as *const u8;
                 let notes = std::slice::from_raw_parts(start, header.p_memsz as usize);
-                *found = found.take().or_else(|| find_build_id(notes));
+                *build_id = find_build_id(notes);
             }
         }
     }
-    1
+
+    STOP_ITERATION
 }
 
 /// Finds the build id among the notes of one segment.
 fn find_build_id(mut notes: &[u8]) -> Option<Vec<u8>> {
     loop {
-        let word = |at: usize| Some(u32::from_ne_bytes(notes.get(at..at + 4)?.try_into().ok()?));
-        let (name_size, size, kind) = (word(0)? as usize, word(4)? as usize, word(8)?);
-        let content = 12 + name_size.next_multiple_of(4);
-        if kind == NT_GNU_BUILD_ID && notes.get(12..16)? == b"GNU\0" {
-            return notes.get(content..content + size).map(<[u8]>::to_vec);
+        let mut words = notes.as_chunks().0.iter().copied().map(u32::from_ne_bytes);
+        let name_size = words.next()? as usize;
+        let content_size = words.next()? as usize;
+        let kind = words.next()?;
+
+        let from_name = &notes[NOTE_HEADER_SIZE..];
+        let from_content = from_name.get(name_size.next_multiple_of(NOTE_ALIGNMENT)..)?;
+        if kind == NT_GNU_BUILD_ID && from_name.starts_with(b"GNU\0") {
+            return from_content.get(..content_size).map(<[u8]>::to_vec);
         }
-        notes = notes.get(content + size.next_multiple_of(4)..)?;
+        notes = from_content.get(content_size.next_multiple_of(NOTE_ALIGNMENT)..)?;
     }
 }

@@ -4,11 +4,14 @@
 use std::ffi::{CStr, c_char, c_ulong};
 use std::slice;
 
-/// `HEADER` is the size of `mach_header_64`, in 4-byte words. `SIZE_OF_COMMANDS` is the word index
-/// of its `sizeofcmds` field.
-const HEADER: usize = 8;
+const WORD_SIZE: usize = size_of::<u32>();
+/// The size of `mach_header_64`, in words.
+const HEADER_WORDS: usize = 8;
+/// The index of the header's word `sizeofcmds`.
 const SIZE_OF_COMMANDS: usize = 5;
+
 const LC_UUID: u32 = 0x1b;
+const UUID_WORDS: usize = 4;
 
 unsafe extern "C" {
     safe fn _NSGetMachExecuteHeader() -> *const u32;
@@ -23,18 +26,23 @@ unsafe extern "C" {
 /// Returns the addresses of the executable's constructors, in execution order. The linker stores
 /// them either as pointers or as offsets.
 pub(crate) fn constructors() -> Vec<usize> {
-    let pointers = [c"__DATA", c"__DATA_CONST"]
-        .into_iter()
-        .flat_map(|it| section(it, c"__mod_init_func").as_chunks().0);
-    let offsets = section(c"__TEXT", c"__init_offsets").as_chunks().0.iter();
-    let offsets = offsets
-        .map(|offset| _NSGetMachExecuteHeader().addr() + u32::from_ne_bytes(*offset) as usize);
-    pointers
-        .map(|pointer| usize::from_ne_bytes(*pointer))
-        .chain(offsets)
-        .collect()
+    let mut addresses = Vec::new();
+    for segment in [c"__DATA", c"__DATA_CONST"] {
+        let (pointers, _) = section(segment, c"__mod_init_func").as_chunks();
+        for pointer in pointers {
+            addresses.push(usize::from_ne_bytes(*pointer));
+        }
+    }
+
+    let base = _NSGetMachExecuteHeader().addr();
+    let (offsets, _) = section(c"__TEXT", c"__init_offsets").as_chunks();
+    for offset in offsets {
+        addresses.push(base + u32::from_ne_bytes(*offset) as usize);
+    }
+    addresses
 }
 
+/// Returns the bytes of a section, which are empty if the executable has no such section.
 fn section(segment: &CStr, name: &CStr) -> &'static [u8] {
     let mut size = 0;
     // SAFETY: `getsectiondata` returns null, or a pointer to `size` bytes of the executable. These
@@ -59,20 +67,17 @@ pub(crate) fn linker_id() -> Option<Vec<u8>> {
     let header = _NSGetMachExecuteHeader();
     // SAFETY: the load commands follow the header, and the header gives their total size in bytes.
     let mut commands = unsafe {
-        slice::from_raw_parts(
-            header.add(HEADER),
-            *header.add(SIZE_OF_COMMANDS) as usize / 4,
-        )
+        let size = *header.add(SIZE_OF_COMMANDS) as usize;
+        slice::from_raw_parts(header.add(HEADER_WORDS), size / WORD_SIZE)
     };
-    // Each command begins with its kind and its size.
-    while *commands.first()? != LC_UUID {
-        commands = commands.get(*commands.get(1)? as usize / 4..)?;
+
+    // Each command begins with its kind and its size in bytes.
+    while let [kind, size, rest @ ..] = commands {
+        if *kind == LC_UUID {
+            let uuid = rest.get(..UUID_WORDS)?;
+            return Some(uuid.iter().flat_map(|word| word.to_ne_bytes()).collect());
+        }
+        commands = commands.get(*size as usize / WORD_SIZE..)?;
     }
-    Some(
-        commands
-            .get(2..6)?
-            .iter()
-            .flat_map(|word| word.to_ne_bytes())
-            .collect(),
-    )
+    None
 }

@@ -5,26 +5,43 @@ use std::ffi::{CString, c_int, c_void};
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::sync::OnceLock;
 
-/// The path of the file to write, and the descriptor from which the remaining output is read.
-static DUMP_TARGET: OnceLock<(CString, c_int)> = OnceLock::new();
+/// The default capacity of a pipe. The handler copies no more output than this.
+const PIPE_CAPACITY: usize = 64 << 10;
+/// The size of the copy buffer, which lies on the signal handler's stack.
+const BUFFER_SIZE: usize = 512;
+
+static DUMP_TARGET: OnceLock<DumpTarget> = OnceLock::new();
+
+struct DumpTarget {
+    /// The path of the file to write.
+    file: CString,
+    /// The descriptor from which the remaining output is read.
+    output: c_int,
+}
 
 /// Makes the crash handler write the unread contents of `output` to `file`, in the format of an
-/// Erlang crash dump. [`catch_crashes`](super::catch_crashes) must be called too.
+/// Erlang crash dump. [`super::install_crash_handlers`] must be called too.
 pub fn save_output_on_crash(file: CString, output: &'static OwnedFd) {
     // The node calls this function only once, so `set` cannot fail.
-    let _ = DUMP_TARGET.set((file, output.as_raw_fd()));
+    let _ = DUMP_TARGET.set(DumpTarget {
+        file,
+        output: output.as_raw_fd(),
+    });
 }
 
 /// Writes the remaining output to the file. Runs in the signal handler.
 pub(super) fn save(signal: c_int) {
-    let Some((file, output)) = DUMP_TARGET.get() else {
+    let Some(DumpTarget { file, output }) = DUMP_TARGET.get() else {
         return;
     };
+
+    // A signal handler must not allocate, so add the signal's digits to the `00` of a fixed text.
     let mut slogan = *b"=erl_crash_dump:0.5\nSlogan: killed by signal 00\n";
-    let end = slogan.len() - 3;
-    slogan[end] += u8::try_from(signal / 10).unwrap_or_default();
-    slogan[end + 1] += u8::try_from(signal % 10).unwrap_or_default();
-    let mut buffer = [0_u8; 512];
+    let first_digit = slogan.len() - "00\n".len();
+    slogan[first_digit] += u8::try_from(signal / 10).unwrap_or_default();
+    slogan[first_digit + 1] += u8::try_from(signal % 10).unwrap_or_default();
+
+    let mut buffer = [0_u8; BUFFER_SIZE];
     // SAFETY: the pointers are valid for the given lengths, and all these functions are
     // async-signal-safe. The `output` descriptor is non-blocking, and stays open as long as the
     // process runs.
@@ -35,8 +52,8 @@ pub(super) fn save(signal: c_int) {
             0o600,
         );
         libc::write(file, slogan.as_ptr().cast::<c_void>(), slogan.len());
-        // Copy at most 64 KiB, the capacity of a pipe.
-        for _ in 0..128 {
+
+        for _ in 0..PIPE_CAPACITY / BUFFER_SIZE {
             let read = libc::read(*output, buffer.as_mut_ptr().cast(), buffer.len());
             let Ok(length @ 1..) = usize::try_from(read) else {
                 break;

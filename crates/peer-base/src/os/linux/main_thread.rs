@@ -14,9 +14,10 @@ impl MainThreadSnapshot {
     /// Whether the main thread has blocked since this snapshot. This is an estimate from the
     /// kernel's counters. Returns `true` if the counters are unavailable.
     pub fn has_waited_since(&self) -> bool {
-        self.0
-            .zip(SchedulingCounters::read())
-            .is_none_or(|(before, now)| now.has_waited_since(before))
+        match (self.0, SchedulingCounters::read()) {
+            (Some(before), Some(now)) => now.has_waited_since(before),
+            _ => true,
+        }
     }
 }
 
@@ -46,11 +47,17 @@ impl SchedulingCounters {
     /// switch is subtracted for each major page fault. This can subtract too much, since some
     /// faults cause no switch. A thread that is asleep now therefore always counts as blocked.
     fn has_waited_since(self, before: Self) -> bool {
-        // The kernel counts a page fault only after it completes, so add one for a thread that is
-        // waiting for the disk.
-        let faults = self.major_faults + u64::from(self.state == RunState::Uninterruptible);
-        self.state == RunState::Sleeping
-            || self.switches + before.major_faults > before.switches + faults
+        if self.state == RunState::Sleeping {
+            return true;
+        }
+
+        let new_switches = i128::from(self.switches) - i128::from(before.switches);
+        let mut new_faults = i128::from(self.major_faults) - i128::from(before.major_faults);
+        if self.state == RunState::Uninterruptible {
+            // The thread waits for the disk. The kernel counts that fault only after it completes.
+            new_faults += 1;
+        }
+        new_switches > new_faults
     }
 }
 
@@ -74,6 +81,7 @@ mod tests {
             }
             .has_waited_since(before)
         };
+
         assert!(!has_waited(Runnable, 10, 4));
         assert!(!has_waited(Runnable, 12, 6));
         assert!(!has_waited(Runnable, 10, 5));

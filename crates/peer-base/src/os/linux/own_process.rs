@@ -10,14 +10,14 @@ use crate::os::procfs::ProcDir;
 
 unsafe extern "C" {
     /// A GNU C library extension: like `atexit`, but the handler receives the exit status.
-    fn on_exit(run: extern "C" fn(c_int, *mut c_void), argument: *mut c_void) -> c_int;
+    fn on_exit(handler: extern "C" fn(c_int, *mut c_void), argument: *mut c_void) -> c_int;
 }
 
-/// Runs `run` with the exit status when main returns or the process calls `exit`.
-pub fn at_exit_with_status(run: extern "C" fn(c_int, *mut c_void)) {
-    // SAFETY: `run` lives as long as the process, and the C library never dereferences the null
+/// Runs `handler` with the exit status when main returns or the process calls `exit`.
+pub fn at_exit_with_status(handler: extern "C" fn(c_int, *mut c_void)) {
+    // SAFETY: `handler` lives as long as the process, and the C library never dereferences the null
     // argument.
-    let _ = unsafe { on_exit(run, std::ptr::null_mut()) };
+    let _ = unsafe { on_exit(handler, std::ptr::null_mut()) };
 }
 
 /// Sets the process name that `ps` shows. Call it on the main thread.
@@ -38,7 +38,7 @@ pub fn allow_debugger() -> &'static str {
 /// Sets the scheduling weight of this session. With autogroups, the kernel divides processor time
 /// between sessions by their weights.
 pub fn set_session_priority(nice: i32) {
-    // Often fails for lack of permission.
+    // The error is ignored, because the write often fails for lack of permission.
     let _ = fs::write(ProcDir::Own.path("autogroup"), nice.to_string());
 }
 
@@ -48,13 +48,13 @@ pub fn dies_with_parent() -> bool {
     parent_process_death_signal() == Ok(Some(Signal::KILL))
 }
 
-/// Returns the environment variable that a node needs for [`origin_stdin_path`]. This back end needs
-/// none.
+/// Returns the environment variable that a node needs for [`origin_stdin_path`]. This back end
+/// needs none.
 pub fn terminal_variable() -> Option<Vec<u8>> {
     None
 }
 
 /// Returns a path to the standard input of the origin process `pid`.
 pub fn origin_stdin_path(pid: u32) -> PathBuf {
-    ProcDir::Id(pid).descriptor_path(0)
+    ProcDir::Id(pid).descriptor_path(libc::STDIN_FILENO)
 }

@@ -1,5 +1,10 @@
 //! Copies the stacks of this process's threads. A process cannot trace itself, so a signal makes
 //! each thread copy its own stack.
+//!
+//! The requesting thread stores a request in [`REQUEST`], signals the target thread, and spins. The
+//! target's signal handler takes the request out, fills it in, and sets its `is_done`. At the
+//! deadline, the requesting thread tries to take the request out itself. Only one of the two can
+//! succeed, so the handler never writes to a request that has been freed.
 
 use std::os::fd::{AsRawFd, RawFd};
 use std::os::unix::fs::FileExt;
@@ -8,8 +13,7 @@ use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicU32, Ordering};
 
 use libc::{c_int, c_void};
 
-use super::crash;
-use super::register_snapshot::RegisterSnapshot;
+use super::register_snapshot::{RegisterSnapshot, frame_registers, own_context};
 use crate::os::procfs::{ProcDir, ProcFields};
 use crate::os::stack_copy::{ProcessStackCopy, ThreadSample, UnwindRegisters};
 use crate::util::mutex::Mutex;
@@ -41,12 +45,14 @@ static REQUEST: AtomicPtr<StackCopyRequest> = AtomicPtr::new(ptr::null_mut());
 pub fn copy_other_stacks(deadline: Deadline) -> Option<ProcessStackCopy> {
     let others = ProcDir::Own.threads().filter(|tid| *tid != thread_id());
     let mut threads: Vec<_> = others.filter_map(|tid| copy_stack(tid, deadline)).collect();
-    let (maps, ProcFields(status)) = (
-        ProcDir::Own.maps().ok()?,
-        ProcDir::Own.status().unwrap_or_default(),
-    );
+
+    let maps = ProcDir::Own.maps().ok()?;
+    let ProcFields(status) = ProcDir::Own.status().unwrap_or_default();
     let executable = ProcDir::Own.executable_name().unwrap_or_default();
-    threads.iter_mut().for_each(|thread| thread.trim(&maps));
+    for thread in &mut threads {
+        thread.trim(&maps);
+    }
+
     Some(ProcessStackCopy {
         threads,
         maps,
@@ -69,85 +75,105 @@ fn new_sample(registers: UnwindRegisters, stack: Vec<u8>) -> ThreadSample {
 /// blocks the signal.
 pub fn copy_stack(tid: u32, deadline: Deadline) -> Option<ThreadSample> {
     let memory = ProcDir::Own.open_memory().ok()?;
-    let (descriptor, is_done) = (memory.as_raw_fd(), AtomicBool::new(false));
-    let copy = StackCopyRequest {
+    let request = StackCopyRequest {
         registers: RegisterSnapshot::default(),
         stack: vec![0; MAX_STACK_BYTES],
-        memory: descriptor,
-        is_done,
+        memory: memory.as_raw_fd(),
+        is_done: AtomicBool::new(false),
     };
-    let _turn = REQUEST_LOCK.lock();
-    let copy = Box::into_raw(Box::new(copy));
+
+    let _guard = REQUEST_LOCK.lock();
+    let request = Box::into_raw(Box::new(request));
     TARGET_TID.store(tid, Ordering::Release);
-    REQUEST.store(copy, Ordering::Release);
+    REQUEST.store(request, Ordering::Release);
+    let is_sent = send_copy_signal(tid);
+
+    // SAFETY: `request` is freed only after the handler has set `is_done`, or after this thread has
+    // removed the unclaimed request from `REQUEST`.
+    let completed = unsafe {
+        while !(*request).is_done.load(Ordering::Acquire) {
+            if is_sent && !deadline.remaining().is_zero() {
+                std::thread::yield_now();
+                continue;
+            }
+
+            // Withdraw the request. If the thread has already claimed it, then the thread is
+            // copying its stack, so keep waiting.
+            let withdrawn = REQUEST.swap(ptr::null_mut(), Ordering::AcqRel);
+            if !withdrawn.is_null() {
+                drop(Box::from_raw(request));
+                return None;
+            }
+        }
+        *Box::from_raw(request)
+    };
+
+    Some(new_sample(
+        completed.registers.for_unwinding(),
+        completed.stack,
+    ))
+}
+
+/// Makes the thread `tid` run [`handle_copy_signal`]. Returns whether the signal was sent.
+fn send_copy_signal(tid: u32) -> bool {
+    let signal = libc::SIGRTMAX() - 3;
     // SAFETY: all zeroes is a valid `sigaction`, and the handler performs only async-signal-safe
-    // operations. The signal goes to a thread of this process. `copy` is freed only after the
-    // handler has set `is_done`, or after this thread has removed the unclaimed request from
-    // `REQUEST`.
+    // operations. The signal goes to a thread of this process.
     unsafe {
-        let signal = libc::SIGRTMAX() - 3;
         let mut action: libc::sigaction = std::mem::zeroed();
         action.sa_sigaction = handle_copy_signal as *const () as usize;
         action.sa_flags = libc::SA_SIGINFO | libc::SA_RESTART;
         libc::sigaction(signal, &raw const action, ptr::null_mut());
-        let is_sent = libc::syscall(libc::SYS_tgkill, libc::getpid(), tid, signal) == 0;
-        while !(*copy).is_done.load(Ordering::Acquire) {
-            if !is_sent || deadline.remaining().is_zero() {
-                if REQUEST.swap(ptr::null_mut(), Ordering::AcqRel).is_null() {
-                    // The thread has already claimed the request and is copying its stack, so keep
-                    // waiting.
-                    continue;
-                }
-                drop(Box::from_raw(copy));
-                return None;
-            }
-            std::thread::yield_now();
-        }
-        let StackCopyRequest {
-            registers, stack, ..
-        } = *Box::from_raw(copy);
-        Some(new_sample(registers.for_unwinding(), stack))
+
+        libc::syscall(libc::SYS_tgkill, libc::getpid(), tid, signal) == 0
     }
 }
 
 /// Returns the registers and the stack of the calling thread.
 #[inline(never)]
 pub fn copy_own_stack() -> Option<ThreadSample> {
-    let (memory, mut stack) = (ProcDir::Own.open_memory().ok()?, vec![0; MAX_STACK_BYTES]);
-    let registers = crash::frame_registers(&crash::own_context());
-    let size = memory.read_at(&mut stack, registers[1]).ok()?;
+    let memory = ProcDir::Own.open_memory().ok()?;
+    let mut stack = vec![0; MAX_STACK_BYTES];
+
+    let registers = frame_registers(&own_context());
+    let [_, stack_pointer, ..] = registers;
+    let size = memory.read_at(&mut stack, stack_pointer).ok()?;
     stack.truncate(size);
     Some(new_sample(UnwindRegisters::from_frame(registers), stack))
 }
 
 unsafe extern "C" fn handle_copy_signal(_: c_int, _: *mut libc::siginfo_t, context: *mut c_void) {
+    if TARGET_TID.load(Ordering::Acquire) != thread_id() {
+        return;
+    }
+
+    // Access the request through the raw pointer, not a reference to the whole struct: the
+    // requesting thread reads `is_done` concurrently.
+    let request = REQUEST.swap(ptr::null_mut(), Ordering::AcqRel);
+    if request.is_null() {
+        return;
+    }
+
     // SAFETY: the kernel passes a valid context. A claimed request stays allocated until `is_done`
     // is set. `pread` is async-signal-safe, and `errno` is restored for the interrupted code.
     unsafe {
-        if TARGET_TID.load(Ordering::Acquire) != thread_id() {
-            return;
-        }
-        // Access the request through the raw pointer, not a reference to the whole struct: the
-        // requesting thread reads `is_done` concurrently.
-        let copy = REQUEST.swap(ptr::null_mut(), Ordering::AcqRel);
-        if !copy.is_null() {
-            let errno = *libc::__errno_location();
-            (*copy).registers = RegisterSnapshot::from_signal_context(&*context.cast());
-            let (stack, start) = (
-                &mut (*copy).stack,
-                libc::off_t::try_from((*copy).registers.frame[1]).unwrap_or_default(),
-            );
-            let read = libc::pread(
-                (*copy).memory,
-                stack.as_mut_ptr().cast(),
-                stack.len(),
-                start,
-            );
-            // `truncate` keeps the capacity, so it frees no memory and is safe in a signal handler.
-            stack.truncate(usize::try_from(read).unwrap_or_default());
-            *libc::__errno_location() = errno;
-            (*copy).is_done.store(true, Ordering::Release);
-        }
+        let saved_errno = *libc::__errno_location();
+        (*request).registers = RegisterSnapshot::from_signal_context(&*context.cast());
+
+        let [_, stack_pointer, ..] = (*request).registers.frame;
+        let offset = libc::off_t::try_from(stack_pointer).unwrap_or_default();
+        let stack = &mut (*request).stack;
+        let size = libc::pread(
+            (*request).memory,
+            stack.as_mut_ptr().cast(),
+            stack.len(),
+            offset,
+        );
+        // `truncate` keeps the capacity, so it frees no memory and is safe in a signal handler.
+        stack.truncate(usize::try_from(size).unwrap_or_default());
+
+        *libc::__errno_location() = saved_errno;
+        (*request).is_done.store(true, Ordering::Release);
     }
 }
 

@@ -1,8 +1,10 @@
 //! The registers of an interrupted thread, and the system call in which it waits.
 
-use super::crash;
 use crate::os::crash_notice::FrameRegisters;
 use crate::os::stack_copy::UnwindRegisters;
+
+/// No futex lies in the first page of memory.
+const LOWEST_FUTEX_ADDRESS: i64 = 4096;
 
 /// The registers of a thread at the moment when a signal or a tracer interrupted it.
 #[derive(Default)]
@@ -17,22 +19,25 @@ impl RegisterSnapshot {
     /// call, the kernel has already reset the registers to restart that system call.
     pub fn from_signal_context(context: &libc::ucontext_t) -> Self {
         #[cfg(target_arch = "x86_64")]
-        let call = [libc::REG_RAX, libc::REG_RDI]
-            .map(|at| context.uc_mcontext.gregs[at as usize].cast_unsigned());
+        let syscall = [libc::REG_RAX, libc::REG_RDI]
+            .map(|register| context.uc_mcontext.gregs[register as usize].cast_unsigned());
+        // The number is in `x8`, and the first argument in `x0`.
         #[cfg(target_arch = "aarch64")]
-        let call = [8, 0].map(|at| context.uc_mcontext.regs[at]);
+        let syscall = [8, 0].map(|register| context.uc_mcontext.regs[register]);
         #[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
-        let call = [0; 2];
+        let syscall = [0; 2];
+
         Self {
-            frame: crash::frame_registers(context),
-            syscall: call,
+            frame: frame_registers(context),
+            syscall,
         }
     }
 
     /// If the thread is in the system call with the number `call`, returns the first argument of
     /// that system call.
     pub fn first_argument_of(&self, call: libc::c_long) -> Option<u64> {
-        (self.syscall[0] == call as u64).then_some(self.syscall[1])
+        let [number, first_argument] = self.syscall;
+        (number == call as u64).then_some(first_argument)
     }
 
     pub fn for_unwinding(&self) -> UnwindRegisters {
@@ -40,10 +45,49 @@ impl RegisterSnapshot {
         // call overwrites the futex address with its result, which is a count or an error code.
         let futex = self
             .first_argument_of(libc::SYS_futex)
-            .filter(|address| address.cast_signed() >= 4096);
+            .filter(|address| address.cast_signed() >= LOWEST_FUTEX_ADDRESS);
         UnwindRegisters {
             futex,
             ..UnwindRegisters::from_frame(self.frame)
         }
     }
+}
+
+/// Captures the caller's registers. They are valid only as long as the caller's stack frame is
+/// live.
+#[inline(always)]
+pub(super) fn own_context() -> libc::ucontext_t {
+    // SAFETY: all zeroes is a valid `ucontext_t`, which `getcontext` then fills in.
+    unsafe {
+        let mut context: libc::ucontext_t = std::mem::zeroed();
+        libc::getcontext(&raw mut context);
+        context
+    }
+}
+
+/// Extracts the registers needed for unwinding from a signal context.
+#[cfg(target_arch = "x86_64")]
+pub(super) fn frame_registers(context: &libc::ucontext_t) -> FrameRegisters {
+    let register = |index: libc::c_int| context.uc_mcontext.gregs[index as usize].cast_unsigned();
+    let no_link_register = 0;
+    [
+        register(libc::REG_RIP),
+        register(libc::REG_RSP),
+        register(libc::REG_RBP),
+        no_link_register,
+    ]
+}
+
+/// Extracts the registers needed for unwinding from a signal context.
+#[cfg(target_arch = "aarch64")]
+pub(super) fn frame_registers(context: &libc::ucontext_t) -> FrameRegisters {
+    let machine = &context.uc_mcontext;
+    let frame_pointer = machine.regs[29];
+    let link_register = machine.regs[30];
+    [machine.pc, machine.sp, frame_pointer, link_register]
+}
+
+#[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
+pub(super) fn frame_registers(_: &libc::ucontext_t) -> FrameRegisters {
+    [0; 4]
 }

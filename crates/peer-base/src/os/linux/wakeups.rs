@@ -33,11 +33,10 @@ impl Wakeups {
         connection: BorrowedFd<'_>,
         copy: fn(BorrowedFd<'_>) -> io::Result<OwnedFd>,
     ) -> io::Result<Self> {
-        let (epoll, connection) = (
-            copy(epoll::create(CreateFlags::CLOEXEC)?.as_fd())?,
-            copy(connection)?,
-        );
+        let epoll = copy(epoll::create(CreateFlags::CLOEXEC)?.as_fd())?;
+        let connection = copy(connection)?;
         let counter = copy(eventfd(1, EventfdFlags::CLOEXEC)?.as_fd())?;
+
         epoll::add(&epoll, &counter, EVENT, EventFlags::IN | EventFlags::ET)?;
         epoll::add(&epoll, &connection, EVENT, EventFlags::ONESHOT)?;
         Ok(Self {
@@ -82,29 +81,36 @@ impl Wakeups {
 
 /// Wakes one waiting thread whenever bytes arrive on a stream. All methods must be given the same
 /// stream.
-pub struct StreamReadiness(OwnedFd);
+pub struct StreamReadiness {
+    epoll: OwnedFd,
+}
 
 impl StreamReadiness {
     pub fn new(stream: &TcpStream) -> io::Result<Self> {
         let epoll = epoll::create(CreateFlags::CLOEXEC)?;
         epoll::add(&epoll, stream, EVENT, ARRIVAL)?;
-        Ok(Self(epoll))
+        Ok(Self { epoll })
     }
 
     /// Waits for input, and returns whether the end of the stream has also arrived. Fails if a
     /// signal interrupts the wait.
     pub fn wait(&self, _: &TcpStream) -> io::Result<bool> {
-        let mut events = [MaybeUninit::uninit()];
-        Ok(
-            matches!(epoll::wait(&self.0, &mut events, None)?.0, &mut [event] if { event.flags } != EventFlags::IN),
-        )
+        let mut buffer = [MaybeUninit::uninit()];
+        let (events, _) = epoll::wait(&self.epoll, &mut buffer, None)?;
+        let [event] = events else {
+            return Ok(false);
+        };
+
+        // Copy the flags, because a comparison cannot borrow the field of a packed struct.
+        let flags = event.flags;
+        Ok(flags != EventFlags::IN)
     }
 
     /// Triggers another wake-up if the stream is still readable. It stays readable if a read did
     /// not consume all bytes, or did not reach a pending end of stream.
     pub fn rearm(&self, stream: &TcpStream) {
         // `epoll::modify` cannot fail for a registered descriptor.
-        let _ = epoll::modify(&self.0, stream, EVENT, ARRIVAL);
+        let _ = epoll::modify(&self.epoll, stream, EVENT, ARRIVAL);
     }
 }
 

@@ -15,16 +15,25 @@ type ExitHandler = extern "C" fn(c_int, *mut c_void);
 /// `run` always receives 0.
 pub fn at_exit_with_status(run: ExitHandler) {
     static HANDLERS: Mutex<Vec<ExitHandler>> = Mutex::new(Vec::new());
+
     extern "C" fn run_latest() {
         // Use `try_lock`, since the list may stay locked forever in a forked child.
-        if let Some(run) = HANDLERS.try_lock().and_then(|mut handlers| handlers.pop()) {
+        let Some(mut handlers) = HANDLERS.try_lock() else {
+            return;
+        };
+        let latest = handlers.pop();
+        drop(handlers);
+
+        if let Some(run) = latest {
             run(0, std::ptr::null_mut());
         }
     }
+
     HANDLERS.lock().push(run);
     at_exit(run_latest);
 }
 
+/// Returns the name of the platform's usual debugger. This back end changes no permission.
 pub fn allow_debugger() -> &'static str {
     if cfg!(target_os = "macos") {
         "lldb"
@@ -33,14 +42,18 @@ pub fn allow_debugger() -> &'static str {
     }
 }
 
+/// Returns the `NAME=value` entry that a node needs for [`origin_stdin_path`], or `None` if the
+/// standard input of this process is not a terminal.
 pub fn terminal_variable() -> Option<Vec<u8>> {
     let mut name = [0_u8; 256];
     // SAFETY: `ttyname_r` writes at most `name.len()` bytes.
     let is_terminal =
         unsafe { libc::ttyname_r(libc::STDIN_FILENO, name.as_mut_ptr().cast(), name.len()) } == 0;
-    let name = CStr::from_bytes_until_nul(&name)
-        .ok()
-        .filter(|_| is_terminal)?;
+    if !is_terminal {
+        return None;
+    }
+
+    let name = CStr::from_bytes_until_nul(&name).ok()?;
     Some([TERMINAL.as_bytes(), b"=", name.to_bytes()].concat())
 }
 

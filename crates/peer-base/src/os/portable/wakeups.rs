@@ -10,6 +10,7 @@ use rustix::event::{PollFd, PollFlags, poll};
 
 use crate::util::mutex::Mutex;
 
+/// Lets threads wait, and wakes one of them on request. The first wait returns immediately.
 pub struct Wakeups {
     is_due: Mutex<bool>,
     changed: Condvar,
@@ -27,10 +28,11 @@ impl Wakeups {
     }
 
     pub fn wait(&self) {
-        *self
+        let mut is_due = self
             .changed
             .wait_while(self.is_due.lock(), |is_due| !*is_due)
-            .unwrap_or_else(PoisonError::into_inner) = false;
+            .unwrap_or_else(PoisonError::into_inner);
+        *is_due = false;
     }
 
     pub fn wake(&self) {
@@ -53,6 +55,7 @@ impl StreamReadiness {
         Ok(Self)
     }
 
+    /// Waits for input, and returns whether the end of the stream has also arrived.
     pub fn wait(&self, stream: &TcpStream) -> io::Result<bool> {
         let mut polls = [PollFd::new(stream, PollFlags::IN)];
         poll(&mut polls, None)?;

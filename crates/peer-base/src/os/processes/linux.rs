@@ -10,9 +10,16 @@ use crate::os::procfs::{self, ProcDir, ProcStat, RunState};
 use crate::os::unix::valgrind;
 use crate::util::name;
 
-/// The kernel flags that mark an exiting thread. `PF_EXITING` is set before the thread's files are
-/// closed. A fatal signal sets `PF_SIGNALED` even earlier.
-const EXITING: u64 = 0x4 | 0x400;
+/// The flag that the kernel sets in an exiting thread, before it closes the thread's files.
+const PF_EXITING: u64 = 0x4;
+/// The flag that a fatal signal sets, even earlier than [`PF_EXITING`].
+const PF_SIGNALED: u64 = 0x400;
+/// SIGKILL in a set of signals, in which signal 1 is the lowest bit.
+const SIGKILL_BIT: u64 = 1 << (libc::SIGKILL - 1);
+
+/// The unit of the times in `stat`. It is the same on every machine that `peer` supports.
+const TICKS_PER_SECOND: u64 = 100;
+const MILLISECONDS_PER_TICK: u64 = 1000 / TICKS_PER_SECOND;
 
 /// A snapshot of a process's entry in `/proc`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,25 +39,15 @@ pub struct ProcessTableEntry {
 impl ProcessTableEntry {
     pub fn read(pid: u32) -> Option<Self> {
         let stat = ProcDir::Id(pid).stat().ok()?;
-        let small = |field| u32::try_from(stat.number(field)?).ok();
-        let (parent, group, session) = (
-            small(ProcStat::PARENT)?,
-            small(ProcStat::GROUP)?,
-            small(ProcStat::SESSION)?,
-        );
-        let (state, threads, started) = (
-            stat.state()?,
-            small(ProcStat::THREADS)?,
-            stat.number(ProcStat::START_TIME)?,
-        );
+        let read_u32 = |field| u32::try_from(stat.number(field)?).ok();
         Some(Self {
             pid,
-            parent,
-            group,
-            session,
-            state,
-            threads,
-            start_time: started,
+            parent: read_u32(ProcStat::PARENT)?,
+            group: read_u32(ProcStat::GROUP)?,
+            session: read_u32(ProcStat::SESSION)?,
+            state: stat.state()?,
+            threads: read_u32(ProcStat::THREADS)?,
+            start_time: stat.number(ProcStat::START_TIME)?,
         })
     }
 
@@ -68,16 +65,17 @@ impl ProcessTableEntry {
     /// Whether SIGSTOP has taken effect, meaning that no thread of the process runs. A thread in an
     /// uninterruptible wait counts as stopped, since it will stop before it returns to user space.
     pub fn are_all_threads_stopped(&self) -> bool {
-        let still = |state| {
+        let counts_as_stopped = |state| {
             !matches!(
                 state,
                 RunState::Runnable | RunState::Sleeping | RunState::Other
             )
         };
+
         if self.threads <= 1 {
-            return still(self.state);
+            return counts_as_stopped(self.state);
         }
-        thread_stats(self.pid).all(|stat| stat.state().is_none_or(still))
+        thread_stats(self.pid).all(|stat| stat.state().is_none_or(counts_as_stopped))
     }
 }
 
@@ -120,33 +118,29 @@ pub fn is_exiting(pid: u32) -> bool {
 /// Returns the CPU time of a process, if one of its threads is running, is ready to run, or waits
 /// for a disk.
 pub fn cpu_time_if_busy(pid: u32) -> Option<Duration> {
-    thread_stats(pid)
-        .any(|stat| {
-            matches!(
-                stat.state(),
-                Some(RunState::Runnable | RunState::Uninterruptible)
-            )
-        })
-        .then(|| cpu_time(pid))?
+    let is_busy = thread_stats(pid).any(|stat| {
+        matches!(
+            stat.state(),
+            Some(RunState::Runnable | RunState::Uninterruptible)
+        )
+    });
+    if is_busy { cpu_time(pid) } else { None }
 }
 
 fn cpu_time(pid: u32) -> Option<Duration> {
     let stat = ProcDir::Id(pid).stat().ok()?;
-    Some(Duration::from_millis(
-        (stat.number(ProcStat::USER_TIME)? + stat.number(ProcStat::SYSTEM_TIME)?) * 10,
-    ))
+    let ticks = stat.number(ProcStat::USER_TIME)? + stat.number(ProcStat::SYSTEM_TIME)?;
+    Some(Duration::from_millis(ticks * MILLISECONDS_PER_TICK))
 }
 
 /// Whether this process has enough free descriptors to inspect the threads of a process.
 pub fn can_inspect(pid: u32) -> bool {
-    let opened = [(); 2].map(|()| ProcDir::Id(pid).open("task"));
-    let is_short = |error: &std::io::Error| {
-        matches!(
-            Errno::from_io_error(error),
-            Some(Errno::MFILE | Errno::NFILE)
-        )
-    };
-    !opened.iter().any(|file| file.as_ref().is_err_and(is_short))
+    // Keep both results, to check that two descriptors can be open at the same time.
+    let process = ProcDir::Id(pid);
+    let probes = [process.open("task"), process.open("task")];
+    !probes
+        .iter()
+        .any(|probe| probe.as_ref().is_err_and(name::is_out_of_descriptors))
 }
 
 fn thread_stats(pid: u32) -> impl Iterator<Item = ProcStat> {
@@ -158,9 +152,9 @@ fn thread_stats(pid: u32) -> impl Iterator<Item = ProcStat> {
 /// Whether the thread with this `stat` file is exiting. A pending SIGKILL counts, since the kernel
 /// ends a process by making SIGKILL pending in each of its threads.
 pub fn is_thread_exiting(stat: &ProcStat) -> bool {
-    let [flags, pending] =
-        [ProcStat::FLAGS, ProcStat::PENDING_SIGNALS].map(|field| stat.number(field).unwrap_or(0));
-    flags & EXITING != 0 || pending >> (rustix::process::Signal::KILL.as_raw() - 1) & 1 == 1
+    let flags = stat.number(ProcStat::FLAGS).unwrap_or(0);
+    let pending_signals = stat.number(ProcStat::PENDING_SIGNALS).unwrap_or(0);
+    flags & (PF_EXITING | PF_SIGNALED) != 0 || pending_signals & SIGKILL_BIT != 0
 }
 
 pub fn all_pids() -> impl Iterator<Item = u32> {
@@ -170,10 +164,10 @@ pub fn all_pids() -> impl Iterator<Item = u32> {
 /// Returns the start time of a process, in whole seconds. All processes of a run compute the same
 /// value for a given pid.
 pub fn start_time(pid: u32) -> SystemTime {
-    let boot = procfs::counters("stat").number("btime").unwrap_or_default();
-    // The kernel counts hundredths of a second on every machine that `peer` supports.
-    let since = ProcessTableEntry::read(pid).map_or(0, |seen| seen.start_time / 100);
-    SystemTime::UNIX_EPOCH + Duration::from_secs(boot) + Duration::from_secs(since)
+    let boot_seconds = procfs::counters("stat").number("btime").unwrap_or_default();
+    let boot_time = SystemTime::UNIX_EPOCH + Duration::from_secs(boot_seconds);
+    let ticks_after_boot = ProcessTableEntry::read(pid).map_or(0, |entry| entry.start_time);
+    boot_time + Duration::from_secs(ticks_after_boot / TICKS_PER_SECOND)
 }
 
 /// Whether a debugger is attached to this process.
@@ -184,7 +178,7 @@ pub fn is_debugged() -> bool {
 pub fn is_traced(pid: u32) -> bool {
     ProcDir::for_pid(pid)
         .status()
-        .is_ok_and(|status| status.number("TracerPid").is_some_and(|pid| pid != 0))
+        .is_ok_and(|status| status.number("TracerPid").is_some_and(|tracer| tracer != 0))
 }
 
 /// Reads the umask of this process from `/proc`. The `umask` system call is avoided, because it
@@ -231,21 +225,43 @@ pub fn arguments(pid: u32) -> Vec<Vec<u8>> {
 /// Returns `None` while an `exec` is in progress.
 #[cfg(not(linux_backend))]
 pub fn environment(pid: u32) -> Option<Vec<Vec<u8>>> {
-    // The memory layout reveals a concurrent `exec`: the stack address changes with each program,
-    // and the code address is 0 until the program is loaded.
-    let layout = || {
-        let stat = ProcDir::Id(pid).stat().ok()?;
-        Some((
-            stat.number(ProcStat::MEMORY_SIZE)? > 0,
-            stat.number(ProcStat::CODE_ADDRESS)?,
-            stat.number(ProcStat::STACK_ADDRESS)?,
-        ))
-    };
-    let before = layout();
+    let layout_before = MemoryLayout::read(pid);
     let Ok(variables) = ProcDir::Id(pid).read_strings("environ") else {
         return Some(Vec::new());
     };
-    (!matches!(before, Some((true, 0, _))) && before == layout()).then_some(variables)
+
+    let was_loading = layout_before.is_some_and(MemoryLayout::is_loading);
+    if was_loading || MemoryLayout::read(pid) != layout_before {
+        return None;
+    }
+    Some(variables)
+}
+
+/// The parts of a process's memory layout that reveal a concurrent `exec`.
+#[cfg(not(linux_backend))]
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct MemoryLayout {
+    has_memory: bool,
+    /// Is 0 until the program is loaded.
+    code_address: u64,
+    /// Changes with each program.
+    stack_address: u64,
+}
+
+#[cfg(not(linux_backend))]
+impl MemoryLayout {
+    fn read(pid: u32) -> Option<Self> {
+        let stat = ProcDir::Id(pid).stat().ok()?;
+        Some(Self {
+            has_memory: stat.number(ProcStat::MEMORY_SIZE)? > 0,
+            code_address: stat.number(ProcStat::CODE_ADDRESS)?,
+            stack_address: stat.number(ProcStat::STACK_ADDRESS)?,
+        })
+    }
+
+    fn is_loading(self) -> bool {
+        self.has_memory && self.code_address == 0
+    }
 }
 
 /// Identifies the pipe that a process has open as the descriptor `fd`. Once that pipe is closed

@@ -1,5 +1,5 @@
 //! Reads the process table of macOS through libproc and sysctl(3). Both deny access to the
-//! processes of other users.
+//! processes of other users. The module `linux` documents the functions that both modules have.
 
 use std::ffi::{OsString, c_int};
 use std::io;
@@ -36,14 +36,15 @@ impl ProcessTableEntry {
         let info = info(pid).ok()?;
         // SAFETY: `getsid` accepts any pid.
         let session = u32::try_from(unsafe { libc::getsid(pid.cast_signed()) }).unwrap_or_default();
-        let started = info.pbi_start_tvsec * 1_000_000 + info.pbi_start_tvusec;
+        let start_time = info.pbi_start_tvsec * 1_000_000 + info.pbi_start_tvusec;
+
         Some(Self {
             pid,
             parent: info.pbi_ppid,
             group: info.pbi_pgid,
             session,
             state: info.pbi_status,
-            started,
+            start_time,
         })
     }
 
@@ -80,11 +81,12 @@ fn info(pid: u32) -> io::Result<libc::proc_bsdinfo> {
     }
 }
 
+/// Whether a process is exiting or has exited.
 pub fn is_exiting(pid: u32) -> bool {
-    info(pid).map_or_else(
-        |error| error.raw_os_error() == Some(libc::ESRCH),
-        |info| info.pbi_flags & EXITING != 0,
-    )
+    match info(pid) {
+        Ok(info) => info.pbi_flags & EXITING != 0,
+        Err(error) => error.raw_os_error() == Some(libc::ESRCH),
+    }
 }
 
 /// Always `None`, because this module does not read the states of threads.
@@ -104,6 +106,7 @@ pub fn all_pids() -> impl Iterator<Item = u32> {
     let count = unsafe {
         libc::proc_listallpids(pids.as_mut_ptr().cast(), size_of_val(&pids[..]) as c_int)
     };
+
     // The kernel lists the newest process first, and includes itself with pid 0.
     pids.into_iter()
         .take(usize::try_from(count).unwrap_or_default())
@@ -128,56 +131,70 @@ pub fn name(pid: u32) -> String {
 }
 
 pub fn arguments(pid: u32) -> Vec<Vec<u8>> {
-    arguments_and_environment(pid).unwrap_or_default().0
+    arguments_and_environment(pid).unwrap_or_default().arguments
 }
 
-/// Returns the environment of a process. It is empty for a program that System Integrity Protection
-/// restricts.
+/// Returns the environment of a process, or `None` if an `exec` may be in progress. The environment
+/// is empty for a program that System Integrity Protection restricts.
 pub fn environment(pid: u32) -> Option<Vec<Vec<u8>>> {
-    // If the `sysctl` fails, return an empty environment only if the process is exiting. Otherwise
-    // return `None`, since the `sysctl` also fails during an `exec`.
-    arguments_and_environment(pid)
-        .map(|(_, environment)| environment)
-        .or_else(|| is_exiting(pid).then(Vec::new))
+    match arguments_and_environment(pid) {
+        Some(strings) => Some(strings.environment),
+        None if is_exiting(pid) => Some(Vec::new()),
+        // The `sysctl` also fails during an `exec`.
+        None => None,
+    }
 }
 
-type Strings = Vec<Vec<u8>>;
+/// The strings that a process has received in its last `exec`.
+#[derive(Default)]
+struct ExecStrings {
+    arguments: Vec<Vec<u8>>,
+    environment: Vec<Vec<u8>>,
+}
 
-/// `KERN_PROCARGS2` returns the number of arguments, the path of the executable, zeroes, and then C
-/// strings.
-fn arguments_and_environment(pid: u32) -> Option<(Strings, Strings)> {
-    let mut name = [libc::CTL_KERN, libc::KERN_PROCARGS2, pid.cast_signed()];
-    // SAFETY: `sysconf` accepts any name. The size is `ARG_MAX` because `sysctl` would reject a
-    // larger buffer.
+/// Parses `KERN_PROCARGS2`, which has the number of arguments, the path of the executable, zeroes,
+/// and then C strings.
+fn arguments_and_environment(pid: u32) -> Option<ExecStrings> {
+    let bytes = read_procargs(pid)?;
+    let (argument_count, rest) = bytes.split_first_chunk()?;
+    let argument_count = u32::from_ne_bytes(*argument_count) as usize;
+
+    let after_path = rest.split(|byte| *byte == 0).skip(1);
+    let mut strings = after_path
+        .skip_while(|text| text.is_empty())
+        .map(<[u8]>::to_vec);
+    let arguments = strings.by_ref().take(argument_count).collect();
+    let environment = strings.collect();
+    Some(ExecStrings {
+        arguments,
+        environment,
+    })
+}
+
+fn read_procargs(pid: u32) -> Option<Vec<u8>> {
+    // The size is `ARG_MAX` because `sysctl` would reject a larger buffer.
+    // SAFETY: `sysconf` accepts any name.
     let mut size = usize::try_from(unsafe { libc::sysconf(libc::_SC_ARG_MAX) }).ok()?;
     let mut buffer = vec![0_u8; size];
+
+    let mut name = [libc::CTL_KERN, libc::KERN_PROCARGS2, pid.cast_signed()];
     // SAFETY: the kernel writes at most `size` bytes, and sets `size` to their number.
-    if unsafe {
+    let status = unsafe {
         libc::sysctl(
             name.as_mut_ptr(),
-            3,
+            name.len() as libc::c_uint,
             buffer.as_mut_ptr().cast(),
             &raw mut size,
             null_mut(),
             0,
         )
-    } != 0
-    {
+    };
+    if status != 0 || size > buffer.len() {
         return None;
     }
-    let (count, rest) = buffer.get(..size)?.split_first_chunk()?;
-    let mut strings = rest
-        .split(|byte| *byte == 0)
-        .skip(1)
-        .skip_while(|text| text.is_empty())
-        .map(<[u8]>::to_vec);
-    Some((
-        strings
-            .by_ref()
-            .take(u32::from_ne_bytes(*count) as usize)
-            .collect(),
-        strings.collect(),
-    ))
+
+    buffer.truncate(size);
+    Some(buffer)
 }
 
 /// `struct pipe_fdinfo` of `sys/proc_info.h`.
@@ -192,6 +209,7 @@ struct PipeInfo {
     status: [c_int; 2],
 }
 
+/// Identifies the end of a pipe that a process has open as the descriptor `fd`.
 pub fn pipe_id(pid: u32, fd: c_int) -> Option<u64> {
     const PROC_PIDFDPIPEINFO: c_int = 6;
     let mut info = PipeInfo::default();
@@ -230,6 +248,7 @@ pub fn own_umask() -> Option<u32> {
     None
 }
 
+/// Returns `None`, which means that any signal may be ignored or handled.
 pub fn changed_signals() -> Option<u64> {
     None
 }
@@ -237,11 +256,14 @@ pub fn changed_signals() -> Option<u64> {
 /// Returns the path of this executable. After a rebuild, the path leads to the new file. A node
 /// that is started from that file has a different build id, which reveals the mismatch.
 pub fn own_executable() -> &'static Path {
-    static OWN: LazyLock<PathBuf> = LazyLock::new(|| {
-        // The kernel has no path for a deleted file.
-        let path = Some(executable(std::process::id())).filter(|path| !path.as_os_str().is_empty());
-        path.or_else(|| std::env::current_exe().ok())
-            .unwrap_or_default()
+    static PATH: LazyLock<PathBuf> = LazyLock::new(|| {
+        let path = executable(std::process::id());
+        if path.as_os_str().is_empty() {
+            // The kernel has no path for a deleted file.
+            std::env::current_exe().unwrap_or_default()
+        } else {
+            path
+        }
     });
-    &OWN
+    &PATH
 }

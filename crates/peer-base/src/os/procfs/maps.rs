@@ -8,7 +8,8 @@ pub struct MapsEntry<'a> {
     /// Four letters, such as `r-xp`. The last is `s` for a shared mapping, and `p` for a private
     /// one.
     pub permissions: &'a str,
-    /// The other columns. They are parsed on demand, since most searches skip most lines.
+    /// The other columns: offset, device, inode and path. They are parsed on demand, since most
+    /// searches skip most lines.
     rest: &'a str,
 }
 
@@ -41,13 +42,10 @@ pub fn mappings(text: &str) -> impl Iterator<Item = MapsEntry<'_>> {
 fn mapping(line: &str) -> Option<MapsEntry<'_>> {
     let (start, rest) = line.split_once('-')?;
     let (end, rest) = rest.split_once(' ')?;
-    let (start, end) = (
-        u64::from_str_radix(start, 16).ok()?,
-        u64::from_str_radix(end, 16).ok()?,
-    );
+    // The permissions have four letters, and a space follows them.
     Some(MapsEntry {
-        start,
-        end,
+        start: u64::from_str_radix(start, 16).ok()?,
+        end: u64::from_str_radix(end, 16).ok()?,
         permissions: rest.get(..4)?,
         rest: rest.get(5..).unwrap_or_default(),
     })

@@ -24,13 +24,15 @@ impl ProcStat {
 
     pub(super) fn new(text: String) -> Self {
         // Search for the last `)`, since the parenthesized name may contain any character.
-        Self(text.rsplit_once(") ").unwrap_or_default().1.to_owned())
+        let (_, after_name) = text.rsplit_once(") ").unwrap_or_default();
+        Self(after_name.to_owned())
     }
 
     pub fn state(&self) -> Option<RunState> {
         self.0.bytes().next().map(RunState::from_letter)
     }
 
+    /// Parses the field that one of this type's constants selects.
     pub fn number(&self, field: usize) -> Option<u64> {
         self.0.split(' ').nth(field - Self::STATE)?.parse().ok()
     }

@@ -1,5 +1,8 @@
 //! The sockets of a network namespace, from `net/tcp` and `net/tcp6`. The tables of UDP have the
 //! same columns.
+//!
+//! The columns are: row number, local address, remote address, state, `send queue:receive queue`,
+//! `timer kind:remaining ticks`, retransmissions, user id, unanswered probes, and inode.
 
 use std::collections::HashMap;
 use std::io::{self, BufRead, BufReader, Read};
@@ -12,6 +15,14 @@ const TIME_WAIT: Duration = Duration::from_secs(60);
 const TICK: Duration = Duration::from_millis(10);
 /// How often a table is read to date its closed connections.
 const READINGS: usize = 3;
+
+// The values of the state column.
+const STATE_ESTABLISHED: &str = "01";
+const STATE_SYN_SENT: &str = "02";
+const STATE_TIME_WAIT: &str = "06";
+const STATE_CLOSE: &str = "07";
+const STATE_CLOSE_WAIT: &str = "08";
+const STATE_LISTEN: &str = "0A";
 
 /// Both addresses of a connection, and a time after which it was closed.
 pub(super) type ClosedConnection = ([SocketAddr; 2], Instant);
@@ -46,22 +57,24 @@ pub struct TcpRow {
 /// `0: 0100007F:1B58 0100007F:D2F0 01 00000000:00000004 00:00000000 00000000 0 0 4711 ..`.
 pub(super) fn parse_row(line: &str) -> Option<TcpRow> {
     let mut fields = line.split_ascii_whitespace().skip(1);
-    let (local, remote) = (fields.next()?, fields.next()?);
+    let local = fields.next()?;
+    let remote = fields.next()?;
     let state = match fields.next()? {
-        "01" => TcpState::Established,
-        "08" => TcpState::CloseWait,
-        "0A" => TcpState::Listening,
-        // SYN_SENT, TIME_WAIT and CLOSE.
-        "02" | "06" | "07" => TcpState::Unconnected,
+        STATE_ESTABLISHED => TcpState::Established,
+        STATE_CLOSE_WAIT => TcpState::CloseWait,
+        STATE_LISTEN => TcpState::Listening,
+        STATE_SYN_SENT | STATE_TIME_WAIT | STATE_CLOSE => TcpState::Unconnected,
         _ => TcpState::Transitional,
     };
-    let queued = u64::from_str_radix(fields.next()?.split_once(':')?.1, 16).ok()?;
+    let (_, receive_queue) = fields.next()?.split_once(':')?;
+    let queued = u64::from_str_radix(receive_queue, 16).ok()?;
+    let inode = fields.nth(4)?.parse().ok()?;
+
     // Skip closed connections early, since a busy machine has thousands of them.
-    let inode = fields
-        .nth(4)?
-        .parse()
-        .ok()
-        .filter(|inode| *inode != 0 || state != TcpState::Unconnected)?;
+    if inode == 0 && state == TcpState::Unconnected {
+        return None;
+    }
+
     Some(TcpRow {
         local: parse_address(local)?,
         remote: parse_address(remote)?,
@@ -85,58 +98,80 @@ pub(super) fn closed_connections<R: Read>(
             .map(|table| read_closed(table, &now))
             .unwrap_or_default()
     };
-    let mut all: HashMap<_, _> = read().into_iter().collect();
-    let readings = if all.is_empty() { 1 } else { READINGS };
-    for (addresses, at) in (1..readings).flat_map(|_| read()) {
-        all.entry(addresses)
-            .and_modify(|best| *best = at.max(*best));
+
+    let mut closing_times: HashMap<_, _> = read().into_iter().collect();
+    if closing_times.is_empty() {
+        return Vec::new();
     }
-    all.into_iter().collect()
+
+    for _ in 1..READINGS {
+        for (addresses, closed_at) in read() {
+            if let Some(latest) = closing_times.get_mut(&addresses) {
+                *latest = closed_at.max(*latest);
+            }
+        }
+    }
+    closing_times.into_iter().collect()
 }
 
-/// Looks at the clock before each `read`, because a long table takes many.
+/// Lists the closed connections in one reading of a table. A long table takes many calls of `read`,
+/// so this function reads the clock before each.
 fn read_closed(table: impl Read, now: impl Fn() -> Instant) -> Vec<ClosedConnection> {
-    let (mut table, mut line, mut all) = (BufReader::new(table), String::new(), Vec::new());
+    let mut table = BufReader::new(table);
+    let mut line = String::new();
+    let mut connections = Vec::new();
     let mut read_at = now();
-    while table.read_line(&mut line).is_ok_and(|bytes| bytes > 0) {
-        all.extend(
-            parse_closed_row(&line)
-                .and_then(|(addresses, age)| Some((addresses, read_at.checked_sub(age)?))),
-        );
+
+    while let Ok(1..) = table.read_line(&mut line) {
+        if let Some((addresses, age)) = parse_closed_row(&line)
+            && let Some(closed_at) = read_at.checked_sub(age)
+        {
+            connections.push((addresses, closed_at));
+        }
+
         line.clear();
         if table.buffer().is_empty() {
             read_at = now();
         }
     }
-    all
+    connections
 }
 
 /// Parses the row of a closed connection. Returns both addresses, and at most how long ago it was
 /// closed.
 fn parse_closed_row(line: &str) -> Option<([SocketAddr; 2], Duration)> {
     let mut fields = line.split_ascii_whitespace().skip(1);
-    let (local, remote) = (fields.next()?, fields.next()?);
-    fields.next().filter(|state| *state == "06")?;
-    let left = u32::from_str_radix(fields.nth(1)?.split_once(':')?.1, 16).ok()?;
-    Some((
-        [parse_address(local)?, parse_address(remote)?],
-        (TIME_WAIT + TICK).saturating_sub(TICK * left),
-    ))
+    let local = fields.next()?;
+    let remote = fields.next()?;
+    let state = fields.next()?;
+    if state != STATE_TIME_WAIT {
+        return None;
+    }
+
+    let (_, remaining_ticks) = fields.nth(1)?.split_once(':')?;
+    let remaining_ticks = u32::from_str_radix(remaining_ticks, 16).ok()?;
+    let addresses = [parse_address(local)?, parse_address(remote)?];
+    let max_age = (TIME_WAIT + TICK).saturating_sub(TICK * remaining_ticks);
+    Some((addresses, max_age))
 }
 
 /// Parses an address and port. The kernel prints the address as 32-bit words in native byte order.
 fn parse_address(text: &str) -> Option<SocketAddr> {
+    const DIGITS_PER_WORD: usize = 8;
+
     let (ip, port) = text.split_once(':')?;
-    let word = |at: usize| {
-        u32::from_str_radix(ip.get(8 * at..8 * at + 8)?, 16)
-            .ok()
-            .map(u32::to_ne_bytes)
+    let word = |index: usize| {
+        let start = index * DIGITS_PER_WORD;
+        let digits = ip.get(start..start + DIGITS_PER_WORD)?;
+        u32::from_str_radix(digits, 16).ok().map(u32::to_ne_bytes)
     };
-    let ip = match ip.len() {
-        8 => IpAddr::from(word(0)?),
-        _ => IpAddr::from(
-            <[u8; 16]>::try_from([word(0)?, word(1)?, word(2)?, word(3)?].concat()).ok()?,
-        ),
+
+    let is_ipv4 = ip.len() == DIGITS_PER_WORD;
+    let ip = if is_ipv4 {
+        IpAddr::from(word(0)?)
+    } else {
+        let bytes = [word(0)?, word(1)?, word(2)?, word(3)?].concat();
+        IpAddr::from(<[u8; 16]>::try_from(bytes).ok()?)
     };
     Some(SocketAddr::new(ip, u16::from_str_radix(port, 16).ok()?))
 }
@@ -160,7 +195,10 @@ mod tests {
                 return Ok(0);
             };
             self.clock.set(self.clock.get() + delay);
-            let (port, left) = (self.delays.len(), 6001 - self.clock.get());
+
+            let port = self.delays.len();
+            // The timer starts at `TIME_WAIT + TICK`, which is 6001 ticks.
+            let left = 6001 - self.clock.get();
             format!("1: 0100007F:1B58 0200007F:{port:04X} 06 0:0 03:{left:08X} 0 0 0 0\n")
                 .as_bytes()
                 .read(buffer)
@@ -169,18 +207,26 @@ mod tests {
 
     #[test]
     fn a_delayed_reader_does_not_backdate_closed_connections() {
-        let (closed_at, clock, readings) = (Instant::now(), Cell::new(1), Cell::new(0));
+        let closed_at = Instant::now();
+        let clock = Cell::new(1);
+        let readings = Cell::new(0);
         let delays = [[50, 0, 50], [0, 50, 50], [50, 50, 0]];
         let open = || {
             clock.set(clock.get() + 100);
+            let reading = readings.get();
+            readings.set(reading + 1);
             Ok(SlowTable {
                 clock: &clock,
-                delays: &delays[readings.replace(readings.get() + 1)],
+                delays: &delays[reading],
             })
         };
-        let all = closed_connections(open, || closed_at + TICK * clock.get());
+
+        let connections = closed_connections(open, || closed_at + TICK * clock.get());
         assert_eq!(
-            all.iter().map(|(_, at)| *at).collect::<Vec<_>>(),
+            connections
+                .iter()
+                .map(|(_, time)| *time)
+                .collect::<Vec<_>>(),
             [closed_at; 3]
         );
     }
@@ -188,8 +234,8 @@ mod tests {
     #[test]
     fn a_row_has_both_addresses_and_its_queue() {
         let line = "1: 0000000000000000FFFF00000100007F:1B58 0200007F:D2F0 08 0:1A 0:0 0 0 0 47";
-        let [local, remote] =
-            ["[::ffff:127.0.0.1]:7000", "127.0.0.2:54000"].map(|it| it.parse().unwrap());
+        let local = "[::ffff:127.0.0.1]:7000".parse().unwrap();
+        let remote = "127.0.0.2:54000".parse().unwrap();
         assert_eq!(
             parse_row(line),
             Some(TcpRow {
@@ -209,12 +255,8 @@ mod tests {
     #[test]
     fn the_timer_of_a_closed_connection_gives_its_age() {
         let age = |state| {
-            Some(
-                parse_closed_row(&format!(
-                    "1: 0100007F:1B58 0200007F:D2F0 {state} 0:0 03:0000170D 0 0 0 0"
-                ))?
-                .1,
-            )
+            let row = format!("1: 0100007F:1B58 0200007F:D2F0 {state} 0:0 03:0000170D 0 0 0 0");
+            parse_closed_row(&row).map(|(_, age)| age)
         };
         assert_eq!([age("06"), age("01")], [Some(Duration::from_secs(1)), None]);
     }

@@ -13,7 +13,7 @@ use crate::os::{image, processes};
 ///
 /// The boot specification, the hello and each mailbox address have a build id, and older releases
 /// pass it on unchanged. So the mark tells what a process understands without a change of those
-/// messages.
+/// messages. It spells "values" in ASCII.
 const MARK: u128 = 0x7661_6c75_6573;
 const MARK_MASK: u128 = (1 << 48) - 1;
 
@@ -26,18 +26,25 @@ pub fn knows_value_encoding(build: u128) -> bool {
 /// Returns a hash of the build id that the linker wrote into this executable. If there is no such
 /// id, hashes the whole file.
 pub fn build_id() -> u128 {
-    static ID: OnceLock<u128> = OnceLock::new();
-    let id = ID.get_or_init(|| {
-        match image::linker_id().or_else(|| std::fs::read(processes::own_executable()).ok()) {
-            Some(bytes) => hash(&bytes),
-            // The build cannot be identified, so use a random id that matches no other process.
-            // Remote calls then identify all functions by name.
-            None => UnwrapErr(SysRng).random::<u128>(),
-        }
-    });
-    id & !MARK_MASK | MARK
+    static UNMARKED_ID: OnceLock<u128> = OnceLock::new();
+    let unmarked = UNMARKED_ID.get_or_init(compute_unmarked_id);
+    (unmarked & !MARK_MASK) | MARK
 }
 
+fn compute_unmarked_id() -> u128 {
+    if let Some(linker_id) = image::linker_id() {
+        return hash(&linker_id);
+    }
+    if let Ok(executable) = std::fs::read(processes::own_executable()) {
+        return hash(&executable);
+    }
+
+    // The build cannot be identified, so use a random id that matches no other process. Remote
+    // calls then identify all functions by name.
+    UnwrapErr(SysRng).random::<u128>()
+}
+
+/// Joins two differently salted 64-bit hashes.
 fn hash(bytes: &[u8]) -> u128 {
     let half = |salt: u8| {
         let mut hasher = DefaultHasher::new();

@@ -44,8 +44,8 @@ macro_rules! before_main {
 }
 pub use before_main;
 
-/// The arguments that the loader passed to a constructor. Holding a `Start` proves that `main` has
-/// not begun.
+/// The arguments that the loader passed to a constructor. Holding a `BeforeMain` proves that `main`
+/// has not begun.
 #[derive(Debug)]
 pub struct BeforeMain {
     argc: c_int,
@@ -58,38 +58,74 @@ impl BeforeMain {
     /// Only the macro `before_main` calls this.
     ///
     /// # Safety
-    /// The arguments must be those that the loader has passed to the constructor `own`.
+    /// The arguments must be those that the loader has passed to `current_constructor`.
     pub unsafe fn new(
         argc: c_int,
         argv: *mut *mut c_char,
         envp: *const *const c_char,
-        own: Constructor,
+        current_constructor: Constructor,
     ) -> Self {
-        let (argc, argv, envp) = if cfg!(target_env = "musl") {
-            initial_stack()
-        } else {
-            (argc, argv, envp)
-        };
+        if cfg!(target_env = "musl") {
+            return Self::from_initial_stack(current_constructor);
+        }
         Self {
             argc,
             argv,
             envp,
-            current_constructor: own,
+            current_constructor,
+        }
+    }
+
+    /// Finds the arguments of `main` on the initial stack, since musl does not pass them to
+    /// constructors. Finds no arguments if the environment has been modified.
+    fn from_initial_stack(current_constructor: Constructor) -> Self {
+        unsafe extern "C" {
+            static environ: *mut *mut c_char;
+        }
+
+        let mut count = 0;
+        let address_in_this_frame = (&raw const count).addr();
+        // SAFETY: if `environ` points above this stack frame, it points into the initial stack.
+        // There, the System V ABI places the argument count, the argument pointers and a null
+        // pointer directly before the environment.
+        unsafe {
+            let mut argv = std::ptr::null_mut();
+            if environ.addr() >= address_in_this_frame {
+                // Walk back from the null pointer, until the next word is the number of pointers
+                // that were passed.
+                argv = environ.sub(1);
+                while argv.sub(1).read().addr() != count {
+                    argv = argv.sub(1);
+                    count += 1;
+                }
+            }
+
+            Self {
+                argc: c_int::try_from(count).unwrap_or_default(),
+                argv,
+                envp: environ.cast(),
+                current_constructor,
+            }
         }
     }
 
     /// Returns the command-line arguments. With musl, `std::env::args` does not have them until
     /// `main` starts.
     pub fn args(&self) -> Vec<OsString> {
-        // SAFETY: `argv` has `argc` pointers.
-        let pointers = (0..usize::try_from(self.argc).unwrap_or_default())
-            .map(|at| unsafe { self.argv.add(at).read() });
-        // SAFETY: each pointer before the first null one is a C string.
-        let args = pointers
-            .take_while(|arg| !arg.is_null())
-            .map(|arg| unsafe { CStr::from_ptr(arg) });
-        args.map(|arg| OsString::from_vec(arg.to_bytes().to_vec()))
-            .collect()
+        let count = usize::try_from(self.argc).unwrap_or_default();
+        let mut args = Vec::new();
+        for index in 0..count {
+            // SAFETY: `argv` has `argc` pointers.
+            let pointer = unsafe { self.argv.add(index).read() };
+            if pointer.is_null() {
+                break;
+            }
+
+            // SAFETY: each pointer before the first null one is a C string.
+            let arg = unsafe { CStr::from_ptr(pointer) };
+            args.push(OsString::from_vec(arg.to_bytes().to_vec()));
+        }
+        args
     }
 
     /// Removes argument number `index` from what `std::env::args` and `main` see.
@@ -98,12 +134,13 @@ impl BeforeMain {
         if self.argv.is_null() {
             return;
         }
+
         // Shift the later arguments and the final null pointer down. `std` stops at a null pointer,
         // so `argc` need not change.
-        for at in index..count {
+        for slot in index..count {
             // SAFETY: before `main` there is only one thread, and `argv[0..=argc]` is a valid array
             // whose last element is null.
-            unsafe { self.argv.add(at).write(self.argv.add(at + 1).read()) };
+            unsafe { self.argv.add(slot).write(self.argv.add(slot + 1).read()) };
         }
     }
 
@@ -112,42 +149,20 @@ impl BeforeMain {
     /// because they initialize the static objects of linked C++ libraries and the tables of other
     /// crates.
     pub fn run_later_constructors(&self) {
-        for address in image::constructors()
+        let current = self.current_constructor as usize;
+        let later_constructors = image::constructors()
             .into_iter()
-            .skip_while(|address| *address != self.current_constructor as usize)
-            .skip(1)
-        {
+            .skip_while(|address| *address != current)
+            .skip(1);
+
+        for address in later_constructors {
             // SAFETY: `address` is a constructor of this executable. The loader would call it next,
             // with the same arguments.
             unsafe {
-                std::mem::transmute::<usize, Constructor>(address)(self.argc, self.argv, self.envp)
-            };
+                let constructor = std::mem::transmute::<usize, Constructor>(address);
+                constructor(self.argc, self.argv, self.envp);
+            }
         }
-    }
-}
-
-/// Finds the arguments of `main` on the initial stack, since musl does not pass them to
-/// constructors. Returns no arguments if the environment has been modified.
-fn initial_stack() -> (c_int, *mut *mut c_char, *const *const c_char) {
-    unsafe extern "C" {
-        static environ: *mut *mut c_char;
-    }
-    let mut count = 0;
-    // SAFETY: if `environ` points above this stack frame, it points into the initial stack. There,
-    // the System V ABI places the argument count, the argument pointers and a null pointer directly
-    // before the environment.
-    unsafe {
-        if environ.addr() < (&raw const count).addr() {
-            return (0, std::ptr::null_mut(), environ.cast());
-        }
-        while environ.sub(count + 2).read().addr() != count {
-            count += 1;
-        }
-        (
-            c_int::try_from(count).unwrap_or_default(),
-            environ.sub(count + 1),
-            environ.cast(),
-        )
     }
 }
 

@@ -22,7 +22,7 @@ const MAX_LINE_LENGTH: usize = 96;
 pub type FrameRegisters = [u64; 4];
 
 /// The registers of a crashing thread. After sending this notice, the node waits for
-/// `ToPeer::Seen`.
+/// `ToPeer::CrashSeen`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CrashNotice {
     pub registers: FrameRegisters,
@@ -54,13 +54,11 @@ impl Write for NoticeLine {
 
 impl CrashNotice {
     pub fn line(&self) -> NoticeLine {
-        let ([pc, sp, frame, link], mut line) = (
-            self.registers,
-            NoticeLine {
-                bytes: [0; MAX_LINE_LENGTH],
-                length: 0,
-            },
-        );
+        let [pc, sp, frame, link] = self.registers;
+        let mut line = NoticeLine {
+            bytes: [0; MAX_LINE_LENGTH],
+            length: 0,
+        };
         // This cannot fail, since the buffer is large enough for any notice.
         let _ = writeln!(line, "{MARK}{pc:x} {sp:x} {frame:x} {link:x}");
         line
@@ -73,22 +71,25 @@ impl CrashNotice {
         if !printed.contains(&MARK.as_bytes()[0]) {
             return None;
         }
+
         let start = printed
             .windows(MARK.len())
             .position(|part| part == MARK.as_bytes())?;
-        let end = start + printed[start..].iter().position(|byte| *byte == b'\n')?;
-        let numbers = std::str::from_utf8(&printed[start + MARK.len()..end]).ok()?;
+        let newline = start + printed[start..].iter().position(|byte| *byte == b'\n')?;
+
+        let numbers = std::str::from_utf8(&printed[start + MARK.len()..newline]).ok()?;
         let mut numbers = numbers
             .split(' ')
             .map(|number| u64::from_str_radix(number, 16).ok());
-        let mut next = || numbers.next().flatten();
+        let mut next_number = || numbers.next().flatten();
+        let pc = next_number()?;
+        let sp = next_number()?;
+        let frame = next_number()?;
         // Servers of earlier releases omit the link register.
-        Some((
-            start..end + 1,
-            Self {
-                registers: [next()?, next()?, next()?, next().unwrap_or_default()],
-            },
-        ))
+        let link = next_number().unwrap_or_default();
+
+        let registers = [pc, sp, frame, link];
+        Some((start..newline + 1, Self { registers }))
     }
 }
 
@@ -105,8 +106,10 @@ impl NoticeJoiner {
         if self.held.is_empty() && unfinished_notice(printed).is_none() {
             return printed.into();
         }
+
         let mut joined = [&self.held, printed].concat();
-        self.held = joined.split_off(unfinished_notice(&joined).unwrap_or(joined.len()));
+        let held_from = unfinished_notice(&joined).unwrap_or(joined.len());
+        self.held = joined.split_off(held_from);
         joined.into()
     }
 
@@ -119,13 +122,17 @@ impl NoticeJoiner {
 
 /// Returns the offset of a possible incomplete notice at the end of `printed`.
 fn unfinished_notice(printed: &[u8]) -> Option<usize> {
-    let (mark, from) = (
-        MARK.as_bytes(),
-        printed.len().saturating_sub(MAX_LINE_LENGTH),
-    );
-    let start = from + printed[from..].iter().rposition(|byte| *byte == mark[0])?;
-    let end = &printed[start..];
-    (mark.starts_with(end) || end.starts_with(mark) && !end.contains(&b'\n')).then_some(start)
+    let mark = MARK.as_bytes();
+    let earliest = printed.len().saturating_sub(MAX_LINE_LENGTH);
+    let start = earliest
+        + printed[earliest..]
+            .iter()
+            .rposition(|byte| *byte == mark[0])?;
+
+    let candidate = &printed[start..];
+    let ends_within_mark = mark.starts_with(candidate);
+    let ends_within_numbers = candidate.starts_with(mark) && !candidate.contains(&b'\n');
+    (ends_within_mark || ends_within_numbers).then_some(start)
 }
 
 #[cfg(test)]
@@ -138,6 +145,7 @@ mod tests {
             registers: [u64::MAX; 4],
         };
         let printed = [b"\x1elistening\x1e", notice.line().bytes(), b"bye\x1epeer"].concat();
+
         for size in 1..=printed.len() {
             let mut joiner = NoticeJoiner::default();
             let pieces: Vec<_> = printed
@@ -146,8 +154,10 @@ mod tests {
                 .collect();
             let found: Vec<_> = pieces
                 .iter()
-                .filter_map(|piece| Some(CrashNotice::find(piece)?.1))
+                .filter_map(|piece| CrashNotice::find(piece))
+                .map(|(_, notice)| notice)
                 .collect();
+
             assert_eq!(found, [notice], "pieces of {size}");
             assert_eq!(
                 [&pieces.concat(), joiner.rest()].concat(),
@@ -190,6 +200,7 @@ mod tests {
                 .registers,
             [1, 2, 3, 0]
         );
+
         let others = [
             &b"\x1e"[..],
             b"\x1epeer looks at x\n",

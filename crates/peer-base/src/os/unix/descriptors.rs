@@ -27,15 +27,18 @@ pub fn register_async_fd(fd: OwnedFd, interest: Interest) -> io::Result<AsyncFd<
 pub fn set_writable_only_when_sent(socket: &OwnedFd) -> bool {
     /// The socket option from `netinet/tcp.h`. libc and socket2 do not define it on macOS.
     const TCP_NOTSENT_LOWAT: i32 = if cfg!(target_os = "macos") { 0x201 } else { 25 };
-    let bytes = 1_i32;
+
+    // The socket is writable while it has fewer unsent bytes than this.
+    let low_water_mark = 1_i32;
     // SAFETY: the option takes an integer of 4 bytes.
-    unsafe {
+    let status = unsafe {
         libc::setsockopt(
             socket.as_raw_fd(),
             libc::IPPROTO_TCP,
             TCP_NOTSENT_LOWAT,
-            (&raw const bytes).cast(),
-            4,
-        ) == 0
-    }
+            (&raw const low_water_mark).cast(),
+            size_of_val(&low_water_mark) as libc::socklen_t,
+        )
+    };
+    status == 0
 }

@@ -6,9 +6,9 @@ pub fn exit_now(status: i32) -> ! {
     unsafe { libc::_exit(status) }
 }
 
-/// Runs `run` when `main` returns or the process calls `exit`. Forked children inherit the handler.
-pub fn at_exit(run: extern "C" fn()) {
-    // SAFETY: `run` takes no arguments, and lives as long as the process. Registration fails only
-    // if memory is exhausted.
-    let _ = unsafe { libc::atexit(run) };
+/// Runs `handler` when `main` returns or the process calls `exit`. Forked children inherit it.
+pub fn at_exit(handler: extern "C" fn()) {
+    // SAFETY: `handler` takes no arguments, and lives as long as the process. Registration fails
+    // only if memory is exhausted.
+    let _ = unsafe { libc::atexit(handler) };
 }

@@ -21,31 +21,39 @@ pub const LOADER: &str = "ld.so";
 /// first entry.
 pub const LIBRARY_PATH: &str = "LD_LIBRARY_PATH";
 
+/// The folder of the portable copy from which this process runs.
 static FOLDER: OnceLock<String> = OnceLock::new();
 
 /// Builds a value for `LD_LIBRARY_PATH` by prepending `folder` to the `previous` value.
 pub fn library_path(folder: &str, previous: Option<OsString>) -> OsString {
     let mut path = OsString::from(folder);
-    if let Some(previous) = previous.filter(|previous| !previous.is_empty()) {
-        path.extend([":".into(), previous]);
+    if let Some(previous) = previous
+        && !previous.is_empty()
+    {
+        path.push(":");
+        path.push(previous);
     }
     path
 }
 
 /// Removes the portable copy from `LD_LIBRARY_PATH`, which restores the previous value for this
 /// process and its children.
-pub fn restore_library_path(start: &BeforeMain) {
+pub fn restore_library_path(before_main: &BeforeMain) {
     let Ok(path) = std::env::var(LIBRARY_PATH) else {
         return;
     };
     let (folder, previous) = path.split_once(':').unwrap_or((&path, ""));
-    if folder.ends_with(PORTABLE_SUFFIX) {
-        match previous {
-            "" => os::remove_variable(start, LIBRARY_PATH),
-            previous => os::set_variable(start, LIBRARY_PATH.as_ref(), previous.as_ref()),
-        }
-        let _ = FOLDER.set(folder.to_owned()); // Runs once, before main.
+    if !folder.ends_with(PORTABLE_SUFFIX) {
+        return;
     }
+
+    if previous.is_empty() {
+        os::remove_variable(before_main, LIBRARY_PATH);
+    } else {
+        os::set_variable(before_main, LIBRARY_PATH.as_ref(), previous.as_ref());
+    }
+    // `set` cannot fail, because this function runs only once.
+    let _ = FOLDER.set(folder.to_owned());
 }
 
 /// Returns the name and value of the environment variable that must be set to start this executable

@@ -37,6 +37,7 @@ struct SoftLimit {
 }
 
 impl SoftLimit {
+    /// Returns the limit that the user chose, given the `current` limit in the kernel.
     fn chosen(&self, current: u64) -> u64 {
         if current == self.known {
             self.chosen
@@ -45,48 +46,57 @@ impl SoftLimit {
         }
     }
 
-    /// Raises the limit from `current` towards `wanted`. `set` returns whether the kernel accepts a
-    /// limit.
-    fn raise(
-        &mut self,
-        (current, hard): (u64, u64),
-        wanted: u64,
-        mut set: impl FnMut(u64) -> bool,
-    ) {
+    /// Raises the soft limit towards `wanted`. `set` returns whether the kernel accepts a limit.
+    fn raise(&mut self, limits: KernelLimits, wanted: u64, mut set: impl FnMut(u64) -> bool) {
         // Avoid the values that user code is likely to set, the hard limit and round numbers, so
         // that such a change is noticed.
-        let mut limit = (wanted | 1).min(hard.saturating_sub(1));
-        while limit > current {
-            if set(limit) {
-                *self = Self {
-                    chosen: self.chosen(current),
-                    known: limit,
-                };
+        let odd_wanted = wanted | 1;
+        let mut candidate = odd_wanted.min(limits.hard.saturating_sub(1));
+
+        while candidate > limits.soft {
+            let is_accepted = set(candidate);
+            if is_accepted {
+                self.chosen = self.chosen(limits.soft);
+                self.known = candidate;
                 return;
             }
             // macOS refuses more than `kern.maxfilesperproc`, even if the hard limit is unlimited.
-            limit = current.midpoint(limit);
+            candidate = limits.soft.midpoint(candidate);
         }
     }
 }
 
-/// Returns the soft and the hard limit.
-fn limits() -> (u64, u64) {
-    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    (current.unwrap_or(u64::MAX), maximum.unwrap_or(u64::MAX))
+/// The limits that the kernel has for this process. `u64::MAX` means unlimited.
+#[derive(Clone, Copy)]
+struct KernelLimits {
+    soft: u64,
+    hard: u64,
+}
+
+impl KernelLimits {
+    fn read() -> Self {
+        let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+        Self {
+            soft: current.unwrap_or(u64::MAX),
+            hard: maximum.unwrap_or(u64::MAX),
+        }
+    }
 }
 
 /// Sets the soft limit, at most to the hard limit, and returns whether that succeeded. It makes
 /// only system calls, so a child may call it before `execve`.
 pub fn set_soft_limit(soft: u64) -> bool {
     let maximum = getrlimit(Resource::Nofile).maximum;
-    let current = Some(soft.min(maximum.unwrap_or(u64::MAX))).filter(|soft| *soft != u64::MAX);
+    let current = match soft.min(maximum.unwrap_or(u64::MAX)) {
+        u64::MAX => None,
+        limit => Some(limit),
+    };
     setrlimit(Resource::Nofile, Rlimit { current, maximum }).is_ok()
 }
 
 /// Records the limit that this process starts with. Call it before `main`.
 pub fn record_initial_limit() {
-    let (current, _) = limits();
+    let current = KernelLimits::read().soft;
     *SOFT_LIMIT.lock() = SoftLimit {
         chosen: current,
         known: current,
@@ -95,47 +105,54 @@ pub fn record_initial_limit() {
 
 /// Returns the limit that this process would have if this module had never raised it.
 pub fn user_limit() -> u64 {
-    let soft = SOFT_LIMIT.lock();
-    soft.chosen(limits().0)
+    let record = SOFT_LIMIT.lock();
+    record.chosen(KernelLimits::read().soft)
 }
 
 /// Raises the limit if a quarter of it is in use, unless the user's code has set it. Call it before
 /// opening descriptors whose number grows with the number of tests, peers or ports.
 pub fn raise_if_needed() {
-    let mut soft = SOFT_LIMIT.lock();
-    let limits @ (current, _) = limits();
+    let mut record = SOFT_LIMIT.lock();
+    let limits = KernelLimits::read();
+    let is_set_by_user = limits.soft != record.known;
+    if is_set_by_user {
+        return;
+    }
+
     // The kernel assigns the lowest free number, so a high number in use shows that many
     // descriptors are open.
-    if current == soft.known
-        && (current / HEADROOM_FACTOR..)
-            .take(PROBED_DESCRIPTORS)
-            .any(is_open)
-    {
-        soft.raise(
-            limits,
-            current.saturating_mul(HEADROOM_FACTOR),
-            set_soft_limit,
-        );
+    let threshold = limits.soft / HEADROOM_FACTOR;
+    if (threshold..).take(PROBED_DESCRIPTORS).any(is_open) {
+        let wanted = limits.soft.saturating_mul(HEADROOM_FACTOR);
+        record.raise(limits, wanted, set_soft_limit);
     }
 }
 
 /// Raises the limit to at least `wanted`, or as far as the system allows.
 pub fn raise_to(wanted: u64) {
-    let mut soft = SOFT_LIMIT.lock();
-    let limits @ (current, _) = limits();
-    if current < wanted {
-        soft.raise(limits, wanted, set_soft_limit);
+    let mut record = SOFT_LIMIT.lock();
+    let limits = KernelLimits::read();
+    if limits.soft < wanted {
+        record.raise(limits, wanted, set_soft_limit);
     }
 }
 
 fn is_open(number: u64) -> bool {
+    let Ok(fd) = RawFd::try_from(number) else {
+        return false;
+    };
     // SAFETY: `F_GETFD` changes nothing, and accepts a number that is not open.
-    RawFd::try_from(number).is_ok_and(|fd| unsafe { libc::fcntl(fd, libc::F_GETFD) } >= 0)
+    let flags = unsafe { libc::fcntl(fd, libc::F_GETFD) };
+    flags >= 0
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn limits(soft: u64, hard: u64) -> KernelLimits {
+        KernelLimits { soft, hard }
+    }
 
     #[test]
     fn the_limit_rises_as_far_as_the_system_allows() {
@@ -149,7 +166,7 @@ mod tests {
                 chosen: 256,
                 known: 256,
             };
-            soft.raise((256, hard), 1024, |limit| limit <= accepted);
+            soft.raise(limits(256, hard), 1024, |limit| limit <= accepted);
             assert!(expected.contains(&soft.known), "{hard}: {}", soft.known);
             assert_eq!(soft.chosen(soft.known), 256);
         }
@@ -161,13 +178,14 @@ mod tests {
             chosen: 256,
             known: 256,
         };
-        soft.raise((256, 4096), 1024, |_| true);
-        soft.raise((soft.known, 4096), KEEPER_LIMIT, |_| true);
+        soft.raise(limits(256, 4096), 1024, |_| true);
+        soft.raise(limits(soft.known, 4096), KEEPER_LIMIT, |_| true);
         assert_eq!(
             [soft.known, 100, 1024, 4096].map(|current| soft.chosen(current)),
             [256, 100, 1024, 4096]
         );
-        soft.raise((100, 4096), KEEPER_LIMIT, |_| true);
+
+        soft.raise(limits(100, 4096), KEEPER_LIMIT, |_| true);
         assert_eq!(soft.chosen(soft.known), 100);
     }
 }

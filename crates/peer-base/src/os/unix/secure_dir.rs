@@ -7,6 +7,8 @@ use std::path::Path;
 
 /// All rights for the user, none for others.
 pub const MODE: u32 = 0o700;
+/// The rights of the group and of all other users.
+const RIGHTS_OF_OTHERS: u32 = 0o077;
 
 pub fn create(path: &Path) -> io::Result<()> {
     DirBuilder::new().mode(MODE).create(path)
@@ -23,13 +25,13 @@ pub fn create_or_open(path: &Path) -> io::Result<()> {
 /// Whether `path` is a directory, not a link, that belongs to this user and that others cannot
 /// enter.
 pub fn is_secure(path: &Path) -> bool {
-    is_own(path) && fs::metadata(path).is_ok_and(|found| found.mode() & 0o077 == 0)
+    is_own(path) && fs::metadata(path).is_ok_and(|metadata| metadata.mode() & RIGHTS_OF_OTHERS == 0)
 }
 
 /// Whether `path` is a directory, not a link, that belongs to this user.
 pub fn is_own(path: &Path) -> bool {
-    let own = rustix::process::geteuid().as_raw();
-    fs::symlink_metadata(path).is_ok_and(|found| found.is_dir() && found.uid() == own)
+    let own_uid = rustix::process::geteuid().as_raw();
+    fs::symlink_metadata(path).is_ok_and(|metadata| metadata.is_dir() && metadata.uid() == own_uid)
 }
 
 #[cfg(test)]
@@ -53,6 +55,7 @@ mod tests {
 
         fs::set_permissions(&own, Permissions::from_mode(0o770)).unwrap();
         assert!(create_or_open(&own).is_err());
+
         // Test a directory of another user. Root can create one with `chown`, and any other user
         // can use `/`, which root owns.
         if rustix::process::geteuid().is_root() {

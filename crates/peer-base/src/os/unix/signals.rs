@@ -2,6 +2,9 @@
 
 use libc::{SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGQUIT, SIGSEGV, SIGSYS, SIGTRAP, SIGXCPU, SIGXFSZ};
 
+/// The highest signal that fits into a bit set of signals.
+const HIGHEST_SIGNAL: i32 = 64;
+
 /// Ignores SIGPIPE, so that writing to a closed pipe is an error. The standard library does the
 /// same before every Rust `main`.
 pub fn ignore_sigpipe() {
@@ -13,9 +16,13 @@ pub fn ignore_sigpipe() {
 /// `None` selects all signals. Without the reset, a signal that a parent such as `nohup` ignored
 /// would stay ignored in all descendants.
 pub fn reset_signals(changed: Option<u64>) {
-    for signal in
-        (1..=64).filter(|signal| changed.is_none_or(|changed| changed >> (signal - 1) & 1 == 1))
-    {
+    let changed = changed.unwrap_or(u64::MAX);
+    for signal in 1..=HIGHEST_SIGNAL {
+        let signal_bit = 1 << (signal - 1);
+        if changed & signal_bit == 0 {
+            continue;
+        }
+
         // SAFETY: SIG_DFL runs no code. The C library rejects invalid signal numbers, and the
         // signals that it reserves for itself.
         unsafe { libc::signal(signal, libc::SIG_DFL) };
@@ -28,8 +35,8 @@ pub fn is_handled_or_ignored(signal: rustix::process::Signal) -> bool {
     // the call changes nothing.
     unsafe {
         let mut action: libc::sigaction = std::mem::zeroed();
-        libc::sigaction(signal.as_raw(), std::ptr::null(), &raw mut action) == 0
-            && action.sa_sigaction != libc::SIG_DFL
+        let status = libc::sigaction(signal.as_raw(), std::ptr::null(), &raw mut action);
+        status == 0 && action.sa_sigaction != libc::SIG_DFL
     }
 }
 

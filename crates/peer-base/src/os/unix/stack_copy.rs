@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 use super::crash_notice::FrameRegisters;
 use crate::os::procfs;
 
+const HAS_LINK_REGISTER: bool = cfg!(target_arch = "aarch64");
+
 /// The registers that an unwinder needs.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct UnwindRegisters {
@@ -19,34 +21,20 @@ pub struct UnwindRegisters {
 }
 
 impl UnwindRegisters {
-    /// The inverse of [`from_frame`](Self::at_crash).
+    /// The inverse of [`Self::from_frame`].
     pub fn to_frame(&self) -> FrameRegisters {
-        [
-            self.pc,
-            self.sp,
-            self.unwind[2],
-            if cfg!(target_arch = "aarch64") {
-                self.unwind[0]
-            } else {
-                0
-            },
-        ]
+        let [link_or_pc, _, frame] = self.unwind;
+        let link = if HAS_LINK_REGISTER { link_or_pc } else { 0 };
+        [self.pc, self.sp, frame, link]
     }
 
     /// Builds the registers of a thread that is not blocked on a futex, such as a crashing thread.
     pub fn from_frame([pc, sp, frame, link]: FrameRegisters) -> Self {
+        let link_or_pc = if HAS_LINK_REGISTER { link } else { pc };
         Self {
             pc,
             sp,
-            unwind: [
-                if cfg!(target_arch = "aarch64") {
-                    link
-                } else {
-                    pc
-                },
-                sp,
-                frame,
-            ],
+            unwind: [link_or_pc, sp, frame],
             futex: None,
         }
     }
@@ -92,10 +80,8 @@ impl ThreadSample {
 /// Unreadable mappings are skipped, because after a stack overflow `address` lies in the guard
 /// mapping below the stack.
 pub fn end_of_stack(maps: &str, address: u64) -> Option<u64> {
-    let mut above = procfs::mappings(maps).skip_while(|mapping| mapping.end <= address);
-    Some(
-        above
-            .find(|mapping| mapping.permissions.starts_with('r'))?
-            .end,
-    )
+    let stack = procfs::mappings(maps)
+        .skip_while(|mapping| mapping.end <= address)
+        .find(|mapping| mapping.permissions.starts_with('r'))?;
+    Some(stack.end)
 }

@@ -36,7 +36,6 @@ unsafe fn clone(data: *const ()) -> RawWaker {
 
 unsafe fn wake_by_ref(data: *const ()) {
     // SAFETY: as in `clone`.
-    unsafe { &*data.cast::<ObservedWaker<'_>>() }
-        .waker
-        .wake_by_ref();
+    let observed = unsafe { &*data.cast::<ObservedWaker<'_>>() };
+    observed.waker.wake_by_ref();
 }
