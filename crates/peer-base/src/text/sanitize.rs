@@ -12,9 +12,16 @@ use super::secrets;
 const CONTROL_SEQUENCE_START: &str = "\u{1b}[";
 const RESET: &str = "\u{1b}[0m";
 
+/// What to do with the sequences that set colors.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Colors {
+    Keep,
+    Remove,
+}
+
 /// Masks secrets, escapes control characters and removes colors.
 pub fn text(text: &str) -> Cow<'_, str> {
-    match escape(text, false) {
+    match escape(text, Colors::Remove) {
         Cow::Borrowed(plain) => secrets::mask(plain),
         Cow::Owned(plain) => Cow::Owned(secrets::mask(&plain).into_owned()),
     }
@@ -23,7 +30,7 @@ pub fn text(text: &str) -> Cow<'_, str> {
 /// Like [`text`], but keeps colors. Colors are reset at the end of each line, so that they do not
 /// affect the next line.
 pub fn colored(text: &str) -> Cow<'_, str> {
-    match escape(text, true) {
+    match escape(text, Colors::Keep) {
         Cow::Borrowed(plain) => secrets::mask(plain),
         Cow::Owned(escaped) => Cow::Owned(masked(&escaped).into_owned()),
     }
@@ -35,13 +42,15 @@ pub fn masked(text: &str) -> Cow<'_, str> {
     if !text.contains('\u{1b}') {
         return secrets::mask(text);
     }
+
     let mut out = String::with_capacity(text.len());
     for line in text.split_inclusive('\n') {
-        match secrets::mask(&escape(line, false)) {
+        match secrets::mask(&escape(line, Colors::Remove)) {
             Cow::Owned(masked) => out += &masked,
             Cow::Borrowed(_) => out += line,
         }
     }
+
     if out == text {
         Cow::Borrowed(text)
     } else {
@@ -55,67 +64,91 @@ pub fn escape_workflow_commands(text: &str) -> Cow<'_, str> {
     if !crate::util::setting::is_on("GITHUB_ACTIONS") {
         return Cow::Borrowed(text);
     }
-    let broken = |line: &str| {
-        let is_command = line
-            .trim_start()
-            .strip_prefix("::")
-            .is_some_and(|rest| rest.contains("::"));
-        line.replacen("::", ": :", is_command.into())
-            .replace("##[", "## [")
-    };
-    text.split_inclusive('\n').map(broken).collect()
+    text.split_inclusive('\n')
+        .map(escape_workflow_line)
+        .collect()
+}
+
+fn escape_workflow_line(line: &str) -> String {
+    let is_command = line
+        .trim_start()
+        .strip_prefix("::")
+        .is_some_and(|rest| rest.contains("::"));
+    let escaped = line.replace("##[", "## [");
+    if is_command {
+        escaped.replacen("::", ": :", 1)
+    } else {
+        escaped
+    }
 }
 
 /// Hides the value of `-setcookie Cookie` and `-setcookie Node Cookie` in a command line or a list
 /// of arguments.
 pub fn without_cookies(text: &str) -> String {
-    let mut hidden = 0;
+    #[derive(PartialEq)]
+    enum Expected {
+        OrdinaryWord,
+        NodeOrCookie,
+        Cookie,
+    }
+
+    let mut expected = Expected::OrdinaryWord;
     let mut words = Vec::new();
     for word in text.split(' ') {
-        words.push(if hidden > 0 { ".." } else { word });
-        hidden = match hidden {
-            _ if word.contains("-setcookie") => 2,
-            2 if word.contains('@') => 1,
-            _ => 0,
+        match expected {
+            Expected::OrdinaryWord => words.push(word),
+            Expected::NodeOrCookie | Expected::Cookie => words.push(".."),
+        }
+
+        expected = if word.contains("-setcookie") {
+            Expected::NodeOrCookie
+        } else if expected == Expected::NodeOrCookie && word.contains('@') {
+            Expected::Cookie
+        } else {
+            Expected::OrdinaryWord
         };
     }
     words.join(" ")
 }
 
-fn escape(text: &str, keep_colors: bool) -> Cow<'_, str> {
+/// Escapes control characters. The result is borrowed if `text` has none.
+fn escape(text: &str, colors: Colors) -> Cow<'_, str> {
     if !text.contains(|c| is_unsafe(c) && c != '\n') {
         return Cow::Borrowed(text);
     }
+
     let mut out = String::with_capacity(text.len());
     for (index, line) in text.split('\n').enumerate() {
         if index > 0 {
             out.push('\n');
         }
         // Remove trailing carriage returns, which are part of the line ending.
-        push_line(line.trim_end_matches('\r'), keep_colors, &mut out);
+        push_line(line.trim_end_matches('\r'), colors, &mut out);
     }
     Cow::Owned(out)
 }
 
-fn push_line(mut line: &str, keep_colors: bool, out: &mut String) {
-    let mut is_colored = false;
-    while let Some(at) = line.find(is_unsafe) {
-        out.push_str(&line[..at]);
-        line = &line[at..];
+/// Appends `line` to `out`, with its control characters escaped.
+fn push_line(mut line: &str, colors: Colors, out: &mut String) {
+    let mut needs_reset = false;
+    while let Some(offset) = line.find(is_unsafe) {
+        out.push_str(&line[..offset]);
+        line = &line[offset..];
+
         if let Some((color, rest)) = split_color(line) {
-            if keep_colors {
+            if colors == Colors::Keep {
                 out.push_str(color);
-                is_colored = color != RESET;
+                needs_reset = color != RESET;
             }
             line = rest;
-        } else {
-            let mut rest = line.chars();
-            out.extend(rest.next().into_iter().flat_map(char::escape_debug));
-            line = rest.as_str();
+        } else if let Some(character) = line.chars().next() {
+            out.extend(character.escape_debug());
+            line = &line[character.len_utf8()..];
         }
     }
+
     out.push_str(line);
-    if is_colored {
+    if needs_reset {
         out.push_str(RESET);
     }
 }
@@ -178,20 +211,20 @@ mod tests {
         assert_eq!(colored(text), shown);
     }
 
-    /// Generates every text that is a concatenation of `parts` elements of `PARTS`.
-    fn texts(parts: usize) -> impl Iterator<Item = String> {
+    /// Generates every text that is a concatenation of `length` elements of `PARTS`.
+    fn texts(length: u32) -> impl Iterator<Item = String> {
         const PARTS: [&str; 10] = [
             "\u{1b}", "[", "0", "31", "m", "h", "\n", "\r", "日", "\u{9b}",
         ];
-        let all = PARTS.len().pow(u32::try_from(parts).expect("it is small"));
-        (0..all).map(move |number| {
-            let mut rest = number;
-            let next = || {
-                let part = PARTS[rest % PARTS.len()];
-                rest /= PARTS.len();
-                part
-            };
-            std::iter::repeat_with(next).take(parts).collect()
+
+        // Each digit of a number selects one part.
+        (0..PARTS.len().pow(length)).map(move |mut number| {
+            let mut text = String::new();
+            for _ in 0..length {
+                text.push_str(PARTS[number % PARTS.len()]);
+                number /= PARTS.len();
+            }
+            text
         })
     }
 
@@ -199,8 +232,10 @@ mod tests {
     fn no_text_controls_a_terminal() {
         let is_control = |c: char| c.is_control() && c != '\n';
         for text in (0..6).flat_map(texts) {
-            let (without, with) = (plain(&text), colored(&text));
+            let without = plain(&text);
+            let with = colored(&text);
             assert!(!without.contains(is_control), "{text:?}: {without:?}");
+
             // Sanitizing `with` again would change it if it still had a control character, or a
             // color that is not reset.
             assert_eq!(
@@ -208,6 +243,7 @@ mod tests {
                 (without.clone(), with.clone()),
                 "{text:?}"
             );
+
             let count = |text: &str| text.matches(['\n', '日']).count();
             assert_eq!(
                 (count(&text), count(&text)),

@@ -66,14 +66,16 @@ pub fn mask(text: &str) -> Cow<'_, str> {
     known().mask(text)
 }
 
-/// Returns the secret that a cut of `bytes` at the offset `at` would split, or separate from the
+/// Returns the secret that a cut of `bytes` at the offset `cut` would split, or separate from the
 /// adjacent character by which it is recognized.
-pub(super) fn find_at_cut(bytes: &[u8], at: usize) -> Option<Range<usize>> {
-    let start = at.saturating_sub(CUT_CONTEXT_BYTES);
-    let nearby = bytes.get(start..bytes.len().min(at + CUT_CONTEXT_BYTES))?;
+pub(super) fn find_at_cut(bytes: &[u8], cut: usize) -> Option<Range<usize>> {
+    let start = cut.saturating_sub(CUT_CONTEXT_BYTES);
+    let end = bytes.len().min(cut + CUT_CONTEXT_BYTES);
+    let nearby = bytes.get(start..end)?;
+
     known()
         .find(nearby)
         .into_iter()
         .map(|found| start + found.start..start + found.end)
-        .find(|found| (found.start..=found.end).contains(&at))
+        .find(|found| (found.start..=found.end).contains(&cut))
 }

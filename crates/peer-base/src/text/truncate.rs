@@ -14,39 +14,48 @@ pub fn omit_middle(text: &str) -> Cow<'_, str> {
     if text.len() <= LIMIT {
         return Cow::Borrowed(text);
     }
+
+    // Mask first, because a secret that a cut has split cannot be recognised.
     let text = secrets::mask(text);
     if text.len() <= LIMIT {
         return text;
     }
+
     let head = prefix(&text, LIMIT / 2);
-    let tail = (text.len() - LIMIT / 2..)
-        .find(|at| text.is_char_boundary(*at))
+    let tail_start = (text.len() - LIMIT / 2..)
+        .find(|offset| text.is_char_boundary(*offset))
         .unwrap_or(text.len());
+    let tail = &text[tail_start..];
+    let omitted = tail_start - head.len();
     Cow::Owned(format!(
-        "{head}\n[{} bytes are left out here]\n{}",
-        tail - head.len(),
-        &text[tail..]
+        "{head}\n[{omitted} bytes are left out here]\n{tail}"
     ))
 }
 
-/// Returns the longest prefix of `text` that has at most `longest` bytes and ends at a character
+/// Returns the longest prefix of `text` that has at most `max_length` bytes and ends at a character
 /// boundary outside of any secret.
-pub fn prefix(text: &str, longest: usize) -> &str {
-    if text.len() <= longest {
+pub fn prefix(text: &str, max_length: usize) -> &str {
+    if text.len() <= max_length {
         return text;
     }
-    let longest = byte_prefix(text.as_bytes(), longest).len();
+
+    let max_length = byte_prefix(text.as_bytes(), max_length).len();
     // From Rust 1.91 on, `str::floor_char_boundary` can replace this search.
-    let end = (0..=longest).rev().find(|at| text.is_char_boundary(*at));
+    let end = (0..=max_length)
+        .rev()
+        .find(|offset| text.is_char_boundary(*offset));
     &text[..end.unwrap_or_default()]
 }
 
-/// Like [`start`], for text that may not be valid UTF-8. The cut may split a character.
-pub fn byte_prefix(text: &[u8], longest: usize) -> &[u8] {
-    if text.len() <= longest {
+/// Like [`prefix`], for text that may not be valid UTF-8. The cut may split a character.
+pub fn byte_prefix(text: &[u8], max_length: usize) -> &[u8] {
+    if text.len() <= max_length {
         return text;
     }
-    &text[..secrets::find_at_cut(text, longest).map_or(longest, |secret| secret.start)]
+    match secrets::find_at_cut(text, max_length) {
+        Some(secret) => &text[..secret.start],
+        None => &text[..max_length],
+    }
 }
 
 #[cfg(test)]
@@ -57,6 +66,7 @@ mod tests {
     fn a_long_text_keeps_both_ends_and_counts_the_rest() {
         let short = "x".repeat(LIMIT);
         assert_eq!(truncate(&short), short);
+
         let long = format!("begin{}end", "x".repeat(LIMIT));
         let half = LIMIT / 2;
         let expected = format!(
@@ -65,6 +75,7 @@ mod tests {
             "x".repeat(half - 3)
         );
         assert_eq!(truncate(&long), expected);
+
         let wide = format!("x{}", "日".repeat(LIMIT));
         assert!(truncate(&wide).chars().all(|c| c.is_ascii() || c == '日'));
     }

@@ -18,26 +18,29 @@ pub(super) fn in_variable(name: &OsStr, value: &OsStr) -> Vec<Secret> {
 }
 
 pub(super) fn in_arguments(arguments: &[impl AsRef<OsStr>]) -> Vec<Secret> {
-    let is_flag = |text: &str| {
-        text.starts_with('-')
-            && !text.starts_with("--no-")
-            && !text.contains('=')
-            && names_password(text)
-    };
-    let mut all = Vec::new();
-    let mut follows_flag = false;
+    let mut secrets = Vec::new();
+    let mut follows_password_flag = false;
     for argument in arguments {
         let argument = argument.as_ref().to_string_lossy();
-        if follows_flag && !argument.starts_with("--") {
-            all.push(Secret::password(&argument));
+        if follows_password_flag && !argument.starts_with("--") {
+            secrets.push(Secret::password(&argument));
         }
+
         match argument.split_once('=') {
-            Some((flag, value)) if is_flag(flag) => all.push(Secret::password(value)),
-            _ => all.extend(in_value(&argument)),
+            Some((flag, value)) if is_password_flag(flag) => secrets.push(Secret::password(value)),
+            _ => secrets.extend(in_value(&argument)),
         }
-        follows_flag = is_flag(&argument);
+        follows_password_flag = is_password_flag(&argument);
     }
-    all
+    secrets
+}
+
+/// Whether `text` is a flag such as `--db-password`, without its value.
+fn is_password_flag(text: &str) -> bool {
+    text.starts_with('-')
+        && !text.starts_with("--no-")
+        && !text.contains('=')
+        && names_password(text)
 }
 
 fn names_password(name: &str) -> bool {
@@ -47,41 +50,51 @@ fn names_password(name: &str) -> bool {
         .any(|ending| name.ends_with(ending))
 }
 
+/// Finds the passwords in the URLs and the assignments of a value.
 fn in_value(value: &str) -> Vec<Secret> {
     let bytes = value.as_bytes();
-    let mut all = Vec::new();
+    let mut secrets = Vec::new();
     for login in urls::find_logins(bytes) {
-        let (user, password) = (&bytes[login.user], &bytes[login.password]);
+        let user = &bytes[login.user];
+        let password = &bytes[login.password];
         let written = String::from_utf8_lossy(password);
-        for text in [written, percent_decode(password).decode_utf8_lossy()] {
-            // The name of the user stays visible.
-            all.push(if user == password {
-                Secret::Word(text.into_owned())
+        let decoded = percent_decode(password).decode_utf8_lossy();
+
+        for text in [written, decoded] {
+            if user == password {
+                // Masking this password everywhere would also hide the name of the user.
+                secrets.push(Secret::Word(text.into_owned()));
             } else {
-                Secret::password(&text)
-            });
+                secrets.push(Secret::password(&text));
+            }
         }
     }
-    all.extend(assigned_passwords(value).into_iter().map(Secret::password));
-    all
+
+    secrets.extend(assigned_passwords(value).into_iter().map(Secret::password));
+    secrets
 }
 
 /// Finds the passwords in `PGPASSWORD=a`, `host=db password='b'` and `Password=c;Server=db`.
 fn assigned_passwords(value: &str) -> Vec<&str> {
-    let mut all = Vec::new();
-    for (at, name) in value.to_ascii_lowercase().match_indices("password=") {
-        if value[..at].ends_with(['?', '&']) {
+    let mut passwords = Vec::new();
+    for (offset, name) in value.to_ascii_lowercase().match_indices("password=") {
+        if value[..offset].ends_with(['?', '&']) {
             // That is the query of a URL, which has its own syntax.
             continue;
         }
-        let rest = &value[at + name.len()..];
+
+        let rest = &value[offset + name.len()..];
         if let Some(quoted) = rest.strip_prefix(['\'', '"']) {
-            all.extend(quoted.split(&rest[..1]).next());
+            let quote = &rest[..1];
+            let end = quoted.find(quote).unwrap_or(quoted.len());
+            passwords.push(&quoted[..end]);
         } else if let Some(word) = rest.split(char::is_whitespace).next() {
             // A semicolon may end the password, or belong to it.
-            all.push(word);
-            all.extend(word.split_once(';').map(|(start, _)| start));
+            passwords.push(word);
+            if let Some((before_semicolon, _)) = word.split_once(';') {
+                passwords.push(before_semicolon);
+            }
         }
     }
-    all
+    passwords
 }

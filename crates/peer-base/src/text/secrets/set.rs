@@ -36,9 +36,9 @@ impl Secret {
 pub struct Secrets(BTreeMap<Secret, Arc<SecretSpellings>>);
 
 impl FromIterator<Secret> for Secrets {
-    fn from_iter<I: IntoIterator<Item = Secret>>(all: I) -> Self {
+    fn from_iter<I: IntoIterator<Item = Secret>>(items: I) -> Self {
         let mut secrets = Self::default();
-        for secret in all {
+        for secret in items {
             secrets.insert(secret);
         }
         secrets
@@ -50,13 +50,15 @@ impl Secrets {
         let (Secret::Anywhere(text) | Secret::Word(text)) = &secret;
         // A value from a file often ends with a line break that the server does not print.
         let text = text.trim();
-        // Such as `MYSQL_ALLOW_EMPTY_PASSWORD=1`, for which a search would stop at every few bytes.
+        // A single character is a switch, as in `MYSQL_ALLOW_EMPTY_PASSWORD=1`. A search for it
+        // would stop every few bytes.
         let is_switch = matches!(secret, Secret::Word(_)) && text.len() == 1;
         if text.is_empty() || is_switch || self.0.contains_key(&secret) {
             return;
         }
 
-        // Reports show output line by line, each line with a prefix.
+        // Reports show output line by line, each line with a prefix. So the whole secret would not
+        // match there, and each of its lines must be a secret, too.
         if text.contains('\n') {
             for line in text.lines() {
                 self.insert(Secret::password(line));
@@ -72,31 +74,33 @@ impl Secrets {
 
     /// Returns where `bytes` has unmasked secrets. The ranges are sorted and do not overlap.
     pub(super) fn find(&self, bytes: &[u8]) -> Vec<Range<usize>> {
-        let mut all = Vec::from_iter(urls::find_logins(bytes).into_iter().map(|it| it.password));
+        let mut ranges: Vec<_> = urls::find_logins(bytes)
+            .into_iter()
+            .map(|login| login.password)
+            .collect();
+
         let has_ellipsis = os::find_bytes(bytes, b"...").is_some();
         for (secret, spellings) in &self.0 {
-            if has_ellipsis && let Secret::Anywhere(text) = secret {
-                all.extend(spelling::find_shortened(text.trim().as_bytes(), bytes));
-            }
-            for found in spellings.find(bytes) {
-                if matches!(secret, Secret::Anywhere(_))
-                    || words::is_password_position(&bytes[..found.start], &bytes[found.end..])
-                {
-                    all.push(found);
+            match secret {
+                Secret::Anywhere(text) => {
+                    if has_ellipsis {
+                        ranges.extend(spelling::find_shortened(text.trim().as_bytes(), bytes));
+                    }
+                    ranges.extend(spellings.find(bytes));
+                }
+                Secret::Word(_) => {
+                    for range in spellings.find(bytes) {
+                        if words::is_password_position(&bytes[..range.start], &bytes[range.end..]) {
+                            ranges.push(range);
+                        }
+                    }
                 }
             }
         }
-        all.retain(|found| bytes[found.clone()].iter().any(|byte| *byte != b'*'));
-        all.sort_by_key(|found| found.start);
 
-        let mut merged: Vec<Range<usize>> = Vec::new();
-        for found in all {
-            match merged.last_mut() {
-                Some(last) if found.start <= last.end => last.end = last.end.max(found.end),
-                _ => merged.push(found),
-            }
-        }
-        merged
+        // A range that has only stars is masked already.
+        ranges.retain(|range| bytes[range.clone()].iter().any(|byte| *byte != b'*'));
+        merge_ranges(ranges)
     }
 
     pub fn mask<'a>(&self, text: &'a str) -> Cow<'a, str> {
@@ -114,35 +118,51 @@ impl Secrets {
     /// Returns a masked `part` of the contents of a file. Binary data keeps its length, so that the
     /// lengths and offsets in it stay valid.
     pub fn mask_file<'a>(&self, bytes: &'a [u8], part: Range<usize>) -> Cow<'a, [u8]> {
-        if os::find_bytes(bytes, b"\0").is_none() && str::from_utf8(bytes).is_ok() {
+        let is_text = os::find_bytes(bytes, b"\0").is_none() && str::from_utf8(bytes).is_ok();
+        if is_text {
             self.replace(bytes, part, |_| STARS)
         } else {
             self.replace(bytes, part, |length| length)
         }
     }
 
-    /// `stars` returns the length of the replacement for a secret of some length.
+    /// Returns a `part` of `bytes` with its secrets replaced by stars. `star_count` returns the
+    /// length of the replacement for a secret of some length.
     fn replace<'a>(
         &self,
         bytes: &'a [u8],
         part: Range<usize>,
-        stars: fn(usize) -> usize,
+        star_count: fn(usize) -> usize,
     ) -> Cow<'a, [u8]> {
         let mut masked = Vec::new();
-        let mut copied = part.start;
+        let mut copied_until = part.start;
         for found in self.find(bytes) {
             let found = found.start.max(part.start)..found.end.min(part.end);
             if !found.is_empty() {
-                masked.extend_from_slice(&bytes[copied..found.start]);
-                masked.resize(masked.len() + stars(found.len()), b'*');
-                copied = found.end;
+                masked.extend_from_slice(&bytes[copied_until..found.start]);
+                masked.resize(masked.len() + star_count(found.len()), b'*');
+                copied_until = found.end;
             }
         }
         if masked.is_empty() {
             return Cow::Borrowed(&bytes[part]);
         }
 
-        masked.extend_from_slice(&bytes[copied..part.end]);
+        masked.extend_from_slice(&bytes[copied_until..part.end]);
         Cow::Owned(masked)
     }
+}
+
+/// Sorts the ranges, and joins those that overlap or touch.
+fn merge_ranges(mut ranges: Vec<Range<usize>>) -> Vec<Range<usize>> {
+    ranges.sort_by_key(|range| range.start);
+
+    let mut merged: Vec<Range<usize>> = Vec::new();
+    for range in ranges {
+        match merged.last_mut() {
+            Some(last) if range.start <= last.end => last.end = last.end.max(range.end),
+            _ => merged.push(range),
+        }
+    }
+    merged
 }

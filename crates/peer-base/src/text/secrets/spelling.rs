@@ -18,6 +18,13 @@ pub(super) struct SecretSpellings {
     after: Vec<PieceSpellings>,
 }
 
+/// The text on both sides of an anchor that completes one spelling of the secret.
+#[derive(Clone, Copy)]
+struct Surroundings<'a> {
+    before: &'a [u8],
+    after: &'a [u8],
+}
+
 impl SecretSpellings {
     /// `secret` must not be empty.
     pub(super) fn new(secret: &str) -> Self {
@@ -25,106 +32,120 @@ impl SecretSpellings {
         let runs: Vec<&[char]> = characters
             .chunk_by(|a, b| a.is_ascii_alphanumeric() && b.is_ascii_alphanumeric())
             .collect();
-        let longest = (0..runs.len())
+        let anchor_index = (0..runs.len())
             .max_by_key(|index| runs[*index].len())
             .unwrap_or_default();
 
-        let piece = |run: &&[char]| match **run {
+        let spellings_of = |run: &&[char]| match **run {
             [character] if !character.is_ascii_alphanumeric() => character_spellings(character),
             _ => vec![String::from_iter(*run)],
         };
         Self {
-            before: runs[..longest].iter().map(piece).collect(),
-            anchor: piece(&runs[longest]),
-            after: runs[longest + 1..].iter().map(piece).collect(),
+            before: runs[..anchor_index].iter().map(spellings_of).collect(),
+            anchor: spellings_of(&runs[anchor_index]),
+            after: runs[anchor_index + 1..].iter().map(spellings_of).collect(),
         }
     }
 
+    /// Returns where `bytes` has any spelling of the secret. The ranges may overlap.
     pub(super) fn find(&self, bytes: &[u8]) -> Vec<Range<usize>> {
-        let mut found: Vec<Range<usize>> = Vec::new();
+        let mut ranges = Vec::new();
         for anchor in &self.anchor {
-            // A log repeats one spelling, which is much quicker to compare than all pieces.
-            let mut last: Option<(&[u8], &[u8])> = None;
-            for at in find_offsets(bytes, anchor) {
-                let end = at + anchor.len();
-                let head = &bytes[..at];
+            let mut last_match: Option<Surroundings<'_>> = None;
+            for start in find_offsets(bytes, anchor) {
+                let end = start + anchor.len();
+                let head = &bytes[..start];
                 let tail = &bytes[end..];
-                let around = last
-                    .filter(|(before, after)| head.ends_with(before) && tail.starts_with(after))
-                    .or_else(|| self.match_around_anchor(head, tail));
-                if let Some((before, after)) = around {
-                    found.push(at - before.len()..end + after.len());
-                    last = around;
+
+                // A log repeats one spelling, which is much quicker to compare than all pieces.
+                let repeats_last = last_match.is_some_and(|last| {
+                    head.ends_with(last.before) && tail.starts_with(last.after)
+                });
+                let surroundings = if repeats_last {
+                    last_match
+                } else {
+                    self.match_around_anchor(head, tail)
+                };
+
+                if let Some(Surroundings { before, after }) = surroundings {
+                    ranges.push(start - before.len()..end + after.len());
+                    last_match = surroundings;
                 }
             }
         }
-        found
+        ranges
     }
 
     /// Returns the end of `head` and the start of `tail` that complete the anchor between them.
-    fn match_around_anchor<'a>(
-        &self,
-        head: &'a [u8],
-        tail: &'a [u8],
-    ) -> Option<(&'a [u8], &'a [u8])> {
+    fn match_around_anchor<'a>(&self, head: &'a [u8], tail: &'a [u8]) -> Option<Surroundings<'a>> {
         let rest_of_head = strip_pieces(head, self.before.iter().rev(), <[u8]>::strip_suffix)?;
         let rest_of_tail = strip_pieces(tail, self.after.iter(), <[u8]>::strip_prefix)?;
-        Some((
-            &head[rest_of_head.len()..],
-            &tail[..tail.len() - rest_of_tail.len()],
-        ))
+        Some(Surroundings {
+            before: &head[rest_of_head.len()..],
+            after: &tail[..tail.len() - rest_of_tail.len()],
+        })
     }
 }
 
 /// Finds the start of `secret` before `...`, and its end behind `...`. Programs such as `psql`
 /// shorten their quotations in this way.
 pub(super) fn find_shortened(secret: &[u8], bytes: &[u8]) -> Vec<Range<usize>> {
-    /// A shorter part may be any word.
-    const SHORTEST: usize = 6;
+    /// A shorter part is not masked, because it could be any word.
+    const MIN_LENGTH: usize = 6;
 
-    let mut found = Vec::new();
-    let Some((first, last)) = secret
-        .first_chunk::<SHORTEST>()
-        .zip(secret.last_chunk::<SHORTEST>())
-    else {
-        return found;
-    };
-    for start in find_offsets(bytes, first) {
-        let pairs = bytes[start..].iter().zip(secret);
-        let end = start + pairs.take_while(|(a, b)| a == b).count();
+    if secret.len() < MIN_LENGTH {
+        return Vec::new();
+    }
+    let mut ranges = Vec::new();
+
+    let shortest_prefix = &secret[..MIN_LENGTH];
+    for start in find_offsets(bytes, shortest_prefix) {
+        let end = start + common_prefix_length(&bytes[start..], secret);
         if bytes[end..].starts_with(b"..") {
-            found.push(start..end);
+            ranges.push(start..end);
         }
     }
-    for at in find_offsets(bytes, last) {
-        let end = at + SHORTEST;
-        let pairs = bytes[..end].iter().rev().zip(secret.iter().rev());
-        let start = end - pairs.take_while(|(a, b)| a == b).count();
+
+    let shortest_suffix = &secret[secret.len() - MIN_LENGTH..];
+    for offset in find_offsets(bytes, shortest_suffix) {
+        let end = offset + MIN_LENGTH;
+        let start = end - common_suffix_length(&bytes[..end], secret);
         if bytes[..start].ends_with(b"..") {
-            found.push(start..end);
+            ranges.push(start..end);
         }
     }
-    found
+    ranges
+}
+
+fn common_prefix_length(left: &[u8], right: &[u8]) -> usize {
+    let pairs = left.iter().zip(right);
+    pairs.take_while(|(a, b)| a == b).count()
+}
+
+fn common_suffix_length(left: &[u8], right: &[u8]) -> usize {
+    let pairs = left.iter().rev().zip(right.iter().rev());
+    pairs.take_while(|(a, b)| a == b).count()
 }
 
 /// Returns the offset of each occurrence of `part`, which must not be empty.
 pub(super) fn find_offsets(bytes: &[u8], part: impl AsRef<[u8]>) -> Vec<usize> {
-    let mut all = Vec::new();
+    let mut offsets = Vec::new();
     let mut from = 0;
     while let Some(distance) = os::find_bytes(&bytes[from..], part.as_ref()) {
-        all.push(from + distance);
+        offsets.push(from + distance);
         from += distance + 1;
     }
-    all
+    offsets
 }
 
 /// Removes one spelling of each piece from one end of `bytes`, and returns the shortest rest.
+/// Returns `None` if the pieces are not there.
 fn strip_pieces<'a, 'b>(
     bytes: &'a [u8],
     pieces: impl Iterator<Item = &'b PieceSpellings>,
     strip_one: fn(&'a [u8], &[u8]) -> Option<&'a [u8]>,
 ) -> Option<&'a [u8]> {
-    // Several spellings may fit, such as `%` and `%25`.
+    // Several spellings may fit, such as `%` and `%25`, so keep every possible rest.
     let mut rests = vec![bytes];
     for piece in pieces {
         for rest in std::mem::take(&mut rests) {
@@ -134,6 +155,7 @@ fn strip_pieces<'a, 'b>(
                 }
             }
         }
+
         if rests.is_empty() {
             return None;
         }
@@ -144,16 +166,16 @@ fn strip_pieces<'a, 'b>(
 }
 
 fn character_spellings(character: char) -> PieceSpellings {
-    let mut all = BTreeSet::new();
+    let mut spellings = BTreeSet::new();
     // Escaped text is often escaped again: a URL in a query, or `Debug` output in a line of JSON.
     let quoted = |text: &str| text.replace('\\', r"\\").replace('"', "\\\"");
     for spelling in escaped_once(character) {
-        all.insert(spelling.replace('%', "%25"));
-        all.insert(quoted(&quoted(&spelling)));
-        all.insert(quoted(&spelling));
-        all.insert(spelling);
+        spellings.insert(spelling.replace('%', "%25"));
+        spellings.insert(quoted(&quoted(&spelling)));
+        spellings.insert(quoted(&spelling));
+        spellings.insert(spelling);
     }
-    Vec::from_iter(all)
+    Vec::from_iter(spellings)
 }
 
 /// The spellings of URLs, Rust, JSON, C, HTML, SQL and shells.
@@ -162,7 +184,7 @@ fn escaped_once(character: char) -> Vec<String> {
     let code = u32::from(character);
     let each_byte = |escape: fn(u8) -> String| text.bytes().map(escape).collect();
     let each_unit = |escape: fn(u16) -> String| text.encode_utf16().map(escape).collect();
-    let mut all = vec![
+    let mut spellings = vec![
         text.clone(),
         format!("\\{character}"),
         character.escape_default().to_string(),
@@ -188,6 +210,6 @@ fn escaped_once(character: char) -> Vec<String> {
         '\'' => &["&apos;", "''", r"'\''", r#"'"'"'"#],
         _ => &[],
     };
-    all.extend(special.iter().map(ToString::to_string));
-    all
+    spellings.extend(special.iter().map(ToString::to_string));
+    spellings
 }

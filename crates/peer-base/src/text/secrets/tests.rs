@@ -8,7 +8,8 @@ use crate::text::{sanitize, truncate};
 fn check(secrets: impl IntoIterator<Item = Secret>, texts: &[&str]) {
     let secrets = Secrets::from_iter(secrets);
     for text in texts {
-        let expected = Vec::from_iter(text.split(['«', '»']).step_by(2)).join("***");
+        let visible_parts: Vec<_> = text.split(['«', '»']).step_by(2).collect();
+        let expected = visible_parts.join("***");
         assert_eq!(secrets.mask(&text.replace(['«', '»'], "")), expected);
         assert!(matches!(secrets.mask(&expected), Cow::Borrowed(_)));
     }
@@ -60,6 +61,7 @@ fn a_secret_is_found_through_two_layers_of_escapes() {
         |text| text.replace('&', "&amp;").replace('<', "&lt;"),
         |text| text.replace('é', r"\u00e9").replace('/', r"\/"),
     ];
+
     for secret in [r#"a/b "long1" <&é'%25\\z"#, "пароль", "%!@#$^&"] {
         let mut texts = vec![percent(&percent(secret))];
         for encode in encoders {
@@ -97,7 +99,7 @@ fn named_secrets_may_be_short_overlap_or_have_several_lines() {
 
 #[test]
 fn passwords_are_taken_from_arguments_and_variables() {
-    let mut all = passwords::in_arguments(&[
+    let mut secrets = passwords::in_arguments(&[
         "--url=db://u:%66irst%2F1@h",
         "db://shop_test:shop_test@h",
         "--db-password",
@@ -111,10 +113,10 @@ fn passwords_are_taken_from_arguments_and_variables() {
         "public-1",
     ]);
     for (name, value) in [("PGPASSWORD", "fifth-5"), ("PASSWORD_FILE", "public-2")] {
-        all.extend(passwords::in_variable(name.as_ref(), value.as_ref()));
+        secrets.extend(passwords::in_variable(name.as_ref(), value.as_ref()));
     }
     check(
-        all,
+        secrets,
         &[
             "«first/1» «%66irst%2F1» «second-2» «third 3» «fourth 4» «fifth-5»",
             "«sixth;6» «seventh-7» pass 1",

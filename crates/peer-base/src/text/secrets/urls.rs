@@ -20,31 +20,38 @@ pub(super) struct LoginRanges {
     pub(super) password: Range<usize>,
 }
 
+impl LoginRanges {
+    fn shifted_by(self, offset: usize) -> Self {
+        let shift = |range: Range<usize>| offset + range.start..offset + range.end;
+        Self {
+            user: shift(self.user),
+            password: shift(self.password),
+        }
+    }
+}
+
+/// Returns where the URLs in `bytes` have passwords.
 pub(super) fn find_logins(bytes: &[u8]) -> Vec<LoginRanges> {
-    let mut all = Vec::new();
+    let mut logins = Vec::new();
     for separator in SEPARATORS {
-        let urls = find_offsets(bytes, separator);
-        for (index, at) in urls.iter().enumerate() {
-            let start = at + separator.len();
-            let rest = match urls.get(index + 1) {
+        let offsets = find_offsets(bytes, separator);
+        for (index, offset) in offsets.iter().enumerate() {
+            let start = offset + separator.len();
+            let rest = match offsets.get(index + 1) {
                 Some(next) => before_next_url(&bytes[start..*next]),
                 None => &bytes[start..],
             };
             let url = first_word(&rest[..rest.len().min(MAX_URL_LENGTH)]);
 
-            let in_bytes = |range: Range<usize>| start + range.start..start + range.end;
-            for login in login_before_host(url)
-                .into_iter()
-                .chain(logins_in_query(url))
-            {
-                all.push(LoginRanges {
-                    user: in_bytes(login.user),
-                    password: in_bytes(login.password),
-                });
+            if let Some(login) = login_before_host(url) {
+                logins.push(login.shifted_by(start));
+            }
+            for login in logins_in_query(url) {
+                logins.push(login.shifted_by(start));
             }
         }
     }
-    all
+    logins
 }
 
 /// Removes the scheme of the next URL, and its `@` in a list such as `1@tcp://a:1,2@tcp://b:1`.
@@ -52,7 +59,7 @@ fn before_next_url(bytes: &[u8]) -> &[u8] {
     let scheme = bytes
         .iter()
         .rev()
-        .take_while(|it| it.is_ascii_alphanumeric());
+        .take_while(|byte| byte.is_ascii_alphanumeric());
     let rest = &bytes[..bytes.len() - scheme.count()];
     rest.strip_suffix(b"@").unwrap_or(rest)
 }
@@ -83,45 +90,52 @@ fn is_quote(byte: u8) -> bool {
 
 /// Finds `user:password@` in a URL without its scheme.
 fn login_before_host(url: &[u8]) -> Option<LoginRanges> {
-    let user = take_until(url, |it| {
-        matches!(it, b':' | b'/' | b'?' | b'#' | b'[') || is_quote(it)
+    let user = take_until(url, |byte| {
+        matches!(byte, b':' | b'/' | b'?' | b'#' | b'[') || is_quote(byte)
     });
-    let rest = url[user.len()..].strip_prefix(b":")?;
-    let port = take_until(rest, |it| matches!(it, b'/' | b'?' | b'#') || is_quote(it));
+    let after_colon = url[user.len()..].strip_prefix(b":")?;
+
+    // If only digits follow the colon, the URL begins with `host:port`.
+    let port = take_until(after_colon, |byte| {
+        matches!(byte, b'/' | b'?' | b'#') || is_quote(byte)
+    });
     if !port.is_empty() && port.iter().all(u8::is_ascii_digit) {
         return None;
     }
 
-    // The password may contain `/` and `@` without their encoding.
-    let first = os::find_bytes(rest, b"@")?;
-    if os::find_bytes(&rest[..first], br#"":""#).is_some() {
+    // The password may contain `/` and `@` without their encoding. So it ends at the last `@`
+    // before the end of the host.
+    let first_at_sign = os::find_bytes(after_colon, b"@")?;
+    if os::find_bytes(&after_colon[..first_at_sign], br#"":""#).is_some() {
         // That `@` is in a later field of a JSON object.
         return None;
     }
-    let with_host = take_until(&rest[first..], |it| {
-        matches!(it, b'/' | b'?' | b',') || is_quote(it)
+    let with_host = take_until(&after_colon[first_at_sign..], |byte| {
+        matches!(byte, b'/' | b'?' | b',') || is_quote(byte)
     });
-    let length = first + with_host.iter().rposition(|it| *it == b'@')?;
+    let last_at_sign = first_at_sign + with_host.iter().rposition(|byte| *byte == b'@')?;
+
     let start = user.len() + 1;
     Some(LoginRanges {
         user: 0..user.len(),
-        password: start..start + length,
+        password: start..start + last_at_sign,
     })
 }
 
 /// Finds the values of parameters such as `password` and `sslpassword`.
 fn logins_in_query(url: &[u8]) -> Vec<LoginRanges> {
     const NAME: &[u8] = b"password";
-    let mut all = Vec::new();
-    for at in find_offsets(url, "=") {
-        if url[at.saturating_sub(NAME.len())..at].eq_ignore_ascii_case(NAME) {
-            let start = at + 1;
-            let value = take_until(&url[start..], |it| it == b'&' || is_quote(it));
-            all.push(LoginRanges {
+    let mut logins = Vec::new();
+    for equals_sign in find_offsets(url, "=") {
+        let name_ending = &url[equals_sign.saturating_sub(NAME.len())..equals_sign];
+        if name_ending.eq_ignore_ascii_case(NAME) {
+            let start = equals_sign + 1;
+            let value = take_until(&url[start..], |byte| byte == b'&' || is_quote(byte));
+            logins.push(LoginRanges {
                 user: 0..0,
                 password: start..start + value.len(),
             });
         }
     }
-    all
+    logins
 }

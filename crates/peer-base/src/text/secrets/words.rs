@@ -12,19 +12,22 @@ const LABELS: [&str; 8] = [
 /// How many bytes before a word are searched for its label.
 const LABEL_DISTANCE: usize = 64;
 
+/// Whether `password` is so short, or so like a word, that other text could contain it.
 pub(super) fn is_ordinary(password: &str) -> bool {
     let without_capital = password
         .strip_prefix(|c: char| c.is_ascii_uppercase())
         .unwrap_or(password);
-    let is_word = without_capital.bytes().all(|it| it.is_ascii_lowercase());
-    password.len() < SHORTEST_UNIQUE || is_word && password.len() <= LONGEST_WORD
+    let is_word = without_capital
+        .bytes()
+        .all(|byte| byte.is_ascii_lowercase());
+    password.len() < SHORTEST_UNIQUE || (is_word && password.len() <= LONGEST_WORD)
 }
 
 /// Whether the text between `before` and `after` is a whole word that follows a label, or stands as
 /// in `user:password@host`.
 pub(super) fn is_password_position(before: &[u8], after: &[u8]) -> bool {
-    for (colon, at) in [(":", "@"), ("%3A", "%40")] {
-        if before.ends_with(colon.as_bytes()) && after.starts_with(at.as_bytes()) {
+    for (colon, at_sign) in [(":", "@"), ("%3A", "%40")] {
+        if before.ends_with(colon.as_bytes()) && after.starts_with(at_sign.as_bytes()) {
             return true;
         }
     }
@@ -38,12 +41,14 @@ pub(super) fn is_password_position(before: &[u8], after: &[u8]) -> bool {
     if line.ends_with(char::is_alphanumeric) || line.ends_with("::") {
         return false;
     }
-    let previous = line
+
+    // Skip the filler words in `password: Some("a")` and `the password is a`.
+    let previous_word = line
         .rsplit(|c| " \t:=>,(\"'`\\".contains(c))
         .find(|word| !matches!(*word, "" | "Some" | "is"))
         .unwrap_or_default()
         .to_ascii_lowercase();
-    LABELS.iter().any(|label| previous.ends_with(label))
+    LABELS.iter().any(|label| previous_word.ends_with(label))
 }
 
 fn without_colors(line: &str) -> String {
