@@ -27,6 +27,7 @@ static POOL: Mutex<BufferPool> = Mutex::new(BufferPool::EMPTY);
 struct BufferPool {
     /// Empty buffers, the smallest first.
     buffers: Vec<Vec<u8>>,
+    /// Whether a buffer was recycled since the last check of [`free_when_idle`].
     was_used: bool,
     /// Whether a thread runs [`free_when_idle`].
     is_watched: bool,
@@ -50,17 +51,19 @@ impl BufferPool {
         Some(self.buffers.remove(index))
     }
 
+    /// Keeps `buffer` for reuse, or drops it if the pool has no room for it.
     fn add(&mut self, mut buffer: Vec<u8>) {
         self.was_used = true;
-        if self.buffers.iter().map(Vec::capacity).sum::<usize>() + buffer.capacity()
-            <= MAX_POOLED_BYTES
-        {
-            buffer.clear();
-            let index = self
-                .buffers
-                .partition_point(|other| other.capacity() <= buffer.capacity());
-            self.buffers.insert(index, buffer);
+        let pooled_bytes: usize = self.buffers.iter().map(Vec::capacity).sum();
+        if pooled_bytes + buffer.capacity() > MAX_POOLED_BYTES {
+            return;
         }
+
+        buffer.clear();
+        let index = self
+            .buffers
+            .partition_point(|other| other.capacity() <= buffer.capacity());
+        self.buffers.insert(index, buffer);
     }
 }
 
@@ -71,13 +74,17 @@ pub fn reserve(buffer: &mut Vec<u8>, more: usize) {
     if needed <= buffer.capacity() || needed < LARGE_SIZE {
         return;
     }
+
     let Some(mut larger) = POOL.lock().take(needed) else {
         // Add a margin, so that the buffer can later be reused for the same payload with a longer
         // header.
-        return buffer.reserve(more + LARGE_SIZE);
+        buffer.reserve(more + LARGE_SIZE);
+        return;
     };
+
     larger.extend_from_slice(buffer);
-    recycle(std::mem::replace(buffer, larger));
+    let smaller = std::mem::replace(buffer, larger);
+    recycle(smaller);
 }
 
 pub fn extend(buffer: &mut Vec<u8>, bytes: &[u8]) {
@@ -91,7 +98,8 @@ pub fn grow(buffer: &mut Vec<u8>, length: usize) {
     const ZEROS: &[u8] = &[0; 4096];
     reserve(buffer, length.saturating_sub(buffer.len()));
     while buffer.len() < length {
-        buffer.extend_from_slice(&ZEROS[..ZEROS.len().min(length - buffer.len())]);
+        let count = ZEROS.len().min(length - buffer.len());
+        buffer.extend_from_slice(&ZEROS[..count]);
     }
 }
 
@@ -117,8 +125,12 @@ pub fn recycle(buffer: Vec<u8>) {
     if buffer.capacity() <= LARGE_SIZE {
         return;
     }
+
     let mut pool = POOL.lock();
-    pool.is_watched = pool.is_watched || threads::spawn("peer-buffers", free_when_idle).is_ok();
+    if !pool.is_watched {
+        pool.is_watched = threads::spawn("peer-buffers", free_when_idle).is_ok();
+    }
+    // Without that thread, nothing would free a pooled buffer.
     if pool.is_watched {
         pool.add(buffer);
     }
@@ -127,11 +139,13 @@ pub fn recycle(buffer: Vec<u8>) {
 fn free_when_idle() {
     loop {
         let mut pool = POOL.lock();
-        if !std::mem::take(&mut pool.was_used) {
+        if !pool.was_used {
             *pool = BufferPool::EMPTY;
             return;
         }
+        pool.was_used = false;
         drop(pool);
+
         // A spurious wake-up is harmless: it only frees the buffers sooner.
         std::thread::park_timeout(IDLE_TIMEOUT);
     }
@@ -143,9 +157,11 @@ mod tests {
 
     #[test]
     fn a_buffer_is_reused_empty_and_only_where_it_fits() {
-        let (mut pool, buffer) = (BufferPool::EMPTY, vec![7; 4 << 20]);
+        let mut pool = BufferPool::EMPTY;
+        let buffer = vec![7; 4 << 20];
         let address = buffer.as_ptr();
         pool.add(buffer);
+
         assert_eq!(pool.take(5 << 20), None);
         assert_eq!(pool.take(LARGE_SIZE), None);
         let reused = pool.take(1 << 20).unwrap();
@@ -155,7 +171,9 @@ mod tests {
     #[test]
     fn the_pool_is_bounded() {
         let mut pool = BufferPool::EMPTY;
-        (0..9).for_each(|_| pool.add(Vec::with_capacity(MAX_POOLED_BYTES / 4)));
+        for _ in 0..9 {
+            pool.add(Vec::with_capacity(MAX_POOLED_BYTES / 4));
+        }
         assert_eq!(pool.buffers.len(), 4);
     }
 }

@@ -18,6 +18,7 @@ const LIMIT_AFTER_INTERRUPT: Duration = Duration::from_secs(5);
 
 static INTERRUPTED: LazyLock<watch::Sender<bool>> = LazyLock::new(|| watch::channel(false).0);
 
+/// Records that this process has been interrupted.
 pub fn record() {
     INTERRUPTED.send_replace(true);
 }
@@ -27,17 +28,13 @@ pub fn has_happened() -> bool {
 }
 
 /// Waits for `future`, with a `limit` that would not fit into the grace period of an interrupt. An
-/// interrupt before or during the wait lowers the limit to `LIMIT_AFTER_INTERRUPT`.
+/// interrupt before or during the wait lowers the limit to `LIMIT_AFTER_INTERRUPT`. Returns `None`
+/// if the limit expires.
 pub async fn within<F: Future>(limit: Duration, future: F) -> Option<F::Output> {
-    io_thread::within(
-        Deadline::after(limit),
-        within_if_interrupted(
-            INTERRUPTED.subscribe(),
-            Deadline::after(LIMIT_AFTER_INTERRUPT),
-            future,
-        ),
-    )
-    .await?
+    let deadline = Deadline::after(limit);
+    let deadline_if_interrupted = Deadline::after(LIMIT_AFTER_INTERRUPT);
+    let wait = within_if_interrupted(INTERRUPTED.subscribe(), deadline_if_interrupted, future);
+    io_thread::within(deadline, wait).await.flatten()
 }
 
 /// Waits for `future`, with a `deadline` that applies only once `interrupted` is set.
@@ -46,10 +43,9 @@ async fn within_if_interrupted<F: Future>(
     deadline: Deadline,
     future: F,
 ) -> Option<F::Output> {
-    let (mut future, mut interrupt) = (
-        pin!(future),
-        pin!(io_thread::wait_until_set(&mut interrupted)),
-    );
+    let mut future = pin!(future);
+    let mut interrupt = pin!(io_thread::wait_until_set(&mut interrupted));
+
     let before_interrupt = poll_fn(|cx| match future.as_mut().poll(cx) {
         Poll::Ready(value) => Poll::Ready(Some(value)),
         Poll::Pending => interrupt.as_mut().poll(cx).map(|()| None),
@@ -57,6 +53,7 @@ async fn within_if_interrupted<F: Future>(
     if let Some(value) = before_interrupt.await {
         return Some(value);
     }
+
     io_thread::within(deadline, future).await
 }
 
@@ -76,15 +73,12 @@ mod tests {
                     io_thread::read_pending_input().await;
                 }
             };
-            io_thread::handle()
-                .block_on(io_thread::run(within_if_interrupted(
-                    interrupted,
-                    Deadline::after(limit),
-                    work,
-                )))
-                .unwrap()
-                .is_none()
+
+            let wait = within_if_interrupted(interrupted, Deadline::after(limit), work);
+            let outcome = io_thread::handle().block_on(io_thread::run(wait)).unwrap();
+            outcome.is_none()
         };
+
         assert!(is_given_up(true, Duration::ZERO));
         assert!(!is_given_up(false, Duration::ZERO));
         assert!(!is_given_up(true, UNLIMITED));

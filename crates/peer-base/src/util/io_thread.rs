@@ -9,7 +9,7 @@
 use std::future::Future;
 use std::pin::{Pin, pin};
 use std::sync::OnceLock;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 
 use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
@@ -20,27 +20,31 @@ use crate::util::{threads, tokio_context};
 
 pub const NAME: &str = "peer-control";
 
+/// After how many polls of tasks the runtime checks for I/O and timers. The number is low, so that
+/// one busy peer does not delay the others.
+const EVENT_INTERVAL: u32 = 7;
+
+/// Returns the runtime of the I/O thread, and starts the thread if it does not run yet.
 pub fn handle() -> &'static Handle {
-    static PLANE: OnceLock<Handle> = OnceLock::new();
-    PLANE.get_or_init(|| {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            // The runtime polls I/O and timers often, so that one busy peer does not delay the
-            // others.
-            .event_interval(7)
-            .build()
-            .unwrap_or_else(|error| {
-                panic!("peer: the I/O thread cannot start: {error}; raise `ulimit -n`")
-            });
-        let handle = runtime.handle().clone();
-        threads::spawn(NAME, move || {
-            runtime.block_on(timeouts::run_deadline_clock())
-        })
+    static RUNTIME: OnceLock<Handle> = OnceLock::new();
+    RUNTIME.get_or_init(start_runtime)
+}
+
+fn start_runtime() -> Handle {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .event_interval(EVENT_INTERVAL)
+        .build()
         .unwrap_or_else(|error| {
-            panic!("peer: the I/O thread cannot start: {error}; raise `ulimit -u`")
+            panic!("peer: the I/O thread cannot start: {error}; raise `ulimit -n`")
         });
-        handle
-    })
+    let handle = runtime.handle().clone();
+
+    let run_forever = move || runtime.block_on(timeouts::run_deadline_clock());
+    if let Err(error) = threads::spawn(NAME, run_forever) {
+        panic!("peer: the I/O thread cannot start: {error}; raise `ulimit -u`");
+    }
+    handle
 }
 
 /// Runs `task` on the I/O thread. The task is boxed, so that tokio's large task code is not
@@ -50,8 +54,14 @@ pub fn spawn(task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> 
 }
 
 fn spawn_boxed(task: Pin<Box<dyn Future<Output = ()> + Send>>) -> JoinHandle<()> {
-    let (mut task, mut spawned) = (Some(tokio_context::wakeable(task)), None);
-    tokio_context::run_in_context(&mut || spawned = task.take().map(|task| handle().spawn(task)));
+    // The closure is `FnMut`, so it can move the task only out of an `Option`.
+    let mut task = Some(tokio_context::wakeable(task));
+    let mut spawned = None;
+    tokio_context::run_in_context(&mut || {
+        if let Some(task) = task.take() {
+            spawned = Some(handle().spawn(task));
+        }
+    });
     spawned.expect("the closure has run once")
 }
 
@@ -103,6 +113,7 @@ pub async fn next_completed<F: Future + ?Sized>(
                 return Poll::Ready(Some(value));
             }
         }
+
         if pending.is_empty() {
             Poll::Ready(None)
         } else {
@@ -112,27 +123,24 @@ pub async fn next_completed<F: Future + ?Sized>(
     .await
 }
 
-/// Waits for `future` until `deadline`, on any executor.
+/// Waits for `future` until `deadline`, on any executor. Returns `None` if the deadline passes.
 pub async fn within<F: Future>(deadline: Deadline, future: F) -> Option<F::Output> {
-    let mut passed = pin!(deadline.wait_without_yield());
+    let mut timer = pin!(deadline.wait_without_yield());
     let mut future = pin!(future);
-    let ended = std::future::poll_fn(|cx: &mut Context<'_>| {
+
+    let before_deadline = std::future::poll_fn(|cx: &mut Context<'_>| {
         if let Poll::Ready(value) = future.as_mut().poll(cx) {
             return Poll::Ready(Some(value));
         }
         if deadline.instant().is_none() {
             return Poll::Pending;
         }
-        let (waker, mut polled) = (cx.waker(), Poll::Pending);
-        tokio_context::run_in_context(&mut || {
-            let _timer = handle().enter();
-            polled = passed.as_mut().poll(&mut Context::from_waker(waker));
-        });
-        polled.map(|()| None)
+        poll_timer(timer.as_mut(), cx.waker()).map(|()| None)
     });
-    if let Some(value) = ended.await {
+    if let Some(value) = before_deadline.await {
         return Some(value);
     }
+
     // The deadline has passed, but data that arrived before it still counts. Let the I/O thread
     // read that data, and then poll the future once more.
     run(read_pending_input()).await;
@@ -141,6 +149,16 @@ pub async fn within<F: Future>(deadline: Deadline, future: F) -> Option<F::Outpu
         Poll::Pending => Poll::Ready(None),
     })
     .await
+}
+
+/// Polls `timer` in the context of the I/O thread's runtime, which then drives it.
+fn poll_timer(mut timer: Pin<&mut (impl Future<Output = ()> + Send)>, waker: &Waker) -> Poll<()> {
+    let mut result = Poll::Pending;
+    tokio_context::run_in_context(&mut || {
+        let _runtime = handle().enter();
+        result = timer.as_mut().poll(&mut Context::from_waker(waker));
+    });
+    result
 }
 
 /// Sleeps for `time`, on any executor. Use it for schedules and pacing, never as a substitute for

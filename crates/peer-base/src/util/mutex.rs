@@ -57,10 +57,10 @@ impl Condvar {
         limit: Duration,
         condition: impl FnMut(&mut T) -> bool,
     ) -> bool {
-        let waited = self
+        let (_guard, result) = self
             .0
             .wait_timeout_while(guard, limit, condition)
             .unwrap_or_else(PoisonError::into_inner);
-        !waited.1.timed_out()
+        !result.timed_out()
     }
 }

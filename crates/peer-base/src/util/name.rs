@@ -1,9 +1,12 @@
-//! Creates and validates node names, and reserves them while they are in use.
+//! Creates and validates node names, and reserves them while they are in use. It also has the names
+//! of this process, of its executable and of this machine.
 
 use std::collections::{HashMap, HashSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{LazyLock, MutexGuard, OnceLock};
+
+use rustix::io::Errno;
 
 use crate::util::mutex::Mutex;
 
@@ -14,13 +17,24 @@ const MAX_DERIVED_LENGTH: usize = 64;
 /// The number of bytes reserved for the unique suffix of a name that `ct_peer!` makes. The suffix
 /// has a counter below 100,000 and a process id, each after a hyphen.
 const UNIQUE_SUFFIX_LENGTH: usize = "-99999-4194304".len();
+/// The number of hex digits that Cargo appends to the name of a test executable.
+const CARGO_HASH_LENGTH: usize = 16;
 
 /// The prefixes of the names that this process has generated.
 static PREFIXES: LazyLock<Mutex<HashMap<String, PrefixUsage>>> = LazyLock::new(Mutex::default);
 
 struct PrefixUsage {
     name_count: u64,
-    is_chosen: bool,
+    /// The source of the prefix when it was first used.
+    source: PrefixSource,
+}
+
+#[derive(Clone, Copy)]
+enum PrefixSource {
+    /// The user has passed the prefix to [`random_name`].
+    User,
+    /// The prefix is the default one, or is derived from a function.
+    Library,
 }
 
 /// Returns a node name that is unique on this machine, in the form `prefix-N-ospid`. `N` counts the
@@ -34,20 +48,24 @@ struct PrefixUsage {
 /// assert!(peer::random_name(None).starts_with("peer-"));
 /// ```
 pub fn random_name<'a>(prefix: impl Into<Option<&'a str>>) -> String {
-    prefix.into().map_or_else(
-        || with_unique_suffix("peer", false),
-        |prefix| with_unique_suffix(prefix, true),
-    )
+    match prefix.into() {
+        Some(prefix) => with_unique_suffix(prefix, PrefixSource::User),
+        None => with_unique_suffix("peer", PrefixSource::Library),
+    }
 }
 
 /// Returns the part of a node name that the user has chosen: the whole name, or the prefix of a
 /// [`random_name`]. A name that was derived from a test has no such part.
 pub fn chosen_part(name: &str) -> Option<&str> {
-    let unique = name
-        .strip_suffix(&format!("-{}", std::process::id()))
-        .and_then(|rest| rest.rsplit_once('-'));
-    match unique.and_then(|(prefix, _)| Some((prefix, PREFIXES.lock().get(prefix)?.is_chosen))) {
-        Some((prefix, is_chosen)) => is_chosen.then_some(prefix),
+    let Some(prefix) = strip_unique_suffix(name) else {
+        return Some(name);
+    };
+
+    let source = PREFIXES.lock().get(prefix).map(|usage| usage.source);
+    match source {
+        Some(PrefixSource::User) => Some(prefix),
+        Some(PrefixSource::Library) => None,
+        // The name only looks like a generated one.
         None => Some(name),
     }
 }
@@ -56,8 +74,9 @@ pub fn chosen_part(name: &str) -> Option<&str> {
 /// executables.
 pub fn from_program_path(path: &Path) -> String {
     let name = path.file_stem().unwrap_or_default().to_string_lossy();
-    let is_hash =
-        |hash: &str| hash.len() == 16 && hash.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let is_hash = |hash: &str| {
+        hash.len() == CARGO_HASH_LENGTH && hash.bytes().all(|byte| byte.is_ascii_hexdigit())
+    };
     match name.rsplit_once('-') {
         Some((name, hash)) if is_hash(hash) => name.to_owned(),
         _ => name.into_owned(),
@@ -66,14 +85,21 @@ pub fn from_program_path(path: &Path) -> String {
 
 /// Appends a counter and the process id to `prefix`. The counter is the number of names that this
 /// process has made with this prefix.
-fn with_unique_suffix(prefix: &str, is_chosen: bool) -> String {
+fn with_unique_suffix(prefix: &str, source: PrefixSource) -> String {
     let mut prefixes = PREFIXES.lock();
-    let known = prefixes.entry(prefix.to_owned()).or_insert(PrefixUsage {
+    let usage = prefixes.entry(prefix.to_owned()).or_insert(PrefixUsage {
         name_count: 0,
-        is_chosen,
+        source,
     });
-    known.name_count += 1;
-    format!("{prefix}-{}-{}", known.name_count, std::process::id())
+    usage.name_count += 1;
+    format!("{prefix}-{}-{}", usage.name_count, std::process::id())
+}
+
+/// Undoes [`with_unique_suffix`]. Returns `None` if `name` has no such suffix.
+fn strip_unique_suffix(name: &str) -> Option<&str> {
+    let without_pid = name.strip_suffix(&format!("-{}", std::process::id()))?;
+    let (prefix, _counter) = without_pid.rsplit_once('-')?;
+    Some(prefix)
 }
 
 /// Derives a peer name from a function, as Erlang's Common Test does. The name consists of the
@@ -82,38 +108,34 @@ fn with_unique_suffix(prefix: &str, is_chosen: bool) -> String {
 pub fn from_function(path: &str) -> String {
     // The macro defines a nested function named `here` and passes its path, so strip that last
     // segment.
+    let path = path.strip_suffix("::here").unwrap_or(path);
+    let is_named = |part: &&str| !part.is_empty() && *part != "_" && !part.starts_with('{');
     let parts: Vec<String> = path
-        .strip_suffix("::here")
-        .unwrap_or(path)
         .split("::")
-        .filter(|part| !part.is_empty() && *part != "_" && !part.starts_with('{'))
-        .map(|part| part.chars().filter(|c| is_name_character(*c)).collect())
+        .filter(is_named)
+        .map(keep_name_characters)
         .collect();
-    with_unique_suffix(
-        &truncated(parts.join("-"), MAX_DERIVED_LENGTH - UNIQUE_SUFFIX_LENGTH),
-        false,
-    )
+
+    let prefix = truncated(parts.join("-"), MAX_DERIVED_LENGTH - UNIQUE_SUFFIX_LENGTH);
+    with_unique_suffix(&prefix, PrefixSource::Library)
 }
 
-/// Whether this character is kept in a name that is derived from a function. Letters of all scripts
-/// are kept.
-pub(crate) fn is_name_character(c: char) -> bool {
-    c.is_alphanumeric() || matches!(c, '_' | '-')
+/// Removes all characters except digits, `_`, `-`, and the letters of all scripts.
+fn keep_name_characters(text: &str) -> String {
+    text.chars()
+        .filter(|c| c.is_alphanumeric() || matches!(c, '_' | '-'))
+        .collect()
 }
 
 /// A file name for the path of a test, such as `suite-quick-boots` for `suite::quick::boots`. Has
-/// at most `longest` bytes.
-pub fn for_file(path: &str, longest: usize) -> String {
-    let name: String = path
-        .replace("::", "-")
-        .chars()
-        .filter(|c| is_name_character(*c))
-        .collect();
-    truncated(name, longest)
+/// at most `max_length` bytes.
+pub fn for_file(path: &str, max_length: usize) -> String {
+    let name = keep_name_characters(&path.replace("::", "-"));
+    truncated(name, max_length)
 }
 
-fn truncated(mut name: String, longest: usize) -> String {
-    while name.len() > longest {
+fn truncated(mut name: String, max_length: usize) -> String {
+    while name.len() > max_length {
         name.pop();
     }
     name
@@ -174,11 +196,13 @@ pub fn own_full_name() -> String {
         .unwrap_or_else(|| format!("{}@{}", origin_name(), short_host_name()))
 }
 
-/// Returns the part of [`own`] before the `@`.
+/// Returns the part of [`own_full_name`] before the `@`.
 pub fn own_short_name() -> String {
-    let own = own_full_name();
-    own.split_once('@')
-        .map_or(own.clone(), |(name, _)| name.to_owned())
+    let full_name = own_full_name();
+    match full_name.split_once('@') {
+        Some((short_name, _)) => short_name.to_owned(),
+        None => full_name,
+    }
 }
 
 pub fn own_executable_path() -> PathBuf {
@@ -192,16 +216,21 @@ pub fn own_executable_path() -> PathBuf {
 }
 
 fn origin_name() -> String {
+    let name = match program_name() {
+        Some(name) if invalid_reason(&name).is_none() => name,
+        _ => "origin".to_owned(),
+    };
+    format!("{name}-{}", std::process::id())
+}
+
+fn program_name() -> Option<String> {
     // Cargo sets `CARGO_PKG_NAME` for the programs that it runs. Other programs are named after
     // their executable.
-    let package = std::env::var("CARGO_PKG_NAME").ok().or_else(|| {
-        let exe = std::env::current_exe().ok()?;
-        Some(exe.file_stem()?.to_string_lossy().into_owned())
-    });
-    let package = package
-        .filter(|name| invalid_reason(name).is_none())
-        .unwrap_or_else(|| "origin".to_owned());
-    format!("{package}-{}", std::process::id())
+    if let Ok(package) = std::env::var("CARGO_PKG_NAME") {
+        return Some(package);
+    }
+    let executable = std::env::current_exe().ok()?;
+    Some(executable.file_stem()?.to_string_lossy().into_owned())
 }
 
 /// Reserves a peer's name, so that no other thread of this process can use it. The keeper process
@@ -217,8 +246,10 @@ fn reserved() -> MutexGuard<'static, HashSet<String>> {
 }
 
 impl NameReservation {
+    /// Reserves `name` until the result is dropped. Fails with `AddrInUse` if it is reserved.
     pub fn take(name: &str) -> io::Result<Self> {
-        if !reserved().insert(name.to_owned()) {
+        let was_free = reserved().insert(name.to_owned());
+        if !was_free {
             return Err(io::ErrorKind::AddrInUse.into());
         }
         Ok(Self {
@@ -235,12 +266,9 @@ impl Drop for NameReservation {
 
 /// Whether the error means that this process or the whole system has run out of file descriptors.
 pub fn is_out_of_descriptors(error: &io::Error) -> bool {
-    let code = error
-        .raw_os_error()
-        .map(rustix::io::Errno::from_raw_os_error);
     matches!(
-        code,
-        Some(rustix::io::Errno::MFILE | rustix::io::Errno::NFILE)
+        Errno::from_io_error(error),
+        Some(Errno::MFILE | Errno::NFILE)
     )
 }
 
@@ -251,16 +279,22 @@ pub fn socket_name(name: &str) -> Vec<u8> {
     if name.len() <= MAX_DERIVED_LENGTH {
         socket.extend_from_slice(name.as_bytes());
     } else {
-        let hash = name.bytes().fold(
-            0x6c62_272e_07bb_0142_62b8_2175_6295_c58d_u128,
-            |hash, byte| {
-                (hash ^ u128::from(byte)).wrapping_mul(0x0000_0000_0100_0000_0000_0000_0000_013b)
-            },
-        );
+        let hash = fnv1a_hash(name);
         socket.extend_from_slice(&name.as_bytes()[..MAX_DERIVED_LENGTH]);
         socket.extend_from_slice(format!("{hash:032x}").as_bytes());
     }
     socket
+}
+
+fn fnv1a_hash(text: &str) -> u128 {
+    const OFFSET_BASIS: u128 = 0x6c62_272e_07bb_0142_62b8_2175_6295_c58d;
+    const PRIME: u128 = 0x0000_0000_0100_0000_0000_0000_0000_013b;
+
+    let mut hash = OFFSET_BASIS;
+    for byte in text.bytes() {
+        hash = (hash ^ u128::from(byte)).wrapping_mul(PRIME);
+    }
+    hash
 }
 
 #[cfg(test)]
@@ -271,6 +305,7 @@ mod tests {
     fn names_follow_common_test() {
         let name = from_function("my_suite::_::by_hand::{{closure}}::here");
         assert!(name.starts_with("my_suite-by_hand-"), "{name}");
+
         for (path, prefix) in [
             ("suite::größe::here", "suite-größe-"),
             ("suite::_::測試::{{closure}}::here", "suite-測試-"),
@@ -282,6 +317,7 @@ mod tests {
                 "{name}"
             );
         }
+
         let long = from_function(&format!("suite::x{}::here", "測".repeat(64)));
         assert!(
             long.len() <= 64 && long.ends_with(&format!("-{}", std::process::id())),
@@ -314,7 +350,7 @@ mod tests {
             from_function("suite::chosen"),
         ];
         assert_eq!(
-            names.each_ref().map(|it| chosen_part(it)),
+            names.each_ref().map(|name| chosen_part(name)),
             [Some("db-1"), Some("my-db"), None, None]
         );
     }

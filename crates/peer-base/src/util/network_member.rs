@@ -1,12 +1,12 @@
-//! The names of the hosts in a test network. A host number is the last byte of an IP address.
+//! The names of the members of a test network. A member's number is the last byte of its address.
 
-/// The host number of the test process.
+/// The member number of the test process.
 pub const TEST_MEMBER: u8 = 254;
 
-pub fn member_name(host: u8) -> String {
-    if host == TEST_MEMBER {
+pub fn member_name(number: u8) -> String {
+    if number == TEST_MEMBER {
         "test".to_owned()
     } else {
-        format!("n{host}")
+        format!("n{number}")
     }
 }

@@ -59,25 +59,31 @@ impl std::error::Error for InvalidVariable {}
 
 /// The trimmed value of a variable, unless it is unset or empty.
 pub fn read_text(name: &str) -> Option<String> {
-    Some(std::env::var_os(name)?.to_string_lossy().trim().to_owned())
-        .filter(|text| !text.is_empty())
+    let value = std::env::var_os(name)?;
+    match value.to_string_lossy().trim() {
+        "" => None,
+        text => Some(text.to_owned()),
+    }
 }
 
 /// Returns the file that a variable names. If the variable names a directory, returns the file
 /// `default` in it.
 pub fn read_file_path(name: &str, default: &str) -> Option<PathBuf> {
-    let typed = read_text(name)?;
+    let mut path = PathBuf::from(read_text(name)?);
+
     // Cargo runs a test in its package directory, but the user typed the path in the shell's
     // directory. So try the path relative to `PWD` first.
-    let of_shell = std::env::var_os("PWD").map(|directory| Path::new(&directory).join(&typed));
-    let path = of_shell
-        .filter(|path| path.exists())
-        .unwrap_or_else(|| typed.into());
-    Some(if path.is_dir() {
-        path.join(default)
-    } else {
-        path
-    })
+    if let Some(shell_directory) = std::env::var_os("PWD") {
+        let candidate = Path::new(&shell_directory).join(&path);
+        if candidate.exists() {
+            path = candidate;
+        }
+    }
+
+    if path.is_dir() {
+        path.push(default);
+    }
+    Some(path)
 }
 
 /// Returns the seed that `PEER_SEED` sets, which then counts as used.
@@ -92,8 +98,8 @@ pub fn scale_limit(limit: Duration) -> Result<Duration, InvalidVariable> {
     Ok(Duration::try_from_secs_f64(limit.as_secs_f64() * factor).unwrap_or(Duration::MAX))
 }
 
-/// Like [`scale_limit`], for the limit of a boot or a stop. A factor below 1 must not make a healthy
-/// peer miss that.
+/// Like [`scale_limit`], for the limit of a boot or a stop. A factor below 1 is ignored, because it
+/// could make a healthy peer miss the limit.
 pub fn extend_limit(limit: Duration) -> Duration {
     scale_limit(limit).unwrap_or(limit).max(limit)
 }
@@ -106,11 +112,15 @@ pub fn parse_variable<T, E: Display>(
     let Some(value) = read_text(name) else {
         return Ok(None);
     };
-    parse(&value).map(Some).map_err(|valid| InvalidVariable {
-        name: name.into(),
-        value,
-        expected: valid.to_string(),
-    })
+
+    match parse(&value) {
+        Ok(parsed) => Ok(Some(parsed)),
+        Err(expected) => Err(InvalidVariable {
+            name: name.into(),
+            value,
+            expected: expected.to_string(),
+        }),
+    }
 }
 
 /// Whether a variable is set to any value that does not mean "off". [`invalid_switches`] reports
@@ -127,8 +137,9 @@ pub fn is_off(text: &str) -> bool {
 pub fn invalid_switches() -> impl Iterator<Item = String> {
     KNOWN_VARIABLES
         .iter()
-        .filter(|known| known.is_switch)
-        .filter_map(|known| Some(parse_variable(known.name, parse_switch).err()?.to_string()))
+        .filter(|variable| variable.is_switch)
+        .filter_map(|variable| parse_variable(variable.name, parse_switch).err())
+        .map(|error| error.to_string())
 }
 
 pub fn parse_switch(text: &str) -> Result<bool, ExpectedSetting> {
@@ -143,36 +154,34 @@ pub fn parse_number<N: FromStr + PartialOrd + Display>(
     text: &str,
     range: RangeInclusive<N>,
 ) -> Result<N, ExpectedSetting> {
-    let number = text
-        .trim()
-        .parse()
-        .ok()
-        .filter(|number| range.contains(number));
-    number.ok_or_else(|| ExpectedSetting::Number {
-        least: range.start().to_string(),
-        most: range.end().to_string(),
-    })
+    match text.trim().parse() {
+        Ok(number) if range.contains(&number) => Ok(number),
+        _ => Err(ExpectedSetting::Number {
+            least: range.start().to_string(),
+            most: range.end().to_string(),
+        }),
+    }
 }
 
 pub fn parse_factor(text: &str) -> Result<f64, ExpectedSetting> {
-    let factor = text
-        .trim()
-        .parse()
-        .ok()
-        .filter(|factor: &f64| factor.is_finite() && *factor > 0.0);
-    factor.ok_or(ExpectedSetting::Factor)
+    match text.trim().parse::<f64>() {
+        Ok(factor) if factor.is_finite() && factor > 0.0 => Ok(factor),
+        _ => Err(ExpectedSetting::Factor),
+    }
 }
 
 pub fn parse_one_of<T: Copy>(
     text: &str,
     choices: &[(&'static str, T)],
 ) -> Result<T, ExpectedSetting> {
-    let chosen = choices
-        .iter()
-        .find(|(name, _)| name.eq_ignore_ascii_case(text.trim()));
-    chosen
-        .map(|(_, value)| *value)
-        .ok_or_else(|| ExpectedSetting::OneOf(choices.iter().map(|(name, _)| *name).collect()))
+    for (name, value) in choices {
+        if name.eq_ignore_ascii_case(text.trim()) {
+            return Ok(*value);
+        }
+    }
+
+    let names = choices.iter().map(|(name, _)| *name).collect();
+    Err(ExpectedSetting::OneOf(names))
 }
 
 /// Parses a time limit. A plain number means seconds, and `off` means `Duration::MAX`. The macros
@@ -181,6 +190,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, ExpectedSetting> {
     if is_off(text) {
         return Ok(Duration::MAX);
     }
+
     let duration = match text.trim().parse() {
         Ok(seconds) => Duration::try_from_secs_f64(seconds).ok(),
         // Convert to lower case first, since humantime reads an upper-case `M` as months.
@@ -194,12 +204,21 @@ pub fn parse_duration(text: &str) -> Result<Duration, ExpectedSetting> {
 /// Parses a time such as `1m 30s`. It adds the terms itself, because humantime can panic if their
 /// sum overflows.
 pub fn parse_time_with_units(text: &str) -> Option<Duration> {
-    let terms = text
-        .trim_end()
-        .as_bytes()
-        .chunk_by(|a, b| !a.is_ascii_alphabetic() || b.is_ascii_alphabetic());
-    let times = terms.map(|term| humantime::parse_duration(str::from_utf8(term).ok()?).ok());
-    times.reduce(|sum, time| sum?.checked_add(time?))?
+    let bytes = text.trim_end().as_bytes();
+    if bytes.is_empty() {
+        return None;
+    }
+
+    // A term ends with the last letter of its unit.
+    let ends_term =
+        |byte: &u8, next: &u8| byte.is_ascii_alphabetic() && !next.is_ascii_alphabetic();
+    let mut sum = Duration::ZERO;
+    for term in bytes.chunk_by(|byte, next| !ends_term(byte, next)) {
+        let term = str::from_utf8(term).ok()?;
+        let time = humantime::parse_duration(term).ok()?;
+        sum = sum.checked_add(time)?;
+    }
+    Some(sum)
 }
 
 #[cfg(test)]
@@ -223,6 +242,7 @@ mod tests {
             [Ok(1.5), Ok(2.0), Ok(4.0)]
         );
         assert_eq!(parse_one_of(" JSON", &[("terse", 1), ("json", 2)]), Ok(2));
+
         for text in [
             "90",
             "90 s",

@@ -25,6 +25,7 @@ pub fn is_spawning_own() -> bool {
     SPAWNS_OWN.get()
 }
 
+/// Calls `spawn`, during which [`is_spawning_own`] is true.
 fn spawn_as_own<T>(spawn: impl FnOnce() -> T) -> T {
     SPAWNS_OWN.set(true);
     let spawned = spawn();
@@ -36,7 +37,8 @@ fn spawn_as_own<T>(spawn: impl FnOnce() -> T) -> T {
 /// compiled once per closure type.
 pub fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<()> {
     let run: Box<dyn FnOnce() + Send> = Box::new(run);
-    spawn_as_own(|| Builder::new().name(name.to_owned()).spawn(run)).map(drop)
+    spawn_as_own(|| Builder::new().name(name.to_owned()).spawn(run))?;
+    Ok(())
 }
 
 /// Runs `run` on a new thread, and waits for its result. Use it when the current thread is
@@ -46,10 +48,8 @@ pub fn run_on_new_thread<T: Send + 'static>(
     name: &str,
     run: impl FnOnce() -> T + Send + 'static,
 ) -> Option<T> {
-    spawn_as_own(|| Builder::new().name(name.to_owned()).spawn(run))
-        .ok()?
-        .join()
-        .ok()
+    let thread = spawn_as_own(|| Builder::new().name(name.to_owned()).spawn(run)).ok()?;
+    thread.join().ok()
 }
 
 /// Like [`spawn`], but with the larger stack that a thread needs to execute remote calls.
@@ -58,8 +58,8 @@ pub fn spawn_for_calls(name: &str, run: impl FnOnce() + Send + 'static) -> io::R
     Builder::new()
         .name(name.to_owned())
         .stack_size(CALL_STACK_SIZE)
-        .spawn(run)
-        .map(drop)
+        .spawn(run)?;
+    Ok(())
 }
 
 /// Blocks the calling thread until `future` completes. Unlike tokio's `block_on`, this also works

@@ -1,27 +1,14 @@
-//! Deadlines, their clock, and the durations that several modules share. Other durations are
-//! defined where they are used.
+//! The durations that several modules share. Other durations are defined where they are used.
+//!
+//! The submodule `deadline` has [`Deadline`], and the clock on which time limits are measured.
 
-use std::sync::LazyLock;
+mod deadline;
+
 use std::time::{Duration, Instant};
 
-use tokio::time::MissedTickBehavior;
-
-use crate::util::mutex::Mutex;
+pub(crate) use self::deadline::run_deadline_clock;
+pub use self::deadline::{Deadline, UNLIMITED, debugged_node, now};
 use crate::util::setting;
-
-/// A time-out that never expires, like OTP's `infinity`. Every function of this crate that takes a
-/// time-out accepts this value.
-///
-/// Calls, barriers and waits for output take their limit with `.timeout(limit)`. `recv` has the
-/// variant `recv_within`. `eventually` and `agree` have no default, and always take a limit. The
-/// `timetrap` of the test applies in addition to all of these.
-///
-/// ```
-/// use peer::prelude::*;
-/// let options = StartOptions::new().wait_boot(WaitBoot::For(peer::UNLIMITED));
-/// assert!(format!("{options}").contains("unlimited"));
-/// ```
-pub const UNLIMITED: Duration = Duration::MAX;
 
 /// How long a peer may take from its start until it reports `started`.
 pub const BOOT_TIMEOUT: Duration = Duration::from_secs(15);
@@ -29,7 +16,7 @@ pub const BOOT_TIMEOUT: Duration = Duration::from_secs(15);
 /// is also the time-out for receiving a message from a mailbox.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a participant waits at a barrier for all others to arrive. This is shorter than the
-/// time limit of a whole test (`TIMETRAP`), since the barrier's error is more informative.
+/// time limit of a whole test (`DEFAULT_TIMETRAP`), since the barrier's error is more informative.
 pub const BARRIER_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long resolving the symbols of a backtrace may take, for a panic, a crash or a hang. The
 /// first backtrace of a process needs up to a second, and far longer on a busy machine.
@@ -47,32 +34,28 @@ pub const PENDING_INPUT_TIMEOUT: Duration = Duration::from_secs(1);
 pub const SIGKILL_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the keeper may take to answer a request. An answer normally takes far less time.
 pub const KEEPER_ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
+
 /// The total time for all cleanup after an interrupt. Each cleanup step gets half of the remaining
 /// time.
 pub const INTERRUPT_GRACE: Duration = Duration::from_secs(10);
-/// The tolerance for comparing a file's modification time with the recorded start time of a
-/// process.
-pub const FILE_TIME_TOLERANCE: Duration = Duration::from_millis(100);
 /// How long the harness waits for a blocked test thread after an interrupt. This is also the
 /// minimum time limit of each cleanup step.
 pub const MIN_INTERRUPT_GRACE: Duration = Duration::from_millis(500);
-/// Returns the time limit for a cleanup step that starts now. `at` is the time of the interrupt, on
-/// the clock of [`now`].
-pub fn interrupt_grace(at: Instant) -> Duration {
-    round_down_to_tenths(INTERRUPT_GRACE.saturating_sub(now() - at) / 2).max(MIN_INTERRUPT_GRACE)
+
+/// Returns the time limit for a cleanup step that starts now. `interrupted_at` is a time on the
+/// clock of [`now`].
+pub fn interrupt_grace(interrupted_at: Instant) -> Duration {
+    let remaining = INTERRUPT_GRACE.saturating_sub(now() - interrupted_at);
+    round_down_to_tenths(remaining / 2).max(MIN_INTERRUPT_GRACE)
 }
-/// Rounds a duration down to tenths of a second, as reports show it.
-pub fn round_down_to_tenths(duration: Duration) -> Duration {
-    const TENTH: Duration = Duration::from_millis(100);
-    TENTH
-        .saturating_mul(u32::try_from(duration.as_millis() / TENTH.as_millis()).unwrap_or(u32::MAX))
-}
+
 /// The delay between the orderly exit of a process and the moment when the keeper kills its idle
 /// descendants.
 pub const DESCENDANT_GRACE: Duration = Duration::from_millis(100);
 /// The polling interval for conditions that have no notification. It is used in the keeper, and in
 /// a node that waits for its `main`.
 pub const CONDITION_POLL_INTERVAL: Duration = Duration::from_millis(5);
+
 /// How long an origin may spend asking the nodes of a failed test what they were doing.
 pub const NODE_QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a test may take to report the source location at which it is waiting.
@@ -83,6 +66,7 @@ pub const CRASH_INSPECTION_TIMEOUT: Duration = Duration::from_secs(5);
 pub const PROGRESS_WINDOW: Duration = Duration::from_millis(200);
 /// How long the threads of a node may take to stop so that their stacks can be captured.
 pub const THREAD_STOP_TIMEOUT: Duration = Duration::from_millis(500);
+
 /// The delay before checking again on processes that still run after SIGSTOP. It applies only if
 /// the previous check found no new process.
 pub const STOP_POLL_INTERVAL: Duration = Duration::from_millis(1);
@@ -95,12 +79,14 @@ pub const DESCENDANTS_EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// the descendants of the process, and symbolize the stack of a crash.
 pub const EXIT_REPORT_TIMEOUT: Duration =
     DESCENDANTS_EXIT_TIMEOUT.saturating_add(BACKTRACE_TIMEOUT);
+
 /// The time-out for one attempt to connect to a peer's TCP port.
 pub const PORT_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The delay before `accept` is retried after it has failed on a TCP listener.
 pub const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(10);
 /// How long a halting node may take to send all its queued messages.
 pub const HALT_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// How long EPMD, the Erlang port mapper, may take to answer a request.
 pub const EPMD_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a node may stay silent on an Erlang distribution connection before it counts as down.
@@ -108,6 +94,7 @@ pub const EPMD_TIMEOUT: Duration = Duration::from_secs(5);
 const TICKTIME: Duration = Duration::from_secs(60);
 /// The shortest `net_ticktime` that OTP accepts.
 pub const SHORTEST_TICKTIME: Duration = Duration::from_secs(4);
+
 /// The interval between heartbeats on connections that can become half-open.
 const HEARTBEAT: Duration = Duration::from_secs(5);
 /// The heartbeat interval while a debugger may stop nodes. It is so long that heartbeats are
@@ -118,6 +105,7 @@ const HEARTBEAT_DEBUGGED: Duration = Duration::from_secs(24 * 60 * 60);
 const HEARTBEAT_VARIABLE: &str = "PEER_INTERNAL_HEARTBEAT_MS";
 /// How many heartbeats may be missed before the link counts as lost.
 pub const MAX_MISSED_HEARTBEATS: u32 = 3;
+
 /// The running times at which the harness prints its first three notices that a test is still
 /// running.
 pub(crate) const LONG_TEST_NOTICES: [Duration; 3] = [
@@ -127,140 +115,27 @@ pub(crate) const LONG_TEST_NOTICES: [Duration; 3] = [
 ];
 /// The interval between further notices, after the last one in `LONG_TEST_NOTICES`.
 pub(crate) const LONG_TEST_NOTICE_INTERVAL: Duration = Duration::from_secs(60);
-/// Returns the running time at which the next notice about a long test is due. `reports` is the
-/// number of notices so far. The schedule is `LONG_TEST_NOTICES`, and then one notice every
-/// `LONG_TEST_NOTICE_INTERVAL`.
-pub fn next_long_test_notice(reports: u32) -> Duration {
+
+/// Returns the running time at which the next notice about a long test is due. The schedule is
+/// `LONG_TEST_NOTICES`, and then one notice every `LONG_TEST_NOTICE_INTERVAL`.
+pub fn next_long_test_notice(notices_so_far: u32) -> Duration {
     let [first, second, third] = LONG_TEST_NOTICES;
-    match reports {
+    match notices_so_far {
         0 => first,
         1 => second,
-        more => third.saturating_add(LONG_TEST_NOTICE_INTERVAL.saturating_mul(more - 2)),
+        _ => {
+            let intervals_after_third = notices_so_far - 2;
+            third.saturating_add(LONG_TEST_NOTICE_INTERVAL.saturating_mul(intervals_after_third))
+        }
     }
 }
+
+/// The tolerance for comparing a file's modification time with the recorded start time of a
+/// process.
+pub const FILE_TIME_TOLERANCE: Duration = Duration::from_millis(100);
 /// The minimum time for which a bundle (the saved files of a failed test) is kept. This applies
 /// even if more than ten runs are stored, since the bundle's run may still be in progress.
 pub const MIN_BUNDLE_RETENTION: Duration = Duration::from_secs(60 * 60);
-
-/// How often the I/O thread reads the deadline clock.
-const TICK: Duration = Duration::from_millis(250);
-/// The longest expected gap between two readings of the deadline clock, even on a busy machine. A
-/// longer gap means that this process was stopped.
-const MAX_READING_GAP: Duration = Duration::from_secs(1);
-
-/// The deadline clock, against which all deadlines are measured. It does not advance while this
-/// process is suspended, for example by Ctrl-Z or a debugger.
-#[derive(Debug)]
-struct DeadlineClock {
-    /// When the clock was last read. `None` in a process without an I/O thread, where this clock
-    /// equals the machine's clock.
-    last_read: Option<Instant>,
-    suspended_time: Duration,
-}
-
-static CLOCK: Mutex<DeadlineClock> = Mutex::new(DeadlineClock {
-    last_read: None,
-    suspended_time: Duration::ZERO,
-});
-
-/// Returns the current time on the deadline clock.
-pub fn now() -> Instant {
-    let mut clock = CLOCK.lock();
-    let now = Instant::now();
-    if let Some(looked) = clock.last_read {
-        let since = now.saturating_duration_since(looked);
-        if since > MAX_READING_GAP {
-            // The process was suspended, so leave the gap out of the clock, except for one `TICK`.
-            // Counting that tick lets deadlines pass eventually, even if the process rarely gets
-            // processor time.
-            clock.suspended_time += since - TICK;
-        }
-        clock.last_read = Some(now);
-    }
-    now - clock.suspended_time
-}
-
-/// Reads the deadline clock regularly, for as long as the I/O thread runs.
-pub(crate) async fn run_deadline_clock() {
-    CLOCK.lock().last_read = Some(Instant::now());
-    let mut ticks = tokio::time::interval(TICK);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        ticks.tick().await;
-        now();
-    }
-}
-
-/// A time on the clock of [`now`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Deadline(Option<Instant>);
-
-impl Deadline {
-    /// Returns the deadline that is `timeout` from now. The deadline never passes if `timeout` is
-    /// [`UNLIMITED`], or if it would overflow the clock.
-    pub fn after(timeout: Duration) -> Self {
-        if timeout == UNLIMITED {
-            Self(None)
-        } else {
-            Self(now().checked_add(timeout))
-        }
-    }
-
-    /// Returns the deadline for a time limit that a test can configure. The deadline never passes
-    /// if `PEER_DEBUG` selects a node for debugging.
-    pub fn after_unless_debugging(limit: Duration) -> Self {
-        Self::after(if debugged_node().is_some() {
-            UNLIMITED
-        } else {
-            limit
-        })
-    }
-
-    pub fn at(instant: Option<Instant>) -> Self {
-        Self(instant)
-    }
-
-    pub fn instant(self) -> Option<Instant> {
-        self.0
-    }
-
-    /// The remaining time; [`UNLIMITED`] if there is no deadline.
-    pub fn remaining(self) -> Duration {
-        self.0
-            .map_or(UNLIMITED, |at| at.saturating_duration_since(now()))
-    }
-
-    /// Completes when the deadline has passed; needs the I/O thread's timer.
-    pub async fn wait(self) {
-        self.wait_without_yield().await;
-        // Yield, so that data that has already arrived is read first. When this process resumes
-        // after a suspension, the runtime notices the expired timer one iteration before it notices
-        // such data.
-        tokio::task::yield_now().await;
-    }
-
-    /// Like [`wait`](Self::passed), without the yield. Only the caller's runtime ends a yield,
-    /// and `block_on` may be blocking that runtime.
-    pub(crate) async fn wait_without_yield(self) {
-        while !self.remaining().is_zero() {
-            // It always times out.
-            let _ = tokio::time::timeout(self.remaining(), std::future::pending::<()>()).await;
-        }
-    }
-}
-
-/// A duration in seconds, with one decimal: `12.3s`.
-pub fn format_tenths(duration: Duration) -> String {
-    format!("{:.1}s", duration.as_secs_f64())
-}
-
-/// Returns the value of `PEER_DEBUG`. The value selects the node to debug, by a substring of the
-/// node's name. While the variable is set, the deadlines of [`Deadline::after_unless_debugging`] never pass.
-pub fn debugged_node() -> Option<&'static str> {
-    static DEBUGGED: LazyLock<Option<String>> =
-        LazyLock::new(|| setting::read_text("PEER_DEBUG").filter(|part| !setting::is_off(part)));
-    DEBUGGED.as_deref()
-}
 
 /// Returns [`KEEPER_ANSWER_TIMEOUT`], extended by `PEER_TIMETRAP_FACTOR`.
 pub fn keeper_answer_timeout() -> Duration {
@@ -290,12 +165,23 @@ pub fn ticktime() -> Duration {
 /// Returns the heartbeat interval, ignoring `PEER_DEBUG`. It is used by an end of a connection that
 /// sends heartbeats but does not wait for any.
 pub fn heartbeat_send_interval() -> Duration {
-    let asked = std::env::var(HEARTBEAT_VARIABLE)
-        .ok()
-        .and_then(|text| text.parse().ok());
-    asked
-        .filter(|millis| *millis > 0)
-        .map_or(HEARTBEAT, Duration::from_millis)
+    let text = std::env::var(HEARTBEAT_VARIABLE).unwrap_or_default();
+    match text.parse() {
+        Ok(millis) if millis > 0 => Duration::from_millis(millis),
+        _ => HEARTBEAT,
+    }
+}
+
+/// Rounds a duration down to tenths of a second, as reports show it.
+pub fn round_down_to_tenths(duration: Duration) -> Duration {
+    const TENTH: Duration = Duration::from_millis(100);
+    let tenths = duration.as_millis() / TENTH.as_millis();
+    TENTH.saturating_mul(u32::try_from(tenths).unwrap_or(u32::MAX))
+}
+
+/// A duration in seconds, with one decimal: `12.3s`.
+pub fn format_tenths(duration: Duration) -> String {
+    format!("{:.1}s", duration.as_secs_f64())
 }
 
 /// Formats a duration for display: `5s`, `250ms`, `unlimited`.

@@ -12,25 +12,35 @@ use std::{io, panic, thread};
 
 use tokio::runtime::Handle;
 
-/// Calls `act` once, on a thread that still has tokio's thread-local, and waits for it. That is the
-/// calling thread if possible, and otherwise a new thread.
-pub(super) fn run_in_context(act: &mut (dyn FnMut() + Send)) {
+/// Calls `action` once, on a thread that still has tokio's thread-local, and waits for it. That is
+/// the calling thread if possible, and otherwise a new thread.
+pub(super) fn run_in_context(action: &mut (dyn FnMut() + Send)) {
     let is_destroyed = Handle::try_current().is_err_and(|error| error.is_thread_local_destroyed());
-    // If no thread can be started, use the calling thread, which newer versions of tokio accept.
-    if !is_destroyed || on_new_thread(act).is_err() {
-        act();
+    if !is_destroyed {
+        action();
+        return;
+    }
+
+    let spawned = on_new_thread(action);
+    if spawned.is_err() {
+        // No thread can be started. Use the calling thread, which newer versions of tokio accept.
+        action();
     }
 }
 
-fn on_new_thread(act: &mut (dyn FnMut() + Send)) -> io::Result<()> {
+/// Calls `action` on a new thread, and passes on its panic. Fails only if the thread cannot start.
+fn on_new_thread(action: &mut (dyn FnMut() + Send)) -> io::Result<()> {
     // Join the thread here. The scope would wait by parking, and so consume a wake that is meant
     // for a `block_on`.
     let joined = thread::scope(|scope| {
-        thread::Builder::new()
-            .spawn_scoped(scope, act)
-            .map(|thread| thread.join())
+        let thread = thread::Builder::new().spawn_scoped(scope, action)?;
+        io::Result::Ok(thread.join())
     })?;
-    joined.map_err(|payload| panic::resume_unwind(payload))
+
+    if let Err(payload) = joined {
+        panic::resume_unwind(payload);
+    }
+    Ok(())
 }
 
 /// Wraps the future of a task, so that any thread can wake the task. A wake can come from any

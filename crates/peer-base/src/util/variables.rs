@@ -12,7 +12,7 @@ pub enum Prerequisite {
     Feature(&'static str),
     /// Another variable.
     Variable(&'static str),
-    /// A test that does this. The code that does it calls [`mark_used`].
+    /// A test that does what the text says. The code that does it calls [`mark_used`].
     Test(&'static str),
 }
 
@@ -117,12 +117,14 @@ pub static ON_USE: OnceLock<fn(&str)> = OnceLock::new();
 /// Records that a test has met the [`Prerequisite::Test`] of this variable.
 pub fn mark_used(name: &'static str) {
     let mut used = USED.lock();
-    if !used.contains(&name) {
-        used.push(name);
-        drop(used);
-        if let Some(on_use) = ON_USE.get() {
-            on_use(name);
-        }
+    if used.contains(&name) {
+        return;
+    }
+    used.push(name);
+    drop(used);
+
+    if let Some(on_use) = ON_USE.get() {
+        on_use(name);
     }
 }
 
