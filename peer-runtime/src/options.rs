@@ -710,9 +710,9 @@ impl StartOptions {
     /// Fails if these options were converted from a `Command` with a setting that peers do not
     /// support.
     fn verify_command(&self) -> Result<(), Error> {
-        if let Some(command::UnsupportedCommandSetting { what, hint }) = self.unsupported {
+        if let Some(command::UnsupportedCommandSetting { description, hint }) = self.unsupported {
             return Err(Error::bad_option(format!(
-                "the `Command` has {what}, which a peer cannot have"
+                "the `Command` has {description}, which a peer cannot have"
             ))
             .hint(hint));
         }

@@ -21,7 +21,7 @@ pub(super) struct HiddenCommandSettings {
 /// A setting of a `Command` that a peer cannot have.
 #[derive(Clone, Copy)]
 pub(crate) struct UnsupportedCommandSetting {
-    pub(super) what: &'static str,
+    pub(super) description: &'static str,
     pub(super) hint: &'static str,
 }
 
@@ -80,8 +80,8 @@ impl HiddenCommandSettings {
             clears_env: lines.contains(&"clear: true,"),
             pipes_input: after("stdin: Some(") == Some("MakePipe,"),
             user: uid.or(gid).map(|_| UserSpec::FromCommand { uid, gid }),
-            unsupported: settings.into_iter().find_map(|(is, what, hint)| {
-                is.then_some(UnsupportedCommandSetting { what, hint })
+            unsupported: settings.into_iter().find_map(|(is, description, hint)| {
+                is.then_some(UnsupportedCommandSetting { description, hint })
             }),
         }
     }

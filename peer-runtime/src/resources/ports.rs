@@ -51,7 +51,7 @@ impl PortLeases {
                  over",
             ));
         };
-        let (port, lease) = lease()?;
+        let (port, lease) = lease_free_port()?;
         leases.push(lease);
         Ok(port)
     }
@@ -65,7 +65,7 @@ impl PortLeases {
 ///
 /// Each process starts at a random port and cycles through the whole range, so that a retried test
 /// gets different ports.
-fn lease() -> Result<(u16, NameLease), Error> {
+fn lease_free_port() -> Result<(u16, NameLease), Error> {
     static TURN: OnceLock<AtomicUsize> = OnceLock::new();
     let turn = TURN.get_or_init(|| AtomicUsize::new(UnwrapErr(SysRng).random::<u16>().into()));
     os::open_files::raise_if_needed();
