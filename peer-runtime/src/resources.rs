@@ -32,12 +32,13 @@ pub struct ScopeResources {
 
 impl ScopeResources {
     /// Creates the resources for the test or group named `owner`. If `owner` is `None`, they belong
-    /// to the whole process. `runner` returns the process whose exit ends the run.
-    pub(crate) fn new(owner: Option<&str>, runner: fn() -> u32) -> Self {
+    /// to the whole process. `runner_pid` returns the process whose exit ends the run.
+    pub(crate) fn new(owner: Option<&str>, runner_pid: fn() -> u32) -> Self {
         // Each test also has descriptors of its own, such as those of its runtime.
         crate::os::open_files::raise_if_needed();
+
         Self {
-            priv_dir: PrivDir::new(owner, runner),
+            priv_dir: PrivDir::new(owner, runner_pid),
             ports: PortLeases::default(),
             segments: ScopeSegments::default(),
         }

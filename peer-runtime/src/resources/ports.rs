@@ -51,6 +51,7 @@ impl PortLeases {
                  over",
             ));
         };
+
         let (port, lease) = lease_free_port()?;
         leases.push(lease);
         Ok(port)
@@ -66,27 +67,41 @@ impl PortLeases {
 /// Each process starts at a random port and cycles through the whole range, so that a retried test
 /// gets different ports.
 fn lease_free_port() -> Result<(u16, NameLease), Error> {
-    static TURN: OnceLock<AtomicUsize> = OnceLock::new();
-    let turn = TURN.get_or_init(|| AtomicUsize::new(UnwrapErr(SysRng).random::<u16>().into()));
+    static NEXT_INDEX: OnceLock<AtomicUsize> = OnceLock::new();
+    let next_index =
+        NEXT_INDEX.get_or_init(|| AtomicUsize::new(UnwrapErr(SysRng).random::<u16>().into()));
     os::open_files::raise_if_needed();
+
     let ports = candidate_ports();
     for _ in 0..ports.len() {
-        let Some(port) = ports.get(turn.fetch_add(1, Ordering::Relaxed) % ports.len()) else {
+        let index = next_index.fetch_add(1, Ordering::Relaxed) % ports.len();
+        let Some(port) = ports.get(index) else {
             break;
         };
-        match NameLease::acquire(format!("peer-port/{port}").as_bytes()) {
-            Ok(held) if is_free(port).map_err(|error| lease_error(&error))? => {
-                return Ok((port, held));
-            }
-            Ok(_) => {}
-            Err(error) if error.kind() == io::ErrorKind::AddrInUse => {}
-            Err(error) => return Err(lease_error(&error)),
+        if let Some(lease) = try_lease(port).map_err(|error| lease_error(&error))? {
+            return Ok((port, lease));
         }
     }
-    let what = format!("all {} candidate ports are in use or leased", ports.len());
-    Err(Error::new(ErrorKind::Io, OPERATION, what).hint(
+
+    let problem = format!("all {} candidate ports are in use or leased", ports.len());
+    Err(Error::new(ErrorKind::Io, OPERATION, problem).hint(
         "a leased port is released when its test ends; `ss -lntu` lists the listening sockets",
     ))
+}
+
+/// Returns `None` if the port is already leased, or if a socket uses it.
+fn try_lease(port: u16) -> io::Result<Option<NameLease>> {
+    let lease = match NameLease::acquire(format!("peer-port/{port}").as_bytes()) {
+        Ok(lease) => lease,
+        Err(error) if error.kind() == io::ErrorKind::AddrInUse => return Ok(None),
+        Err(error) => return Err(error),
+    };
+
+    if is_free(port)? {
+        Ok(Some(lease))
+    } else {
+        Ok(None)
+    }
 }
 
 fn lease_error(error: &io::Error) -> Error {
@@ -115,11 +130,13 @@ fn is_free(port: u16) -> io::Result<bool> {
         Ok(false) => &[Type::STREAM],
         Err(_) => &[Type::STREAM, Type::DGRAM],
     };
+    let addresses = [
+        SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)),
+        SocketAddr::from((Ipv6Addr::UNSPECIFIED, port)),
+    ];
+
     for &kind in kinds {
-        for address in [
-            SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)),
-            SocketAddr::from((Ipv6Addr::UNSPECIFIED, port)),
-        ] {
+        for address in addresses {
             match bind(address, kind) {
                 Ok(()) => {}
                 Err(error) if name::is_out_of_descriptors(&error) => return Err(error),
@@ -134,12 +151,14 @@ fn is_free(port: u16) -> io::Result<bool> {
     Ok(true)
 }
 
+/// Binds a socket to `address`, and closes it again.
 fn bind(address: SocketAddr, kind: Type) -> io::Result<()> {
     let socket = Socket::new(Domain::for_address(address), kind, None)?;
     if address.is_ipv6() {
         socket.set_only_v6(true)?;
     }
     socket.bind(&address.into())?;
+
     // If another thread spawns a child process now, the child inherits this socket until its
     // `exec`. Set `SO_REUSEADDR`, so that this copy does not block a server that also sets the
     // option. The TCP listeners of std and tokio set it.
@@ -163,20 +182,25 @@ fn candidate_ports() -> &'static PortSet {
 }
 
 fn select_candidates(ephemeral: &RangeInclusive<u16>, reserved: &[RangeInclusive<u16>]) -> PortSet {
-    let all = reserved.iter().fold(
-        PortSet(vec![MIN_UNPRIVILEGED_PORT..=u16::MAX]),
-        |ports, range| ports.without(range),
-    );
-    let fixed = all.without(ephemeral);
-    let high = fixed.without(&(0..=MIN_PREFERRED_PORT - 1));
-    let below = high.without(&(*ephemeral.start()..=u16::MAX));
-    if below.len() >= SUFFICIENT_PORT_COUNT {
-        return below;
+    let mut unreserved = PortSet(vec![MIN_UNPRIVILEGED_PORT..=u16::MAX]);
+    for range in reserved {
+        unreserved = unreserved.without(range);
     }
-    [high, fixed]
-        .into_iter()
-        .find(|ports| ports.len() > 0)
-        .unwrap_or(all)
+
+    // Each set is a subset of the previous one.
+    let not_ephemeral = unreserved.without(ephemeral);
+    let above_services = not_ephemeral.without(&(0..=MIN_PREFERRED_PORT - 1));
+    let below_ephemeral = above_services.without(&(*ephemeral.start()..=u16::MAX));
+
+    if below_ephemeral.len() >= SUFFICIENT_PORT_COUNT {
+        below_ephemeral
+    } else if above_services.len() > 0 {
+        above_services
+    } else if not_ephemeral.len() > 0 {
+        not_ephemeral
+    } else {
+        unreserved
+    }
 }
 
 /// A set of ports, stored as ascending ranges. Listing the individual ports would cost each test
@@ -188,28 +212,30 @@ impl PortSet {
         self.0.iter().map(ExactSizeIterator::len).sum()
     }
 
-    fn get(&self, index: usize) -> Option<u16> {
-        let mut left = index;
-        self.0.iter().find_map(|range| {
-            let found = range.clone().nth(left);
-            left = left.saturating_sub(range.len());
-            found
-        })
+    /// Returns the port at `index`, counting from the lowest port.
+    fn get(&self, mut index: usize) -> Option<u16> {
+        for range in &self.0 {
+            if index < range.len() {
+                return range.clone().nth(index);
+            }
+            index -= range.len();
+        }
+        None
     }
 
-    fn without(&self, other: &RangeInclusive<u16>) -> Self {
-        let rest = self.0.iter().flat_map(|own| {
-            let before = other
-                .start()
-                .checked_sub(1)
-                .map(|last| *own.start()..=last.min(*own.end()));
-            let after = other
-                .end()
-                .checked_add(1)
-                .map(|first| first.max(*own.start())..=*own.end());
-            before.into_iter().chain(after)
-        });
-        Self(rest.filter(|range| !range.is_empty()).collect())
+    fn without(&self, excluded: &RangeInclusive<u16>) -> Self {
+        let mut remaining = Vec::new();
+        for range in &self.0 {
+            if let Some(last_below) = excluded.start().checked_sub(1) {
+                remaining.push(*range.start()..=last_below.min(*range.end()));
+            }
+            if let Some(first_above) = excluded.end().checked_add(1) {
+                remaining.push(first_above.max(*range.start())..=*range.end());
+            }
+        }
+
+        remaining.retain(|range| !range.is_empty());
+        Self(remaining)
     }
 }
 
@@ -240,12 +266,14 @@ mod tests {
                 .map_while(|index| ports.get(index))
                 .collect::<Vec<_>>()
         };
+
         let ports = select(
             &DEFAULT_EPHEMERAL_PORTS,
             &[20_000..=20_000, 61_000..=61_009],
         );
         assert_eq!((ports[0], ports.len()), (MIN_PREFERRED_PORT, 22_768 - 1));
         assert!(!ports.contains(&20_000) && ports.last() == Some(&32_767));
+
         let ports = select(&(10_240..=60_999), &[61_000..=61_009]);
         assert!(
             ports.contains(&MIN_PREFERRED_PORT)
@@ -274,6 +302,7 @@ mod tests {
                 NameLease::acquire(&name).unwrap_err().kind(),
                 io::ErrorKind::AddrInUse
             );
+
             drop(held);
             after_close(|| NameLease::acquire(&name).is_ok());
         }
@@ -284,15 +313,18 @@ mod tests {
         let ports = PortLeases::default();
         let port = ports.lease().unwrap();
         after_close(|| is_free(port).unwrap());
+
         let has_ipv6 = TcpListener::bind("[::1]:0").is_ok();
         for address in ["127.0.0.1", "0.0.0.0", "::1", "::"] {
             if address.contains(':') && !has_ipv6 {
                 continue;
             }
+
             let listener = TcpListener::bind((address, port)).unwrap();
             assert!(!is_free(port).unwrap(), "{address}");
             drop(listener);
             after_close(|| is_free(port).unwrap());
+
             let socket = UdpSocket::bind((address, port)).unwrap();
             assert!(!is_free(port).unwrap(), "{address}");
             drop(socket);

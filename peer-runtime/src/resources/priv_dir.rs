@@ -20,6 +20,9 @@ use crate::util::cargo;
 
 const OPERATION: &str = "priv_dir";
 
+/// The mode bits that let the group and other users write.
+const WRITABLE_BY_OTHERS: u32 = 0o022;
+
 #[derive(Debug)]
 pub(crate) struct PrivDir {
     /// The name of the test or the group. `None` for the root scope, which belongs to the whole
@@ -48,7 +51,7 @@ enum PrivDirState {
 }
 
 impl PrivDir {
-    pub(super) fn new(owner: Option<&str>, runner: fn() -> u32) -> Self {
+    pub(super) fn new(owner: Option<&str>, runner_pid: fn() -> u32) -> Self {
         Self {
             owner: owner.map(str::to_owned),
             assigned_path: OnceLock::new(),
@@ -56,15 +59,15 @@ impl PrivDir {
             keep: AtomicBool::new(false),
             disposable: Mutex::new(None),
             temp_dir: ScopeTempDir::default(),
-            runner_pid: runner,
+            runner_pid,
         }
     }
 
     /// Makes a node use the directory that the origin chose. The origin is responsible for removing
     /// that directory.
-    pub(crate) fn assign_path(&self, given: &Path) {
+    pub(crate) fn assign_path(&self, path: &Path) {
         // Setting fails on a repeated call, which is harmless because the path is the same.
-        let _ = self.assigned_path.set(given.to_owned());
+        let _ = self.assigned_path.set(path.to_owned());
     }
 
     /// Returns the path of the directory without creating it. Returns `None` after the scope has
@@ -72,11 +75,12 @@ impl PrivDir {
     pub(crate) fn planned_path(&self) -> Option<PathBuf> {
         let mut state = self.state.lock();
         if matches!(*state, PrivDirState::Unnamed) {
-            if let Some(given) = self.assigned_path.get() {
-                return Some(given.clone());
+            if let Some(assigned) = self.assigned_path.get() {
+                return Some(assigned.clone());
             }
             *state = PrivDirState::Planned(priv_dir_name::unused_path(self.owner.as_deref()));
         }
+
         match &*state {
             PrivDirState::Planned(path)
             | PrivDirState::Created(path)
@@ -98,39 +102,46 @@ impl PrivDir {
         }
     }
 
+    /// Returns the path of the directory, and creates the directory on the first call.
     pub(crate) fn create(&self) -> Result<PathBuf, Error> {
         let mut state = self.state.lock();
+
         // In a node, try the directory that the origin chose. Creating it fails if the node runs on
         // another machine or as another user. The node then chooses its own directory.
-        if let (PrivDirState::Unnamed, Some(given)) = (&*state, self.assigned_path.get())
-            && create_with_parent(given, self.runner_pid).is_ok()
+        if matches!(*state, PrivDirState::Unnamed)
+            && let Some(assigned) = self.assigned_path.get()
         {
-            *state = PrivDirState::Assigned(given.clone());
+            let created = create_with_parent(assigned, self.runner_pid);
+            if created.is_ok() {
+                *state = PrivDirState::Assigned(assigned.clone());
+            }
         }
+
         loop {
-            let (path, planned) = match &*state {
+            let path = match &*state {
                 PrivDirState::Created(path) | PrivDirState::Assigned(path) => {
                     return Ok(path.clone());
                 }
                 PrivDirState::Ended => return Err(scope_ended_error()),
-                PrivDirState::Planned(path) => (path.clone(), true),
-                PrivDirState::Unnamed => (priv_dir_name::unused_path(self.owner.as_deref()), false),
+                PrivDirState::Planned(path) => path.clone(),
+                PrivDirState::Unnamed => priv_dir_name::unused_path(self.owner.as_deref()),
             };
+
             match secure_dir::create(&path) {
                 Ok(()) => {}
-                // A peer has already created the directory at the chosen path.
-                Err(error)
-                    if error.kind() == io::ErrorKind::AlreadyExists
-                        && planned
-                        && is_secure(&path) => {}
-                // A process with the same pid in another container has created this directory, so
-                // choose another name.
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
-                    *state = PrivDirState::Unnamed;
-                    continue;
+                    let is_created_by_peer =
+                        matches!(*state, PrivDirState::Planned(_)) && is_secure(&path);
+                    if !is_created_by_peer {
+                        // A process with the same pid in another container has created this
+                        // directory, so choose another name.
+                        *state = PrivDirState::Unnamed;
+                        continue;
+                    }
                 }
                 Err(error) => return Err(creation_error(&path, &error)),
             }
+
             retention::mark_owner(&path, std::process::id(), (self.runner_pid)());
             *state = PrivDirState::Created(path.clone());
             return Ok(path);
@@ -140,25 +151,29 @@ impl PrivDir {
     /// Returns the path for the directory of the peer `name`. The peer creates the directory when
     /// it needs it.
     pub(crate) fn planned_peer_dir(&self, name: &str) -> Option<PathBuf> {
-        Some(
-            self.temp_dir.locate_peer_dir(
-                self.planned_path()?
-                    .join(priv_dir_name::peer_dir_name(name)),
-            ),
-        )
+        let scope_dir = self.planned_path()?;
+        let usual_path = scope_dir.join(priv_dir_name::peer_dir_name(name));
+        Some(self.temp_dir.locate_peer_dir(usual_path))
     }
 
+    /// Creates the directory of the peer `name` if it is missing, and returns where it is.
     pub(crate) fn create_peer_dir(&self, name: &str) -> Result<PathBuf, Error> {
-        self.create_peer_dir_entry(name)
-            .map(|usual| self.temp_dir.locate_peer_dir(usual))
+        let usual_path = self.create_peer_dir_entry(name)?;
+        Ok(self.temp_dir.locate_peer_dir(usual_path))
     }
 
-    /// Like [`create_peer_dir`](Self::make_for), but returns the link if the directory is in the annex.
+    /// Like [`create_peer_dir`](Self::create_peer_dir), but always returns the path in the scope's
+    /// directory. That path is a link if the peer's directory has moved to the [`ScopeTempDir`].
     pub(crate) fn create_peer_dir_entry(&self, name: &str) -> Result<PathBuf, Error> {
         let path = self.create()?.join(priv_dir_name::peer_dir_name(name));
-        // The peer may have changed the mode of its directory. The scope's directory still keeps
-        // other users out.
-        if !path.is_dir() && self.temp_dir.locate_peer_dir(path.clone()) == path {
+        if path.is_dir() {
+            // The mode is not checked, because the peer may have changed it. The scope's directory
+            // still keeps other users out.
+            return Ok(path);
+        }
+
+        let has_moved = self.temp_dir.locate_peer_dir(path.clone()) != path;
+        if !has_moved {
             secure_dir::create_or_open(&path).map_err(|error| creation_error(&path, &error))?;
         }
         Ok(path)
@@ -171,17 +186,17 @@ impl PrivDir {
 
     pub(crate) fn keep(&self) {
         self.keep.store(true, Ordering::Relaxed);
-        self.disposable.lock().take();
+        *self.disposable.lock() = None;
     }
 
     /// Lets a later run remove the directory if this process is killed, unless the directory is to
     /// be kept.
     pub(crate) fn make_disposable(&self) {
         let mut disposable = self.disposable.lock();
-        *disposable = self
-            .created_path()
-            .filter(|_| !self.is_kept())
-            .and_then(|path| DisposableMark::create(&path));
+        *disposable = match self.created_path() {
+            Some(path) if !self.is_kept() => DisposableMark::create(&path),
+            _ => None,
+        };
     }
 
     /// Removes the directory, or returns its path if it is to be kept. Fails if the directory
@@ -189,6 +204,7 @@ impl PrivDir {
     pub(crate) fn end(&self, keep: bool) -> io::Result<Option<PathBuf>> {
         let keep = keep || self.is_kept();
         self.temp_dir.end(keep);
+
         let path = match std::mem::replace(&mut *self.state.lock(), PrivDirState::Ended) {
             PrivDirState::Created(path) => path,
             PrivDirState::Planned(path) if is_secure(&path) => path,
@@ -199,6 +215,7 @@ impl PrivDir {
                 return Ok(None);
             }
         };
+
         self.prune_old_runs(&path, keep);
         if keep {
             // If a node has created the directory, it may have known neither the run nor its
@@ -206,60 +223,87 @@ impl PrivDir {
             retention::mark_owner(&path, std::process::id(), (self.runner_pid)());
             return Ok(Some(path));
         }
-        let why = |error| {
-            io::Error::other(format!(
-                "cannot remove the directory `{}`: {error}",
-                path.display()
-            ))
-        };
-        remove(&path).map_err(why)?;
+
+        if let Err(error) = remove(&path) {
+            let problem = format!("cannot remove the directory `{}`: {error}", path.display());
+            return Err(io::Error::other(problem));
+        }
         Ok(None)
     }
 
-    /// Removes the directories of old runs: once in each run, or outside cargo's directory once in
+    /// Removes the directories that old runs have left beside `scope_dir`.
+    ///
+    /// In cargo's target directory, this happens once in each run. Elsewhere, it happens once in
     /// each process that keeps a directory.
-    fn prune_old_runs(&self, own: &Path, is_kept: bool) {
+    fn prune_old_runs(&self, scope_dir: &Path, is_kept: bool) {
         static HAS_PRUNED: AtomicBool = AtomicBool::new(false);
-        let Some(parent) = own.parent() else { return };
-        let is_of_cargo = cargo::target_dir().is_some_and(|target| parent == target.join("tmp"));
-        if (is_of_cargo || is_kept)
-            && !retention::keeps_all_dirs()
-            && !HAS_PRUNED.swap(true, Ordering::Relaxed)
-            && (!is_of_cargo || retention::claim_pruning(parent, (self.runner_pid)()))
-        {
-            retention::prune(parent);
+
+        let Some(parent) = scope_dir.parent() else {
+            return;
+        };
+        let is_in_target_dir =
+            cargo::target_dir().is_some_and(|target| parent == target.join("tmp"));
+        let should_prune = (is_in_target_dir || is_kept) && !retention::keeps_all_dirs();
+        if !should_prune {
+            return;
         }
+
+        let has_pruned = HAS_PRUNED.swap(true, Ordering::Relaxed);
+        if has_pruned {
+            return;
+        }
+        if is_in_target_dir {
+            let is_first_in_run = retention::claim_pruning(parent, (self.runner_pid)());
+            if !is_first_in_run {
+                return;
+            }
+        }
+
+        retention::prune(parent);
     }
 }
 
-/// Makes the directory of a peer, and its parent.
-fn create_with_parent(path: &Path, runner: fn() -> u32) -> io::Result<()> {
-    // The origin has made the directory of a node with another user, in a parent that only root can
-    // change.
-    let is_of_root = |parent: &Path| {
-        parent
-            .symlink_metadata()
-            .is_ok_and(|it| it.uid() == 0 && it.mode() & 0o022 == 0)
-    };
-    if is_secure(path) && path.parent().is_some_and(is_of_root) {
+/// Creates the directory that the origin has assigned to this node, and its parent, which is the
+/// directory of the origin's scope.
+fn create_with_parent(path: &Path, runner_pid: fn() -> u32) -> io::Result<()> {
+    // If the node runs as another user, the origin has already created its directory, in a parent
+    // that only root can change.
+    if is_secure(path) && path.parent().is_some_and(is_writable_only_by_root) {
         return Ok(());
     }
-    if let Some(scope) = path.parent()
-        && secure_dir::create(scope).is_ok()
-        && let Some(origin) =
-            priv_dir_name::creator_pid(scope).filter(|pid| ProcessTableEntry::read(*pid).is_some())
-    {
-        // Outside nextest, a node does not know the run of its origin.
-        retention::mark_owner(
-            scope,
-            origin,
-            Some(runner())
-                .filter(|pid| *pid != std::process::id())
-                .unwrap_or(origin),
-        );
+
+    if let Some(scope_dir) = path.parent() {
+        let is_new = secure_dir::create(scope_dir).is_ok();
+        if is_new {
+            mark_origin_as_owner(scope_dir, runner_pid);
+        }
+        secure_dir::create_or_open(scope_dir)?;
     }
-    path.parent().map_or(Ok(()), secure_dir::create_or_open)?;
     secure_dir::create_or_open(path)
+}
+
+fn is_writable_only_by_root(directory: &Path) -> bool {
+    directory
+        .symlink_metadata()
+        .is_ok_and(|metadata| metadata.uid() == 0 && metadata.mode() & WRITABLE_BY_OTHERS == 0)
+}
+
+/// Marks a scope's directory that this node has created for its origin. Does nothing if the node
+/// cannot see the origin's process.
+fn mark_origin_as_owner(scope_dir: &Path, runner_pid: fn() -> u32) {
+    let Some(origin) = priv_dir_name::creator_pid(scope_dir) else {
+        return;
+    };
+    if ProcessTableEntry::read(origin).is_none() {
+        return;
+    }
+
+    let mut runner = runner_pid();
+    if runner == std::process::id() {
+        // Outside nextest, a node does not know the run of its origin.
+        runner = origin;
+    }
+    retention::mark_owner(scope_dir, origin, runner);
 }
 
 fn creation_error(path: &Path, error: &io::Error) -> Error {
@@ -297,9 +341,11 @@ mod tests {
         std::os::unix::fs::symlink("/tmp", &path).unwrap();
         let made = planned.create().unwrap();
         assert_ne!(made, path);
+
         let peer = PrivDir::new(None, std::process::id);
         peer.assign_path(&path.join("db-1"));
         assert!(!peer.create().unwrap().starts_with(&path));
+
         fs::remove_file(&path).unwrap();
         for directory in [planned, peer] {
             directory.end(false).unwrap();
@@ -314,6 +360,7 @@ mod tests {
         for folder in [closed.join("inner"), closed.clone()] {
             fs::set_permissions(folder, Permissions::from_mode(0o500)).unwrap();
         }
+
         make_writable(&directory.create().unwrap()).unwrap();
         assert_eq!(
             fs::metadata(closed.join("inner")).unwrap().mode() & 0o777,

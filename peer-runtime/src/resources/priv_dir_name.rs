@@ -2,6 +2,7 @@
 //! directory.
 
 use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -30,26 +31,16 @@ const SUFFIX_BYTES: usize = 14;
 /// Returns an unused path whose last component is `<executable>-<owner>-<ospid>-<n>`, with each
 /// `::` replaced by `-`.
 pub(super) fn unused_path(owner: Option<&str>) -> PathBuf {
-    static NEXT: AtomicU64 = AtomicU64::new(1);
-    let room = |base: &Path| {
-        (MAX_DIR_PATH_BYTES - SHORT_LINK_BYTES - SUFFIX_BYTES)
-            .saturating_sub(base.as_os_str().len())
-    };
-    let others = std::iter::once_with(system_temp_dir)
-        .chain(["/tmp".into()])
-        .filter_map(ensure_writable);
-    let short = std::iter::once(priv_dir_base().to_owned())
-        .chain(others)
-        .find(|base| room(base) > 0);
-    let base = short.unwrap_or_else(|| priv_dir_base().to_owned());
-    let prefix = prefix(
-        &name::from_program_path(&name::own_executable_path()),
-        owner,
-    );
-    let prefix = truncate::prefix(&prefix, room(&base).max(1));
+    static NEXT_NUMBER: AtomicU64 = AtomicU64::new(1);
+
+    let base = short_base().unwrap_or_else(|| priv_dir_base().to_owned());
+    let executable = name::from_program_path(&name::own_executable_path());
+    let prefix = prefix(&executable, owner);
+    let prefix = truncate::prefix(&prefix, room_for_prefix(&base).max(1));
+
     loop {
-        let n = NEXT.fetch_add(1, Ordering::Relaxed);
-        let path = base.join(format!("{prefix}-{}-{n}", std::process::id()));
+        let number = NEXT_NUMBER.fetch_add(1, Ordering::Relaxed);
+        let path = base.join(format!("{prefix}-{}-{number}", std::process::id()));
         // An earlier process with the same pid may have kept its directory.
         if fs::symlink_metadata(&path).is_err() {
             return path;
@@ -57,11 +48,35 @@ pub(super) fn unused_path(owner: Option<&str>) -> PathBuf {
     }
 }
 
+/// Returns a parent for the directories of scopes whose path leaves room for Unix sockets.
+fn short_base() -> Option<PathBuf> {
+    let preferred = priv_dir_base();
+    if room_for_prefix(preferred) > 0 {
+        return Some(preferred.to_owned());
+    }
+
+    for fallback in [system_temp_dir(), "/tmp".into()] {
+        let Some(base) = ensure_writable(fallback) else {
+            continue;
+        };
+        if room_for_prefix(&base) > 0 {
+            return Some(base);
+        }
+    }
+    None
+}
+
+/// Returns how many bytes the [`prefix`] of a directory in `base` may have.
+fn room_for_prefix(base: &Path) -> usize {
+    (MAX_DIR_PATH_BYTES - SHORT_LINK_BYTES - SUFFIX_BYTES).saturating_sub(base.as_os_str().len())
+}
+
 /// Returns the process for which [`unused_path`] has returned `path`.
 pub(super) fn creator_pid(path: &Path) -> Option<u32> {
     path.file_name()?.to_str()?.rsplit('-').nth(1)?.parse().ok()
 }
 
+/// Returns the part of a directory name that identifies the owner.
 fn prefix(executable: &str, owner: Option<&str>) -> String {
     let owner = owner.map(|owner| format!("-{owner}")).unwrap_or_default();
     name::for_file(&format!("{executable}{owner}"), MAX_PREFIX_BYTES)
@@ -70,38 +85,51 @@ fn prefix(executable: &str, owner: Option<&str>) -> String {
 /// Returns `directory`, or a hidden symbolic link to it if the path is too long to hold a Unix
 /// socket.
 pub(crate) fn shorten_for_sockets(directory: PathBuf) -> PathBuf {
-    let link = || {
-        let fits = |scope: &&Path| scope.as_os_str().len() + SHORT_LINK_BYTES <= MAX_DIR_PATH_BYTES;
-        let scope = directory
-            .ancestors()
-            .take_while(|folder| secure_dir::is_secure(folder))
-            .find(fits)?;
-        let below = directory.strip_prefix(scope).ok()?;
-        for n in 1_u32.. {
-            let link = scope.join(format!(".n{n}"));
-            match std::os::unix::fs::symlink(below, &link) {
-                Err(error) if error.kind() != std::io::ErrorKind::AlreadyExists => break,
-                _ if fs::read_link(&link).is_ok_and(|to| to == below) => return Some(link),
-                _ => {}
-            }
-        }
-        None
-    };
-    (directory.as_os_str().len() > MAX_DIR_PATH_BYTES)
-        .then(link)
-        .flatten()
-        .unwrap_or(directory)
+    if directory.as_os_str().len() <= MAX_DIR_PATH_BYTES {
+        return directory;
+    }
+    create_short_link(&directory).unwrap_or(directory)
 }
 
-/// Removes the links that [`shorten_for_sockets`] has made beside `directory`, and that lead into it.
-pub(crate) fn remove_short_links(directory: &Path) -> std::io::Result<()> {
-    let Some((scope, name)) = directory.parent().zip(directory.file_name()) else {
+/// Creates a link to `directory` in its nearest private ancestor whose path is short enough, or
+/// returns the link that an earlier call has created.
+fn create_short_link(directory: &Path) -> Option<PathBuf> {
+    let link_parent = directory
+        .ancestors()
+        .take_while(|folder| secure_dir::is_secure(folder))
+        .find(|folder| folder.as_os_str().len() + SHORT_LINK_BYTES <= MAX_DIR_PATH_BYTES)?;
+    let target = directory.strip_prefix(link_parent).ok()?;
+
+    for number in 1_u32.. {
+        let link = link_parent.join(format!(".n{number}"));
+        let created = std::os::unix::fs::symlink(target, &link);
+        if created.is_err_and(|error| error.kind() != io::ErrorKind::AlreadyExists) {
+            break;
+        }
+        if fs::read_link(&link).is_ok_and(|actual_target| actual_target == target) {
+            return Some(link);
+        }
+    }
+    None
+}
+
+/// Removes the links that [`shorten_for_sockets`] has made beside `directory`, and that lead into
+/// it.
+pub(crate) fn remove_short_links(directory: &Path) -> io::Result<()> {
+    let Some(scope_dir) = directory.parent() else {
         return Ok(());
     };
-    let siblings = fs::read_dir(scope)?.flatten().map(|entry| entry.path());
-    siblings
-        .filter(|link| fs::read_link(link).is_ok_and(|to| to.starts_with(name)))
-        .try_for_each(fs::remove_file)
+    let Some(name) = directory.file_name() else {
+        return Ok(());
+    };
+
+    for entry in fs::read_dir(scope_dir)?.flatten() {
+        let sibling = entry.path();
+        if fs::read_link(&sibling).is_ok_and(|target| target.starts_with(name)) {
+            fs::remove_file(sibling)?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns the directory name for the peer `name`, percent-encoding anything that is not allowed in
@@ -117,14 +145,20 @@ pub(super) fn peer_dir_name(name: &str) -> String {
 /// directory, or else the system's temporary directory.
 pub fn priv_dir_base() -> &'static Path {
     static BASE: OnceLock<PathBuf> = OnceLock::new();
-    BASE.get_or_init(|| {
-        cargo::target_dir()
-            .and_then(|target| ensure_writable(target.join("tmp")))
-            .filter(|folder| !ignores_modes(folder) || ensure_writable(system_temp_dir()).is_none())
-            .unwrap_or_else(system_temp_dir)
-    })
+    BASE.get_or_init(|| cargo_temp_dir().unwrap_or_else(system_temp_dir))
 }
 
+/// Returns `tmp` in cargo's target directory, if it is writable. If it cannot hold private
+/// directories, it is returned only if the system's temporary directory is not writable.
+fn cargo_temp_dir() -> Option<PathBuf> {
+    let folder = ensure_writable(cargo::target_dir()?.join("tmp"))?;
+    if ignores_modes(&folder) && ensure_writable(system_temp_dir()).is_some() {
+        return None;
+    }
+    Some(folder)
+}
+
+/// Returns `TMPDIR` as an absolute path, or `/tmp` if `TMPDIR` cannot hold private directories.
 fn system_temp_dir() -> PathBuf {
     let temporary = std::env::temp_dir();
     if ignores_modes(&temporary)
@@ -139,13 +173,12 @@ fn system_temp_dir() -> PathBuf {
 /// Whether a new directory in `folder` turns out not to be private, as on a Windows drive in WSL.
 /// PostgreSQL and ssh refuse such a directory.
 pub(super) fn ignores_modes(folder: &Path) -> bool {
-    let probe = folder.join(format!(
-        ".peer-probe-{:x}",
-        UnwrapErr(SysRng).random::<u64>()
-    ));
+    let suffix = UnwrapErr(SysRng).random::<u64>();
+    let probe = folder.join(format!(".peer-probe-{suffix:x}"));
     if secure_dir::create(&probe).is_err() {
         return false;
     }
+
     let is_private = secure_dir::is_secure(&probe);
     // An empty directory that stays does no harm.
     let _ = fs::remove_dir(&probe);
@@ -155,9 +188,8 @@ pub(super) fn ignores_modes(folder: &Path) -> bool {
 /// Returns `folder` if it is writable. Creates the directory if it is missing, as cargo does.
 fn ensure_writable(folder: PathBuf) -> Option<PathBuf> {
     let _ = fs::create_dir_all(&folder);
-    rustix::fs::access(&folder, Access::WRITE_OK | Access::EXEC_OK)
-        .is_ok()
-        .then_some(folder)
+    rustix::fs::access(&folder, Access::WRITE_OK | Access::EXEC_OK).ok()?;
+    Some(folder)
 }
 
 #[cfg(test)]
@@ -175,6 +207,7 @@ mod tests {
             "store-suite-größe-測試"
         );
         assert_eq!(prefix("store", Some("a/b\u{1b} c")), "store-abc");
+
         let long = prefix("store", Some(&"測".repeat(64)));
         assert!(
             (MAX_PREFIX_BYTES - 2..=MAX_PREFIX_BYTES).contains(&long.len()),
@@ -188,7 +221,9 @@ mod tests {
             name::from_program_path(&name::own_executable_path()),
             "peer_runtime"
         );
-        let (one, two) = (unused_path(Some("a::b")), unused_path(Some("a::b")));
+
+        let one = unused_path(Some("a::b"));
+        let two = unused_path(Some("a::b"));
         assert_ne!(one, two);
         let name = one.file_name().unwrap().to_str().unwrap();
         assert!(
@@ -215,13 +250,14 @@ mod tests {
     #[test]
     fn every_name_of_a_node_is_one_directory() {
         let names = ["db-1", ".", "..", "a/b", "a-b", "a%2Fb", "../up", "%2E"];
-        let all: std::collections::HashSet<String> =
+        let directories: std::collections::HashSet<String> =
             names.iter().map(|name| peer_dir_name(name)).collect();
-        assert_eq!(all.len(), names.len());
+        assert_eq!(directories.len(), names.len());
         assert!(
-            all.iter()
+            directories
+                .iter()
                 .all(|name| !name.contains('/') && name != "." && name != ".."),
-            "{all:?}"
+            "{directories:?}"
         );
     }
 }

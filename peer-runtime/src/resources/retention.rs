@@ -1,5 +1,6 @@
 //! Removes the directories that failed and killed runs have left, by the rule that also holds for
-//! bundles.
+//! bundles: the files of a run are removed once it has ended, is old, and is not among the most
+//! recent runs.
 //!
 //! Only a directory with a mark is removed. The mark is an extended attribute, so a test still gets
 //! an empty directory. It includes the directory's name, so a directory that the user has renamed
@@ -24,46 +25,51 @@ const INVISIBLE_RUN_LIFETIME: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 /// The attribute of a scope's directory: `<host>/<runner>/<process>/<name of the directory>`.
 const RUN_XATTR: &str = "user.peer.run";
-/// The attribute of their parent that names the last run that has pruned it.
+/// The attribute of the parent of those directories. It names the last run that has pruned them.
 const PRUNED_XATTR: &str = "user.peer.pruned";
+/// An attribute with a longer value is read as missing.
+const MAX_XATTR_BYTES: usize = 512;
 
 /// Selects the runs to remove from `earlier`, which is ordered from old to new and lacks the
 /// current run.
 pub fn expired_runs<T>(
     earlier: &[T],
-    changed: impl Fn(&T) -> SystemTime,
+    last_changed: impl Fn(&T) -> SystemTime,
 ) -> impl Iterator<Item = &T> {
     earlier
         .iter()
         .rev()
         .skip(KEPT_RUNS - 1)
-        .filter(move |run| is_older(changed(run), MIN_BUNDLE_RETENTION))
+        .filter(move |run| is_older(last_changed(run), MIN_BUNDLE_RETENTION))
 }
 
 fn is_older(time: SystemTime, age: Duration) -> bool {
     time.elapsed().is_ok_and(|elapsed| elapsed > age)
 }
 
-/// Names a running process, and no later one with its pid.
+/// Returns `<pid>-<start time>`, which differs from the identity of a later process with the same
+/// pid. The start time is 0 if the process is not running.
 fn process_identity(pid: u32) -> String {
-    format!(
-        "{pid}-{}",
-        ProcessTableEntry::read(pid)
-            .filter(|seen| !seen.has_ended())
-            .map_or(0, |seen| seen.start_time)
-    )
+    let start_time = match ProcessTableEntry::read(pid) {
+        Some(process) if !process.has_ended() => process.start_time,
+        _ => 0,
+    };
+    format!("{pid}-{start_time}")
 }
 
-fn is_running(process: &str) -> bool {
-    let pid = process
-        .split_once('-')
-        .filter(|(_, started)| *started != "0")
-        .and_then(|(pid, _)| pid.parse().ok());
-    pid.is_some_and(|pid| process_identity(pid) == process)
+/// Whether the process with this [`process_identity`] still runs.
+fn is_running(identity: &str) -> bool {
+    let Some((pid, start_time)) = identity.split_once('-') else {
+        return false;
+    };
+    start_time != "0"
+        && pid
+            .parse()
+            .is_ok_and(|pid| process_identity(pid) == identity)
 }
 
 pub(super) fn read_xattr(path: &Path, name: &str) -> Option<String> {
-    let mut value = [0_u8; 512];
+    let mut value = [0_u8; MAX_XATTR_BYTES];
     let length = lgetxattr(path, name, &mut value).ok()?;
     String::from_utf8(value[..length].to_vec()).ok()
 }
@@ -77,56 +83,67 @@ pub(super) fn keeps_all_dirs() -> bool {
 /// Marks a directory as owned by `process`, in the run of the process `runner`.
 pub(super) fn mark_owner(directory: &Path, process: u32, runner: u32) {
     if keeps_all_dirs() {
-        // There is a mark only if a node without the variable has created the directory.
+        // There is a mark only if a node without `PEER_KEEP_DIRS` has created the directory.
         let _ = lremovexattr(directory, RUN_XATTR);
         return;
     }
-    let (own, file) = (
-        process_identity(process),
-        directory.file_name().unwrap_or_default().display(),
-    );
-    let mark = format!(
-        "{}/{}/{own}/{file}",
-        name::short_host_name(),
-        process_identity(runner)
-    );
+
+    let process = process_identity(process);
+    let host = name::short_host_name();
+    let runner = process_identity(runner);
+    let dir_name = directory.file_name().unwrap_or_default().display();
+    let mark = format!("{host}/{runner}/{process}/{dir_name}");
+
     // On a file system without extended attributes, the directory is never pruned.
     let _ = lsetxattr(directory, RUN_XATTR, mark.as_bytes(), XattrFlags::empty());
 }
 
 /// Whether the run that has marked `directory` is visible from here, and still goes on.
 pub(super) fn belongs_to_active_run(directory: &Path) -> bool {
-    read_xattr(directory, RUN_XATTR)
-        .is_some_and(|mark| mark.split('/').nth(1).is_some_and(is_running))
+    let Some(mark) = read_xattr(directory, RUN_XATTR) else {
+        return false;
+    };
+    let runner = mark.split('/').nth(1);
+    runner.is_some_and(is_running)
 }
 
 /// Returns true only to the first caller in a run. Under nextest, each test would otherwise list
 /// the directory.
 pub(super) fn claim_pruning(parent: &Path, runner: u32) -> bool {
     let run = process_identity(runner);
-    read_xattr(parent, PRUNED_XATTR).as_ref() != Some(&run)
-        && lsetxattr(parent, PRUNED_XATTR, run.as_bytes(), XattrFlags::empty()).is_ok()
+    if read_xattr(parent, PRUNED_XATTR).as_ref() == Some(&run) {
+        return false;
+    }
+    lsetxattr(parent, PRUNED_XATTR, run.as_bytes(), XattrFlags::empty()).is_ok()
 }
 
+/// A marked directory of this user.
 struct RetainedDir {
     path: PathBuf,
+    /// Identifies the run that the directory belongs to.
     run: String,
     changed: SystemTime,
     is_in_use: bool,
 }
 
 impl RetainedDir {
+    /// Returns `None` if the directory has no valid mark, was renamed, or belongs to another user.
     fn read(path: PathBuf) -> Option<Self> {
         let mark = read_xattr(&path, RUN_XATTR)?;
-        let [host, runner, process, file] = mark.split('/').collect::<Vec<_>>()[..] else {
+        let fields: Vec<_> = mark.split('/').collect();
+        let [host, runner, process, dir_name] = fields[..] else {
             return None;
         };
+
         let changed = path.metadata().ok()?.modified().ok()?;
-        let is_unseen =
+        let may_run_elsewhere =
             host != name::short_host_name() && !is_older(changed, INVISIBLE_RUN_LIFETIME);
-        let is_in_use = is_unseen || is_running(runner) || is_running(process);
-        let is_ours = path.file_name()? == file && secure_dir::is_own(&path);
-        is_ours.then(|| Self {
+        let is_in_use = may_run_elsewhere || is_running(runner) || is_running(process);
+
+        if path.file_name()? != dir_name || !secure_dir::is_own(&path) {
+            return None;
+        }
+        Some(Self {
             path,
             run: format!("{host}/{runner}"),
             changed,
@@ -137,37 +154,43 @@ impl RetainedDir {
 
 /// Removes the directories of old runs from `parent`.
 pub(super) fn prune(parent: &Path) {
-    let kept = fs::read_dir(parent)
-        .into_iter()
+    let Ok(entries) = fs::read_dir(parent) else {
+        return;
+    };
+    let retained = entries
         .flatten()
-        .flatten()
-        .filter_map(|entry| RetainedDir::read(entry.path()));
-    // Ignore errors: another run may be removing the same directory.
-    removable_dirs(kept.collect())
-        .iter()
-        .for_each(|path| drop(directory::remove(path)));
+        .filter_map(|entry| RetainedDir::read(entry.path()))
+        .collect();
+
+    for path in removable_dirs(retained) {
+        // Ignore errors: another run may be removing the same directory.
+        let _ = directory::remove(&path);
+    }
 }
 
-fn removable_dirs(kept: Vec<RetainedDir>) -> Vec<PathBuf> {
+/// Returns the directories of the expired runs. A run stays whole while one of them is in use.
+fn removable_dirs(retained: Vec<RetainedDir>) -> Vec<PathBuf> {
     let mut runs: HashMap<String, Vec<RetainedDir>> = HashMap::new();
-    for directory in kept {
+    for directory in retained {
         runs.entry(directory.run.clone())
             .or_default()
             .push(directory);
     }
-    let mut ended: Vec<_> = runs
+
+    let mut ended_runs: Vec<_> = runs
         .into_values()
-        .filter(|run| !run.iter().any(|it| it.is_in_use))
+        .filter(|run| !run.iter().any(|directory| directory.is_in_use))
         .collect();
-    let changed = |run: &Vec<RetainedDir>| {
+    let last_changed = |run: &Vec<RetainedDir>| {
         run.iter()
-            .map(|it| it.changed)
+            .map(|directory| directory.changed)
             .fold(SystemTime::UNIX_EPOCH, SystemTime::max)
     };
-    sort::by_key(&mut ended, changed);
-    expired_runs(&ended, changed)
+    sort::by_key(&mut ended_runs, last_changed);
+
+    expired_runs(&ended_runs, last_changed)
         .flatten()
-        .map(|it| it.path.clone())
+        .map(|directory| directory.path.clone())
         .collect()
 }
 
@@ -175,8 +198,8 @@ fn removable_dirs(kept: Vec<RetainedDir>) -> Vec<PathBuf> {
 mod tests {
     use super::*;
 
-    fn kept(run: u64, minutes: u64, is_in_use: bool) -> RetainedDir {
-        let changed = SystemTime::now() - Duration::from_secs(60 * minutes);
+    fn retained_dir(run: u64, age_in_minutes: u64, is_in_use: bool) -> RetainedDir {
+        let changed = SystemTime::now() - Duration::from_secs(60 * age_in_minutes);
         RetainedDir {
             path: run.to_string().into(),
             run: run.to_string(),
@@ -187,22 +210,24 @@ mod tests {
 
     #[test]
     fn a_run_goes_if_it_has_ended_and_is_old_and_not_among_the_newest() {
-        assert!(removable_dirs((1..=20).map(|run| kept(run, run, false)).collect()).is_empty());
-        let old = (1..=11).map(|run| kept(run, 100 + run, false));
-        let all = old.chain([
-            kept(1, 900, false),
-            kept(10, 900, false),
-            kept(11, 900, true),
+        let recent = (1..=20).map(|run| retained_dir(run, run, false));
+        assert!(removable_dirs(recent.collect()).is_empty());
+
+        let old = (1..=11).map(|run| retained_dir(run, 100 + run, false));
+        let directories = old.chain([
+            retained_dir(1, 900, false),
+            retained_dir(10, 900, false),
+            retained_dir(11, 900, true),
         ]);
-        assert_eq!(removable_dirs(all.collect()), [Path::new("10"); 2]);
+        assert_eq!(removable_dirs(directories.collect()), [Path::new("10"); 2]);
     }
 
     #[test]
     fn a_process_is_known_by_its_start() {
-        let own = process_identity(std::process::id());
+        let identity = process_identity(std::process::id());
         assert!(
-            is_running(&own)
-                && !is_running(&format!("{own}1"))
+            is_running(&identity)
+                && !is_running(&format!("{identity}1"))
                 && !is_running(&process_identity(u32::MAX))
         );
     }

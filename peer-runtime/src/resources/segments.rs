@@ -17,15 +17,15 @@ impl ScopeSegments {
 
     /// Moves the segments to `other`, and shares its list from now on.
     pub(crate) fn merge_into(&mut self, other: &Self) {
-        let own = std::mem::take(&mut *self.0.lock());
-        other.0.lock().extend(own);
+        let segments = std::mem::take(&mut *self.0.lock());
+        other.0.lock().extend(segments);
         self.clone_from(other);
     }
 
     /// Removes the unattached segments. The keeper tries the others again when this process is
     /// gone.
     pub(super) fn remove_unattached(&self) {
-        let own = std::mem::take(&mut *self.0.lock());
-        segments::remove_unattached(&own);
+        let segments = std::mem::take(&mut *self.0.lock());
+        segments::remove_unattached(&segments);
     }
 }

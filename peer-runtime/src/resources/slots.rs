@@ -57,6 +57,7 @@ pub struct HeldSlots {
     locks: Vec<SlotLock>,
 }
 
+/// A notice that a test has been waiting for its slots for a long time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SlotWait {
     pub waited: Duration,
@@ -69,15 +70,15 @@ pub struct SlotWait {
 impl fmt::Display for SlotWait {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self {
-            waited: time,
-            wanted: slots,
-            total: of,
+            waited,
+            wanted,
+            total,
         } = self;
-        let time = timeouts::format_duration(*time);
+        let waited = timeouts::format_duration(*waited);
         write!(
             f,
-            "has been waiting for {time} for {slots} of the {of} node slots that all runs of this \
-             user share (`--jobs`, `PEER_JOBS`)"
+            "has been waiting for {waited} for {wanted} of the {total} node slots that all runs of \
+             this user share (`--jobs`, `PEER_JOBS`)"
         )
     }
 }
@@ -90,73 +91,97 @@ impl SlotPool {
 
     fn open(directory: &Path, budget: u32) -> io::Result<Self> {
         user_dir::create_or_open(directory)?;
-        let files = (0..MAX_BUDGET)
+
+        let slot_files = (0..MAX_BUDGET)
             .map(|number| directory.join(format!("slot-{number}")))
             .collect();
         Ok(Self {
             turn_file: directory.join("turn"),
-            slot_files: files,
+            slot_files,
             budget: usize::try_from(budget.clamp(1, MAX_BUDGET)).unwrap_or(1),
         })
     }
 
-    /// Waits for `weight` slots, clamped to between 1 and the budget. If `weight` is [`EXCLUSIVE_WEIGHT`],
-    /// waits for all slots. Returns `None` if the wait is cancelled.
+    /// Waits for `weight` slots, clamped to between 1 and the budget. If `weight` is
+    /// [`EXCLUSIVE_WEIGHT`], waits for all slots. Returns `None` if the wait is cancelled.
     fn acquire(
         &self,
         weight: u32,
-        cancel: &LockWaitCanceller,
+        canceller: &LockWaitCanceller,
         on_wait: &mut dyn FnMut(&SlotWait),
     ) -> io::Result<Option<HeldSlots>> {
-        let of = if weight == EXCLUSIVE_WEIGHT {
+        let total = if weight == EXCLUSIVE_WEIGHT {
             self.slot_files.len()
         } else {
             self.budget
         };
-        let weight = clamp_weight(weight, of);
-        let since = Instant::now();
-        let mut reports = 0;
-        let mut patience = || {
-            let time = timeouts::next_long_test_notice(reports);
-            if since.elapsed() >= time {
-                reports += 1;
+        let wanted = clamp_weight(weight, total);
+
+        let started = Instant::now();
+        let mut notice_count = 0;
+        // Sends a notice if one is due, and returns the time until the next one.
+        let mut before_wait = || {
+            let due_after = timeouts::next_long_test_notice(notice_count);
+            if started.elapsed() >= due_after {
+                notice_count += 1;
                 on_wait(&SlotWait {
-                    waited: time,
-                    wanted: weight,
-                    total: of,
+                    waited: due_after,
+                    wanted,
+                    total,
                 });
             }
-            timeouts::next_long_test_notice(reports).saturating_sub(since.elapsed())
+            timeouts::next_long_test_notice(notice_count).saturating_sub(started.elapsed())
         };
-        let Some(_turn) = lock::acquire(&[&self.turn_file], 1, cancel, &mut patience)? else {
+
+        let Some(_turn) = lock::acquire(&[&self.turn_file], 1, canceller, &mut before_wait)? else {
             return Ok(None);
         };
-        let locks = lock::acquire(&self.slot_files[..of], weight, cancel, &mut patience)?;
+        let slot_files = &self.slot_files[..total];
+        let locks = lock::acquire(slot_files, wanted, canceller, &mut before_wait)?;
         Ok(locks.map(|locks| HeldSlots { locks }))
     }
 }
 
-fn clamp_weight(weight: u32, of: usize) -> usize {
-    usize::try_from(weight).unwrap_or(usize::MAX).clamp(1, of)
+fn clamp_weight(weight: u32, total: usize) -> usize {
+    usize::try_from(weight)
+        .unwrap_or(usize::MAX)
+        .clamp(1, total)
+}
+
+/// The pool in the user's directory, with the canceller for all waits of this process.
+struct SharedPool {
+    pool: SlotPool,
+    canceller: LockWaitCanceller,
+}
+
+impl SharedPool {
+    fn open() -> io::Result<Self> {
+        let budget = init_budget(None, 1);
+        Ok(Self {
+            pool: SlotPool::open_in_user_dir(budget)?,
+            canceller: LockWaitCanceller::new()?,
+        })
+    }
 }
 
 static BUDGET: OnceLock<u32> = OnceLock::new();
 
 /// The slots that this process shares with other processes, or `None` if its tests run without a
 /// budget.
-static SHARED_POOL: LazyLock<Option<(SlotPool, LockWaitCanceller)>> = LazyLock::new(|| {
+static SHARED_POOL: LazyLock<Option<SharedPool>> = LazyLock::new(|| {
     // A process that runs inside a peer uses no budget, because the test that started the peer
     // already holds slots for it. Waiting for more slots could deadlock with that test.
     if os::descends_from_peer() {
         return None;
     }
-    let open = || {
-        Ok((
-            SlotPool::open_in_user_dir(init_budget(None, 1))?,
-            LockWaitCanceller::new()?,
-        ))
-    };
-    open().inspect_err(record_problem).ok()
+
+    match SharedPool::open() {
+        Ok(shared) => Some(shared),
+        Err(error) => {
+            record_problem(&error);
+            None
+        }
+    }
 });
 
 /// The reason why the number of running nodes is not limited by slots. It is stored until
@@ -191,20 +216,22 @@ pub fn init_budget(jobs: Option<u32>, machines: u32) -> u32 {
 ///
 /// On an error the test runs without a budget: see [`take_problem`].
 pub fn acquire(weight: u32, on_wait: &mut dyn FnMut(&SlotWait)) -> Option<HeldSlots> {
-    let Some((slots, cancel)) = &*SHARED_POOL else {
+    let Some(shared) = &*SHARED_POOL else {
         return Some(HeldSlots::default());
     };
-    slots
-        .acquire(weight, cancel, on_wait)
-        .unwrap_or_else(|error| {
+
+    match shared.pool.acquire(weight, &shared.canceller, on_wait) {
+        Ok(slots) => slots,
+        Err(error) => {
             record_problem(&error);
             Some(HeldSlots::default())
-        })
+        }
+    }
 }
 
 /// Cancels every current and future [`acquire`] call in this process.
 pub fn cancel_all() {
-    if let Some((_, cancel)) = &*SHARED_POOL {
-        cancel.cancel();
+    if let Some(shared) = &*SHARED_POOL {
+        shared.canceller.cancel();
     }
 }

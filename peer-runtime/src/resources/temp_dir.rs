@@ -1,11 +1,12 @@
-//! The *annex* of a scope: a second directory, in the system's temporary directory.
+//! The *temp directory* of a scope: a second directory, in the system's temporary directory.
 //!
 //! Its path is short, and other users can pass through it, while the scope's directory is often
 //! below a closed home directory. It holds the directories of `own_tmp`, and those of the peers
-//! that run as another user. It is never kept.
+//! that run as another user. A link stands at the *usual path* of such a peer's directory, which is
+//! in the scope's directory. The temp directory is never kept.
 //!
-//! Its process holds a lock on it. If that process is killed together with its keeper, the next
-//! annex's creator removes it.
+//! The process of the scope holds a lock on it. If that process is killed together with its keeper,
+//! the next process that creates a temp directory removes the abandoned one.
 
 use std::collections::HashMap;
 use std::fs::{self, File, Permissions};
@@ -27,9 +28,13 @@ use crate::os::{directory, secure_dir, untrusted_tree};
 const PREFIX: &str = "peer-tmp-";
 /// The length in bytes above which `TMPDIR` is passed over, to leave room for sockets.
 const MAX_BASE_PATH_BYTES: usize = 48;
-/// Others can pass through the annex, but can neither list nor change it. The sticky bit says that
-/// it has been locked.
+/// Others can pass through a temp directory, but can neither list nor change it. The sticky bit
+/// shows that its creator has taken the lock.
 const MODE: u32 = 0o1711;
+/// The permission bits and the sticky bit.
+const MODE_MASK: u32 = 0o1777;
+/// The mode bit that lets all users pass through a directory.
+const SEARCHABLE_BY_OTHERS: u32 = 0o001;
 
 #[derive(Debug, Default)]
 pub(crate) struct ScopeTempDir {
@@ -39,10 +44,11 @@ pub(crate) struct ScopeTempDir {
 
 #[derive(Debug, Default)]
 struct ScopeTempDirState {
-    /// The number of directories in the annex. It is created with the first one.
+    /// The number of paths that have been allocated in the temp directory.
     entry_count: usize,
-    /// The directories of peers in the annex, by their usual place.
+    /// The directories of peers in the temp directory, by their usual paths.
     moved: HashMap<PathBuf, PathBuf>,
+    /// `None` until the temp directory is created, which happens when the first path is allocated.
     lock: Option<File>,
     has_ended: bool,
 }
@@ -51,96 +57,100 @@ impl ScopeTempDir {
     /// Returns the path without creating the directory.
     pub(crate) fn planned_path(&self) -> &Path {
         self.path.get_or_init(|| {
-            base_dir().join(format!(
-                "{PREFIX}{:012x}",
-                UnwrapErr(SysRng).random::<u64>() >> 16
-            ))
+            let base = base_dir();
+            // 48 bits make 12 hexadecimal digits.
+            let suffix = UnwrapErr(SysRng).random::<u64>() >> 16;
+            base.join(format!("{PREFIX}{suffix:012x}"))
         })
     }
 
-    /// Returns an unused path in the annex.
+    fn create_and_lock(&self, state: &mut ScopeTempDirState) -> io::Result<()> {
+        let path = self.planned_path();
+        if let Some(base) = path.parent() {
+            remove_abandoned(base);
+        }
+
+        secure_dir::create(path)?;
+        let lock = File::open(path)?;
+        // On a file system without locks, `remove_abandoned` gets no lock either.
+        let _ = flock(&lock, FlockOperation::LockExclusive);
+        state.lock = Some(lock);
+
+        fs::set_permissions(path, Permissions::from_mode(MODE))
+    }
+
+    /// Returns an unused path in the temp directory, with the name `_<number>`.
     fn allocate_path(&self, state: &mut ScopeTempDirState) -> io::Result<PathBuf> {
         if state.has_ended {
             return Err(io::Error::other("the scope has ended"));
         }
         if state.lock.is_none() {
-            self.planned_path()
-                .parent()
-                .into_iter()
-                .for_each(remove_abandoned);
-            secure_dir::create(self.planned_path())?;
-            // On a file system without locks, `sweep` gets no lock either.
-            let _ = flock(
-                &*state.lock.insert(File::open(self.planned_path())?),
-                FlockOperation::LockExclusive,
-            );
-            fs::set_permissions(self.planned_path(), Permissions::from_mode(MODE))?;
+            self.create_and_lock(state)?;
         }
+
         state.entry_count += 1;
         Ok(self.planned_path().join(format!("_{}", state.entry_count)))
     }
 
+    /// Creates a directory for the option `own_tmp`.
     pub(crate) fn create_peer_tmp(&self) -> io::Result<PathBuf> {
         let mut state = self.state.lock();
         let path = self.allocate_path(&mut state)?;
-        secure_dir::create(&path).map(|()| path)
+        secure_dir::create(&path)?;
+        Ok(path)
     }
 
-    /// Moves the directory of a peer into the annex, and leaves a link at its `usual` place.
-    pub(crate) fn move_peer_dir_in(&self, usual: &Path) -> io::Result<()> {
+    /// Moves the directory of a peer into the temp directory, and leaves a link at `usual_path`.
+    pub(crate) fn move_peer_dir_in(&self, usual_path: &Path) -> io::Result<()> {
         let mut state = self.state.lock();
-        if state.moved.contains_key(usual) {
+        if state.moved.contains_key(usual_path) {
             return Ok(());
         }
-        let numbered = self.allocate_path(&mut state)?;
-        let name = usual
-            .file_name()
-            .filter(|name| !name.as_encoded_bytes().starts_with(b"_"));
-        let named = name
-            .map(|name| self.planned_path().join(name))
-            .filter(|path| path.as_os_str().len() <= MAX_DIR_PATH_BYTES);
-        let path = named.unwrap_or(numbered);
-        // In the annex, no parent keeps other users out.
-        fs::set_permissions(usual, Permissions::from_mode(secure_dir::MODE))?;
-        untrusted_tree::move_tree(usual, &path)?;
-        state.moved.insert(usual.to_owned(), path.clone());
-        symlink(path, usual)
+
+        let numbered_path = self.allocate_path(&mut state)?;
+        let new_path = self.named_path(usual_path).unwrap_or(numbered_path);
+
+        // In the temp directory, no parent keeps other users out.
+        fs::set_permissions(usual_path, Permissions::from_mode(secure_dir::MODE))?;
+        untrusted_tree::move_tree(usual_path, &new_path)?;
+        state.moved.insert(usual_path.to_owned(), new_path.clone());
+        symlink(new_path, usual_path)
     }
 
-    /// Returns where the directory with this `usual` place is.
-    pub(super) fn locate_peer_dir(&self, usual: PathBuf) -> PathBuf {
-        self.state
-            .lock()
-            .moved
-            .get(&usual)
-            .cloned()
-            .unwrap_or(usual)
+    /// Returns the path in the temp directory that has the file name of `usual_path`. Returns
+    /// `None` if it could collide with a numbered path, or leaves no room for a socket.
+    fn named_path(&self, usual_path: &Path) -> Option<PathBuf> {
+        let name = usual_path.file_name()?;
+        if name.as_encoded_bytes().starts_with(b"_") {
+            return None;
+        }
+
+        let path = self.planned_path().join(name);
+        let fits = path.as_os_str().len() <= MAX_DIR_PATH_BYTES;
+        fits.then_some(path)
     }
 
-    /// Removes the annex. With `keep`, the directories of peers first return to their usual places.
+    /// Returns the path to which a peer's directory has moved, or else `usual_path`.
+    pub(super) fn locate_peer_dir(&self, usual_path: PathBuf) -> PathBuf {
+        let state = self.state.lock();
+        state.moved.get(&usual_path).cloned().unwrap_or(usual_path)
+    }
+
+    /// Removes the temp directory. With `keep`, the directories of peers first return to their
+    /// usual paths.
     pub(super) fn end(&self, keep: bool) {
-        let state = std::mem::replace(
-            &mut *self.state.lock(),
-            ScopeTempDirState {
-                has_ended: true,
-                ..ScopeTempDirState::default()
-            },
-        );
-        for (usual, path) in state
-            .moved
-            .iter()
-            .filter(|(usual, path)| keep && usual.is_symlink() && path.exists())
-        {
-            if let Err(error) =
-                fs::remove_file(usual).and_then(|()| untrusted_tree::move_tree(path, usual))
-            {
-                // A full disk may have room only for the name of this file.
-                let _ = fs::write(
-                    format!("{}.incomplete", usual.display()),
-                    format!("cannot keep all files: {error}\n"),
-                );
+        let ended = ScopeTempDirState {
+            has_ended: true,
+            ..ScopeTempDirState::default()
+        };
+        let state = std::mem::replace(&mut *self.state.lock(), ended);
+
+        if keep {
+            for (usual_path, moved_path) in &state.moved {
+                move_peer_dir_back(moved_path, usual_path);
             }
         }
+
         if state.entry_count > 0 {
             // This can fail while the peers of an exiting program still run. The keeper then
             // removes the rest.
@@ -149,44 +159,79 @@ impl ScopeTempDir {
     }
 }
 
-/// Removes this user's annexes whose processes are gone.
+/// Replaces the link at `usual_path` with the directory itself. If that fails, a file beside it
+/// gives the reason.
+fn move_peer_dir_back(moved_path: &Path, usual_path: &Path) {
+    if !usual_path.is_symlink() || !moved_path.exists() {
+        return;
+    }
+
+    let moved = fs::remove_file(usual_path)
+        .and_then(|()| untrusted_tree::move_tree(moved_path, usual_path));
+    if let Err(error) = moved {
+        // A full disk may have room only for the name of this file.
+        let _ = fs::write(
+            format!("{}.incomplete", usual_path.display()),
+            format!("cannot keep all files: {error}\n"),
+        );
+    }
+}
+
+/// Removes this user's temp directories whose processes are gone.
 fn remove_abandoned(base: &Path) {
-    let was_locked = |path: &Path| {
-        path.metadata()
-            .is_ok_and(|found| found.mode() & 0o1777 == MODE)
+    let Ok(entries) = fs::read_dir(base) else {
+        return;
     };
-    let is_free = |file: File| flock(file, FlockOperation::NonBlockingLockExclusive).is_ok();
-    for path in fs::read_dir(base)
-        .into_iter()
-        .flatten()
-        .flatten()
-        .map(|entry| entry.path())
-    {
-        if is_scope_temp_dir(&path) && was_locked(&path) && File::open(&path).is_ok_and(is_free) {
-            // Another process may be removing the same annex.
+
+    for entry in entries.flatten() {
+        let path = entry.path();
+        if is_scope_temp_dir(&path) && was_locked(&path) && is_unlocked(&path) {
+            // Another process may be removing the same directory.
             let _ = directory::remove(&path);
         }
     }
 }
 
-/// Returns `TMPDIR` if it can hold an annex, and otherwise `/tmp`.
-fn base_dir() -> PathBuf {
-    let is_open = |path: &Path| path.metadata().is_ok_and(|found| found.mode() & 0o001 != 0);
-    let fits = |path: &PathBuf| {
-        path.as_os_str().len() <= MAX_BASE_PATH_BYTES
-            && rustix::fs::access(path, Access::WRITE_OK).is_ok()
-            // Only the peers of root can have another user.
-            && (!geteuid().is_root() || path.ancestors().all(is_open))
-            && !ignores_modes(path)
-    };
-    std::env::temp_dir()
-        .canonicalize()
-        .ok()
-        .filter(fits)
-        .unwrap_or_else(|| "/tmp".into())
+/// Whether the creator of a temp directory has got as far as taking its lock.
+fn was_locked(path: &Path) -> bool {
+    path.metadata()
+        .is_ok_and(|metadata| metadata.mode() & MODE_MASK == MODE)
 }
 
-/// Whether `path` is an annex of this user.
+/// Probes the lock by taking it, and releases it at once.
+fn is_unlocked(path: &Path) -> bool {
+    File::open(path).is_ok_and(|file| flock(file, FlockOperation::NonBlockingLockExclusive).is_ok())
+}
+
+/// Returns `TMPDIR` if it can hold a temp directory, and otherwise `/tmp`.
+fn base_dir() -> PathBuf {
+    match std::env::temp_dir().canonicalize() {
+        Ok(path) if is_usable_base(&path) => path,
+        _ => "/tmp".into(),
+    }
+}
+
+fn is_usable_base(path: &Path) -> bool {
+    path.as_os_str().len() <= MAX_BASE_PATH_BYTES
+        && rustix::fs::access(path, Access::WRITE_OK).is_ok()
+        && is_reachable_by_peers(path)
+        && !ignores_modes(path)
+}
+
+fn is_reachable_by_peers(path: &Path) -> bool {
+    // Only the peers of root can have another user.
+    if !geteuid().is_root() {
+        return true;
+    }
+
+    path.ancestors().all(|folder| {
+        folder
+            .metadata()
+            .is_ok_and(|metadata| metadata.mode() & SEARCHABLE_BY_OTHERS != 0)
+    })
+}
+
+/// Whether `path` is the temp directory of a scope, and belongs to this user.
 pub fn is_scope_temp_dir(path: &Path) -> bool {
     path.file_name()
         .is_some_and(|name| name.as_encoded_bytes().starts_with(PREFIX.as_bytes()))
@@ -195,10 +240,15 @@ pub fn is_scope_temp_dir(path: &Path) -> bool {
 
 /// Whether `path` is the link that stands for the directory of a peer with another user.
 pub fn is_link_to_moved_dir(path: &Path) -> bool {
-    path.read_link()
-        .is_ok_and(|target| target.parent().is_some_and(is_scope_temp_dir))
-        && path
-            .symlink_metadata()
-            .is_ok_and(|link| link.uid() == geteuid().as_raw())
-        && path.parent().is_some_and(secure_dir::is_own)
+    let Ok(target) = path.read_link() else {
+        return false;
+    };
+    if !target.parent().is_some_and(is_scope_temp_dir) {
+        return false;
+    }
+
+    let is_own_link = path
+        .symlink_metadata()
+        .is_ok_and(|link| link.uid() == geteuid().as_raw());
+    is_own_link && path.parent().is_some_and(secure_dir::is_own)
 }

@@ -19,44 +19,65 @@ pub fn check_path(path: &Path) -> io::Result<()> {
     )))
 }
 
+/// Whether `path` is a link below a scope's temp directory, and is under the control of another
+/// user who does not own its target.
 fn is_untrusted_link(path: &Path) -> bool {
-    let Some(parent) = path
-        .parent()
-        .filter(|_| path.is_symlink())
-        .and_then(|it| it.canonicalize().ok())
-    else {
+    let Some(parent) = path.parent() else {
         return false;
     };
+    if !path.is_symlink() {
+        return false;
+    }
+
+    let Ok(parent) = parent.canonicalize() else {
+        return false;
+    };
+    if !parent.ancestors().any(is_scope_temp_dir) {
+        return false;
+    }
+
+    let Ok(target) = path.metadata() else {
+        return false;
+    };
+    let has_untrusted_owner = |path: &Path| {
+        path.symlink_metadata().is_ok_and(|metadata| {
+            let owner = metadata.uid();
+            owner != geteuid().as_raw() && owner != target.uid()
+        })
+    };
     // The owner of the directory can also redirect a link of root, by replacing its target.
-    let owners = [path, &parent]
-        .into_iter()
-        .filter_map(|it| Some(it.symlink_metadata().ok()?.uid()));
-    let mut others = owners.filter(|owner| *owner != geteuid().as_raw());
-    parent.ancestors().any(is_scope_temp_dir)
-        && path
-            .metadata()
-            .is_ok_and(|target| others.any(|owner| owner != target.uid()))
+    has_untrusted_owner(path) || has_untrusted_owner(&parent)
 }
 
-/// Fails if a copy of `sources` into `directory` would read or write through such a link.
+/// Fails if a copy of `sources` into `directory` would read or write through an untrusted link.
 pub(crate) fn check_copy(sources: &[PathBuf], directory: &Path) -> io::Result<()> {
-    fn below(from: &Path, to: &Path) -> io::Result<()> {
-        check_path(to)?;
-        // The copy reports what cannot be read.
-        for entry in fs::read_dir(from).into_iter().flatten().flatten() {
-            match entry.file_type()? {
-                kind if kind.is_dir() => below(&entry.path(), &to.join(entry.file_name()))?,
-                kind if kind.is_symlink() => check_path(&entry.path())?,
-                _ => {}
-            }
-        }
-        Ok(())
-    }
     if !geteuid().is_root() {
         return Ok(());
     }
-    sources.iter().try_for_each(|from| {
-        check_path(from)
-            .and_then(|()| below(from, &directory.join(from.file_name().unwrap_or_default())))
-    })
+
+    for source in sources {
+        check_path(source)?;
+        let destination = directory.join(source.file_name().unwrap_or_default());
+        check_copied_tree(source, &destination)?;
+    }
+    Ok(())
+}
+
+/// Checks the links below `from`, and the destinations of `from` and of its subdirectories.
+fn check_copied_tree(from: &Path, to: &Path) -> io::Result<()> {
+    check_path(to)?;
+
+    // The copy itself reports what cannot be read.
+    let Ok(entries) = fs::read_dir(from) else {
+        return Ok(());
+    };
+    for entry in entries.flatten() {
+        let file_type = entry.file_type()?;
+        if file_type.is_dir() {
+            check_copied_tree(&entry.path(), &to.join(entry.file_name()))?;
+        } else if file_type.is_symlink() {
+            check_path(&entry.path())?;
+        }
+    }
+    Ok(())
 }

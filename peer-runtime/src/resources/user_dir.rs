@@ -1,4 +1,4 @@
-//! The directory in which all test processes of a user meet.
+//! The directory that all test processes of a user share, for their slots and sockets.
 
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -16,26 +16,38 @@ const LONGEST_SOCKET_NAME: &str = "fixture-4194304-0123456789abcdef";
 /// another user. It does not use `TMPDIR`, because all runs must find the same directory.
 pub fn path() -> PathBuf {
     std::env::var_os("XDG_RUNTIME_DIR")
-        .and_then(|session| create_in_runtime_dir(session.as_ref()))
+        .and_then(|runtime_dir| create_in_runtime_dir(runtime_dir.as_ref()))
         .unwrap_or_else(fallback_path)
 }
 
-/// Like [`path`], but short enough for the address of a socket. Only sockets leave a long
-/// directory: a nested run that was given its own directory must not wait for the slots of the
-/// outer run.
+/// Like [`path`], but falls back to `/tmp` if the path is too long for the address of a socket.
+///
+/// Slots do not use this fallback, because a nested run that was given its own directory must not
+/// wait for the slots of the outer run.
 pub fn path_for_sockets() -> PathBuf {
-    Some(path())
-        .filter(|directory| fits_socket(directory))
-        .unwrap_or_else(fallback_path)
+    let directory = path();
+    if fits_socket(&directory) {
+        directory
+    } else {
+        fallback_path()
+    }
 }
 
-fn create_in_runtime_dir(session: &Path) -> Option<PathBuf> {
-    let is_own = |path: &Path| {
-        path.symlink_metadata()
-            .is_ok_and(|found| found.uid() == geteuid().as_raw())
-    };
-    Some(session.join("peer"))
-        .filter(|path| path.is_absolute() && (secure_dir::create(path).is_ok() || is_own(path)))
+/// Creates `peer` in `runtime_dir`, unless this user already has it. Returns `None` if that path
+/// cannot be used.
+fn create_in_runtime_dir(runtime_dir: &Path) -> Option<PathBuf> {
+    let path = runtime_dir.join("peer");
+    if !path.is_absolute() {
+        return None;
+    }
+
+    let created = secure_dir::create(&path);
+    if created.is_ok() {
+        return Some(path);
+    }
+
+    let owner = path.symlink_metadata().ok()?.uid();
+    (owner == geteuid().as_raw()).then_some(path)
 }
 
 fn fits_socket(directory: &Path) -> bool {
@@ -64,18 +76,24 @@ mod tests {
 
     #[test]
     fn a_directory_that_cannot_be_used_is_passed_over() {
-        let session = std::env::temp_dir().join(peer_base::util::name::random_name("peer-session"));
-        assert_eq!(create_in_runtime_dir(&session), None);
-        secure_dir::create(&session).unwrap();
-        let own = create_in_runtime_dir(&session).unwrap();
-        assert_eq!(create_in_runtime_dir(&session).as_ref(), Some(&own));
+        let runtime_dir =
+            std::env::temp_dir().join(peer_base::util::name::random_name("peer-session"));
+        assert_eq!(create_in_runtime_dir(&runtime_dir), None);
+
+        secure_dir::create(&runtime_dir).unwrap();
+        let directory = create_in_runtime_dir(&runtime_dir).unwrap();
+        assert_eq!(
+            create_in_runtime_dir(&runtime_dir).as_ref(),
+            Some(&directory)
+        );
+
         if geteuid().is_root() {
-            std::os::unix::fs::chown(&own, Some(4711), None).unwrap();
-            assert_eq!(create_in_runtime_dir(&session), None);
+            std::os::unix::fs::chown(&directory, Some(4711), None).unwrap();
+            assert_eq!(create_in_runtime_dir(&runtime_dir), None);
         } else {
             assert_eq!(create_in_runtime_dir(Path::new("/")), None);
         }
-        std::fs::remove_dir_all(session).unwrap();
+        std::fs::remove_dir_all(runtime_dir).unwrap();
     }
 
     #[test]

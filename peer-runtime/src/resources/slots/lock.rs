@@ -18,6 +18,7 @@ use crate::os;
 pub(super) struct SlotLock(File);
 
 impl SlotLock {
+    /// Returns `None` if the lock is already held.
     pub(super) fn try_acquire(path: &Path) -> io::Result<Option<Self>> {
         let file = open(path, File::options().read(true).write(true))?;
         match flock(&file, FlockOperation::NonBlockingLockExclusive).map_err(io::Error::from) {
@@ -63,7 +64,8 @@ impl LockWaitCanceller {
     }
 
     pub(super) fn cancel(&self) {
-        if !self.is_cancelled.swap(true, Ordering::SeqCst) {
+        let was_cancelled = self.is_cancelled.swap(true, Ordering::SeqCst);
+        if !was_cancelled {
             // This write cannot block or fail, because the pipe is empty and its read end is open.
             let _ = rustix::io::write(&self.trigger, &[0]);
         }
@@ -77,69 +79,81 @@ impl LockWaitCanceller {
 /// Acquires `count` of the locks at `paths`, waiting for other holders to release them if
 /// necessary. Returns `None` if the wait is cancelled.
 ///
-/// `patience` is called before each wait, and returns the time limit for that wait.
+/// `before_wait` is called before each wait, and returns the time limit for that wait.
 pub(super) fn acquire<P: AsRef<Path>>(
     paths: &[P],
     count: usize,
-    cancel: &LockWaitCanceller,
-    patience: &mut dyn FnMut() -> Duration,
+    canceller: &LockWaitCanceller,
+    before_wait: &mut dyn FnMut() -> Duration,
 ) -> io::Result<Option<Vec<SlotLock>>> {
     let mut locks = Vec::new();
     let mut watched = Vec::new();
     let mut candidates: Vec<&Path> = paths.iter().map(P::as_ref).collect();
+
     loop {
-        if cancel.is_cancelled() {
+        if canceller.is_cancelled() {
             return Ok(None);
         }
+
         for path in candidates {
-            if locks.len() < count {
-                // Open the reader before trying to lock, so that a release right after the failed
-                // attempt still causes a hang-up event on the reader.
-                let reader = open(path, File::options().read(true))?;
-                match SlotLock::try_acquire(path)? {
-                    Some(lock) => locks.push(lock),
-                    None => watched.push((path, reader)),
-                }
+            if locks.len() == count {
+                break;
+            }
+            // Open the reader before trying to lock, so that a release right after the failed
+            // attempt still causes a hang-up event on the reader.
+            let reader = open(path, File::options().read(true))?;
+            match SlotLock::try_acquire(path)? {
+                Some(lock) => locks.push(lock),
+                None => watched.push(WatchedLock { path, reader }),
             }
         }
         if locks.len() == count {
             return Ok(Some(locks));
         }
-        candidates = wait_for_release(
-            &mut watched,
-            cancel,
-            patience().min(os::LOCK_RETRY_INTERVAL),
-        )?;
+
+        let limit = before_wait().min(os::LOCK_RETRY_INTERVAL);
+        candidates = wait_for_release(&mut watched, canceller, limit)?;
     }
+}
+
+/// A lock that has another holder.
+struct WatchedLock<'a> {
+    path: &'a Path,
+    /// With the Linux back end, this gets a hang-up event when the lock is released.
+    reader: File,
 }
 
 /// Waits until some locks may have become free, or until `limit` has elapsed. Returns the paths of
 /// the locks to retry, and removes them from `watched`.
 fn wait_for_release<'a>(
-    watched: &mut Vec<(&'a Path, File)>,
-    cancel: &LockWaitCanceller,
+    watched: &mut Vec<WatchedLock<'a>>,
+    canceller: &LockWaitCanceller,
     limit: Duration,
 ) -> io::Result<Vec<&'a Path>> {
-    let mut polls = vec![PollFd::new(&cancel.event, PollFlags::IN)];
-    // No flags are needed, because `poll` always reports a hang-up.
-    polls.extend(
-        watched
-            .iter()
-            .map(|(_, reader)| PollFd::new(reader, PollFlags::empty())),
-    );
+    let mut poll_fds = vec![PollFd::new(&canceller.event, PollFlags::IN)];
+    for lock in watched.iter() {
+        // No flags are needed, because `poll` always reports a hang-up.
+        poll_fds.push(PollFd::new(&lock.reader, PollFlags::empty()));
+    }
+
     // A duration too long for `Timespec` means no limit.
-    let is_late = match poll(&mut polls, Timespec::try_from(limit).ok().as_ref()) {
-        Ok(ready) => ready == 0,
+    let timeout = Timespec::try_from(limit).ok();
+    let has_timed_out = match poll(&mut poll_fds, timeout.as_ref()) {
+        Ok(ready_count) => ready_count == 0,
         Err(Errno::INTR) => false,
         Err(error) => return Err(error.into()),
     };
-    let is_ready = polls
-        .iter()
-        .skip(1)
-        .map(|poll| is_late || !poll.revents().is_empty());
-    let mut is_ready = is_ready.collect::<Vec<_>>().into_iter();
-    let ready = watched.extract_if(.., |_| is_ready.next() == Some(true));
-    Ok(ready.map(|(path, _)| path).collect())
+    let lock_events: Vec<PollFlags> = poll_fds[1..].iter().map(PollFd::revents).collect();
+
+    let mut to_retry = Vec::new();
+    for (lock, events) in std::mem::take(watched).into_iter().zip(lock_events) {
+        if has_timed_out || !events.is_empty() {
+            to_retry.push(lock.path);
+        } else {
+            watched.push(lock);
+        }
+    }
+    Ok(to_retry)
 }
 
 fn open(path: &Path, access: &mut OpenOptions) -> io::Result<File> {

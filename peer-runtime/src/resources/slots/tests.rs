@@ -28,6 +28,7 @@ impl TempSlotDir {
         SlotPool::open(&self.0, budget).unwrap()
     }
 
+    /// Runs an ignored test of this module in another process, which uses the same slots.
     fn child(&self, test: &str) -> Child {
         let mut command = Command::new(std::env::current_exe().unwrap());
         let (_crate, module) = module_path!().split_once("::").unwrap();
@@ -53,11 +54,8 @@ impl Drop for TempSlotDir {
 }
 
 fn slots_of_parent(budget: u32) -> SlotPool {
-    SlotPool::open(
-        Path::new(&std::env::var_os(DIRECTORY_VARIABLE).unwrap()),
-        budget,
-    )
-    .unwrap()
+    let directory = std::env::var_os(DIRECTORY_VARIABLE).unwrap();
+    SlotPool::open(Path::new(&directory), budget).unwrap()
 }
 
 fn take(slots: &SlotPool, weight: u32) -> HeldSlots {
@@ -67,17 +65,19 @@ fn take(slots: &SlotPool, weight: u32) -> HeldSlots {
         .expect("not cancelled")
 }
 
+/// Runs `wait` on another thread, and panics if it does not return before the deadline.
 #[track_caller]
-fn within<T: Send + 'static>(what: &str, wait: impl FnOnce() -> T + Send + 'static) -> T {
+fn within<T: Send + 'static>(description: &str, wait: impl FnOnce() -> T + Send + 'static) -> T {
     let (done, result) = mpsc::channel();
     thread::spawn(move || done.send(wait()));
     result
         .recv_timeout(DEADLINE)
-        .unwrap_or_else(|error| panic!("waited for {what}: {error}"))
+        .unwrap_or_else(|error| panic!("waited for {description}: {error}"))
 }
 
 #[test]
-#[ignore = "run by other tests in a process of its own: takes all slots, and its child keeps a copy of one descriptor"]
+#[ignore = "run by other tests in a process of its own: takes all slots, and its child keeps a \
+            copy of one descriptor"]
 fn driven_holder() {
     let taken = take(&slots_of_parent(2), 2);
     let copy = taken.locks[1].as_fd().try_clone_to_owned().unwrap();
@@ -97,10 +97,11 @@ fn the_death_of_a_holder_is_a_release() {
     let slots = Arc::new(folder.slots(2));
     let mut holder = folder.child("driven_holder");
     let lines = BufReader::new(holder.stdout.as_mut().unwrap()).lines();
-    let sleeper = lines
+    let sleeper_pid = lines
         .map_while(Result::ok)
         .find_map(|line| line.split_once("ready ").map(|(_, pid)| pid.to_owned()));
-    let sleeper = sleeper.expect("the holder runs");
+    let sleeper_pid = sleeper_pid.expect("the holder runs");
+
     let waiting = Arc::clone(&slots);
     let one = thread::spawn(move || take(&waiting, 1));
     holder.kill().unwrap();
@@ -113,19 +114,20 @@ fn the_death_of_a_holder_is_a_release() {
             .unwrap()
             .is_none()
     );
+
     let waiting = Arc::clone(&slots);
     let other = thread::spawn(move || take(&waiting, 1));
     assert!(
         Command::new("sh")
-            .args(["-c", "kill -KILL $0", &sleeper])
+            .args(["-c", "kill -KILL $0", &sleeper_pid])
             .status()
             .unwrap()
             .success()
     );
-    drop((
-        one,
-        within("the slot of the child", move || other.join()).unwrap(),
-    ));
+    let other = within("the slot of the child", move || other.join()).unwrap();
+
+    drop(one);
+    drop(other);
     assert_eq!(within("both slots", move || take(&slots, 2)).locks.len(), 2);
 }
 
@@ -137,10 +139,10 @@ fn a_slot_is_free_although_its_fifo_is_open() {
     let slots = folder.slots(1);
     let taken = take(&slots, 1);
     let copy = taken.locks[0].as_fd().try_clone_to_owned().unwrap();
+
     let (waits, waiting) = mpsc::channel();
     let waiter = thread::spawn(move || {
-        // Called before each wait.
-        let mut patience = || {
+        let mut before_wait = || {
             let _ = waits.send(());
             Duration::MAX
         };
@@ -148,11 +150,12 @@ fn a_slot_is_free_although_its_fifo_is_open() {
             &slots.slot_files[..1],
             1,
             &LockWaitCanceller::new().unwrap(),
-            &mut patience,
+            &mut before_wait,
         )
         .unwrap()
         .is_some()
     });
+
     waiting.recv_timeout(DEADLINE).unwrap();
     drop(taken);
     assert!(within("the slot", move || waiter.join()).unwrap());
@@ -162,18 +165,19 @@ fn a_slot_is_free_although_its_fifo_is_open() {
 #[test]
 fn an_exclusive_test_gets_its_turn_while_others_keep_coming() {
     let folder = TempSlotDir::new();
+    let slots = Arc::new(folder.slots(4));
     // The exclusive test has a smaller budget than the others.
-    let (slots, few) = (Arc::new(folder.slots(4)), Arc::new(folder.slots(2)));
-    let (enough, held) = (
-        Arc::new(AtomicBool::new(false)),
-        Arc::new(AtomicU32::new(0)),
-    );
-    let light: Vec<_> = (0..5)
+    let small_pool = Arc::new(folder.slots(2));
+
+    let should_stop = Arc::new(AtomicBool::new(false));
+    let held = Arc::new(AtomicU32::new(0));
+    let light_tests: Vec<_> = (0..5)
         .map(|_| {
-            let (slots, enough, held) =
-                (Arc::clone(&slots), Arc::clone(&enough), Arc::clone(&held));
+            let slots = Arc::clone(&slots);
+            let should_stop = Arc::clone(&should_stop);
+            let held = Arc::clone(&held);
             thread::spawn(move || {
-                while !enough.load(Ordering::SeqCst) {
+                while !should_stop.load(Ordering::SeqCst) {
                     let _one = take(&slots, 1);
                     held.fetch_add(1, Ordering::SeqCst);
                     thread::yield_now();
@@ -182,13 +186,18 @@ fn an_exclusive_test_gets_its_turn_while_others_keep_coming() {
             })
         })
         .collect();
+
     for _ in 0..20 {
-        let few = Arc::clone(&few);
-        let all = within("all slots", move || take(&few, EXCLUSIVE_WEIGHT));
-        assert_eq!((all.locks.len(), held.load(Ordering::SeqCst)), (256, 0));
+        let small_pool = Arc::clone(&small_pool);
+        let all_slots = within("all slots", move || take(&small_pool, EXCLUSIVE_WEIGHT));
+        assert_eq!(
+            (all_slots.locks.len(), held.load(Ordering::SeqCst)),
+            (256, 0)
+        );
     }
-    enough.store(true, Ordering::SeqCst);
-    for thread in light {
+
+    should_stop.store(true, Ordering::SeqCst);
+    for thread in light_tests {
         within("a light test", move || thread.join()).unwrap();
     }
 }
@@ -199,13 +208,16 @@ fn a_cancelled_wait_ends_and_holds_nothing() {
     let slots = Arc::new(folder.slots(3));
     let one = take(&slots, 1);
     let cancel = Arc::new(LockWaitCanceller::new().unwrap());
+
     // One of these threads waits for slots, and the others wait for the turn lock.
     let waiting: Vec<_> = (0..3)
         .map(|_| {
-            let (slots, cancel) = (Arc::clone(&slots), Arc::clone(&cancel));
+            let slots = Arc::clone(&slots);
+            let cancel = Arc::clone(&cancel);
             thread::spawn(move || slots.acquire(3, &cancel, &mut |_| {}).unwrap().is_none())
         })
         .collect();
+
     cancel.cancel();
     cancel.cancel();
     for thread in waiting {
@@ -215,6 +227,7 @@ fn a_cancelled_wait_ends_and_holds_nothing() {
         slots.acquire(1, &cancel, &mut |_| {}).unwrap().is_none(),
         "later ones, too"
     );
+
     let others = within("the other slots", move || take(&slots, 2));
     drop((one, others));
 }
@@ -222,17 +235,24 @@ fn a_cancelled_wait_ends_and_holds_nothing() {
 #[test]
 fn a_weight_is_at_least_one_and_at_most_the_budget() {
     let folder = TempSlotDir::new();
-    let (few, many) = (folder.slots(2), folder.slots(4));
+    let small_pool = folder.slots(2);
+    let large_pool = folder.slots(4);
     for (weight, taken) in [(0, 1), (1, 1), (2, 2), (1000, 2)] {
-        assert_eq!(take(&few, weight).locks.len(), taken, "weight {weight}");
+        assert_eq!(
+            take(&small_pool, weight).locks.len(),
+            taken,
+            "weight {weight}"
+        );
     }
+
     // The slots of the smaller budget are a subset of the slots of the larger budget.
-    let all = take(&few, 2);
-    assert_eq!(take(&many, 2).locks.len(), 2);
-    drop(all);
-    let alone = take(&few, EXCLUSIVE_WEIGHT);
+    let all_slots = take(&small_pool, 2);
+    assert_eq!(take(&large_pool, 2).locks.len(), 2);
+    drop(all_slots);
+
+    let alone = take(&small_pool, EXCLUSIVE_WEIGHT);
     assert!(
-        SlotLock::try_acquire(&many.slot_files[3])
+        SlotLock::try_acquire(&large_pool.slot_files[3])
             .unwrap()
             .is_none(),
         "beyond the smaller budget"
