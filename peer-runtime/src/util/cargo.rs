@@ -6,6 +6,8 @@
 //! for what has no other source.
 
 mod bin_build;
+mod command_line;
+mod dependency_tree;
 mod directories;
 mod private_layout;
 mod programs;

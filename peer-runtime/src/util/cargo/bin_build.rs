@@ -1,12 +1,16 @@
 //! The command that builds a binary of the workspace as this executable was built, and the reading
 //! of its output.
+//!
+//! Flags come from two sides. The *run* is the command of cargo or nextest that has built the
+//! tests. The *caller* is the test that asks for the binary, and may pass its own arguments for
+//! cargo. The binary gets the features of the run, unless the caller names features or a manifest.
 
 use std::env;
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 
-use peer_base::util::setting;
+use peer_base::util::{search_path, setting};
 use rustix::fs::{Access, access};
 use serde::Deserialize;
 
@@ -24,8 +28,17 @@ pub(crate) struct BinBuild<'a> {
     /// The caller's arguments for cargo.
     extra_args: &'a [OsString],
     runner: &'a RunnerInvocation,
+    /// The directory of the run's profile in cargo's build directory.
     build_profile_dir: ProfileDir<'a>,
+    /// The directory of the same profile in cargo's target directory.
     output_profile_dir: ProfileDir<'a>,
+}
+
+/// Where cargo writes while it builds the binary.
+struct BuildDirs {
+    target_dir: PathBuf,
+    /// The value for cargo's setting `build.build-dir`.
+    build_dir: Option<PathBuf>,
 }
 
 /// Where the executable comes from.
@@ -46,97 +59,97 @@ impl<'a> BinBuild<'a> {
     /// Returns `None` if this executable is no doctest, and is not inside a cargo directory.
     pub(crate) fn new(
         name: &'a Path,
-        extra: &'a [OsString],
+        extra_args: &'a [OsString],
         runner: &'a RunnerInvocation,
     ) -> Option<Self> {
-        let built = ProfileDir::own().or_else(|| runner.profile_of_doctest())?;
+        let build_profile_dir = ProfileDir::own().or_else(|| runner.profile_of_doctest())?;
         Some(Self {
             name,
-            extra_args: extra,
+            extra_args,
             runner,
-            build_profile_dir: built,
-            output_profile_dir: ProfileDir::own_output().unwrap_or(built),
+            build_profile_dir,
+            output_profile_dir: ProfileDir::own_output().unwrap_or(build_profile_dir),
         })
     }
 
     /// The folder that has the records and the results of all builds.
     pub(crate) fn bins_dir(&self) -> PathBuf {
-        self.output_profile_dir.0.join("peer-bins")
+        self.output_profile_dir.path().join("peer-bins")
     }
 
     /// Returns the path of cargo, or the reason why no build is possible.
     pub(crate) fn find_cargo(&self) -> Result<PathBuf, String> {
-        if self
-            .output_profile_dir
-            .root()
-            .is_some_and(|root| root.join(ARCHIVE_METADATA).exists())
+        if let Some(root) = self.output_profile_dir.root()
+            && root.join(ARCHIVE_METADATA).exists()
         {
             return Err("the tests run from an archive".to_owned());
         }
-        let written = [
-            self.output_profile_dir.0,
-            self.build_profile_dir.0,
+
+        let written_folders = [
+            self.output_profile_dir.path(),
+            self.build_profile_dir.path(),
             &self.bins_dir(),
         ];
-        if let Some(folder) = written
-            .iter()
-            .find(|it| it.exists() && access(**it, Access::WRITE_OK).is_err())
-        {
-            return Err(format!("this user cannot write to `{}`", folder.display()));
+        for folder in written_folders {
+            if folder.exists() && access(folder, Access::WRITE_OK).is_err() {
+                return Err(format!("this user cannot write to `{}`", folder.display()));
+            }
         }
-        let search = env::var_os("PATH").unwrap_or_default();
-        let mut candidates = path_from_env("CARGO")
-            .into_iter()
-            .chain(env::split_paths(&search).map(|it| it.join("cargo")));
+
         // Without cargo's variables, the directory of the test is the only hint of the workspace.
         let has_manifest = package_directory().is_some() || Path::new("Cargo.toml").exists();
-        let cargo =
-            candidates.find(|cargo| cargo.is_file() && access(cargo, Access::EXEC_OK).is_ok());
-        cargo
-            .filter(|_| has_manifest)
-            .ok_or_else(|| "cargo cannot run here".to_owned())
+        match find_cargo_executable() {
+            Some(cargo) if has_manifest => Ok(cargo),
+            _ => Err("cargo cannot run here".to_owned()),
+        }
     }
 
     /// Returns where an earlier build has put the executable, and records that it stands in for a
     /// build.
     pub(crate) fn use_prebuilt(&self) -> PathBuf {
-        let program = self.output_profile_dir.0.join(self.name);
-        let run = if self.path_from_runner().is_some() || self.runner.arguments.is_empty() {
-            None
-        } else {
-            BuildSelection::from_runner(
-                self.runner,
-                &setting::read_text("CARGO_PKG_NAME").unwrap_or_default(),
-            )
-        };
-        PREBUILT_PROGRAMS.lock().insert(
-            program.clone(),
-            run.map(|run| run.features.join(" "))
-                .filter(|it| !it.is_empty()),
-        );
+        let program = self.output_profile_dir.path().join(self.name);
+        let feature_flags = self.features_that_prebuilt_may_lack();
+        PREBUILT_PROGRAMS
+            .lock()
+            .insert(program.clone(), feature_flags);
         program
+    }
+
+    /// Returns the run's flags for features as one string. Returns `None` if there are none, if no
+    /// runner is visible, or if the runner itself names the binary.
+    fn features_that_prebuilt_may_lack(&self) -> Option<String> {
+        if self.path_from_runner().is_some() || self.runner.arguments.is_empty() {
+            return None;
+        }
+
+        let tested_package = setting::read_text("CARGO_PKG_NAME").unwrap_or_default();
+        let run = BuildSelection::from_runner(self.runner, &tested_package)?;
+        let flags = run.features.join(" ");
+        (!flags.is_empty()).then_some(flags)
     }
 
     /// Returns the path that the runner names for the binary. Older runners name none.
     fn path_from_runner(&self) -> Option<PathBuf> {
         ["CARGO", "NEXTEST"]
             .iter()
-            .find_map(|it| path_from_env(&format!("{it}_BIN_EXE_{}", self.name.display())))
+            .find_map(|runner| path_from_env(&format!("{runner}_BIN_EXE_{}", self.name.display())))
     }
 
+    /// Decides whether the runner's build of the binary will do, or how cargo must build it.
+    ///
     /// Fails if the run has flags for features, and cargo does not say what they mean for the
     /// binary.
     pub(crate) fn choose_source(&self) -> Result<BinSource, String> {
-        let name = self.name.to_string_lossy();
-        let package = package_directory()
+        let package_dir = package_directory()
             .or_else(|| env::current_dir().ok())
             .unwrap_or_default();
-        let workspace = CargoWorkspace::read(self.runner, &package);
-        let tested = match &workspace {
+        let workspace = CargoWorkspace::read(self.runner, &package_dir);
+        let tested_package = match &workspace {
             Some(workspace) => workspace.tested_package.clone(),
             None => setting::read_text("CARGO_PKG_NAME").unwrap_or_default(),
         };
-        let run = BuildSelection::from_runner(self.runner, &tested);
+        let run = BuildSelection::from_runner(self.runner, &tested_package);
+
         if let Some(run) = &run
             && let Some(workspace) = &workspace
             && let Some(program) = self.built_by_runner(run, workspace)
@@ -145,51 +158,63 @@ impl<'a> BinBuild<'a> {
             return Ok(BinSource::BuiltByRunner { program, flags });
         }
 
-        let chosen = self.caller_selection();
-        let mut selection =
-            Vec::from_iter(chosen.packages.is_empty().then(|| "--workspace".to_owned()));
-        if chosen.manifest.is_none() {
-            selection.push(format!(
-                "--manifest-path={}",
-                package.join("Cargo.toml").display()
-            ));
-        }
-        if chosen.features.is_empty()
-            && chosen.manifest.is_none()
-            && let Some(run) = &run
-        {
-            // Even without flags, a dev-dependency may enable features.
-            if let Some(resolved) = workspace.as_ref().and_then(|it| it.resolve(run))
-                && let Some(flags) = resolved.plain_flags(&name, &chosen.packages)
-            {
-                selection = if self.extra_args.is_empty() {
-                    resolved.reusing_flags(&name).unwrap_or(flags)
-                } else {
-                    flags
-                };
-            } else if !run.features.is_empty() {
-                let flags = [&run.packages[..], &run.features].concat().join(" ");
-                return Err(format!(
-                    "`cargo tree {flags}` does not show the features of this run; name those of \
-                     the binary: `({:?}, [\"--features\", \"..\"])`",
-                    self.name
-                ));
+        let caller = self.caller_selection();
+        let mut selection = default_selection(&caller, &package_dir);
+        let inherits_features = caller.features.is_empty() && caller.manifest.is_none();
+        // This also applies to a run without flags, because a dev-dependency may enable features.
+        if inherits_features && let Some(run) = &run {
+            match self.selection_like_run(run, workspace.as_ref(), &caller) {
+                Some(flags) => selection = flags,
+                None if run.features.is_empty() => {}
+                None => return Err(self.unknown_features_error(run)),
             }
         }
 
         let run = run.unwrap_or_default();
+        let args = self.cargo_arguments(&selection, &run);
         // The caller's paths are relative to the tested package.
-        let has_paths = chosen.manifest.is_some() || !chosen.config_flags.is_empty();
-        Ok(BinSource::NeedsBuild {
-            args: self.cargo_arguments(&selection, &run),
-            directory: run.directory.filter(|_| !has_paths).unwrap_or(package),
-        })
+        let has_caller_paths = caller.manifest.is_some() || !caller.config_flags.is_empty();
+        let directory = if has_caller_paths {
+            package_dir
+        } else {
+            run.directory.unwrap_or(package_dir)
+        };
+        Ok(BinSource::NeedsBuild { args, directory })
+    }
+
+    /// Returns the flags that give the binary the features of the run, or `None` if cargo does not
+    /// say what these features are.
+    fn selection_like_run(
+        &self,
+        run: &BuildSelection,
+        workspace: Option<&CargoWorkspace<'_>>,
+        caller: &BuildSelection,
+    ) -> Option<Vec<String>> {
+        let name = self.name.to_string_lossy();
+        let resolved = workspace?.resolve(run)?;
+        let plain_flags = resolved.plain_flags(&name, &caller.packages)?;
+
+        if self.extra_args.is_empty()
+            && let Some(reusing_flags) = resolved.reusing_flags(&name)
+        {
+            return Some(reusing_flags);
+        }
+        Some(plain_flags)
+    }
+
+    fn unknown_features_error(&self, run: &BuildSelection) -> String {
+        let flags = run.package_and_feature_flags().join(" ");
+        format!(
+            "`cargo tree {flags}` does not show the features of this run; name those of the \
+             binary: `({:?}, [\"--features\", \"..\"])`",
+            self.name
+        )
     }
 
     /// Reads the caller's arguments.
     fn caller_selection(&self) -> BuildSelection {
-        let extra = Vec::from_iter(self.extra_args.iter().map(|word| word.to_string_lossy()));
-        BuildSelection::parse(&extra)
+        let words = Vec::from_iter(self.extra_args.iter().map(|word| word.to_string_lossy()));
+        BuildSelection::parse(&words)
     }
 
     /// Returns the executable if the runner has built it for this run. Asking cargo would compile
@@ -206,12 +231,9 @@ impl<'a> BinBuild<'a> {
         if !is_built {
             return None;
         }
-        let program = self
-            .output_profile_dir
-            .0
-            .join(self.name)
-            .canonicalize()
-            .ok()?;
+
+        let program = self.output_profile_dir.path().join(self.name);
+        let program = program.canonicalize().ok()?;
         if let Some(announced) = self.path_from_runner()
             && announced.canonicalize().ok()? != program
         {
@@ -219,81 +241,107 @@ impl<'a> BinBuild<'a> {
         }
 
         // Another cargo may have replaced the file since the run began.
-        private_layout::is_built_like_this_test(
+        let is_from_this_run = private_layout::is_built_like_this_test(
             &program,
-            self.build_profile_dir.0,
+            self.build_profile_dir.path(),
             &workspace.tested_package,
-        )?
-        .then_some(program)
+        )?;
+        is_from_this_run.then_some(program)
     }
 
-    /// Returns the target directory and the build directory.
-    fn directories(&self) -> (PathBuf, Option<PathBuf>) {
-        let settings = self.caller_selection().config_flags;
-        if settings.is_empty() {
+    fn directories(&self) -> BuildDirs {
+        let config_flags = self.caller_selection().config_flags;
+        if config_flags.is_empty() {
             // A separate target directory protects the run's executables, and the common build
             // directory saves compiling the dependencies again.
-            return (
-                self.bins_dir().join("target"),
-                self.build_profile_dir.root().map(Path::to_owned),
-            );
+            return BuildDirs {
+                target_dir: self.bins_dir().join("target"),
+                build_dir: self.build_profile_dir.root().map(Path::to_owned),
+            };
         }
 
-        // Cargo would overwrite what it has compiled with other settings.
+        // Each configuration gets its own directory, because cargo would overwrite what it has
+        // compiled with other settings.
         let mut hasher = DefaultHasher::new();
-        settings.hash(&mut hasher);
-        let own = self
+        config_flags.hash(&mut hasher);
+        let directory = self
             .bins_dir()
             .join(format!("target-{:016x}", hasher.finish()));
-        (own.clone(), Some(own))
+        BuildDirs {
+            target_dir: directory.clone(),
+            build_dir: Some(directory),
+        }
     }
 
+    /// Returns all arguments for cargo. `selection` has the flags for packages and features.
     fn cargo_arguments(&self, selection: &[String], run: &BuildSelection) -> Vec<OsString> {
-        let mut flags = vec!["build", "--message-format=json-render-diagnostics"];
-        flags.extend(
-            selection
-                .iter()
-                .chain(&run.config_flags)
-                .map(String::as_str),
-        );
+        let mut args: Vec<OsString> = vec![
+            "build".into(),
+            "--message-format=json-render-diagnostics".into(),
+        ];
+        args.extend(selection.iter().map(OsString::from));
+        args.extend(run.config_flags.iter().map(OsString::from));
+
+        args.extend(["--profile".into(), self.profile_name(run).into()]);
+        if let Some(platform) = self.build_profile_dir.platform() {
+            args.extend(["--target".into(), platform.into()]);
+        }
+
+        let directories = self.directories();
+        if let Some(setting) = directories.build_dir.as_deref().and_then(build_dir_setting) {
+            args.extend(["--config".into(), setting.into()]);
+        }
+        args.extend(["--target-dir".into(), directories.target_dir.into()]);
+
+        args.extend(["--bin".into(), self.name.into()]);
+        args.extend_from_slice(self.extra_args);
+        args
+    }
+
+    fn profile_name(&self, run: &BuildSelection) -> &str {
         // Two profiles share each of the directories `debug` and `release`.
-        let profile = match (self.build_profile_dir.name(), run.profile.as_deref()) {
+        match (self.build_profile_dir.name(), run.profile.as_deref()) {
             ("debug", Some("dev")) => "dev",
             ("debug", _) => "test",
             ("release", Some("bench")) => "bench",
             (directory, _) => directory,
-        };
-        flags.extend(["--profile", profile]);
-        flags.extend(
-            self.build_profile_dir
-                .platform()
-                .into_iter()
-                .flat_map(|platform| ["--target", platform]),
-        );
-        let (target, build) = self.directories();
-        // Cargo ignores this setting before 1.91, and has no way to escape a brace in it.
-        let config = build
-            .as_deref()
-            .and_then(Path::to_str)
-            .filter(|build| !build.contains(['{', '}', '\'']))
-            .map(|build| format!("build.build-dir='{build}'"));
-        flags.extend(config.iter().flat_map(|config| ["--config", config]));
-        let paths = [
-            OsStr::new("--target-dir"),
-            target.as_ref(),
-            "--bin".as_ref(),
-            self.name.as_ref(),
-        ];
-        flags
-            .into_iter()
-            .map(OsStr::new)
-            .chain(paths)
-            .map(OsStr::to_owned)
-            .chain(self.extra_args.iter().cloned())
-            .collect()
+        }
     }
 }
 
+/// Returns the cargo that `CARGO` names, or else the first one in `PATH`, if it is executable.
+fn find_cargo_executable() -> Option<PathBuf> {
+    let path_variable = search_path::current();
+    let in_path = search_path::candidates(&path_variable, Path::new("cargo"));
+    let mut candidates = path_from_env("CARGO").into_iter().chain(in_path);
+    candidates.find(|cargo| cargo.is_file() && access(cargo, Access::EXEC_OK).is_ok())
+}
+
+/// Returns the flags that select the whole workspace of `package_dir`, except for those that the
+/// caller's own arguments replace.
+fn default_selection(caller: &BuildSelection, package_dir: &Path) -> Vec<String> {
+    let mut flags = Vec::new();
+    if caller.packages.is_empty() {
+        flags.push("--workspace".to_owned());
+    }
+    if caller.manifest.is_none() {
+        let manifest = package_dir.join("Cargo.toml");
+        flags.push(format!("--manifest-path={}", manifest.display()));
+    }
+    flags
+}
+
+/// Returns the value of `--config` that sets the build directory, or `None` if the setting cannot
+/// express the path. Cargo has no way to escape a brace in it, and ignores it before 1.91.
+fn build_dir_setting(build_dir: &Path) -> Option<String> {
+    let build_dir = build_dir.to_str()?;
+    if build_dir.contains(['{', '}', '\'']) {
+        return None;
+    }
+    Some(format!("build.build-dir='{build_dir}'"))
+}
+
+/// Returns the directory of the tested package, if cargo's variable names one that has a manifest.
 fn package_directory() -> Option<PathBuf> {
     path_from_env("CARGO_MANIFEST_DIR").filter(|package| package.join("Cargo.toml").exists())
 }
@@ -309,13 +357,20 @@ pub(crate) fn parse_built_executable(messages: &str) -> Option<PathBuf> {
     struct Target {
         kind: Vec<String>,
     }
-    messages.lines().rev().find_map(|line| {
-        let mut unescaped = vec![0; line.len()];
-        let (message, _) =
-            serde_json_core::from_str_escaped::<Message>(line, &mut unescaped).ok()?;
+
+    for line in messages.lines().rev() {
+        let mut unescape_buffer = vec![0; line.len()];
+        let parsed = serde_json_core::from_str_escaped::<Message>(line, &mut unescape_buffer);
+        let Ok((message, _)) = parsed else {
+            continue;
+        };
+
         let is_binary = message.target.is_none_or(|target| target.kind == ["bin"]);
-        message.executable.filter(|_| is_binary).map(PathBuf::from)
-    })
+        if is_binary && let Some(executable) = message.executable {
+            return Some(executable.into());
+        }
+    }
+    None
 }
 
 #[cfg(test)]
@@ -326,19 +381,20 @@ mod tests {
     fn the_build_has_the_profile_of_the_test_and_the_arguments_of_the_user() {
         let line = |built: &'static str, output: &'static str, extra: &[&str]| {
             let extra: Vec<OsString> = extra.iter().map(Into::into).collect();
-            let (built, output) = (ProfileDir(built.as_ref()), ProfileDir(output.as_ref()));
             let build = BinBuild {
                 name: "kv".as_ref(),
                 extra_args: &extra,
                 runner: &RunnerInvocation::default(),
-                build_profile_dir: built,
-                output_profile_dir: output,
+                build_profile_dir: ProfileDir(built.as_ref()),
+                output_profile_dir: ProfileDir(output.as_ref()),
             };
-            let selection = Vec::from_iter(extra.is_empty().then(|| "--workspace".to_owned()));
-            build.cargo_arguments(&selection, &BuildSelection::default())[2..]
-                .join(" ".as_ref())
-                .into_string()
-                .unwrap()
+            let mut selection = Vec::new();
+            if extra.is_empty() {
+                selection.push("--workspace".to_owned());
+            }
+
+            let args = build.cargo_arguments(&selection, &BuildSelection::default());
+            args[2..].join(" ".as_ref()).into_string().unwrap()
         };
         assert_eq!(
             line("/t/debug", "/t/debug", &[]),

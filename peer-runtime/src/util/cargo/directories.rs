@@ -43,13 +43,17 @@ impl<'a> ProfileDir<'a> {
 
     /// The profile directory that contains `program`.
     pub(crate) fn containing(program: &'a Path) -> Option<Self> {
-        private_layout::profile_dir_of(program)
-            .or_else(|| {
-                program
-                    .ancestors()
-                    .find(|folder| is_own_profile_dir(folder))
-            })
+        if let Some(path) = private_layout::profile_dir_of(program) {
+            return Some(Self(path));
+        }
+        program
+            .ancestors()
+            .find(|folder| is_own_profile_dir(folder))
             .map(Self)
+    }
+
+    pub(super) fn path(self) -> &'a Path {
+        self.0
     }
 
     /// The name of the directory. It is `debug` for the profiles `dev` and `test`.
@@ -63,21 +67,27 @@ impl<'a> ProfileDir<'a> {
     /// The value of `--target`, if the build had that flag.
     pub(crate) fn platform(self) -> Option<&'a str> {
         let parent = self.0.parent()?;
-        let name = parent
-            .file_name()?
-            .to_str()
-            .filter(|name| is_platform(name))?;
+        let parent_name = parent.file_name()?.to_str()?;
+        if !is_platform(parent_name) {
+            return None;
+        }
+
         // A target directory may itself be named after a platform. But with `--target`, the
         // directory above has a profile of the same name, for build scripts and procedural macros.
-        let outer = parent.parent()?;
-        (outer.join(self.name()).is_dir() || outer.join(ARCHIVE_METADATA).exists()).then_some(name)
+        let grandparent = parent.parent()?;
+        let is_below_root =
+            grandparent.join(self.name()).is_dir() || grandparent.join(ARCHIVE_METADATA).exists();
+        is_below_root.then_some(parent_name)
     }
 
     /// The target directory, build directory or extracted archive that contains this directory.
     pub(super) fn root(self) -> Option<&'a Path> {
-        self.0
-            .ancestors()
-            .nth(if self.platform().is_some() { 2 } else { 1 })
+        let parent = self.0.parent()?;
+        if self.platform().is_some() {
+            parent.parent()
+        } else {
+            Some(parent)
+        }
     }
 }
 
@@ -98,7 +108,7 @@ pub(super) fn is_profile_dir(folder: &Path) -> bool {
 fn is_own_profile_dir(folder: &Path) -> bool {
     OWN_LOCATION
         .as_ref()
-        .is_some_and(|own| folder == own.built || folder == own.output)
+        .is_some_and(|location| folder == location.built || folder == location.output)
 }
 
 /// The profile directories of an executable. They differ only with `build.build-dir`.
@@ -111,35 +121,41 @@ struct TargetLocation {
 }
 
 impl TargetLocation {
-    /// `announced` contains the profile directory of the run among other directories, or is empty.
+    /// `announced` has the directories that the runner names. It contains the profile directory of
+    /// the run among others, or is empty.
     fn find(executable: &Path, announced: &[PathBuf]) -> Option<Self> {
-        // A profile has the same name in the build directory and in the target directory.
-        let candidates = executable
-            .ancestors()
-            .skip(1)
-            .filter(|folder| folder.join("build").is_dir());
-        let mut found = candidates.filter_map(|built| {
-            let named = announced
-                .iter()
-                .filter(|folder| folder.file_name() == built.file_name());
-            // Build scripts add their own directories to the library path.
-            let is_of_script = |folder: &PathBuf| folder.starts_with(built.join("build"));
-            let output = named
-                .filter_map(|folder| folder.canonicalize().ok())
-                .find(|folder| !is_of_script(folder))?;
-            Some(Self {
-                built: built.to_owned(),
-                output,
-            })
-        });
-        found.next().or_else(|| {
-            let built = private_layout::profile_dir_of(executable)?;
-            Some(Self {
-                built: built.to_owned(),
-                output: built.to_owned(),
-            })
+        for ancestor in executable.ancestors().skip(1) {
+            if let Some(output) = find_output_dir(ancestor, announced) {
+                return Some(Self {
+                    built: ancestor.to_owned(),
+                    output,
+                });
+            }
+        }
+
+        let built = private_layout::profile_dir_of(executable)?;
+        Some(Self {
+            built: built.to_owned(),
+            output: built.to_owned(),
         })
     }
+}
+
+/// If `candidate` is the run's profile directory in the build directory, returns its counterpart in
+/// the target directory, which is one of `announced`.
+fn find_output_dir(candidate: &Path, announced: &[PathBuf]) -> Option<PathBuf> {
+    let build_scripts_dir = candidate.join("build");
+    if !build_scripts_dir.is_dir() {
+        return None;
+    }
+
+    announced
+        .iter()
+        // A profile has the same name in the build directory and in the target directory.
+        .filter(|folder| folder.file_name() == candidate.file_name())
+        .filter_map(|folder| folder.canonicalize().ok())
+        // Build scripts add their own directories to the library path.
+        .find(|folder| !folder.starts_with(&build_scripts_dir))
 }
 
 /// The directories that cargo or nextest names in the environment.
@@ -147,16 +163,21 @@ fn dirs_from_runner() -> Vec<PathBuf> {
     if path_from_env("CARGO_MANIFEST_DIR").is_none() {
         return Vec::new();
     }
+
     // Before 0.9.143, nextest puts the build directory into the library path instead of the target
-    // directory.
-    let programs =
-        env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"NEXTEST_BIN_EXE_"));
-    let programs = programs.filter_map(|(_, path)| Some(Path::new(&path).parent()?.to_owned()));
-    programs
-        .chain(env::split_paths(
-            &env::var_os(LIBRARY_PATH_VARIABLE).unwrap_or_default(),
-        ))
-        .collect()
+    // directory. So the directories of the binaries come first.
+    let mut directories = Vec::new();
+    for (name, value) in env::vars_os() {
+        if name.as_encoded_bytes().starts_with(b"NEXTEST_BIN_EXE_")
+            && let Some(directory) = Path::new(&value).parent()
+        {
+            directories.push(directory.to_owned());
+        }
+    }
+
+    let library_path = env::var_os(LIBRARY_PATH_VARIABLE).unwrap_or_default();
+    directories.extend(env::split_paths(&library_path));
+    directories
 }
 
 /// Whether cargo has built `program` on this machine, or a test has put it into one of cargo's
@@ -164,51 +185,55 @@ fn dirs_from_runner() -> Vec<PathBuf> {
 #[cfg(hosts)]
 pub(crate) fn is_cargo_artifact(program: &Path) -> bool {
     let roots = [ProfileDir::own().and_then(ProfileDir::root), target_dir()];
-    // Those paths are canonical, and `target` may be a symbolic link. So may the program, to one
-    // that is installed.
+
+    // The roots are canonical paths, while `target` may be a symbolic link. Resolve only the
+    // program's folder, because the program itself may be a link to an installed one.
     let folder = program
         .parent()
         .and_then(|folder| folder.canonicalize().ok())
         .unwrap_or_default();
-    ProfileDir::containing(program).is_some()
-        || roots
-            .into_iter()
-            .flatten()
-            .any(|root| folder.starts_with(root))
+    let is_below_root = roots.iter().flatten().any(|root| folder.starts_with(root));
+
+    ProfileDir::containing(program).is_some() || is_below_root
 }
 
 /// Returns the user's target directory, which may not exist yet. Returns `None` if this executable
 /// is not inside a cargo directory.
 pub fn target_dir() -> Option<&'static Path> {
-    static FOUND: LazyLock<Option<PathBuf>> = LazyLock::new(|| {
-        let target = ProfileDir(&OWN_LOCATION.as_ref()?.output).root()?;
-        // Do not use an extracted archive, since nextest removes it after the run.
-        let Some(workspace) = workspace_root().filter(|_| target.join(ARCHIVE_METADATA).exists())
-        else {
-            return Some(target.to_owned());
-        };
-        let chosen = ["CARGO_TARGET_DIR", "CARGO_BUILD_TARGET_DIR"]
-            .into_iter()
-            .find_map(path_from_env);
-        Some(workspace.join(chosen.unwrap_or_else(|| "target".into())))
-    });
-    FOUND.as_deref()
+    static TARGET_DIR: LazyLock<Option<PathBuf>> = LazyLock::new(find_target_dir);
+    TARGET_DIR.as_deref()
+}
+
+fn find_target_dir() -> Option<PathBuf> {
+    let root = ProfileDir::own_output()?.root()?;
+
+    // Do not use an extracted archive, since nextest removes it after the run.
+    if let Some(workspace) = workspace_root()
+        && root.join(ARCHIVE_METADATA).exists()
+    {
+        let configured = path_from_env("CARGO_TARGET_DIR")
+            .or_else(|| path_from_env("CARGO_BUILD_TARGET_DIR"))
+            .unwrap_or_else(|| "target".into());
+        return Some(workspace.join(configured));
+    }
+    Some(root.to_owned())
 }
 
 /// The root of the workspace that is being tested, if cargo or nextest runs this process.
 pub fn workspace_root() -> Option<PathBuf> {
-    path_from_env("NEXTEST_WORKSPACE_ROOT").or_else(|| {
-        let package = path_from_env("CARGO_MANIFEST_DIR")?;
-        Some(
-            package
-                .ancestors()
-                .find(|folder| folder.join("Cargo.lock").exists())
-                .unwrap_or(&package)
-                .to_owned(),
-        )
-    })
+    if let Some(root) = path_from_env("NEXTEST_WORKSPACE_ROOT") {
+        return Some(root);
+    }
+
+    let package_dir = path_from_env("CARGO_MANIFEST_DIR")?;
+    let root = package_dir
+        .ancestors()
+        .find(|folder| folder.join("Cargo.lock").exists())
+        .unwrap_or(&package_dir);
+    Some(root.to_owned())
 }
 
+/// Returns `None` if the variable is unset or empty.
 pub(super) fn path_from_env(variable: &str) -> Option<PathBuf> {
     env::var_os(variable)
         .filter(|path| !path.is_empty())
@@ -222,8 +247,8 @@ mod tests {
     use super::*;
 
     const TEST: &str = "it-0123456789abcdef";
-    const OLD: &str = "deps";
-    const NEW: &str = "build/kv/0123456789abcdef/out";
+    const OLD_LAYOUT: &str = "deps";
+    const NEW_LAYOUT: &str = "build/kv/0123456789abcdef/out";
 
     /// Creates a temporary directory with these directories.
     fn tree(folders: &[&str]) -> PathBuf {
@@ -231,27 +256,34 @@ mod tests {
             .canonicalize()
             .unwrap()
             .join(name::random_name("peer-cargo"));
-        folders
-            .iter()
-            .for_each(|folder| fs::create_dir_all(top.join(folder)).unwrap());
+        for folder in folders {
+            fs::create_dir_all(top.join(folder)).unwrap();
+        }
         top
     }
 
     #[test]
     fn the_variables_of_a_run_name_its_target_directory_in_any_layout() {
-        let of_script = "cache/ci/build/z/out/ci";
+        let build_script_dir = "cache/ci/build/z/out/ci";
         let top = tree(&[
             "cache/ci/build",
             "cache/ci/deps",
-            of_script,
+            build_script_dir,
             "target/ci",
             "outer/ci",
             "build",
             "lib",
         ]);
-        let announced = [of_script, "cache/ci/deps", "target/ci", "lib", "outer/ci"]
-            .map(|folder| top.join(folder));
-        for layout in [OLD, NEW, "examples", "a/layout/of/the/future"] {
+        let announced = [
+            build_script_dir,
+            "cache/ci/deps",
+            "target/ci",
+            "lib",
+            "outer/ci",
+        ]
+        .map(|folder| top.join(folder));
+
+        for layout in [OLD_LAYOUT, NEW_LAYOUT, "examples", "a/layout/of/the/future"] {
             let found =
                 TargetLocation::find(&top.join("cache/ci").join(layout).join(TEST), &announced);
             assert_eq!(
@@ -272,7 +304,7 @@ mod tests {
 
     #[test]
     fn without_variables_the_path_of_a_test_names_its_profile() {
-        for layout in [OLD, NEW] {
+        for layout in [OLD_LAYOUT, NEW_LAYOUT] {
             let found = TargetLocation::find(&Path::new("/none/ci").join(layout).join(TEST), &[]);
             assert_eq!(
                 found,
@@ -283,6 +315,7 @@ mod tests {
                 "{layout}"
             );
         }
+
         for other in [
             "/opt/redis/deps/lua",
             "/none/build/kv/x/out/it-0123456789abcdef",
@@ -301,8 +334,8 @@ mod tests {
             "aarch64-apple-darwin",
             env!("PEER_PLATFORM"),
         ] {
-            let [debug, release] =
-                ["debug", "release"].map(|profile| top.join(platform).join(profile));
+            let debug = top.join(platform).join("debug");
+            let release = top.join(platform).join("release");
             assert_eq!(
                 (ProfileDir(&debug).platform(), ProfileDir(&debug).root()),
                 (Some(platform), Some(&*top))
@@ -312,6 +345,7 @@ mod tests {
                 (None, release.parent())
             );
         }
+
         for inner in ["llvm-cov-target", "rust-analyzer", "docker-linux-amd64"] {
             assert_eq!(
                 ProfileDir(&top.join(inner).join("debug")).root(),

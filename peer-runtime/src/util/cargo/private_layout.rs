@@ -1,7 +1,15 @@
 //! What this crate knows of cargo's private files, in the layouts before and since Cargo 1.100. In
 //! a layout that is unknown here, a run under cargo or nextest still finds its directories and its
 //! target.
+//!
+//! These paths are relative to the directory of a profile:
+//!
+//! | files | old layout | new layout |
+//! |---|---|---|
+//! | the compiler's output | `deps` | `build/PACKAGE/HASH/out` |
+//! | the fingerprint | `.fingerprint/PACKAGE-HASH` | `build/PACKAGE/HASH/fingerprint` |
 
+use std::fs::{self, DirEntry};
 use std::os::unix::fs::{DirEntryExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
@@ -33,33 +41,53 @@ pub(super) fn profile_dir_of(program: &Path) -> Option<&Path> {
 
 /// Finds the compiler's output below `profile`, of which `program` is a hard link.
 pub(super) fn find_compiler_output(program: &Path, profile: &Path) -> Option<PathBuf> {
-    let inode = program.metadata().ok().filter(|it| it.nlink() > 1)?.ino();
-    let entries = |folder: PathBuf| std::fs::read_dir(folder).into_iter().flatten().flatten();
-    entries(profile.join("deps"))
-        .find(|entry| entry.ino() == inode)
-        .map(|entry| entry.path())
-        .or_else(|| {
-            // `PROFILE/build/PACKAGE/HASH/out/CRATE`
-            let file = Path::new("out").join(program.file_name()?.to_str()?.replace('-', "_"));
-            let units = entries(profile.join("build")).flat_map(|package| entries(package.path()));
-            units
-                .map(|unit| unit.path().join(&file))
-                .find(|file| file.metadata().is_ok_and(|it| it.ino() == inode))
-        })
+    let metadata = program.metadata().ok()?;
+    if metadata.nlink() <= 1 {
+        return None;
+    }
+    let inode = metadata.ino();
+
+    // The old layout has the file in `PROFILE/deps`.
+    for entry in readable_entries(profile.join("deps")) {
+        if entry.ino() == inode {
+            return Some(entry.path());
+        }
+    }
+
+    // The new layout has it at `PROFILE/build/PACKAGE/HASH/out/CRATE`.
+    let crate_name = program.file_name()?.to_str()?.replace('-', "_");
+    for package_dir in readable_entries(profile.join("build")) {
+        for hash_dir in readable_entries(package_dir.path()) {
+            let output = hash_dir.path().join("out").join(&crate_name);
+            if output.metadata().is_ok_and(|file| file.ino() == inode) {
+                return Some(output);
+            }
+        }
+    }
+    None
+}
+
+/// Lists `folder`, and ignores all errors.
+fn readable_entries(folder: PathBuf) -> impl Iterator<Item = DirEntry> {
+    fs::read_dir(folder).into_iter().flatten().flatten()
 }
 
 /// Recognises a test executable by its path alone, because a copied target directory may lack the
 /// hidden files.
 fn profile_dir_of_test(executable: &Path) -> Option<&Path> {
-    let (folder, hash) = (executable.parent()?, hash_of_test(executable)?);
+    let folder = executable.parent()?;
+    let hash = hash_of_test(executable)?;
     if folder.ends_with("deps") {
         return folder.parent();
     }
-    // `PROFILE/build/PACKAGE/HASH/out`
-    let units = folder.ancestors().nth(3)?;
-    units
-        .parent()
-        .filter(|_| units.ends_with("build") && folder.ends_with(Path::new(hash).join("out")))
+
+    // In the new layout, the folder is `PROFILE/build/PACKAGE/HASH/out`.
+    let build_dir = folder.ancestors().nth(3)?;
+    if build_dir.ends_with("build") && folder.ends_with(Path::new(hash).join("out")) {
+        build_dir.parent()
+    } else {
+        None
+    }
 }
 
 /// The hash that cargo appends to the name of a test executable.
@@ -74,8 +102,8 @@ pub(super) fn hash_of_test(executable: &Path) -> Option<&str> {
 /// Whether this executable has a file name that cargo gives to test targets, or rustdoc to
 /// doctests.
 pub fn has_test_executable_name() -> bool {
-    let own = name::own_executable_path();
-    hash_of_test(&own).is_some() || own.ends_with("rust_out")
+    let executable = name::own_executable_path();
+    hash_of_test(&executable).is_some() || executable.ends_with("rust_out")
 }
 
 /// Reads the fingerprint of an executable that the compiler has written, which is the only record
@@ -85,21 +113,18 @@ pub(super) fn read_fingerprint(
     profile: &Path,
     package: &str,
 ) -> Option<Vec<u8>> {
-    let old =
-        hash_of_test(executable).map(|hash| profile.join(format!(".fingerprint/{package}-{hash}")));
-    let new = executable.parent()?.with_file_name("fingerprint");
-    let mut files = old
+    let mut folders = Vec::new();
+    if let Some(hash) = hash_of_test(executable) {
+        folders.push(profile.join(format!(".fingerprint/{package}-{hash}")));
+    }
+    folders.push(executable.parent()?.with_file_name("fingerprint"));
+
+    let json_file = folders
         .into_iter()
-        .chain([new])
-        .flat_map(std::fs::read_dir)
-        .flatten()
-        .flatten()
-        .map(|file| file.path());
-    std::fs::read(files.find(|file| {
-        file.extension()
-            .is_some_and(|extension| extension == "json")
-    })?)
-    .ok()
+        .flat_map(readable_entries)
+        .map(|entry| entry.path())
+        .find(|file| file.extension() == Some("json".as_ref()))?;
+    fs::read(json_file).ok()
 }
 
 /// Whether `program` was compiled with the same compiler, flags, features and dependencies as this
@@ -123,15 +148,17 @@ pub(super) fn is_built_like_this_test(
         deps: Vec<(u64, &'a str, bool, u64)>,
     }
 
-    let binary = read_fingerprint(&find_compiler_output(program, profile)?, profile, package)?;
-    let test = read_fingerprint(&name::own_executable_path(), profile, package)?;
-    let (binary, _) = serde_json_core::from_slice::<Fingerprint<'_>>(&binary).ok()?;
-    let (test, _) = serde_json_core::from_slice::<Fingerprint<'_>>(&test).ok()?;
+    let compiler_output = find_compiler_output(program, profile)?;
+    let binary_json = read_fingerprint(&compiler_output, profile, package)?;
+    let test_json = read_fingerprint(&name::own_executable_path(), profile, package)?;
+
+    let (binary, _) = serde_json_core::from_slice::<Fingerprint<'_>>(&binary_json).ok()?;
+    let (test, _) = serde_json_core::from_slice::<Fingerprint<'_>>(&test_json).ok()?;
     Some(
         binary.rustc == test.rustc
             && binary.rustflags == test.rustflags
             && binary.config == test.config
             && binary.features == test.features
-            && binary.deps.iter().all(|it| test.deps.contains(it)),
+            && binary.deps.iter().all(|dep| test.deps.contains(dep)),
     )
 }

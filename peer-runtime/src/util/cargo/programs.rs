@@ -25,48 +25,57 @@ pub(crate) fn relocated_path(program: &Path) -> Option<PathBuf> {
     if !program.is_absolute() || env::var_os("NEXTEST").is_none() {
         return None;
     }
-    let archived = || {
-        let archive = ProfileDir::own()?.root()?;
-        let metadata = fs::read_to_string(archive.join(ARCHIVE_METADATA)).ok()?;
-        let built = metadata
-            .split_once("\"target-directory\"")?
-            .1
-            .split('"')
-            .nth(1)?;
-        Some(archive.join(program.strip_prefix(built).ok()?)).filter(|moved| moved.exists())
-    };
-    archived().or_else(|| {
-        let moved = path_from_env(&format!(
-            "NEXTEST_BIN_EXE_{}",
-            program.file_name()?.to_str()?
-        ))?;
-        (!program.exists() && moved.parent()?.file_name() == program.parent()?.file_name())
-            .then_some(moved)
-    })
+    path_in_archive(program).or_else(|| path_from_nextest(program))
+}
+
+/// Returns the copy of `program` in the extracted archive from which this executable runs.
+fn path_in_archive(program: &Path) -> Option<PathBuf> {
+    let archive = ProfileDir::own()?.root()?;
+    let metadata = fs::read_to_string(archive.join(ARCHIVE_METADATA)).ok()?;
+
+    // The metadata contains `"target-directory": "PATH"`.
+    let (_, after_key) = metadata.split_once("\"target-directory\"")?;
+    let original_target_dir = after_key.split('"').nth(1)?;
+
+    let relocated = archive.join(program.strip_prefix(original_target_dir).ok()?);
+    relocated.exists().then_some(relocated)
+}
+
+/// If `program` is missing, returns the path that nextest gives for the binary with the same name
+/// and profile.
+fn path_from_nextest(program: &Path) -> Option<PathBuf> {
+    let name = program.file_name()?.to_str()?;
+    let relocated = path_from_env(&format!("NEXTEST_BIN_EXE_{name}"))?;
+    if program.exists() {
+        return None;
+    }
+
+    let has_same_profile = relocated.parent()?.file_name() == program.parent()?.file_name();
+    has_same_profile.then_some(relocated)
 }
 
 /// The command that builds `program`, if the program is in the directory of a profile.
 pub(crate) fn build_command(program: &Path) -> Option<String> {
-    let (name, folder) = (program.file_name()?.to_str()?, program.parent()?);
-    let (kind, folder) = if folder.ends_with("examples") {
-        ("example", folder.parent()?)
-    } else {
-        ("bin", folder)
-    };
-    // A profile that was never built has no directory, so also check whether the parent of `folder`
-    // is a target directory.
-    let is_in_target = is_profile_dir(folder)
-        || folder.parent() == target_dir()
-        || folder
-            .parent()
-            .is_some_and(private_layout::is_target_or_build_dir);
-    let mut flags = match folder.file_name()?.to_str()? {
+    let name = program.file_name()?.to_str()?;
+    let folder = program.parent()?;
+    let is_example = folder.ends_with("examples");
+    let kind = if is_example { "example" } else { "bin" };
+    let profile_dir = if is_example { folder.parent()? } else { folder };
+
+    // A profile that was never built has no directory, so also check whether its parent is a target
+    // directory.
+    let parent = profile_dir.parent();
+    let is_in_target = is_profile_dir(profile_dir)
+        || parent == target_dir()
+        || parent.is_some_and(private_layout::is_target_or_build_dir);
+
+    let mut flags = match profile_dir.file_name()?.to_str()? {
         "debug" if is_in_target => String::new(),
         "release" if is_in_target => " --release".to_owned(),
-        profile if is_profile_dir(folder) => format!(" --profile {profile}"),
+        profile if is_profile_dir(profile_dir) => format!(" --profile {profile}"),
         _ => return None,
     };
-    if let Some(platform) = ProfileDir(folder).platform() {
+    if let Some(platform) = ProfileDir(profile_dir).platform() {
         flags = format!("{flags} --target {platform}");
     }
     Some(format!("cargo build{flags} --workspace --{kind} {name}"))
@@ -77,19 +86,22 @@ pub(crate) fn build_command(program: &Path) -> Option<String> {
 pub(crate) fn outdated_warning(command_line: &[OsString]) -> Option<String> {
     let program = Path::new(command_line.first()?);
     let command = build_command(program)?;
-    let built = modified_time(program)?;
+    let built_at = modified_time(program)?;
+
     let sources = read_dep_info(program)
         .or_else(|| crate_sources(program))
         .unwrap_or_default();
-    let newer = sources
+    let newer_source = sources
         .iter()
-        .find(|source| modified_time(source).is_some_and(|changed| changed > built));
-    let (not_built, program) = (
-        PREBUILT_PROGRAMS.lock().get(program).cloned(),
-        program.display(),
-    );
-    if let Some(newer) = newer.map(|newer| newer.display()) {
-        let alternative = if not_built.is_some() {
+        .find(|source| modified_time(source).is_some_and(|changed_at| changed_at > built_at));
+
+    let prebuilt_entry = PREBUILT_PROGRAMS.lock().get(program).cloned();
+    let is_from_cargo_bin = prebuilt_entry.is_some();
+    let program = program.display();
+
+    if let Some(newer) = newer_source {
+        let newer = newer.display();
+        let alternative = if is_from_cargo_bin {
             ""
         } else {
             ", or use `peer::cargo_bin`"
@@ -99,7 +111,8 @@ pub(crate) fn outdated_warning(command_line: &[OsString]) -> Option<String> {
              `{command}`{alternative}"
         ));
     }
-    let flags = not_built.flatten()?;
+
+    let flags = prebuilt_entry.flatten()?;
     Some(format!(
         "`{program}` may lack the features of this run (`{flags}`), and cannot be built here: \
          build it with them first, and pass its path"
@@ -108,43 +121,45 @@ pub(crate) fn outdated_warning(command_line: &[OsString]) -> Option<String> {
 
 /// Reads the sources of `program` from the dep-info file beside it.
 pub(super) fn read_dep_info(program: &Path) -> Option<Vec<PathBuf>> {
-    // The file has the syntax of a Makefile. A backslash escapes a space in a path.
-    let rules = fs::read_to_string(program.with_extension("d"))
-        .ok()?
-        .replace("\\ ", "\0");
+    let rules = fs::read_to_string(program.with_extension("d")).ok()?;
+
+    // The file has the syntax of a Makefile, where a backslash escapes a space in a path. A NUL
+    // stands in for such a space while the list is split.
+    let rules = rules.replace("\\ ", "\0");
     let (_, sources) = rules.lines().next()?.split_once(": ")?;
-    Some(
-        sources
-            .split_whitespace()
-            .map(|source| source.replace('\0', " ").into())
-            .collect(),
-    )
+    let sources = sources
+        .split_whitespace()
+        .map(|source| source.replace('\0', " ").into());
+    Some(sources.collect())
 }
 
 /// Returns the sources of the program's own crate. `cargo test` writes no dep-info file beside a
 /// program, but the compiler has written one beside the original, of which the program is a hard
 /// link.
 fn crate_sources(program: &Path) -> Option<Vec<PathBuf>> {
-    static FOUND: Mutex<BTreeMap<PathBuf, Option<Vec<PathBuf>>>> = Mutex::new(BTreeMap::new());
-    let find = || {
-        let (folder, root) = (program.parent()?.canonicalize().ok()?, workspace_root()?);
-        // With `build.build-dir`, the original is outside the target directory.
-        let own =
-            ProfileDir::own().filter(|_| ProfileDir::own_output() == Some(ProfileDir(&folder)));
-        let original =
-            private_layout::find_compiler_output(program, own.map_or(&folder, |own| own.0))?;
-        Some(
-            read_dep_info(&original)?
-                .into_iter()
-                .map(|source| root.join(source))
-                .collect(),
-        )
-    };
-    FOUND
+    static CACHE: Mutex<BTreeMap<PathBuf, Option<Vec<PathBuf>>>> = Mutex::new(BTreeMap::new());
+    CACHE
         .lock()
         .entry(program.to_owned())
-        .or_insert_with(find)
+        .or_insert_with(|| read_crate_sources(program))
         .clone()
+}
+
+fn read_crate_sources(program: &Path) -> Option<Vec<PathBuf>> {
+    let folder = program.parent()?.canonicalize().ok()?;
+    let root = workspace_root()?;
+
+    // With `build.build-dir`, the original is outside the target directory.
+    let mut profile_dir = ProfileDir(&folder);
+    if ProfileDir::own_output() == Some(profile_dir)
+        && let Some(build_profile_dir) = ProfileDir::own()
+    {
+        profile_dir = build_profile_dir;
+    }
+
+    let original = private_layout::find_compiler_output(program, profile_dir.path())?;
+    let sources = read_dep_info(&original)?;
+    Some(sources.iter().map(|source| root.join(source)).collect())
 }
 
 fn modified_time(path: &Path) -> Option<SystemTime> {
@@ -164,11 +179,13 @@ mod tests {
             "build/server/0123456789abcdef/out/my_db",
         ] {
             let profile = env::temp_dir().join(name::random_name("peer-cargo"));
-            let (original, program) = (profile.join(original), profile.join("my-db"));
+            let original = profile.join(original);
+            let program = profile.join("my-db");
             fs::create_dir_all(original.parent().unwrap()).unwrap();
             fs::write(&original, "").unwrap();
             fs::write(original.with_extension("d"), "my_db: /w/main.rs\n").unwrap();
             fs::hard_link(&original, &program).unwrap();
+
             assert_eq!(crate_sources(&program), Some(vec!["/w/main.rs".into()]));
             fs::remove_dir_all(profile).unwrap();
         }
@@ -181,6 +198,7 @@ mod tests {
             fs::create_dir_all(target.join(profile)).unwrap();
             fs::write(target.join(profile).join(".cargo-lock"), "").unwrap();
         }
+
         for (program, root, flags) in [
             ("debug/kv", "", "--workspace --bin kv"),
             (

@@ -1,6 +1,6 @@
 //! Runs the commands of cargo that build nothing, and reads the metadata of the workspace.
 
-use std::io::Read;
+use std::io;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::{LazyLock, mpsc};
@@ -55,12 +55,9 @@ pub(super) fn parse_members(json: &[u8]) -> Option<Vec<CargoPackage>> {
     struct Metadata {
         packages: Vec<CargoPackage>,
     }
-    Some(
-        serde_json_core::from_slice::<Metadata>(json)
-            .ok()?
-            .0
-            .packages,
-    )
+
+    let (metadata, _) = serde_json_core::from_slice::<Metadata>(json).ok()?;
+    Some(metadata.packages)
 }
 
 /// Returns the file name of `program` if a binary of the workspace has that name. This runs cargo,
@@ -68,12 +65,11 @@ pub(super) fn parse_members(json: &[u8]) -> Option<Vec<CargoPackage>> {
 pub(crate) fn workspace_binary_name(program: &str) -> Option<&str> {
     static MEMBERS: LazyLock<Option<Vec<CargoPackage>>> =
         LazyLock::new(|| parse_members(&read_metadata()?));
+
     let name = Path::new(program).file_name()?.to_str()?;
-    MEMBERS
-        .as_ref()?
-        .iter()
-        .any(|member| member.binary(name).is_some())
-        .then_some(name)
+    let members = MEMBERS.as_ref()?;
+    let is_in_workspace = members.iter().any(|member| member.binary(name).is_some());
+    is_in_workspace.then_some(name)
 }
 
 /// Runs `cargo metadata` for the package that is being tested.
@@ -88,7 +84,8 @@ pub(super) fn cargo_command(directory: &Path) -> Command {
     cargo
 }
 
-/// Returns the standard output of cargo, which is empty if the command fails.
+/// Returns the standard output of cargo, which is empty if the command fails. Returns `None` if
+/// cargo cannot start, or if its output cannot be read within `limit`.
 pub(super) fn capture_stdout(cargo: &mut Command, limit: Duration) -> Option<String> {
     let mut cargo = cargo
         .env("CARGO_TERM_COLOR", "never")
@@ -97,19 +94,24 @@ pub(super) fn capture_stdout(cargo: &mut Command, limit: Duration) -> Option<Str
         .stderr(Stdio::null())
         .spawn()
         .ok()?;
-    let (mut output, (sender, receiver)) = (cargo.stdout.take()?, mpsc::channel());
-    // Without the thread, the channel closes at once.
+    let mut stdout = cargo.stdout.take()?;
+
+    let (sender, receiver) = mpsc::channel();
+    // If the thread cannot start, the channel closes at once.
     let _ = threads::spawn("peer-metadata", move || {
-        let mut text = String::new();
+        let text = io::read_to_string(&mut stdout);
         // The send fails only after the deadline.
-        let _ = sender.send(output.read_to_string(&mut text).map(|_| text));
+        let _ = sender.send(text);
     });
     let text = receiver.recv_timeout(limit);
+
     // A wrapper of cargo may close its output and stay. The process is signalled only while it is
     // our child, since the test may have reaped it. Both calls fail only in that case.
-    if matches!(cargo.try_wait(), Ok(None)) {
+    let is_running = matches!(cargo.try_wait(), Ok(None));
+    if is_running {
         let _ = cargo.kill();
         let _ = cargo.wait();
     }
+
     text.ok()?.ok()
 }

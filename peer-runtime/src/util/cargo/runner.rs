@@ -36,10 +36,16 @@ impl RunnerInvocation {
 
     /// Returns the profile directory of the libraries that this doctest links.
     pub(super) fn profile_of_doctest(&self) -> Option<ProfileDir<'_>> {
+        // Rustdoc gets each library as `--extern NAME=PATH`.
         self.rustdoc_arguments
             .windows(2)
-            .filter(|pair| pair[0] == "--extern" && pair[1].ends_with(".rlib"))
-            .find_map(|pair| ProfileDir::containing(Path::new(pair[1].split_once('=')?.1)))
+            .find_map(|pair| match pair {
+                [flag, value] if flag == "--extern" && value.ends_with(".rlib") => {
+                    let (_, library) = value.split_once('=')?;
+                    ProfileDir::containing(Path::new(library))
+                }
+                _ => None,
+            })
     }
 }
 
@@ -48,19 +54,28 @@ impl RunnerInvocation {
 pub(crate) fn without_cargo_variables(
     mut environment: Vec<(OsString, OsString)>,
 ) -> Vec<(OsString, OsString)> {
-    let value = |name: &str| Some(&environment.iter().find(|it| it.0 == name)?.1);
-    if value("CARGO_MANIFEST_DIR").is_none() {
+    let value_of = |variable: &str| {
+        let (_, value) = environment.iter().find(|(name, _)| name == variable)?;
+        Some(value.as_os_str())
+    };
+    if value_of("CARGO_MANIFEST_DIR").is_none() {
         return environment;
     }
-    let of_script = value("OUT_DIR")
-        .map(|out| build_script_variables(out.as_ref()))
-        .unwrap_or_default();
-    let libraries = value(LIBRARY_PATH_VARIABLE).and_then(|path| without_cargo_libraries(path));
+
+    let script_variables = match value_of("OUT_DIR") {
+        Some(out_dir) => build_script_variables(out_dir.as_ref()),
+        None => Vec::new(),
+    };
+    let user_library_path = value_of(LIBRARY_PATH_VARIABLE).and_then(without_cargo_libraries);
 
     environment.retain(|(name, _)| {
-        !is_package_variable(name) && !of_script.contains(name) && name != LIBRARY_PATH_VARIABLE
+        !is_package_variable(name)
+            && !script_variables.contains(name)
+            && name != LIBRARY_PATH_VARIABLE
     });
-    environment.extend(libraries.map(|path| (LIBRARY_PATH_VARIABLE.into(), path)));
+    if let Some(path) = user_library_path {
+        environment.push((LIBRARY_PATH_VARIABLE.into(), path));
+    }
     environment
 }
 
@@ -80,33 +95,34 @@ fn is_package_variable(variable: &OsStr) -> bool {
 }
 
 /// Returns the names that the build script with this `OUT_DIR` has set with `rustc-env`.
-fn build_script_variables(out: &Path) -> Vec<OsString> {
+fn build_script_variables(out_dir: &Path) -> Vec<OsString> {
     // Cargo keeps the script's output in one of these files, depending on its layout.
     let output = ["output", "run/stdout"]
         .iter()
-        .find_map(|file| fs::read_to_string(out.with_file_name(file)).ok());
-    let name = |line: &str| {
-        let instruction = line.strip_prefix("cargo:")?.trim_start_matches(':');
-        let (name, _) = instruction.strip_prefix("rustc-env=")?.split_once('=')?;
-        Some(name.into())
-    };
-    output
-        .unwrap_or_default()
-        .lines()
-        .filter_map(name)
-        .collect()
+        .find_map(|file| fs::read_to_string(out_dir.with_file_name(file)).ok())
+        .unwrap_or_default();
+    output.lines().filter_map(parse_rustc_env_name).collect()
 }
 
-/// Cargo puts its directories before the user's library path. The last of them is the one with the
-/// standard library, `rustlib/PLATFORM/lib`.
-fn without_cargo_libraries(path: &OsStr) -> Option<OsString> {
-    let folders: Vec<_> = env::split_paths(path).collect();
-    let standard = Path::new("rustlib").join(env!("PEER_PLATFORM")).join("lib");
-    let added = folders
-        .iter()
-        .position(|folder| folder.ends_with(&standard))
-        .map_or(0, |last| last + 1);
-    env::join_paths(&folders[added..])
-        .ok()
-        .filter(|path| !path.is_empty())
+/// Returns the name from a line `cargo::rustc-env=NAME=VALUE`, which may also have a single colon.
+fn parse_rustc_env_name(line: &str) -> Option<OsString> {
+    let instruction = line.strip_prefix("cargo:")?.trim_start_matches(':');
+    let (name, _) = instruction.strip_prefix("rustc-env=")?.split_once('=')?;
+    Some(name.into())
+}
+
+/// Returns the user's part of a library path, or `None` if that part is empty.
+///
+/// Cargo puts its directories before the user's. The last of them is the one with the standard
+/// library, `rustlib/PLATFORM/lib`.
+fn without_cargo_libraries(library_path: &OsStr) -> Option<OsString> {
+    let folders: Vec<_> = env::split_paths(library_path).collect();
+    let std_dir = Path::new("rustlib").join(env!("PEER_PLATFORM")).join("lib");
+    let user_folders = match folders.iter().position(|folder| folder.ends_with(&std_dir)) {
+        Some(std_index) => &folders[std_index + 1..],
+        None => &folders[..],
+    };
+
+    let user_path = env::join_paths(user_folders).ok()?;
+    (!user_path.is_empty()).then_some(user_path)
 }

@@ -39,47 +39,51 @@ pub struct TestTargetSelector {
 
 /// Returns `None` if neither cargo nor nextest runs this process.
 pub fn own_executable_kind() -> Option<&'static ExecutableKind> {
-    static OWN: LazyLock<Option<ExecutableKind>> = LazyLock::new(|| {
-        Some(detect_executable_kind(setting::read_text(
-            "CARGO_PKG_NAME",
-        )?))
-    });
-    OWN.as_ref()
+    static KIND: LazyLock<Option<ExecutableKind>> =
+        LazyLock::new(|| setting::read_text("CARGO_PKG_NAME").map(detect_executable_kind));
+    KIND.as_ref()
 }
 
 fn detect_executable_kind(package: String) -> ExecutableKind {
-    let own = name::own_executable_path();
+    let executable = name::own_executable_path();
     let Some(profile) = ProfileDir::own() else {
         return ExecutableKind::OutsideCargo;
     };
     if !private_layout::has_test_executable_name() {
         return ExecutableKind::OtherTarget;
     }
-    let name = name::from_program_path(&own);
-    let target = setting::read_text("NEXTEST_BINARY_ID")
-        .and_then(|id| flags_from_binary_id(&id, &name))
-        .or_else(|| {
-            let sources = programs::read_dep_info(&own).unwrap_or_default();
-            flags_from_metadata(&query::read_metadata()?, &package, &name, sources.first())
-        });
-    if target.as_ref().is_some_and(Vec::is_empty) {
-        return ExecutableKind::OtherTarget;
+
+    let mut flags = match find_target_flags(&executable, &package) {
+        Some(flags) if flags.is_empty() => return ExecutableKind::OtherTarget,
+        Some(flags) => flags,
+        // Without a flag, the command runs the test in all default targets of the package.
+        None => Vec::new(),
+    };
+    if let Some(platform) = profile.platform() {
+        flags.extend(["--target".to_owned(), platform.to_owned()]);
     }
-    // If the target is unknown, the command runs the test in all default targets of the package.
-    let mut flags = target.unwrap_or_default();
-    flags.extend(
-        profile
-            .platform()
-            .into_iter()
-            .flat_map(|platform| ["--target", platform])
-            .map(str::to_owned),
-    );
     flags.extend(own_feature_flags(&package).unwrap_or_default());
+
     ExecutableKind::TestTarget(TestTargetSelector {
         package,
         flags,
         profile: profile.name().to_owned(),
     })
+}
+
+/// Returns the flags that select the target of `executable`. The list is empty if `package` has no
+/// such target. Returns `None` if neither nextest nor cargo gives an answer.
+fn find_target_flags(executable: &Path, package: &str) -> Option<Vec<String>> {
+    let name = name::from_program_path(executable);
+    if let Some(id) = setting::read_text("NEXTEST_BINARY_ID")
+        && let Some(flags) = flags_from_binary_id(&id, &name)
+    {
+        return Some(flags);
+    }
+
+    let sources = programs::read_dep_info(executable).unwrap_or_default();
+    let metadata = query::read_metadata()?;
+    flags_from_metadata(&metadata, package, &name, sources.first())
 }
 
 /// The flags that select a target.
@@ -115,13 +119,14 @@ pub(crate) fn flags_from_metadata(
     root_source: Option<&PathBuf>,
 ) -> Option<Vec<String>> {
     let packages = query::parse_members(json)?;
-    Some(
-        candidate_targets(&packages, package, executable, root_source)
-            .iter()
-            .filter_map(|target| Some(target_flags(target.kind.first()?, &target.name)))
-            .flatten()
-            .collect(),
-    )
+
+    let mut flags = Vec::new();
+    for target in candidate_targets(&packages, package, executable, root_source) {
+        if let Some(kind) = target.kind.first() {
+            flags.extend(target_flags(kind, &target.name));
+        }
+    }
+    Some(flags)
 }
 
 /// Returns the targets of `package` that the executable can belong to. A library and a binary often
@@ -132,54 +137,57 @@ pub(super) fn candidate_targets<'a>(
     executable: &str,
     root_source: Option<&PathBuf>,
 ) -> Vec<&'a CargoTarget> {
-    let targets = packages
+    let mut targets: Vec<_> = packages
         .iter()
-        .filter(|it| it.name == package)
-        .flat_map(|it| &it.targets);
-    let (exact, named): (Vec<_>, Vec<_>) = targets
+        .filter(|member| member.name == package)
+        .flat_map(|member| &member.targets)
         .filter(|target| matches_target_name(executable, &target.name))
-        .partition(|target| {
-            root_source.is_some_and(|source| Path::new(&target.src_path).ends_with(source))
-        });
-    if exact.is_empty() { named } else { exact }
+        .collect();
+
+    let has_root_source = |target: &&CargoTarget| {
+        root_source.is_some_and(|source| Path::new(&target.src_path).ends_with(source))
+    };
+    if targets.iter().any(has_root_source) {
+        targets.retain(has_root_source);
+    }
+    targets
 }
 
 /// Returns the flags that select the features of this executable, which is a test of `package`.
 pub(super) fn own_feature_flags(package: &str) -> Option<Vec<String>> {
-    flags_from_fingerprint(&private_layout::read_fingerprint(
-        &name::own_executable_path(),
-        ProfileDir::own()?.0,
-        package,
-    )?)
+    let executable = name::own_executable_path();
+    let profile_dir = ProfileDir::own()?;
+    let fingerprint = private_layout::read_fingerprint(&executable, profile_dir.path(), package)?;
+    flags_from_fingerprint(&fingerprint)
 }
 
 /// Returns the flags that select the features of a fingerprint.
-pub(crate) fn flags_from_fingerprint(fingerprint: &[u8]) -> Option<Vec<String>> {
-    /// Each list is JSON inside a string: `"[\"a\", \"b\"]"`.
+pub(crate) fn flags_from_fingerprint(json: &[u8]) -> Option<Vec<String>> {
     #[derive(Deserialize)]
     struct Fingerprint<'a> {
         features: &'a str,
         declared_features: &'a str,
     }
 
-    let (
-        Fingerprint {
-            features,
-            declared_features,
-        },
-        _,
-    ) = serde_json_core::from_slice(fingerprint).ok()?;
-    let [enabled, declared] =
-        [features, declared_features].map(|list| list.split("\\\"").skip(1).step_by(2));
-    let (defaults, others): (Vec<_>, Vec<_>) = enabled.partition(|name| *name == "default");
+    let (fingerprint, _) = serde_json_core::from_slice::<Fingerprint<'_>>(json).ok()?;
+    let declared = parse_feature_list(fingerprint.declared_features);
+    let mut enabled = parse_feature_list(fingerprint.features);
+
     let mut flags = Vec::new();
-    if defaults.is_empty() && declared.into_iter().any(|name| name == "default") {
+    if declared.contains(&"default") && !enabled.contains(&"default") {
         flags.push("--no-default-features".to_owned());
     }
-    if !others.is_empty() {
-        flags.extend(["--features".to_owned(), others.join(",")]);
+    enabled.retain(|name| *name != "default");
+    if !enabled.is_empty() {
+        flags.extend(["--features".to_owned(), enabled.join(",")]);
     }
     Some(flags)
+}
+
+/// Returns the names in a list that is JSON inside a string, with its escapes: `[\"a\", \"b\"]`.
+fn parse_feature_list(list: &str) -> Vec<&str> {
+    // Every second piece is between a pair of quotes.
+    list.split("\\\"").skip(1).step_by(2).collect()
 }
 
 #[cfg(test)]
@@ -216,6 +224,7 @@ mod tests {
                 {"kind":["bin"],"name":"my-db","src_path":"/w/src/main.rs"},
                 {"kind":["test"],"name":"a-b","src_path":"/w/tests/a-b.rs","required-features":["a"]}]}
         ],"resolve":null}"#;
+
         for (executable, source, flags) in [
             ("my_db", Some("src/lib.rs"), "--lib"),
             ("my_db", Some("src/main.rs"), "--bin my-db"),
@@ -241,8 +250,9 @@ mod tests {
         let chosen = r#"{"features":"[\"a\", \"b-c\"]","declared_features":"[\"a\", \"b-c\", \"default\"]"}"#;
         let usual =
             r#"{"features":"[\"a\", \"default\"]","declared_features":"[\"a\", \"default\"]"}"#;
+
         let unit = "build/my-db/0123456789abcdef";
-        for (folder, record) in [
+        for (folder, fingerprint_dir) in [
             (
                 "deps".to_owned(),
                 ".fingerprint/my-db-0123456789abcdef".to_owned(),
@@ -257,14 +267,17 @@ mod tests {
                 )
             };
             assert_eq!(read(), None);
-            fs::create_dir_all(profile.join(&record)).unwrap();
+
+            fs::create_dir_all(profile.join(&fingerprint_dir)).unwrap();
             for (content, flags) in [
                 (plain, ""),
                 (chosen, "--no-default-features --features a,b-c"),
                 (usual, "--features a"),
             ] {
                 fs::write(
-                    profile.join(&record).join("test-integration-test-a.json"),
+                    profile
+                        .join(&fingerprint_dir)
+                        .join("test-integration-test-a.json"),
                     content,
                 )
                 .unwrap();

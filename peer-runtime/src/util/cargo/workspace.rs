@@ -4,16 +4,23 @@
 //! the features that dev-dependencies ask for, and `cargo build --bin` does not. But it does if it
 //! also selects examples. A test target would have the same effect, but cargo might compile that
 //! with a `CARGO_BIN_EXE_` path into our target directory, and keep it for later runs.
+//!
+//! So there are two sets of flags. The *plain* flags select only the binary, and give the members
+//! of the workspace the features of the run. The *reusing* flags also select an example. They are
+//! used if the plain flags would give one of the binary's packages other features than the run.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use peer_base::util::{name, setting};
 
+use super::dependency_tree::{
+    BuiltMember, PackageVariants, TREE_ARGS, dependency_closure, feature_flags, have_same_features,
+    parse_built_members, restrict_to_packages, selects_package, variants_in,
+};
 use super::directories::workspace_root;
 use super::query::{self, BUILD_QUERY_TIMEOUT, CargoPackage, CargoTarget};
 use super::runner::RunnerInvocation;
-use super::selection::{BuildSelection, BuiltMember, feature_flags, parse_built_members};
+use super::selection::BuildSelection;
 use super::{programs, test_target};
 
 /// The workspace of the tested package.
@@ -40,45 +47,44 @@ pub(super) struct ResolvedFeatures<'a> {
 
 impl<'a> CargoWorkspace<'a> {
     /// Returns `None` if cargo does not answer, or does not know this executable.
-    pub(super) fn read(runner: &'a RunnerInvocation, package: &Path) -> Option<Self> {
-        let json = query::capture_stdout(
-            runner.cargo_command(package).args(query::METADATA_ARGS),
-            BUILD_QUERY_TIMEOUT,
-        )?;
+    pub(super) fn read(runner: &'a RunnerInvocation, package_dir: &Path) -> Option<Self> {
+        let mut cargo = runner.cargo_command(package_dir);
+        let json = query::capture_stdout(cargo.args(query::METADATA_ARGS), BUILD_QUERY_TIMEOUT)?;
         let members = query::parse_members(json.as_bytes())?;
 
-        let own = name::own_executable_path();
-        let sources = programs::read_dep_info(&own).unwrap_or_default();
-        let tested = setting::read_text("CARGO_PKG_NAME").or_else(|| {
-            let source = sources.first()?;
-            let targets = members
-                .iter()
-                .flat_map(|member| member.targets.iter().map(move |target| (member, target)));
-            // The source is relative to the root of the workspace, so the shortest match is right.
-            let (member, _) = targets
-                .filter(|(_, target)| Path::new(&target.src_path).ends_with(source))
-                .min_by_key(|(_, target)| target.src_path.len())?;
-            Some(member.name.clone())
-        })?;
-        let executable = name::from_program_path(&own);
-        let targets =
-            test_target::candidate_targets(&members, &tested, &executable, sources.first());
+        let executable = name::own_executable_path();
+        let sources = programs::read_dep_info(&executable).unwrap_or_default();
+        let root_source = sources.first();
+        let tested_package = match setting::read_text("CARGO_PKG_NAME") {
+            Some(package) => package,
+            None => member_with_source(&members, root_source?)?.name.clone(),
+        };
+
+        let name = name::from_program_path(&executable);
+        let targets = test_target::candidate_targets(&members, &tested_package, &name, root_source);
         let is_integration_test =
             matches!(targets[..], [target] if target.kind == ["test"] || target.kind == ["bench"]);
+
         Some(Self {
             runner,
-            package_dir: package.to_owned(),
+            package_dir: package_dir.to_owned(),
             members,
-            tested_package: tested,
+            tested_package,
             is_integration_test,
         })
     }
 
     /// Returns the package and the target of `binary`, unless several packages have one.
     fn find_binary(&self, binary: &str) -> Option<(&CargoPackage, &CargoTarget)> {
-        let members = self.members.iter();
-        let mut owners = members.filter_map(|member| Some((member, member.binary(binary)?)));
-        owners.next().filter(|_| owners.next().is_none())
+        let owners: Vec<_> = self
+            .members
+            .iter()
+            .filter_map(|member| Some((member, member.binary(binary)?)))
+            .collect();
+        match owners[..] {
+            [only_owner] => Some(only_owner),
+            _ => None,
+        }
     }
 
     /// Whether cargo always builds `binary` together with this executable. `CARGO_BIN_EXE_` does
@@ -90,43 +96,65 @@ impl<'a> CargoWorkspace<'a> {
             })
     }
 
-    /// Returns `None` if cargo does not answer.
+    /// Asks cargo which features each package has in `run`. Returns `None` if cargo does not
+    /// answer, or if the run's flags do not select the tested package.
     pub(super) fn resolve(&'a self, run: &'a BuildSelection) -> Option<ResolvedFeatures<'a>> {
-        // Without flags for packages, cargo selects by its directory. That was in the tested
-        // package, or else the root.
-        let is_in_package = run.directory.as_ref().is_some_and(|directory| {
-            let start = directory.join(run.manifest.as_deref().unwrap_or(Path::new("")));
-            start
-                .canonicalize()
-                .is_ok_and(|start| start.starts_with(&self.package_dir))
-        });
-        let mut directories = [workspace_root(), Some(self.package_dir.clone())];
-        directories.rotate_left(is_in_package.into());
-        directories.into_iter().flatten().find_map(|directory| {
-            let manifest = format!("--manifest-path={}", directory.join("Cargo.toml").display());
-            let mut flags = [&run.packages[..], &run.features].concat();
-            flags.push(manifest.clone());
-            let tree = self.run_cargo_tree(run, &flags)?;
-            let has_tested = parse_built_members(&tree, &self.members, "")
-                .iter()
-                .any(|it| it.is_selected && it.name == self.tested_package);
-            has_tested.then_some(ResolvedFeatures {
-                workspace: self,
-                run,
-                manifest_flag: manifest,
-                tree,
-            })
+        // Without flags for packages, cargo selects by the directory in which it starts. For the
+        // run, that was either in the tested package or the root. The likelier one is tried first.
+        let package_dir = Some(self.package_dir.clone());
+        let candidates = if self.has_started_in_package(run) {
+            [package_dir, workspace_root()]
+        } else {
+            [workspace_root(), package_dir]
+        };
+
+        candidates
+            .into_iter()
+            .flatten()
+            .find_map(|directory| self.resolve_in(&directory, run))
+    }
+
+    /// Whether the manifest that the run names, or else its directory, is in the tested package.
+    fn has_started_in_package(&self, run: &BuildSelection) -> bool {
+        let Some(directory) = &run.directory else {
+            return false;
+        };
+        let start = directory.join(run.manifest.as_deref().unwrap_or(Path::new("")));
+        start
+            .canonicalize()
+            .is_ok_and(|start| start.starts_with(&self.package_dir))
+    }
+
+    /// Like [`resolve`](Self::resolve), for the manifest in `directory`.
+    fn resolve_in(
+        &'a self,
+        directory: &Path,
+        run: &'a BuildSelection,
+    ) -> Option<ResolvedFeatures<'a>> {
+        let manifest_flag = format!("--manifest-path={}", directory.join("Cargo.toml").display());
+        let mut flags = run.package_and_feature_flags();
+        flags.push(manifest_flag.clone());
+        let tree = self.run_cargo_tree(run, &flags)?;
+
+        // This check does not depend on a binary, so it names none.
+        let built_members = parse_built_members(&tree, &self.members, "");
+        if !selects_package(&built_members, &self.tested_package) {
+            return None;
+        }
+
+        Some(ResolvedFeatures {
+            workspace: self,
+            run,
+            manifest_flag,
+            tree,
         })
     }
 
     fn run_cargo_tree(&self, run: &BuildSelection, flags: &[String]) -> Option<String> {
         let directory = run.directory.as_ref().unwrap_or(&self.package_dir);
         let mut cargo = self.runner.cargo_command(directory);
-        cargo.args(["tree", "--offline", "--prefix=depth", "--format=|{f}|{p}"]);
-        query::capture_stdout(
-            cargo.args(&run.config_flags).args(flags),
-            BUILD_QUERY_TIMEOUT,
-        )
+        cargo.args(TREE_ARGS).args(&run.config_flags).args(flags);
+        query::capture_stdout(&mut cargo, BUILD_QUERY_TIMEOUT)
     }
 }
 
@@ -136,156 +164,135 @@ impl ResolvedFeatures<'_> {
     }
 
     /// Returns the flags that give the members the features of the run, without dev-dependencies.
-    /// `chosen` has the caller's own flags for packages.
-    pub(super) fn plain_flags(&self, binary: &str, chosen: &[String]) -> Option<Vec<String>> {
-        let used = self.built_members(binary);
-        let mut flags = self
-            .run
-            .flags_for_binary(&used, &self.workspace.tested_package, chosen)?;
+    /// `caller_packages` has the caller's own flags for packages.
+    pub(super) fn plain_flags(
+        &self,
+        binary: &str,
+        caller_packages: &[String],
+    ) -> Option<Vec<String>> {
+        let members = self.built_members(binary);
+        let mut flags =
+            self.run
+                .flags_for_binary(&members, &self.workspace.tested_package, caller_packages)?;
         flags.push(self.manifest_flag.clone());
         Some(flags)
     }
 
-    /// Returns the flags that give every package of the run the features that it has there, or
-    /// `None` if the plain flags already do that for `binary`, or if it needs others.
+    /// Returns the flags that give every package of the run the features that it has there.
+    ///
+    /// Returns `None` if the plain flags already do that for the packages that `binary` needs, or
+    /// if `binary` needs other features than the run has.
     pub(super) fn reusing_flags(&self, binary: &str) -> Option<Vec<String>> {
         let (owner, _) = self.workspace.find_binary(binary)?;
-        let mut plain = self.plain_flags(binary, &[])?;
-        plain.push("--edges=no-dev".to_owned());
-        let plain = self
-            .workspace
-            .run_cargo_tree(self.run, &plain)
-            .unwrap_or_default();
-        let needed = dependency_closure(&owner.name, &plain);
-        let of_run = variants_in(&self.tree);
-        if let Some(needed) = &needed
-            && restrict_to_packages(needed, &of_run) == restrict_to_packages(&of_run, needed)
+        let plain_tree = self.plain_tree(binary)?;
+        let plain_variants = dependency_closure(&owner.name, &plain_tree);
+        if let Some(plain_variants) = &plain_variants
+            && have_same_features(plain_variants, &variants_in(&self.tree))
         {
             return None;
         }
 
         let mut selected = self.built_members(binary);
-        selected.retain(|it| it.is_selected);
+        selected.retain(|member| member.is_selected);
 
         let mut flags = vec![self.manifest_flag.clone()];
-        if selected.iter().any(|it| it.has_binary) {
-            flags.extend_from_slice(&self.run.packages);
-            flags.extend_from_slice(&self.run.features);
+        if selected.iter().any(|member| member.has_binary) {
+            flags.extend(self.run.package_and_feature_flags());
         } else {
-            let names = selected.iter().map(|it| it.name).chain([&*owner.name]);
-            flags.extend(names.map(|name| format!("--package={name}")));
+            for member in &selected {
+                flags.push(format!("--package={}", member.name));
+            }
+            flags.push(format!("--package={}", owner.name));
             flags.extend(feature_flags(&selected));
-            if !self.keeps_features(&flags, binary, needed.as_ref())? {
+            if !self.keeps_features(&flags, binary, plain_variants.as_ref()) {
                 return None;
             }
         }
+
         flags.push(self.example_flag(&selected, owner));
         // A broken example must not stop the build of the binary.
         flags.push("--keep-going".to_owned());
         Some(flags)
     }
 
+    /// Returns the output of `cargo tree` for a build with the plain flags, if there are such
+    /// flags. The output is empty if cargo does not answer.
+    fn plain_tree(&self, binary: &str) -> Option<String> {
+        let mut flags = self.plain_flags(binary, &[])?;
+        flags.push("--edges=no-dev".to_owned());
+        let tree = self.workspace.run_cargo_tree(self.run, &flags);
+        Some(tree.unwrap_or_default())
+    }
+
     /// Returns a flag that selects examples, but as few as possible.
     fn example_flag(&self, selected: &[BuiltMember<'_>], owner: &CargoPackage) -> String {
         let mut packages = Vec::from_iter(&self.workspace.members);
-        packages.retain(|member| selected.iter().any(|it| it.name == member.name));
-        // An example links the dev-dependencies, so prefer those that the run has compiled.
+        packages.retain(|package| selected.iter().any(|member| member.name == package.name));
+        // An example links the dev-dependencies of its package. The tested package comes first,
+        // because the run has compiled its dev-dependencies.
         packages.sort_by_key(|member| member.name != self.workspace.tested_package);
         packages.push(owner);
 
         // Cargo refuses the name of an example whose required features are off, in any of these
         // packages. `--examples` skips such an example.
-        let (free, gated): (Vec<_>, Vec<_>) = packages
+        let (ungated, gated): (Vec<_>, Vec<_>) = packages
             .into_iter()
             .flat_map(CargoPackage::examples)
             .partition(|example| example.required_features.is_empty());
-        let example = free
+        let example = ungated
             .iter()
-            .find(|example| gated.iter().all(|it| it.name != example.name));
+            .find(|example| gated.iter().all(|other| other.name != example.name));
         match example {
             Some(example) => format!("--example={}", example.name),
             None => "--examples".to_owned(),
         }
     }
 
-    /// Whether `flags`, which add the package of `binary` to the run, leave each package of the run
-    /// as it is, and each other package of the binary as it is in `plain`.
+    /// Checks `flags`, which add the package of `binary` to the run. Returns true if they are known
+    /// to meet two conditions:
+    ///
+    /// - Each package of the run keeps its features.
+    /// - Each further package that the binary needs has the same features as in `plain_variants`.
     fn keeps_features(
         &self,
         flags: &[String],
         binary: &str,
-        plain: Option<&PackageVariants<'_>>,
-    ) -> Option<bool> {
-        let extended = self.workspace.run_cargo_tree(self.run, flags)?;
-        let (before, after) = (variants_in(&self.tree), variants_in(&extended));
-        if !before.is_subset(&after) {
-            return Some(false);
-        }
-        // The run then has all packages of the binary.
-        if self.built_members(binary).iter().any(|it| it.has_binary) {
-            return Some(true);
+        plain_variants: Option<&PackageVariants<'_>>,
+    ) -> bool {
+        let Some(extended_tree) = self.workspace.run_cargo_tree(self.run, flags) else {
+            return false;
+        };
+        let run_variants = variants_in(&self.tree);
+        let extended_variants = variants_in(&extended_tree);
+        if !run_variants.is_subset(&extended_variants) {
+            return false;
         }
 
-        let plain = plain?;
-        let needed = restrict_to_packages(&after, plain);
-        Some(needed.difference(&before).all(|it| plain.contains(it)))
+        // If the run depends on the package of the binary, the binary needs no further packages.
+        let members = self.built_members(binary);
+        if members.iter().any(|member| member.has_binary) {
+            return true;
+        }
+
+        let Some(plain_variants) = plain_variants else {
+            return false;
+        };
+        let binary_variants = restrict_to_packages(&extended_variants, plain_variants);
+        binary_variants
+            .difference(&run_variants)
+            .all(|variant| plain_variants.contains(variant))
     }
 }
 
-/// A package with its features. A build can have a second variant for build scripts and macros.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct PackageVariant<'a> {
-    /// The name, the version and the source, separated by spaces.
-    package: &'a str,
-    features: &'a str,
-}
+/// Returns the member that has a target with this root source file.
+fn member_with_source<'a>(members: &'a [CargoPackage], source: &Path) -> Option<&'a CargoPackage> {
+    let targets = members
+        .iter()
+        .flat_map(|member| member.targets.iter().map(move |target| (member, target)));
 
-type PackageVariants<'a> = BTreeSet<PackageVariant<'a>>;
-
-/// Returns the depth and the variant of each line of `cargo tree`.
-fn parse_tree_lines(tree: &str) -> impl Iterator<Item = (usize, PackageVariant<'_>)> {
-    tree.lines().filter_map(|line| {
-        let (depth, rest) = line.trim_end_matches(" (*)").split_once('|')?;
-        let (features, package) = rest.split_once('|')?;
-        Some((depth.parse().ok()?, PackageVariant { package, features }))
-    })
-}
-
-fn variants_in(tree: &str) -> PackageVariants<'_> {
-    parse_tree_lines(tree).map(|(_, variant)| variant).collect()
-}
-
-/// Returns `member` and all that it depends on, or `None` if it is not a root of the tree.
-fn dependency_closure<'a>(member: &str, tree: &'a str) -> Option<PackageVariants<'a>> {
-    // Cargo lists the dependencies of a package only once, perhaps below another root.
-    let mut dependencies = BTreeMap::<_, Vec<_>>::new();
-    let mut path = Vec::new();
-    for (depth, variant) in parse_tree_lines(tree) {
-        path.truncate(depth);
-        if let Some(parent) = path.last() {
-            dependencies.entry(*parent).or_default().push(variant);
-        }
-        path.push(variant);
-    }
-
-    let (_, root) = parse_tree_lines(tree)
-        .find(|(depth, it)| *depth == 0 && it.package.split(' ').next() == Some(member))?;
-    let mut needed = PackageVariants::new();
-    let mut pending = vec![root];
-    while let Some(variant) = pending.pop() {
-        needed.insert(variant);
-        pending.extend(dependencies.remove(&variant).unwrap_or_default());
-    }
-    Some(needed)
-}
-
-/// Returns those of `variants` whose package is in `others`, with any features.
-fn restrict_to_packages<'a>(
-    variants: &PackageVariants<'a>,
-    others: &PackageVariants<'_>,
-) -> PackageVariants<'a> {
-    let packages = BTreeSet::from_iter(others.iter().map(|it| it.package));
-    let mut same = variants.clone();
-    same.retain(|it| packages.contains(it.package));
-    same
+    // The source is relative to the root of the workspace, so the shortest match is right.
+    let (member, _) = targets
+        .filter(|(_, target)| Path::new(&target.src_path).ends_with(source))
+        .min_by_key(|(_, target)| target.src_path.len())?;
+    Some(member)
 }
