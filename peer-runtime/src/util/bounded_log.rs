@@ -7,15 +7,20 @@ use std::collections::VecDeque;
 pub(crate) struct BoundedLog<T> {
     max_bytes: usize,
     bytes: usize,
-    /// Each entry with its size in bytes.
-    entries: VecDeque<(T, usize)>,
+    entries: VecDeque<SizedEntry<T>>,
     dropped: usize,
 }
 
+#[derive(Debug)]
+struct SizedEntry<T> {
+    entry: T,
+    bytes: usize,
+}
+
 impl<T> BoundedLog<T> {
-    pub(crate) fn new(limit: usize) -> Self {
+    pub(crate) fn new(max_bytes: usize) -> Self {
         Self {
-            max_bytes: limit,
+            max_bytes,
             bytes: 0,
             entries: VecDeque::new(),
             dropped: 0,
@@ -24,22 +29,24 @@ impl<T> BoundedLog<T> {
 
     /// Appends an entry of `bytes` bytes, and drops the oldest entries beyond the limit.
     pub(crate) fn push(&mut self, entry: T, bytes: usize) {
-        self.entries.push_back((entry, bytes));
+        self.entries.push_back(SizedEntry { entry, bytes });
         self.bytes = self.bytes.saturating_add(bytes);
-        while self.bytes > self.max_bytes
-            && let Some((_, bytes)) = self.entries.pop_front()
-        {
-            self.bytes -= bytes;
+
+        while self.bytes > self.max_bytes {
+            let Some(oldest) = self.entries.pop_front() else {
+                break;
+            };
+            self.bytes -= oldest.bytes;
             self.dropped += 1;
         }
     }
 
     pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = &T> {
-        self.entries.iter().map(|(entry, _)| entry)
+        self.entries.iter().map(|sized| &sized.entry)
     }
 
     pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut T> {
-        self.entries.iter_mut().map(|(entry, _)| entry)
+        self.entries.iter_mut().map(|sized| &mut sized.entry)
     }
 
     /// How many entries were dropped since the last [`take`](Self::take).
@@ -52,16 +59,15 @@ impl<T> BoundedLog<T> {
 impl<T> BoundedLog<T> {
     /// Removes the entries for which `keep` is false. They do not count as dropped.
     pub(crate) fn retain(&mut self, keep: impl Fn(&T) -> bool) {
-        self.entries.retain(|(entry, _)| keep(entry));
-        self.bytes = self.entries.iter().map(|(_, bytes)| bytes).sum();
+        self.entries.retain(|sized| keep(&sized.entry));
+        self.bytes = self.entries.iter().map(|sized| sized.bytes).sum();
     }
 
+    /// Empties the log. Returns its entries, and the number of entries that were dropped.
     pub(crate) fn take(&mut self) -> (Vec<T>, usize) {
         let log = std::mem::replace(self, Self::new(self.max_bytes));
-        (
-            log.entries.into_iter().map(|(entry, _)| entry).collect(),
-            log.dropped,
-        )
+        let entries = log.entries.into_iter().map(|sized| sized.entry).collect();
+        (entries, log.dropped)
     }
 }
 
@@ -79,10 +85,12 @@ mod tests {
             (log.iter().copied().collect::<Vec<_>>(), log.dropped()),
             (vec!["a", "b", "c"], 0)
         );
+
         log.push("d", 1);
         log.retain(|entry| *entry != "c");
         log.push("e", 5);
         assert_eq!(log.take(), (vec!["b", "d", "e"], 1));
+
         log.push("too long", 11);
         assert_eq!(log.take(), (vec![], 1));
         assert_eq!(log.take(), (vec![], 0));

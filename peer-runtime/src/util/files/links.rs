@@ -7,22 +7,33 @@ use std::path::{Component, Path, PathBuf};
 /// Returns `None` if the link leads outside of all `copied` paths.
 pub(super) fn target_of_copy(from: &Path, to: &Path, copied: &[PathBuf]) -> Option<PathBuf> {
     let target = from.parent()?.join(from.read_link().ok()?);
-    let in_copy = |target: PathBuf| {
-        // One copied directory may contain another. Prefer the one that this copy of the link is
-        // in.
-        let own = copied
-            .iter()
-            .filter(|root| to.starts_with(root.file_name().unwrap_or_default()));
-        own.chain(copied).find_map(|root| {
-            let below = target.strip_prefix(root.canonicalize().ok()?).ok()?;
-            Some(Path::new(root.file_name().unwrap_or_default()).join(below))
-        })
-    };
+
     // If the target is a link itself, keep the chain, because the peer may replace that link.
-    let target = canonicalize_parent(&target)
-        .and_then(in_copy)
-        .or_else(|| canonicalize_existing(&target).and_then(in_copy))?;
-    Some(relative_path(to.parent()?, &target))
+    if let Some(direct_target) = canonicalize_parent(&target)
+        && let Some(destination) = destination_of(&direct_target, to, copied)
+    {
+        return Some(relative_path(to.parent()?, &destination));
+    }
+
+    let final_target = canonicalize_existing(&target)?;
+    let destination = destination_of(&final_target, to, copied)?;
+    Some(relative_path(to.parent()?, &destination))
+}
+
+/// Returns where the copy of `original` is in the peer's directory, or `None` if it is outside of
+/// all `copied` paths.
+///
+/// One copied directory may contain another, so there can be several copies. The copied directory
+/// that also contains `link_destination` is preferred.
+fn destination_of(original: &Path, link_destination: &Path, copied: &[PathBuf]) -> Option<PathBuf> {
+    let preferred_roots = copied
+        .iter()
+        .filter(|root| link_destination.starts_with(root.file_name().unwrap_or_default()));
+
+    preferred_roots.chain(copied).find_map(|root| {
+        let below_root = original.strip_prefix(root.canonicalize().ok()?).ok()?;
+        Some(Path::new(root.file_name().unwrap_or_default()).join(below_root))
+    })
 }
 
 /// Resolves the links in as much of `path` as exists.
@@ -32,24 +43,26 @@ fn canonicalize_existing(path: &Path) -> Option<PathBuf> {
         .or_else(|| canonicalize_parent(path))
 }
 
+/// Like [`canonicalize_existing`], but does not resolve the last component.
 fn canonicalize_parent(path: &Path) -> Option<PathBuf> {
     Some(canonicalize_existing(path.parent()?)?.join(path.file_name()?))
 }
 
 /// Returns the path that leads from `directory` to `target`.
 fn relative_path(directory: &Path, target: &Path) -> PathBuf {
-    let common = directory
+    if directory == target {
+        return ".".into();
+    }
+
+    let common_depth = directory
         .iter()
         .zip(target)
-        .take_while(|(one, other)| one == other)
+        .take_while(|(left, right)| left == right)
         .count();
-    let up = directory
+    let steps_up = directory
         .components()
-        .skip(common)
+        .skip(common_depth)
         .map(|_| Component::ParentDir);
-    if directory == target {
-        ".".into()
-    } else {
-        up.chain(target.components().skip(common)).collect()
-    }
+    let steps_down = target.components().skip(common_depth);
+    steps_up.chain(steps_down).collect()
 }
