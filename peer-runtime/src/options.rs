@@ -9,10 +9,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 
-use peer_node::diag::error::Error;
-
 mod argument;
 mod command;
+mod display;
 mod endpoint;
 #[cfg_attr(not(feature = "erlang"), path = "options/erlang/none.rs")]
 mod erlang;
@@ -84,7 +83,7 @@ pub(crate) type PostProcessArgs = Arc<dyn Fn(Vec<OsString>) -> Vec<OsString> + S
 #[derive(Clone, Default)]
 #[must_use = "options have no effect until you pass them to a function that starts a peer"]
 pub struct StartOptions {
-    // A new option also needs a row in `Display`, which reports show.
+    // A new option also needs an entry in `options/display.rs`, so that reports show it.
     #[doc(hidden)]
     pub name: Option<String>,
     pub(crate) longnames: Option<bool>,
@@ -469,7 +468,9 @@ impl StartOptions {
     #[doc(alias = "tempdir")]
     pub fn own_dir(mut self, own_dir: bool) -> Self {
         self.own_dir = own_dir;
-        self.turned_off.extend((!own_dir).then_some("own_dir"));
+        if !own_dir {
+            self.turned_off.push("own_dir");
+        }
         self
     }
 
@@ -486,7 +487,9 @@ impl StartOptions {
     /// sets `TMPDIR`.
     pub fn own_tmp(mut self, own_tmp: bool) -> Self {
         self.own_tmp = own_tmp;
-        self.turned_off.extend((!own_tmp).then_some("own_tmp"));
+        if !own_tmp {
+            self.turned_off.push("own_tmp");
+        }
         self
     }
 
@@ -548,7 +551,9 @@ impl StartOptions {
     /// a peer on this machine. Otherwise the start fails with `is_bad_option`.
     pub fn clock(mut self, clock: bool) -> Self {
         self.clock = clock;
-        self.turned_off.extend((!clock).then_some("clock"));
+        if !clock {
+            self.turned_off.push("clock");
+        }
         self
     }
 
@@ -575,7 +580,9 @@ impl StartOptions {
     /// host.
     pub fn disk(mut self, disk: bool) -> Self {
         self.disk = disk;
-        self.turned_off.extend((!disk).then_some("disk"));
+        if !disk {
+            self.turned_off.push("disk");
+        }
         self
     }
 
@@ -584,7 +591,9 @@ impl StartOptions {
     /// which slows these calls down. Default: `false`. OTP has no such option.
     pub fn fillable(mut self, fillable: bool) -> Self {
         self.fillable = fillable;
-        self.turned_off.extend((!fillable).then_some("fillable"));
+        if !fillable {
+            self.turned_off.push("fillable");
+        }
         self
     }
 
@@ -597,8 +606,9 @@ impl StartOptions {
     /// ext4 with Linux 6.5 or later. Default: `false`. OTP has no such option.
     pub fn incremental_syncs(mut self, incremental_syncs: bool) -> Self {
         self.incremental_syncs = incremental_syncs;
-        self.turned_off
-            .extend((!incremental_syncs).then_some("incremental_syncs"));
+        if !incremental_syncs {
+            self.turned_off.push("incremental_syncs");
+        }
         self
     }
 
@@ -644,7 +654,8 @@ impl StartOptions {
     /// Sets how [`stop`](crate::Peer::stop) stops the peer. Default: [`Shutdown::Halt`]. OTP's
     /// `shutdown`.
     pub fn shutdown(mut self, shutdown: Shutdown) -> Self {
-        (self.shutdown, self.has_shutdown) = (shutdown, true);
+        self.shutdown = shutdown;
+        self.has_shutdown = true;
         self
     }
 
@@ -707,29 +718,6 @@ impl StartOptions {
         self
     }
 
-    /// Fails if these options were converted from a `Command` with a setting that peers do not
-    /// support.
-    fn verify_command(&self) -> Result<(), Error> {
-        if let Some(command::UnsupportedCommandSetting { description, hint }) = self.unsupported {
-            return Err(Error::bad_option(format!(
-                "the `Command` has {description}, which a peer cannot have"
-            ))
-            .hint(hint));
-        }
-        match self.on.as_ref().filter(|_| self.clears_env) {
-            Some(host) => Err(Error::option(
-                "on",
-                host,
-                "`env_clear` of the `Command` works only on this machine",
-            )
-            .hint(
-                "instead of calling `env_clear`, put `env -i` in front of the program's command \
-                 line",
-            )),
-            None => Ok(()),
-        }
-    }
-
     pub(crate) fn is_erlang(&self) -> bool {
         self.erlang.is_some()
     }
@@ -739,6 +727,7 @@ impl StartOptions {
         self.network.flatten()
     }
 
+    /// Whether the origin reads the peer's output. Otherwise, the peer prints to the terminal.
     pub(crate) fn relays_console(&self) -> bool {
         self.detached != Some(false)
     }
@@ -798,22 +787,19 @@ impl<S: Into<OsString>> From<Vec<S>> for StartOptions {
 /// ```
 impl From<&Command> for StartOptions {
     fn from(command: &Command) -> Self {
-        let command::HiddenCommandSettings {
-            clears_env,
-            pipes_input,
-            user,
-            unsupported,
-        } = command::HiddenCommandSettings::parse(command);
+        let hidden = command::HiddenCommandSettings::parse(command);
+        let input = if hidden.pipes_input {
+            Input::Fed
+        } else {
+            Input::Empty
+        };
+
         let options = Self {
-            clears_env,
-            user,
-            unsupported,
+            clears_env: hidden.clears_env,
+            user: hidden.user,
+            unsupported: hidden.unsupported,
             current_dir: command.get_current_dir().map(Into::into),
-            input: if pipes_input {
-                Input::Fed
-            } else {
-                Input::Empty
-            },
+            input,
             ..Self::default()
         };
         options
@@ -837,135 +823,13 @@ impl From<Command> for StartOptions {
     }
 }
 
-/// Shows the options that differ from the defaults. The output is one line, in the syntax of
-/// `ct_peer!({ .. })`.
-impl fmt::Display for StartOptions {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let defaults = Self::default();
-        // Show only the variable names, since the values may be secrets.
-        let env = self.env.iter().map(|(key, value)| match value {
-            EnvValue::Remove => format!("-{}", key.display()),
-            EnvValue::Set(_) => key.display().to_string(),
-        });
-        let set = [
-            ("name", self.name.as_ref().map(|name| format!("{name:?}"))),
-            (
-                "longnames",
-                self.longnames.map(|longnames| longnames.to_string()),
-            ),
-            ("host", self.host.as_ref().map(|host| format!("{host:?}"))),
-            ("on", self.on.as_ref().map(Host::to_string)),
-            (
-                "network",
-                self.network
-                    .map(|at| at.map_or_else(|| "None".to_owned(), |at| at.to_string())),
-            ),
-            ("exec", self.exec.as_ref().map(Exec::to_string)),
-            (
-                "release",
-                self.release.as_ref().map(|release| format!("{release:?}")),
-            ),
-            ("program", self.program.as_ref().map(Exec::to_string)),
-            ("erlang", self.erlang.as_ref().map(Erlang::to_string)),
-            (
-                "connection",
-                (self.connection != defaults.connection).then(|| format!("{:?}", self.connection)),
-            ),
-            ("ready", self.ready.as_ref().map(Ready::to_string)),
-            (
-                "peer_down",
-                self.peer_down.map(|peer_down| format!("{peer_down:?}")),
-            ),
-            (
-                "crashes",
-                self.crashes.map(|crashes| format!("{crashes:?}")),
-            ),
-            (
-                "ports",
-                (!self.ports.0.is_empty()).then(|| format!("{:?}", self.ports.0)),
-            ),
-            (
-                "args",
-                (!self.args.is_empty()).then(|| format!("{:?}", self.args)),
-            ),
-            ("env_clear", self.clears_env.then(|| "true".to_owned())),
-            (
-                "env",
-                (!self.env.is_empty()).then(|| format!("[{}]", env.collect::<Vec<_>>().join(", "))),
-            ),
-            ("own_dir", self.own_dir.then(|| "true".to_owned())),
-            ("own_tmp", self.own_tmp.then(|| "true".to_owned())),
-            ("user", self.user.as_ref().map(|user| format!("{user:?}"))),
-            ("clock", self.clock.then(|| "true".to_owned())),
-            ("clock_at", self.clock_at.map(format_clock_at)),
-            ("disk", self.disk.then(|| "true".to_owned())),
-            ("fillable", self.fillable.then(|| "true".to_owned())),
-            (
-                "incremental_syncs",
-                self.incremental_syncs.then(|| "true".to_owned()),
-            ),
-            (
-                "files",
-                (!self.files.is_empty()).then(|| format!("{:?}", self.files)),
-            ),
-            (
-                "current_dir",
-                self.current_dir.as_ref().map(|dir| format!("{dir:?}")),
-            ),
-            (
-                "wait_boot",
-                Some(self.wait_boot.to_string())
-                    .filter(|wait| *wait != defaults.wait_boot.to_string()),
-            ),
-            (
-                "shutdown",
-                (self.shutdown != defaults.shutdown).then(|| self.shutdown.to_string()),
-            ),
-            (
-                "detached",
-                self.detached.map(|detached| detached.to_string()),
-            ),
-            (
-                "post_process_args",
-                self.post_process_args.as_ref().map(|_| "set".to_owned()),
-            ),
-            (
-                "input",
-                (self.input != defaults.input).then(|| format!("{:?}", self.input)),
-            ),
-            (
-                "separate_stderr",
-                self.separate_stderr.then(|| "true".to_owned()),
-            ),
-            (
-                "frame_limit",
-                self.frame_limit.map(|limit| limit.to_string()),
-            ),
-        ];
-        let set: Vec<_> = set
-            .into_iter()
-            .filter_map(|(key, value)| Some(format!("{key}: {}", value?)))
-            .collect();
-        if set.is_empty() {
-            f.write_str("{}")
-        } else {
-            write!(f, "{{ {} }}", set.join(", "))
-        }
-    }
-}
-
-impl fmt::Debug for StartOptions {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "StartOptions {self}")
-    }
-}
-
 /// Shows the value of `clock_at`.
 pub(crate) fn format_clock_at(time: std::time::SystemTime) -> String {
     /// The formatter takes only the years 1970 to 9999.
-    const SECONDS: u64 = 253_402_300_800;
+    const SECONDS_UNTIL_YEAR_10000: u64 = 253_402_300_800;
+
     match time.duration_since(std::time::UNIX_EPOCH) {
-        Ok(since) if since.as_secs() < SECONDS => {
+        Ok(since_epoch) if since_epoch.as_secs() < SECONDS_UNTIL_YEAR_10000 => {
             humantime::format_rfc3339_seconds(time).to_string()
         }
         _ => format!("{time:?}"),
@@ -983,20 +847,18 @@ pub fn is_server(options: &StartOptions) -> bool {
 
 /// Whether an argument or a variable contains the path of `directory`.
 pub fn mentions_directory(options: &StartOptions, directory: &Path) -> bool {
-    let has_it = |text: &OsStr| {
-        text.to_string_lossy()
-            .contains(&*directory.to_string_lossy())
-    };
+    let directory = directory.to_string_lossy();
+    let mentions = |text: &OsStr| text.to_string_lossy().contains(&*directory);
+
+    let leading_args = options.program.iter().flat_map(|program| &program.args);
+    if leading_args.chain(&options.args).any(|arg| mentions(arg)) {
+        return true;
+    }
+
     options
-        .program
+        .env
         .iter()
-        .flat_map(|program| &program.args)
-        .chain(&options.args)
-        .any(|argument| has_it(argument))
-        || options
-            .env
-            .iter()
-            .any(|(_, value)| matches!(value, EnvValue::Set(value) if has_it(value)))
+        .any(|(_, value)| matches!(value, EnvValue::Set(value) if mentions(value)))
 }
 
 #[cfg(test)]
@@ -1010,6 +872,7 @@ mod tests {
             .connection(Connection::StandardIo)
             .wait_boot(WaitBoot::default());
         assert_eq!(same.shutdown(Shutdown::Halt).to_string(), "{}");
+
         let options = StartOptions::new()
             .name("db")
             .connection(Connection::Tcp(0))

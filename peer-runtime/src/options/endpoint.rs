@@ -49,7 +49,7 @@ impl Endpoint {
         peer_base::util::network_member::member_name(self.host())
     }
 
-    /// The host number, which is the last byte of the IP address.
+    /// The number of the network member, which is the last byte of the IP address.
     #[doc(hidden)]
     pub fn host(self) -> u8 {
         self.ip.octets()[3]

@@ -6,6 +6,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use peer_base::text::sanitize;
+use peer_base::util::search_path;
 use peer_node::diag::error::{Error, ErrorKind, FailedOperation};
 use peer_node::distribution::{LocalNodeHandle, Node};
 
@@ -296,6 +297,7 @@ impl Erlang {
         if release.parse::<u8>().is_err() {
             return refuse("write a major release of OTP, such as \"27\"");
         }
+
         let has_release = |root: &PathBuf| root.join("releases").join(release).is_dir();
         match &self.install {
             Some(root) if has_release(root) => return Ok(()),
@@ -307,12 +309,14 @@ impl Erlang {
             }
             None => {}
         }
-        let found = installations_in_path().into_iter().find(has_release);
-        self.install = Some(found.ok_or_else(|| {
-            let what = format!("OTP {release} is not available: no `erl` in PATH has this release");
-            Error::new(ErrorKind::NotAvailable, FailedOperation::Start, what)
-                .hint("add the `bin` directory of that release to the end of PATH")
-        })?);
+
+        let Some(root) = installations_in_path().into_iter().find(has_release) else {
+            let problem =
+                format!("OTP {release} is not available: no `erl` in PATH has this release");
+            let error = Error::new(ErrorKind::NotAvailable, FailedOperation::Start, problem);
+            return Err(error.hint("add the `bin` directory of that release to the end of PATH"));
+        };
+        self.install = Some(root);
         Ok(())
     }
 }
@@ -321,19 +325,29 @@ impl Erlang {
 /// their `bin/erl` or through the shims of asdf or mise.
 fn installations_in_path() -> Vec<PathBuf> {
     let mut roots = Vec::new();
-    for directory in std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()) {
-        if directory.ends_with("shims") {
-            let installed = std::fs::read_dir(directory.with_file_name("installs/erlang"))
-                .into_iter()
-                .flatten()
-                .flatten();
-            let sorted: BTreeSet<_> = installed.map(|entry| entry.path()).collect();
-            roots.extend(sorted.into_iter().rev());
-        } else if let Ok(erl) = directory.join("erl").canonicalize() {
-            roots.extend(erl.ancestors().nth(2).map(Path::to_owned));
+    for erl in search_path::candidates(&search_path::current(), Path::new("erl")) {
+        if let Some(directory) = erl.parent()
+            && directory.ends_with("shims")
+        {
+            roots.extend(installations_behind_shims(directory));
+        } else if let Ok(erl) = erl.canonicalize()
+            && let Some(bin_dir) = erl.parent()
+            && let Some(root) = bin_dir.parent()
+        {
+            roots.push(root.to_owned());
         }
     }
     roots
+}
+
+/// The root directories of the versions that asdf or mise has installed, in descending order of
+/// their names.
+fn installations_behind_shims(shims_dir: &Path) -> Vec<PathBuf> {
+    let Ok(entries) = std::fs::read_dir(shims_dir.with_file_name("installs/erlang")) else {
+        return Vec::new();
+    };
+    let sorted: BTreeSet<_> = entries.flatten().map(|entry| entry.path()).collect();
+    sorted.into_iter().rev().collect()
 }
 
 // Delegates to `Display`, which hides the cookie.
@@ -357,35 +371,41 @@ impl fmt::Display for Erlang {
             apps,
             flags,
         } = self;
-        f.write_str(if *is_elixir {
-            "Erlang.elixir()"
-        } else {
-            "Erlang"
-        })?;
-        let path = |path: &Option<PathBuf>| path.as_ref().map(|path| format!("{path:?}"));
-        let list = |items: String, is_empty: bool| (!is_empty).then_some(items);
-        let set = [
-            (
-                "cluster",
-                cluster.as_ref().map(|member| member.name().to_owned()),
-            ),
-            ("cookie", cookie.as_ref().map(|_| "..".to_owned())),
-            ("distributed", is_distributed.then(String::new)),
-            ("none_as_nil", is_none_nil.then(String::new)),
-            ("install", path(install)),
-            ("release", path(release)),
-            ("pa", list(format!("{code_paths:?}"), code_paths.is_empty())),
-            ("app", list(format!("{apps:?}"), apps.is_empty())),
-            (
-                "flags",
-                list(
-                    sanitize::without_cookies(&format!("{flags:?}")),
-                    flags.is_empty(),
-                ),
-            ),
-        ];
-        set.into_iter()
-            .filter_map(|(name, value)| Some((name, value?)))
-            .try_for_each(|(name, value)| write!(f, ".{name}({value})"))
+
+        f.write_str("Erlang")?;
+        if *is_elixir {
+            f.write_str(".elixir()")?;
+        }
+        if let Some(node) = cluster {
+            write!(f, ".cluster({})", node.name())?;
+        }
+        if cookie.is_some() {
+            f.write_str(".cookie(..)")?;
+        }
+        if *is_distributed {
+            f.write_str(".distributed()")?;
+        }
+        if *is_none_nil {
+            f.write_str(".none_as_nil()")?;
+        }
+
+        if let Some(directory) = install {
+            write!(f, ".install({directory:?})")?;
+        }
+        if let Some(directory) = release {
+            write!(f, ".release({directory:?})")?;
+        }
+
+        if !code_paths.is_empty() {
+            write!(f, ".pa({code_paths:?})")?;
+        }
+        if !apps.is_empty() {
+            write!(f, ".app({apps:?})")?;
+        }
+        if !flags.is_empty() {
+            let flags = sanitize::without_cookies(&format!("{flags:?}"));
+            write!(f, ".flags({flags})")?;
+        }
+        Ok(())
     }
 }

@@ -325,6 +325,7 @@ impl Host {
             Path::new(&pod).extension().and_then(OsStr::to_str),
             Some("yaml" | "yml" | "json")
         );
+
         Self::new(if is_template {
             Launcher::PodTemplate(pod)
         } else {
@@ -363,15 +364,12 @@ impl Host {
         self
     }
 
-    /// Returns a copy of this host with the extra arguments and the time-out of `placed`. Used when
-    /// this host, an entry of `PEER_PLACEMENT`, replaces the placeholder `Host::placed()`. `placed`
-    /// is that placeholder.
-    pub(crate) fn with_settings_of(&self, placed: &Self) -> Self {
-        Self {
-            timeout: placed.timeout,
-            ..self.clone()
-        }
-        .args(&placed.args)
+    /// Returns a copy of this host, an entry of `PEER_PLACEMENT`, with the extra arguments and the
+    /// time-out of the `Host::placed()` that it replaces.
+    pub(crate) fn with_settings_of(&self, placeholder: &Self) -> Self {
+        let mut host = self.clone();
+        host.timeout = placeholder.timeout;
+        host.args(&placeholder.args)
     }
 
     /// The program that connects to the host.
@@ -402,7 +400,8 @@ impl Host {
     /// The time-out that the user has set, directly or with `PEER_HOST_TIMEOUT`. An invalid value
     /// of the variable is ignored here, because the start has already rejected it.
     pub(crate) fn configured_timeout(&self) -> Option<Duration> {
-        self.timeout.or_else(|| Self::timeout_from_env().ok()?)
+        self.timeout
+            .or_else(|| Self::timeout_from_env().unwrap_or(None))
     }
 
     /// Whether each peer has a host of its own.
@@ -417,16 +416,17 @@ impl Host {
 /// Parses a host list such as `ssh:db1,db2`. An entry without a kind prefix inherits the kind of
 /// the previous entry.
 pub(crate) fn parse_host_list(list: &str) -> Result<Vec<Host>, InvalidHost> {
-    let mut kind = "";
+    let mut previous_kind = "";
     let mut hosts = Vec::new();
-    for item in list.split(',').map(str::trim) {
-        let (of, name) = match item.split_once(':') {
-            Some((of, name)) if is_host_kind(of) => (of, name),
-            None if is_host_kind(item) => (item, ""),
-            _ => (kind, item),
+
+    for entry in list.split(',').map(str::trim) {
+        let (kind, name) = match entry.split_once(':') {
+            Some((kind, name)) if is_host_kind(kind) => (kind, name),
+            None if is_host_kind(entry) => (entry, ""),
+            _ => (previous_kind, entry),
         };
-        hosts.push(format!("{of}:{name}").parse()?);
-        kind = of;
+        hosts.push(format!("{kind}:{name}").parse()?);
+        previous_kind = kind;
     }
     Ok(hosts)
 }
@@ -462,7 +462,9 @@ impl FromStr for Host {
 
     fn from_str(text: &str) -> Result<Self, InvalidHost> {
         let (kind, name) = text.split_once(':').unwrap_or((text, ""));
-        match (&*kind.trim().to_ascii_lowercase(), name.trim()) {
+        let kind = kind.trim().to_ascii_lowercase();
+
+        match (kind.as_str(), name.trim()) {
             ("here", "") => Ok(Self::here()),
             ("srun", "") => Ok(Self::new(Launcher::Srun)),
             ("ssh", name) if !name.is_empty() => Ok(Self::ssh(name)),
@@ -477,16 +479,15 @@ impl FromStr for Host {
 /// Shows the host as `PEER_PLACEMENT` names it: `ssh:db1`.
 impl fmt::Display for Host {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let named = |f: &mut fmt::Formatter<'_>, kind: &str, name: &OsStr| {
-            write!(f, "{kind}:{}", name.display())
-        };
         match &self.launcher {
             Launcher::Here => f.write_str("here"),
             Launcher::Placed => f.write_str("placed"),
-            Launcher::Ssh(destination) => named(f, "ssh", destination),
-            Launcher::Container(engine, image) => named(f, engine, image),
+            Launcher::Ssh(destination) => write!(f, "ssh:{}", destination.display()),
+            Launcher::Container(engine, image) => write!(f, "{engine}:{}", image.display()),
             Launcher::Srun => f.write_str("srun"),
-            Launcher::Kubectl(pod) | Launcher::PodTemplate(pod) => named(f, "kubectl", pod),
+            Launcher::Kubectl(pod) | Launcher::PodTemplate(pod) => {
+                write!(f, "kubectl:{}", pod.display())
+            }
             Launcher::Command(command) => command.fmt(f),
         }
     }

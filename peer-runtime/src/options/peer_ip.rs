@@ -19,22 +19,18 @@ pub(crate) struct HostAddress {
 /// Returns the peer's IP address if its options determine it. That is the case if the option `env`
 /// sets or removes `PEER_IP`, or if the peer is in a test network.
 pub(crate) fn from_options(options: &StartOptions) -> Result<Option<IpAddr>, Error> {
-    let value = options
-        .env
-        .iter()
-        .rev()
-        .find(|(name, _)| name == VARIABLE)
-        .map(|(_, value)| match value {
-            EnvValue::Set(text) if !text.is_empty() => {
-                parse(&text.to_string_lossy()).map_err(|valid| {
-                    Error::bad_option(format!(
-                        "{VARIABLE} in the option `env` is {text:?}; set it to {valid}"
-                    ))
-                })
-            }
-            _ => Ok(LOOPBACK),
-        });
-    value
-        .or_else(|| Some(Ok(options.endpoint()?.ip())))
-        .transpose()
+    let Some((_, value)) = options.env.iter().rfind(|(name, _)| name == VARIABLE) else {
+        return Ok(options.endpoint().map(|endpoint| endpoint.ip()));
+    };
+    let text = match value {
+        EnvValue::Set(text) if !text.is_empty() => text,
+        _ => return Ok(Some(LOOPBACK)),
+    };
+
+    match parse(&text.to_string_lossy()) {
+        Ok(ip) => Ok(Some(ip)),
+        Err(expected) => Err(Error::bad_option(format!(
+            "{VARIABLE} in the option `env` is {text:?}; set it to {expected}"
+        ))),
+    }
 }

@@ -20,20 +20,16 @@ pub(crate) enum PeerKind {
 
 impl PeerKind {
     pub(crate) fn from_options(options: &StartOptions) -> Self {
-        match options {
-            StartOptions {
-                erlang: Some(_), ..
-            } => Self::Erlang,
-            StartOptions {
-                program: Some(_),
-                ready: Some(_),
-                ..
-            } => Self::Program,
-            StartOptions {
-                program: Some(_), ..
-            } => Self::Tool,
-            StartOptions { exec: Some(_), .. } => Self::Server,
-            _ => Self::Node,
+        if options.is_erlang() {
+            Self::Erlang
+        } else if options.program.is_some() && options.ready.is_some() {
+            Self::Program
+        } else if options.program.is_some() {
+            Self::Tool
+        } else if options.exec.is_some() {
+            Self::Server
+        } else {
+            Self::Node
         }
     }
 

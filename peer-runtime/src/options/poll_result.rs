@@ -1,7 +1,15 @@
 //! The rule that `eventually` and `Ready::Check` share: a negative answer inside `Ok` or `Some`
 //! means "not yet".
 //!
-//! The type of that answer is generic and not `'static`, and a further bound on it would break
+//! An *attempt* is one call of the user's closure. [`Look`] removes the outer `Ok` or `Some` from
+//! its result, and this module inspects the value inside:
+//!
+//! - `false` and `Err` mean "not yet".
+//! - `None`, a value that is nested more deeply, and a list of nodes' answers with a negative one
+//!   end the wait, but are *ambiguous*: the user may have meant "not yet".
+//! - Any other value ends the wait.
+//!
+//! The type of that value is generic and not `'static`, and a further bound on it would break
 //! existing programs. So this module finds the type at run time.
 
 use std::any::type_name;
@@ -35,6 +43,7 @@ tokio::task_local! {
     static NEGATIVE_LIST: Cell<Option<NegativeList>>;
 }
 
+/// Describes a list of nodes' answers, of which at least one is negative.
 #[derive(Clone, Copy)]
 struct NegativeList {
     /// The type name of the result of `call_all`.
@@ -45,13 +54,17 @@ struct NegativeList {
 }
 
 impl NegativeList {
-    /// Whether an attempt that returns the type `name` may have passed on the list without a look.
+    /// Whether an attempt with the type `return_type` may have returned the list without checking
+    /// its answers.
     ///
     /// An attempt that checks the list, for example for a single leader, needs its own way to say
     /// "not yet". So it cannot return the result of `call_all` itself.
-    fn may_be_unchecked(self, name: &str) -> bool {
-        is_or_wraps(name, self.result_type)
-            || self.is_all_negative && self.list_types.iter().any(|list| is_or_wraps(name, list))
+    fn may_be_unchecked(self, return_type: &str) -> bool {
+        let returns = |inner_type| is_or_wraps(return_type, inner_type);
+        if returns(self.result_type) {
+            return true;
+        }
+        self.is_all_negative && self.list_types.into_iter().any(returns)
     }
 }
 
@@ -61,21 +74,22 @@ pub(crate) fn is_in_attempt() -> bool {
 
 /// Tells the current attempt, if there is one, how many of the nodes' answers of type `R` are
 /// negative. A list from anywhere else is only data.
-pub(crate) fn record_negative_answers<R>(negative: usize, all: usize) {
+pub(crate) fn record_negative_answers<R>(negative_count: usize, total_count: usize) {
     let list = NegativeList {
         result_type: type_name::<Result<Vec<R>, Error>>(),
         list_types: [type_name::<Vec<R>>(), type_name::<Vec<Result<R, Error>>>()],
-        is_all_negative: negative == all,
+        is_all_negative: negative_count == total_count,
     };
+
     // This fails outside an attempt.
-    let _ = NEGATIVE_LIST.try_with(|last| {
-        if negative > 0 {
-            last.set(Some(list));
-        } else if last
-            .get()
-            .is_some_and(|last| last.result_type == list.result_type)
+    let _ = NEGATIVE_LIST.try_with(|recorded| {
+        if negative_count > 0 {
+            recorded.set(Some(list));
+        } else if let Some(earlier) = recorded.get()
+            && earlier.result_type == list.result_type
         {
-            last.set(None);
+            // The positive answers supersede the earlier answers of the same type.
+            recorded.set(None);
         }
     });
 }
@@ -84,60 +98,65 @@ pub(crate) fn record_negative_answers<R>(negative: usize, all: usize) {
 pub(crate) async fn run_attempt<L: Look>(
     look: impl Future<Output = L>,
 ) -> Result<PollSuccess<L::Found>, String> {
-    let judged = async {
+    let attempt = async {
         let mut success = classify_result(look.await)?;
-        if NEGATIVE_LIST
-            .with(Cell::get)
-            .is_some_and(|list| list.may_be_unchecked(type_name::<L>()))
+        if let Some(list) = NEGATIVE_LIST.with(Cell::get)
+            && list.may_be_unchecked(type_name::<L>())
         {
             success.ambiguity = Some(NEGATIVE_ANSWERS.to_owned());
         }
         Ok(success)
     };
-    NEGATIVE_LIST.scope(Cell::new(None), judged).await
+    NEGATIVE_LIST.scope(Cell::new(None), attempt).await
 }
 
 /// Whether the type `name` is `inner`, possibly inside `Ok` or `Some`.
 fn is_or_wraps(name: &str, inner: &str) -> bool {
-    let wrapped = name
-        .strip_prefix(RESULT_TYPE_PREFIX)
-        .or_else(|| name.strip_prefix(OPTION_TYPE_PREFIX));
-    name.starts_with(inner) || wrapped.is_some_and(|wrapped| is_or_wraps(wrapped, inner))
+    name.starts_with(inner) || strip_wrapper(name).is_some_and(|rest| is_or_wraps(rest, inner))
 }
 
+/// Returns the rest of a type name that begins with `Result<` or `Option<`.
+fn strip_wrapper(name: &str) -> Option<&str> {
+    name.strip_prefix(RESULT_TYPE_PREFIX)
+        .or_else(|| name.strip_prefix(OPTION_TYPE_PREFIX))
+}
+
+/// Inspects the result of an attempt. The error describes a result that means "not yet".
 fn classify_result<L: Look>(look: L) -> Result<PollSuccess<L::Found>, String> {
-    let (found, name) = (look.found()?, type_name::<L::Found>());
+    let found = look.found()?;
+    let found_type = type_name::<L::Found>();
     let outer = if type_name::<L>().starts_with(OPTION_TYPE_PREFIX) {
         "Some"
     } else {
         "Ok"
     };
-    let unclear = match inner_bool(&found) {
+
+    let ambiguity = match inner_bool(&found) {
         Some(true) => None,
         Some(false) => return Err(format!("it returned `false` inside `{outer}`")),
-        None if name.starts_with(RESULT_TYPE_PREFIX)
-            && discriminant_hash(&found) == discriminant_hash(&Err::<(), ()>(())) =>
-        {
-            return Err(format!("it returned `{outer}(Err(..))`"));
-        }
-        None if name.starts_with(OPTION_TYPE_PREFIX)
-            && discriminant_hash(&found) == discriminant_hash(&None::<()>) =>
-        {
-            Some(format!(
-                "`{outer}(None)`; to wait for `Some`, turn the `None` into an error"
-            ))
-        }
-        None => may_hide_negative_answer(name).then(|| {
-            format!(
-                "a nested value that `peer` cannot look into, `{outer}({name})`; flatten it, for \
-                 example with `?`"
-            )
-        }),
+        None if is_err(&found) => return Err(format!("it returned `{outer}(Err(..))`")),
+        None if is_none(&found) => Some(format!(
+            "`{outer}(None)`; to wait for `Some`, turn the `None` into an error"
+        )),
+        None if may_hide_negative_answer(found_type) => Some(format!(
+            "a nested value that `peer` cannot look into, `{outer}({found_type})`; flatten it, for \
+             example with `?`"
+        )),
+        None => None,
     };
-    Ok(PollSuccess {
-        found,
-        ambiguity: unclear,
-    })
+    Ok(PollSuccess { found, ambiguity })
+}
+
+/// Whether `T` is a `Result`, and `value` is an `Err`.
+fn is_err<T>(value: &T) -> bool {
+    type_name::<T>().starts_with(RESULT_TYPE_PREFIX)
+        && discriminant_hash(value) == discriminant_hash(&Err::<(), ()>(()))
+}
+
+/// Whether `T` is an `Option`, and `value` is `None`.
+fn is_none<T>(value: &T) -> bool {
+    type_name::<T>().starts_with(OPTION_TYPE_PREFIX)
+        && discriminant_hash(value) == discriminant_hash(&None::<()>)
 }
 
 /// Finds the `bool` in `value`. Within a `Result`, it can be found only if the type of the error is
@@ -155,15 +174,12 @@ fn inner_bool<T>(value: &T) -> Option<bool> {
 /// Whether the type with this name can hold `false`, `None` or an error inside its own `Ok` or
 /// `Some`.
 fn may_hide_negative_answer(name: &str) -> bool {
-    let inner = name
-        .strip_prefix(RESULT_TYPE_PREFIX)
-        .or_else(|| name.strip_prefix(OPTION_TYPE_PREFIX));
-    inner.is_some_and(|it| {
-        ["bool,", "bool>", RESULT_TYPE_PREFIX, OPTION_TYPE_PREFIX]
-            .iter()
-            .any(|start| it.starts_with(start))
-            || may_hide_negative_answer(it)
-    })
+    let Some(inner) = strip_wrapper(name) else {
+        return false;
+    };
+    ["bool,", "bool>", RESULT_TYPE_PREFIX, OPTION_TYPE_PREFIX]
+        .iter()
+        .any(|prefix| inner.starts_with(prefix))
 }
 
 /// Identifies the variant of an enum, in a way that does not depend on the enum's type parameters.
@@ -185,13 +201,11 @@ mod tests {
     }
 
     fn classify(look: impl Look) -> Classification {
-        classify_result(look).map_or(Classification::NotYet, |answer| {
-            if answer.ambiguity.is_some() {
-                Classification::Unclear
-            } else {
-                Classification::Success
-            }
-        })
+        match classify_result(look) {
+            Ok(success) if success.ambiguity.is_some() => Classification::Unclear,
+            Ok(_) => Classification::Success,
+            Err(_) => Classification::NotYet,
+        }
     }
 
     fn ok<T>(value: T) -> Result<T, String> {
@@ -218,6 +232,7 @@ mod tests {
             ],
             [const { Classification::NotYet }; 3]
         );
+
         let positive = [
             classify(ok(true)),
             classify(ok(0_u8)),

@@ -258,10 +258,7 @@ impl Ready {
     /// ```
     #[track_caller]
     pub fn Check<L: Look + 'static>(check: impl AsyncFn() -> L + Send + Sync + 'static) -> Self {
-        Self(ReadyCondition::Check(ReadyCheck::new(
-            false,
-            async move |_| check().await,
-        )))
+        Self(ReadyCondition::Check(ReadyCheck::without_ip(check)))
     }
 
     /// Like [`Check`](Self::Check), but the closure receives [`Peer::ip`](crate::Peer::ip). Use
@@ -280,7 +277,7 @@ impl Ready {
     pub fn CheckIp<L: Look + 'static>(
         check: impl AsyncFn(IpAddr) -> L + Send + Sync + 'static,
     ) -> Self {
-        Self(ReadyCondition::Check(ReadyCheck::new(true, check)))
+        Self(ReadyCondition::Check(ReadyCheck::with_ip(check)))
     }
 }
 
@@ -292,7 +289,7 @@ impl ReadyCondition {
         // instead.
         let is_local = |ip: IpAddr| ip.is_loopback() && ip != Ipv4Addr::LOCALHOST;
         match self {
-            Self::Tcp(at) => is_local(at.ip()),
+            Self::Tcp(address) => is_local(address.ip()),
             Self::Http(url, _) => {
                 matches!(url.request, Ok(HttpRequest { host: UrlHost::Ip(ip), .. }) if is_local(ip))
             }
@@ -309,14 +306,18 @@ impl ReadyCondition {
                  `Ready::Spawned`",
             ),
             Self::Line(text) if text.contains('\n') => Some("a line cannot contain a line break"),
-            Self::Tcp(at) if at.port() == 0 => {
+            Self::Tcp(address) if address.port() == 0 => {
                 Some("write the port that the program listens on, not 0")
             }
             Self::File(path) | Self::Unix(path) if path.as_os_str().is_empty() => {
                 Some("the path is empty")
             }
             Self::Unix(path) if abstract_socket_name(path).is_some() => {
-                (!cfg!(target_os = "linux")).then_some("only Linux has abstract sockets")
+                if cfg!(target_os = "linux") {
+                    None
+                } else {
+                    Some("only Linux has abstract sockets")
+                }
             }
             Self::File(path) | Self::Unix(path) if path.as_os_str().as_bytes().contains(&0) => {
                 Some("it contains a NUL byte")
@@ -350,10 +351,10 @@ impl fmt::Display for Ready {
         match &self.0 {
             ReadyCondition::Spawned => f.write_str("Spawned"),
             ReadyCondition::Line(text) => write!(f, "Line({text:?})"),
-            ReadyCondition::Tcp(at) if at.ip() == Ipv4Addr::LOCALHOST => {
-                write!(f, "Tcp({})", at.port())
+            ReadyCondition::Tcp(address) if address.ip() == Ipv4Addr::LOCALHOST => {
+                write!(f, "Tcp({})", address.port())
             }
-            ReadyCondition::Tcp(at) => write!(f, "TcpAt({at})"),
+            ReadyCondition::Tcp(address) => write!(f, "TcpAt({address})"),
             ReadyCondition::File(path) => write!(f, "File({path:?})"),
             ReadyCondition::Probe(command) => write!(f, "Probe({command})"),
             ReadyCondition::Unix(path) => write!(f, "Unix({path:?})"),

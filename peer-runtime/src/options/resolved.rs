@@ -21,9 +21,9 @@ pub struct ResolvedOptions {
     /// `None` for this machine.
     pub(crate) on: Option<Host>,
     pub(crate) connection: Connection,
-    /// With the program that was built for the option `release`.
+    /// If the option `release` is set, this names the program that was built for it.
     pub(crate) exec: Option<Exec>,
-    /// With the installation that the option `release` selects.
+    /// If the option `release` is set, this names the installation that it selects.
     pub(crate) erlang: Option<Erlang>,
     pub(crate) own_dir: bool,
     /// On this machine, an absolute path, which may be that of `own_dir`.
@@ -52,7 +52,10 @@ impl ResolvedOptions {
             mut current_dir,
             ..
         } = completed;
-        if let (Some(erlang), Some(release)) = (&mut erlang, &written.release) {
+
+        if let Some(erlang) = &mut erlang
+            && let Some(release) = &written.release
+        {
             erlang.select_otp_release(release)?;
         }
         if on.is_some() {
@@ -64,7 +67,9 @@ impl ResolvedOptions {
             *dir = std::path::absolute(&dir)
                 .map_err(|error| Error::option("current_dir", format!("{dir:?}"), error))?;
         }
-        let (written_host, has_written_network) = (written.on.clone(), written.network.is_some());
+
+        let written_host = written.on.clone();
+        let has_written_network = written.network.is_some();
         let given = StartOptions {
             name,
             network,
@@ -72,6 +77,7 @@ impl ResolvedOptions {
             current_dir: current_dir.clone(),
             ..written
         };
+
         Ok(Self {
             given,
             written_host,
@@ -90,7 +96,11 @@ impl ResolvedOptions {
 
     /// The options as the user has written them, without the name.
     pub(crate) fn as_written(&self) -> StartOptions {
-        let network = self.given.network.filter(|_| self.has_written_network);
+        let network = if self.has_written_network {
+            self.given.network
+        } else {
+            None
+        };
         StartOptions {
             name: None,
             on: self.written_host.clone(),
@@ -105,28 +115,22 @@ impl ResolvedOptions {
 
     /// The ordered list of changes that turn the origin's environment into the peer's environment.
     pub(crate) fn env_changes(&self) -> Vec<(OsString, EnvValue)> {
-        let inherited = self
-            .given
-            .clears_env
-            .then(std::env::vars_os)
-            .into_iter()
-            .flatten();
-        let cleared = inherited.map(|(name, _)| (name, EnvValue::Remove));
-        let of_user = self
-            .account
-            .iter()
-            .filter(|_| !self.given.clears_env)
-            .flat_map(|account| &account.variables);
-        let of_user = of_user.map(|(name, value)| (name.into(), EnvValue::Set(value.clone())));
-        let tmp = self
-            .tmp_dir
-            .iter()
-            .map(|path| ("TMPDIR".into(), EnvValue::Set(path.into())));
-        cleared
-            .chain(of_user)
-            .chain(self.given.env.iter().cloned())
-            .chain(tmp)
-            .collect()
+        let mut changes = Vec::new();
+        if self.given.clears_env {
+            for (name, _) in std::env::vars_os() {
+                changes.push((name, EnvValue::Remove));
+            }
+        } else if let Some(account) = &self.account {
+            for (name, value) in &account.variables {
+                changes.push((name.into(), EnvValue::Set(value.clone())));
+            }
+        }
+
+        changes.extend_from_slice(&self.given.env);
+        if let Some(tmp_dir) = &self.tmp_dir {
+            changes.push(("TMPDIR".into(), EnvValue::Set(tmp_dir.into())));
+        }
+        changes
     }
 
     /// The ids of the peer, if they differ from those of this process.
@@ -140,16 +144,19 @@ fn resolve_account(options: &StartOptions) -> Result<Option<UserAccount>, Error>
     let Some(user) = &options.user else {
         return Ok(None);
     };
-    let account = user.look_up_account()?;
-    if account.is_some() && options.clock {
+    let Some(account) = user.look_up_account()? else {
+        return Ok(None);
+    };
+
+    if options.clock {
         user.require_capability("SYS_PTRACE", "with `clock`, it")?;
     }
-    if account.is_some() && options.endpoint().is_some() {
+    if options.endpoint().is_some() {
         let hint = "remove `user`: in a network, a peer does not run as root";
         user.require_capability("SYS_ADMIN", "with `network`, it")
             .map_err(|error| error.hint(hint))?;
     }
-    Ok(account)
+    Ok(Some(account))
 }
 
 #[cfg(test)]
@@ -165,6 +172,7 @@ mod tests {
             .on(Host::ssh("db1"))
             .own_dir(true)
             .network(None);
+
         let resolved = ResolvedOptions::new(written, completed).unwrap();
         assert!(resolved.own_dir && resolved.connection == Connection::StandardIo);
         assert_eq!(resolved.as_written().to_string(), "{ connection: Tcp(0) }");

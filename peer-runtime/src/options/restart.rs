@@ -2,6 +2,10 @@
 //! value is rejected.
 //!
 //! The documentation of `Peer::restart_with` lists them.
+//!
+//! Three sets of options meet here. `new` has the options that were passed to the restart.
+//! `written` has the peer's options as the user wrote them, and omitted options come from there.
+//! `current` also has the assigned and implied values, so a new value is compared with it.
 
 use std::fmt::Debug;
 
@@ -9,7 +13,7 @@ use peer_node::api::ip;
 use peer_node::diag::error::{Error, ErrorKind};
 
 use super::resolved::ResolvedOptions;
-use super::{Host, Launcher, StartOptions, peer_ip};
+use super::{Host, Launcher, NamedPorts, StartOptions, peer_ip};
 
 /// Returns the options for a restart: `new`, plus the peer's original values of the options that
 /// persist across restarts.
@@ -17,93 +21,39 @@ pub(crate) fn inherit_options(
     mut new: StartOptions,
     old: &ResolvedOptions,
 ) -> Result<StartOptions, Error> {
-    let given = old.as_written();
-    let now = &mut StartOptions {
+    let written = old.as_written();
+    let mut current = StartOptions {
         on: old.on.clone(),
         ..old.given.clone()
     };
-    now.enable_implied_options();
-    inherit_program(&mut new, &given);
-    require_unchanged("name", new.name.as_ref(), now.name.as_ref())?;
-    require_unchanged("host", new.host.as_ref(), now.host.as_ref())?;
-    require_unchanged(
-        "longnames",
-        new.longnames,
-        now.longnames.or(Some(
-            now.host.as_ref().is_some_and(|host| host.contains('.')),
-        )),
-    )?;
-    let address = |options: &StartOptions| options.endpoint().map(|endpoint| endpoint.ip());
-    if new.network.is_some() && new.endpoint() != now.endpoint() {
-        return Err(changed_option_error(
-            "network",
-            &address(&new),
-            address(now),
-        ));
-    }
-    let is_here = |host: &Host| host.launcher == Launcher::Here && now.on.is_none();
-    if let Some(host) = new
-        .on
-        .as_ref()
-        .filter(|host| new.on != given.on && new.on != now.on && !is_here(host))
-    {
-        return Err(changed_option_error(
-            "on",
-            &host.to_string(),
-            now.on.as_ref().map(Host::to_string),
-        ));
-    }
-    // A path on another host is not relative to the origin's working directory, so leave it
-    // unchanged.
-    let absolute = |path| {
-        now.on
-            .is_none()
-            .then(|| std::path::absolute(path).ok())
-            .flatten()
-    };
-    let directory = new
-        .current_dir
-        .clone()
-        .map(|path| absolute(path.clone()).unwrap_or(path));
-    require_unchanged(
-        "current_dir",
-        directory.as_ref(),
-        given.current_dir.as_ref(),
-    )?;
-    require_unchanged("user", new.user.as_ref(), now.user.as_ref())?;
-    require_unchanged("clock_at", new.clock_at, now.clock_at)?;
-    require_same_switches(&new, now)?;
-    let mut ports = given.ports.clone();
-    for (name, port) in std::mem::take(&mut new.ports.0) {
-        match ports.0.iter().find(|(known, _)| *known == name) {
-            Some(known) => require_unchanged("ports", Some(&(name, port)), Some(known))?,
-            None => ports.0.push((name, port)),
-        }
-    }
-    match new.env.iter().any(|(name, _)| name == ip::VARIABLE) {
-        true => require_same_address(&new, now)?,
-        false => new.env.extend(
-            given
-                .env
-                .iter()
-                .filter(|(name, _)| name == ip::VARIABLE)
-                .cloned(),
-        ),
-    }
+    current.enable_implied_options();
+    inherit_program(&mut new, &written);
+
+    require_same_name(&new, &current)?;
+    require_same_network(&new, &current)?;
+    require_same_host(&new, &written, &current)?;
+    require_same_directory(&new, &current)?;
+    require_unchanged("user", new.user.as_ref(), current.user.as_ref())?;
+    require_unchanged("clock_at", new.clock_at, current.clock_at)?;
+    require_same_switches(&new, &current)?;
+
+    let ports = merge_ports(&new.ports, &written.ports)?;
+    inherit_ip_variable(&mut new, &written, &current)?;
+
     Ok(StartOptions {
-        host: given.host,
-        longnames: given.longnames,
-        network: given.network,
-        on: given.on,
-        current_dir: given.current_dir,
-        own_dir: given.own_dir,
-        own_tmp: given.own_tmp,
-        user: given.user,
-        clock: given.clock,
-        clock_at: given.clock_at,
-        disk: given.disk,
-        fillable: given.fillable,
-        incremental_syncs: given.incremental_syncs,
+        host: written.host,
+        longnames: written.longnames,
+        network: written.network,
+        on: written.on,
+        current_dir: written.current_dir,
+        own_dir: written.own_dir,
+        own_tmp: written.own_tmp,
+        user: written.user,
+        clock: written.clock,
+        clock_at: written.clock_at,
+        disk: written.disk,
+        fillable: written.fillable,
+        incremental_syncs: written.incremental_syncs,
         ports,
         ..new
     })
@@ -114,46 +64,130 @@ pub(crate) fn inherit_options(
 ///
 /// The defaults would be wrong here: the restart would run the test executable instead of the
 /// server, and would not wait until the server is ready.
-fn inherit_program(new: &mut StartOptions, given: &StartOptions) {
+fn inherit_program(new: &mut StartOptions, written: &StartOptions) {
     if new.exec.is_none() && new.program.is_none() && new.erlang.is_none() {
-        (new.exec, new.program, new.erlang) = (
-            given.exec.clone(),
-            given.program.clone(),
-            given.erlang.clone(),
-        );
-        new.release = new.release.take().or_else(|| given.release.clone());
+        new.exec = written.exec.clone();
+        new.program = written.program.clone();
+        new.erlang = written.erlang.clone();
+        if new.release.is_none() {
+            new.release = written.release.clone();
+        }
     }
+
     if new.ready.is_none() && new.erlang.is_none() {
-        new.ready.clone_from(&given.ready);
+        new.ready.clone_from(&written.ready);
     }
 }
 
-fn require_same_switches(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
-    let mut implied = new.clone();
-    implied.enable_implied_options();
-    let switches = [
-        ("fillable", implied.fillable, now.fillable),
-        (
-            "incremental_syncs",
-            implied.incremental_syncs,
-            now.incremental_syncs,
-        ),
-        ("disk", implied.disk, now.disk),
-        ("clock", implied.clock, now.clock),
-        ("own_dir", implied.own_dir, now.own_dir),
-        ("own_tmp", implied.own_tmp, now.own_tmp),
-    ];
-    switches.into_iter().try_for_each(|(option, is_on, now)| {
-        require_unchanged(
-            option,
-            (is_on || new.turned_off.contains(&option)).then_some(is_on),
-            Some(now),
-        )
-    })
+/// Checks the options that make up the node's full name.
+fn require_same_name(new: &StartOptions, current: &StartOptions) -> Result<(), Error> {
+    require_unchanged("name", new.name.as_ref(), current.name.as_ref())?;
+    require_unchanged("host", new.host.as_ref(), current.host.as_ref())?;
+
+    let has_domain = current.host.as_ref().is_some_and(|host| host.contains('.'));
+    let has_long_name = current.longnames.unwrap_or(has_domain);
+    require_unchanged("longnames", new.longnames, Some(has_long_name))
 }
 
-fn require_same_address(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
-    if peer_ip::from_options(new)? == peer_ip::from_options(now)? {
+fn require_same_network(new: &StartOptions, current: &StartOptions) -> Result<(), Error> {
+    if new.network.is_none() || new.endpoint() == current.endpoint() {
+        return Ok(());
+    }
+
+    let new_ip = new.endpoint().map(|endpoint| endpoint.ip());
+    let current_ip = current.endpoint().map(|endpoint| endpoint.ip());
+    Err(changed_option_error("network", &new_ip, current_ip))
+}
+
+/// Checks the option `on`. It may repeat what the user has written, or name the assigned host.
+fn require_same_host(
+    new: &StartOptions,
+    written: &StartOptions,
+    current: &StartOptions,
+) -> Result<(), Error> {
+    let Some(host) = &new.on else {
+        return Ok(());
+    };
+    let stays_here = host.launcher == Launcher::Here && current.on.is_none();
+    if new.on == written.on || new.on == current.on || stays_here {
+        return Ok(());
+    }
+
+    let current_host = current.on.as_ref().map(Host::to_string);
+    Err(changed_option_error("on", &host.to_string(), current_host))
+}
+
+fn require_same_directory(new: &StartOptions, current: &StartOptions) -> Result<(), Error> {
+    let Some(mut path) = new.current_dir.clone() else {
+        return Ok(());
+    };
+
+    // A path on another host is not relative to the origin's working directory, so leave it
+    // unchanged.
+    if current.on.is_none()
+        && let Ok(absolute) = std::path::absolute(&path)
+    {
+        path = absolute;
+    }
+    require_unchanged("current_dir", Some(&path), current.current_dir.as_ref())
+}
+
+/// Checks the boolean options.
+fn require_same_switches(new: &StartOptions, current: &StartOptions) -> Result<(), Error> {
+    let mut new = new.clone();
+    new.enable_implied_options();
+
+    let require_same = |option, is_on: bool, was_on: bool| {
+        let is_omitted = !is_on && !new.turned_off.contains(&option);
+        if is_omitted {
+            return Ok(());
+        }
+        require_unchanged(option, Some(is_on), Some(was_on))
+    };
+
+    require_same("fillable", new.fillable, current.fillable)?;
+    require_same(
+        "incremental_syncs",
+        new.incremental_syncs,
+        current.incremental_syncs,
+    )?;
+    require_same("disk", new.disk, current.disk)?;
+    require_same("clock", new.clock, current.clock)?;
+    require_same("own_dir", new.own_dir, current.own_dir)?;
+    require_same("own_tmp", new.own_tmp, current.own_tmp)
+}
+
+/// Adds the new names to the peer's ports. Fails if a known name gets another port.
+fn merge_ports(new: &NamedPorts, written: &NamedPorts) -> Result<NamedPorts, Error> {
+    let NamedPorts(mut ports) = written.clone();
+    for entry in &new.0 {
+        let (name, _) = entry;
+        match ports.iter().find(|(known_name, _)| known_name == name) {
+            Some(known_entry) => require_unchanged("ports", Some(entry), Some(known_entry))?,
+            None => ports.push(entry.clone()),
+        }
+    }
+    Ok(NamedPorts(ports))
+}
+
+/// Keeps the old `PEER_IP` if `new` omits the variable. Otherwise, checks that the peer keeps its
+/// address.
+fn inherit_ip_variable(
+    new: &mut StartOptions,
+    written: &StartOptions,
+    current: &StartOptions,
+) -> Result<(), Error> {
+    if new.env.iter().any(|(name, _)| name == ip::VARIABLE) {
+        return require_same_address(new, current);
+    }
+
+    let inherited = written.env.iter().filter(|(name, _)| name == ip::VARIABLE);
+    new.env.extend(inherited.cloned());
+    Ok(())
+}
+
+fn require_same_address(new: &StartOptions, current: &StartOptions) -> Result<(), Error> {
+    if peer_ip::from_options(new)? == peer_ip::from_options(current)? {
         return Ok(());
     }
     Err(cannot_change_error(
@@ -163,23 +197,29 @@ fn require_same_address(new: &StartOptions, now: &StartOptions) -> Result<(), Er
     ))
 }
 
+/// Fails if the restart sets the option to another value than `current`.
 fn require_unchanged<T: PartialEq + Debug>(
     option: &str,
     new: Option<T>,
-    now: Option<T>,
+    current: Option<T>,
 ) -> Result<(), Error> {
     match new {
-        Some(new) if Some(&new) != now.as_ref() => Err(changed_option_error(option, &new, now)),
+        Some(new) if Some(&new) != current.as_ref() => {
+            Err(changed_option_error(option, &new, current))
+        }
         _ => Ok(()),
     }
 }
 
-fn changed_option_error(option: &str, new: &dyn Debug, now: Option<impl Debug>) -> Error {
-    let now = now.map_or_else(|| "none".to_owned(), |now| format!("`{now:?}`"));
+fn changed_option_error(option: &str, new: &dyn Debug, current: Option<impl Debug>) -> Error {
+    let current = match current {
+        Some(value) => format!("`{value:?}`"),
+        None => "none".to_owned(),
+    };
     cannot_change_error(
         option,
         &format!("{new:?}"),
-        &format!("a restart cannot change this option; its current value is {now}"),
+        &format!("a restart cannot change this option; its current value is {current}"),
     )
 }
 

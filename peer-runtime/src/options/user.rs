@@ -38,43 +38,68 @@ pub(crate) struct UserAccount {
     pub(super) variables: Vec<(&'static str, OsString)>,
 }
 
-impl UserSpec {
-    /// Looks the user up. Returns `None` for the user of this process.
-    pub(super) fn look_up_account(&self) -> Result<Option<UserAccount>, Error> {
-        let (own_uid, own_gid) = (geteuid().as_raw(), getegid().as_raw());
-        let bare = |uid, gid| UserAccount {
+impl UserAccount {
+    /// Creates an account without supplementary groups and without variables.
+    fn from_ids(uid: u32, gid: u32) -> Self {
+        Self {
             credentials: UserCredentials {
                 uid,
                 gid,
                 groups: Vec::new(),
             },
             variables: Vec::new(),
+        }
+    }
+
+    /// Looks up a name or a number. A number without an entry in the system's database is also used
+    /// as the group. Returns `None` for an unknown name.
+    fn find(user: &str) -> Option<Self> {
+        let Some(entry) = accounts::find_user(user) else {
+            let uid = user.parse().ok()?;
+            return Some(Self::from_ids(uid, uid));
         };
+
+        Some(Self {
+            credentials: entry.credentials,
+            variables: vec![
+                ("HOME", entry.home),
+                ("USER", entry.name.clone()),
+                ("LOGNAME", entry.name),
+            ],
+        })
+    }
+}
+
+impl UserSpec {
+    /// Looks the user up. Returns `None` for the user of this process.
+    pub(super) fn look_up_account(&self) -> Result<Option<UserAccount>, Error> {
+        let own_uid = geteuid().as_raw();
+        let own_gid = getegid().as_raw();
         let account = match self {
-            Self::FromCommand { uid, gid } => bare(uid.unwrap_or(own_uid), gid.unwrap_or(own_gid)),
-            Self::Named(user) => match (accounts::find_user(user), user.parse()) {
-                (
-                    Some(accounts::UserEntry {
-                        credentials,
-                        name,
-                        home,
-                    }),
-                    _,
-                ) => UserAccount {
-                    credentials,
-                    variables: vec![("HOME", home), ("USER", name.clone()), ("LOGNAME", name)],
-                },
-                (None, Ok(uid)) => bare(uid, uid),
-                (None, Err(_)) => return Err(self.option_error("this machine has no such user")),
-            },
+            Self::FromCommand { uid, gid } => {
+                UserAccount::from_ids(uid.unwrap_or(own_uid), gid.unwrap_or(own_gid))
+            }
+            Self::Named(user) => UserAccount::find(user)
+                .ok_or_else(|| self.option_error("this machine has no such user"))?,
         };
+
         let UserCredentials { uid, gid, .. } = account.credentials;
         if uid == u32::MAX || gid == u32::MAX {
             return Err(self.option_error("the kernel reserves this number"));
         }
-        if uid == own_uid && (gid == own_gid || matches!(self, Self::Named(_))) {
+
+        // Naming the user of this process changes no group, but the `gid` of a `Command` does.
+        let keeps_group = gid == own_gid || matches!(self, Self::Named(_));
+        if uid == own_uid && keeps_group {
             return Ok(None);
         }
+
+        self.require_privileges(own_uid)?;
+        Ok(Some(account))
+    }
+
+    /// Fails unless this process is root, and has the [`REQUIRED_CAPABILITIES`].
+    fn require_privileges(&self, own_uid: u32) -> Result<(), Error> {
         if own_uid != 0 {
             let problem = format!(
                 "only root can change the user or the group, and this process has uid {own_uid}"
@@ -83,19 +108,20 @@ impl UserSpec {
                 .option_error(problem)
                 .hint("set the user only if the test runs as root"));
         }
-        REQUIRED_CAPABILITIES
-            .iter()
-            .try_for_each(|capability| self.require_capability(capability, "it"))?;
-        Ok(Some(account))
+
+        for capability in REQUIRED_CAPABILITIES {
+            self.require_capability(capability, "it")?;
+        }
+        Ok(())
     }
 
-    /// Fails if this process lacks a capability that `what` needs.
-    pub(super) fn require_capability(&self, capability: &str, what: &str) -> Result<(), Error> {
+    /// Fails if this process lacks a capability. The error says that `subject` needs it.
+    pub(super) fn require_capability(&self, capability: &str, subject: &str) -> Result<(), Error> {
         if !os::lacks_capability(capability) {
             return Ok(());
         }
         let problem =
-            format!("{what} needs the capability `CAP_{capability}`, which this process lacks");
+            format!("{subject} needs the capability `CAP_{capability}`, which this process lacks");
         Err(self
             .option_error(problem)
             .hint(format!("start the container with `--cap-add {capability}`")))
@@ -112,8 +138,13 @@ impl fmt::Debug for UserSpec {
             Self::Named(user) => write!(f, "{user:?}"),
             Self::FromCommand { uid, gid } => {
                 f.write_str("Command")?;
-                uid.iter().try_for_each(|uid| write!(f, ".uid({uid})"))?;
-                gid.iter().try_for_each(|gid| write!(f, ".gid({gid})"))
+                if let Some(uid) = uid {
+                    write!(f, ".uid({uid})")?;
+                }
+                if let Some(gid) = gid {
+                    write!(f, ".gid({gid})")?;
+                }
+                Ok(())
             }
         }
     }

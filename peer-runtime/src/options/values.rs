@@ -45,6 +45,7 @@ pub enum Connection {
 
 impl Connection {
     pub(crate) fn is_distribution(self) -> bool {
+        // The variant `Distribution` exists only with the feature `erlang`.
         !matches!(self, Self::StandardIo | Self::Tcp(_) | Self::TcpAt(..))
     }
 }
@@ -369,14 +370,12 @@ impl Exec {
         if self.program.as_os_str().is_empty() {
             return Some("the program is empty");
         }
-        let mut words = self
-            .args
-            .iter()
-            .map(OsString::as_os_str)
-            .chain([self.program.as_os_str()]);
-        words
-            .any(|word| word.as_encoded_bytes().contains(&0))
-            .then_some("it contains a NUL byte")
+
+        let has_nul = |word: &OsStr| word.as_encoded_bytes().contains(&0);
+        if has_nul(self.program.as_os_str()) || self.args.iter().any(|arg| has_nul(arg)) {
+            return Some("it contains a NUL byte");
+        }
+        None
     }
 
     /// Returns the program's name if it is one of the [`LAUNCHERS`]. Returns `None` for other

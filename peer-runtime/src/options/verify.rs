@@ -9,7 +9,7 @@ use peer_base::util::timeouts::format_duration;
 use peer_base::util::{name, setting};
 use peer_node::diag::error::Error;
 
-use super::{Connection, EnvValue, Exec, Input, ReadyCondition, Shutdown, StartOptions};
+use super::{Connection, EnvValue, Exec, Input, Ready, ReadyCondition, Shutdown, StartOptions};
 
 /// The minimum time-out that a shutdown policy accepts, as in OTP.
 const MIN_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
@@ -19,123 +19,40 @@ const MIN_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 const FRAME_LIMITS: std::ops::RangeInclusive<usize> = 4096..=u32::MAX as usize;
 
 const CONTAINS_NUL: &str = "it contains a NUL byte";
+const ONLY_ON_THIS_MACHINE: &str = "it works only for a peer on this machine";
 
 fn refuse(option: &str, value: impl Display, problem: impl Display) -> Result<(), Error> {
     Err(Error::option(option, value, problem))
 }
 
 impl StartOptions {
+    /// Returns the error for the first invalid option.
     pub(crate) fn verify(&self) -> Result<(), Error> {
         // Validate the on/off environment variables. The test harness also does this, but the
         // origin may be running without the harness.
         if let Some(problem) = setting::invalid_switches().next() {
             return Err(Error::bad_option(problem));
         }
-        if let Some((name, problem)) = self
-            .name
-            .as_ref()
-            .and_then(|name| Some((name, name::invalid_reason(name)?)))
-        {
-            return refuse("name", format!("{name:?}"), problem);
-        }
+
+        self.verify_name()?;
         self.verify_command()?;
         self.verify_host_name()?;
-        if let Some((exec, problem)) = self
-            .exec
-            .as_ref()
-            .and_then(|exec| Some((exec, exec.problem()?)))
-        {
-            return refuse("exec", exec, problem);
-        }
-        if self.exec.is_none()
-            && !self.is_erlang()
-            && let Some(release) = &self.release
-        {
-            return refuse(
-                "release",
-                format!("{release:?}"),
-                "also set the option `exec` to the name of the program; for an OTP release, set \
-                 the option `erlang` instead",
-            );
-        }
+        self.verify_exec_and_release()?;
         self.verify_erlang()?;
+        self.verify_distribution()?;
         self.verify_clock_and_disk()?;
-        self.verify_tmp_and_user()?;
+        self.verify_own_tmp()?;
+        self.verify_user()?;
         self.verify_launcher()?;
         self.verify_program()?;
         self.verify_ready()?;
         self.verify_current_dir()?;
-        if !self.files.is_empty() && !self.own_dir {
-            return refuse(
-                "files",
-                format!("{:?}", self.files),
-                "the files need a directory: set `own_dir: true`",
-            );
-        }
-        if let Some(arg) = self.args.iter().find(|arg| has_nul(arg)) {
-            return refuse("args", format!("{arg:?}"), CONTAINS_NUL);
-        }
-        for (key, value) in &self.env {
-            if key.is_empty() || has_nul(key) || key.as_bytes().contains(&b'=') {
-                let problem = "the name of a variable must not be empty, and cannot contain `=` or \
-                               a NUL byte";
-                return refuse("env", format!("{key:?}"), problem);
-            }
-            if matches!(value, EnvValue::Set(value) if has_nul(value)) {
-                return refuse("env", format!("{key:?}"), "its value contains a NUL byte");
-            }
-        }
-        if let Shutdown::HaltWithin(within)
-        | Shutdown::Graceful(within)
-        | Shutdown::Signal(_, within) = self.shutdown
-            && within < MIN_SHUTDOWN_TIMEOUT
-        {
-            let problem = format!(
-                "the time limit must be at least {}, or peer::UNLIMITED",
-                format_duration(MIN_SHUTDOWN_TIMEOUT)
-            );
-            return refuse("shutdown", self.shutdown, problem);
-        }
-        if let Some(host) = &self.on {
-            if self.detached == Some(false) {
-                return refuse(
-                    "detached",
-                    false,
-                    "a node on another host cannot use this terminal",
-                );
-            }
-            if let Some(ready) = self
-                .ready
-                .as_ref()
-                .filter(|ready| ready.0.needs_this_machine())
-            {
-                let problem = format!("it checks this machine, not host `{host}`");
-                return Err(Error::option("ready", ready, problem)
-                    .hint("use `Ready::Line`, or a `Ready::Probe`, which runs there"));
-            }
-        }
-        if self.detached == Some(false) && self.connection == Connection::StandardIo {
-            let problem = "the control connection uses standard I/O, so the node cannot also use \
-                           the terminal; set `connection: Connection::Tcp(0)` to keep the \
-                           terminal";
-            return refuse("detached", false, problem);
-        }
-        if self.detached == Some(false) && self.input == Input::Fed {
-            let problem = "with `detached: false`, the node reads its input from the terminal; \
-                           remove `detached: false` to send input to the node";
-            return refuse("input", "Fed", problem);
-        }
-        match self.frame_limit {
-            Some(limit) if !FRAME_LIMITS.contains(&limit) => {
-                let problem = format!(
-                    "it must be between {} and {} bytes",
-                    FRAME_LIMITS.start(),
-                    FRAME_LIMITS.end()
-                );
-                refuse("frame_limit", limit, problem)
-            }
-            _ => Ok(()),
-        }
+        self.verify_files()?;
+        self.verify_args_and_env()?;
+        self.verify_shutdown()?;
+        self.verify_other_host()?;
+        self.verify_terminal()?;
+        self.verify_frame_limit()
     }
 
     /// Turns on the options that other options imply.
@@ -159,61 +76,115 @@ impl StartOptions {
             || self.connection.is_distribution()
     }
 
+    /// Whether the option `on`, or a launcher such as `ssh` in `exec` or `program`, takes the peer
+    /// to another host.
+    fn runs_elsewhere(&self) -> bool {
+        let command = self.exec.as_ref().or(self.program.as_ref());
+        self.on.is_some() || command.and_then(Exec::launcher).is_some()
+    }
+
+    fn verify_name(&self) -> Result<(), Error> {
+        if let Some(name) = &self.name
+            && let Some(problem) = name::invalid_reason(name)
+        {
+            return refuse("name", format!("{name:?}"), problem);
+        }
+        Ok(())
+    }
+
+    /// Fails if these options were converted from a `Command` with a setting that peers do not
+    /// support.
+    fn verify_command(&self) -> Result<(), Error> {
+        if let Some(setting) = self.unsupported {
+            let problem = format!(
+                "the `Command` has {}, which a peer cannot have",
+                setting.description
+            );
+            return Err(Error::bad_option(problem).hint(setting.hint));
+        }
+
+        if self.clears_env
+            && let Some(host) = &self.on
+        {
+            let problem = "`env_clear` of the `Command` works only on this machine";
+            let hint = "instead of calling `env_clear`, put `env -i` in front of the program's \
+                        command line";
+            return Err(Error::option("on", host, problem).hint(hint));
+        }
+        Ok(())
+    }
+
+    fn verify_exec_and_release(&self) -> Result<(), Error> {
+        if let Some(exec) = &self.exec
+            && let Some(problem) = exec.problem()
+        {
+            return refuse("exec", exec, problem);
+        }
+
+        if self.exec.is_none()
+            && !self.is_erlang()
+            && let Some(release) = &self.release
+        {
+            return refuse(
+                "release",
+                format!("{release:?}"),
+                "also set the option `exec` to the name of the program; for an OTP release, set \
+                 the option `erlang` instead",
+            );
+        }
+        Ok(())
+    }
+
     /// Rejects options that have no effect if a launcher such as `ssh` starts the node.
     fn verify_launcher(&self) -> Result<(), Error> {
         let Some(launcher) = self.exec.as_ref().and_then(Exec::launcher) else {
             return Ok(());
         };
-        let given = [
-            ("env", !self.env.is_empty()),
-            ("current_dir", self.current_dir.is_some()),
-            ("own_dir", self.own_dir),
-            ("shutdown", matches!(self.shutdown, Shutdown::Signal(..))),
-        ];
-        let Some((option, _)) = given.into_iter().find(|(_, is_given)| *is_given) else {
-            return Ok(());
+        let has_no_effect = |option: &str, hint: &'static str| {
+            let problem =
+                format!("option `{option}` has no effect if `{launcher}` starts the node");
+            Err(Error::bad_option(problem).hint(hint))
         };
-        let hint = match option {
-            "shutdown" => "use `Shutdown::Graceful`",
-            "env" => "set the variable in the arguments of `exec`, as in `env NAME=value mydb`",
-            "current_dir" => {
-                "set the directory in the arguments of `exec`, as in `env --chdir=DIR mydb`"
-            }
-            _ => "remove it",
-        };
-        Err(Error::bad_option(format!(
-            "option `{option}` has no effect if `{launcher}` starts the node"
-        ))
-        .hint(hint))
+
+        if !self.env.is_empty() {
+            let hint = "set the variable in the arguments of `exec`, as in `env NAME=value mydb`";
+            return has_no_effect("env", hint);
+        }
+        if self.current_dir.is_some() {
+            let hint = "set the directory in the arguments of `exec`, as in `env --chdir=DIR mydb`";
+            return has_no_effect("current_dir", hint);
+        }
+        if self.own_dir {
+            return has_no_effect("own_dir", "remove it");
+        }
+        if matches!(self.shutdown, Shutdown::Signal(..)) {
+            return has_no_effect("shutdown", "use `Shutdown::Graceful`");
+        }
+        Ok(())
     }
 
     fn verify_erlang(&self) -> Result<(), Error> {
         let Some(erlang) = &self.erlang else {
-            return self.verify_distribution();
+            return Ok(());
         };
-        let others = [
-            (
-                "release",
-                self.exec.is_some() && self.release.is_some(),
-                "`exec` selects the installation",
-            ),
-            ("program", self.program.is_some(), "remove one of them"),
-            (
-                "on",
-                self.on.is_some(),
-                "write `exec: (\"ssh\", [host, \"erl\"])`",
-            ),
-            (
+        let conflict = |option: &str, explanation: &str| {
+            let problem = format!("it cannot be combined with `{option}`: {explanation}");
+            refuse("erlang", erlang, problem)
+        };
+
+        if self.exec.is_some() && self.release.is_some() {
+            return conflict("release", "`exec` selects the installation");
+        }
+        if self.program.is_some() {
+            return conflict("program", "remove one of them");
+        }
+        if self.on.is_some() {
+            return conflict("on", "write `exec: (\"ssh\", [host, \"erl\"])`");
+        }
+        if self.detached == Some(false) {
+            return conflict(
                 "detached",
-                self.detached == Some(false),
                 "`peer` always captures the output of an Erlang node",
-            ),
-        ];
-        if let Some((option, _, problem)) = others.into_iter().find(|(_, is_set, _)| *is_set) {
-            return refuse(
-                "erlang",
-                erlang,
-                format!("it cannot be combined with `{option}`: {problem}"),
             );
         }
         Ok(())
@@ -221,9 +192,10 @@ impl StartOptions {
 
     /// Validates the options of a Rust node that uses `Connection::Distribution`.
     fn verify_distribution(&self) -> Result<(), Error> {
-        if !self.connection.is_distribution() {
+        if self.is_erlang() || !self.connection.is_distribution() {
             return Ok(());
         }
+
         if self.on.is_some() || self.exec.as_ref().and_then(Exec::launcher).is_some() {
             return refuse(
                 "connection",
@@ -242,60 +214,49 @@ impl StartOptions {
         Ok(())
     }
 
-    /// Validates `own_tmp` and `user`.
-    fn verify_tmp_and_user(&self) -> Result<(), Error> {
-        let is_elsewhere = || {
-            self.on.is_some()
-                || self
-                    .exec
-                    .as_ref()
-                    .or(self.program.as_ref())
-                    .and_then(Exec::launcher)
-                    .is_some()
+    fn verify_own_tmp(&self) -> Result<(), Error> {
+        if !self.own_tmp {
+            return Ok(());
+        }
+        if self.runs_elsewhere() {
+            return refuse("own_tmp", true, ONLY_ON_THIS_MACHINE);
+        }
+
+        let sets_tmpdir = self
+            .env
+            .iter()
+            .any(|(name, value)| name == "TMPDIR" && matches!(value, EnvValue::Set(_)));
+        if sets_tmpdir {
+            let problem = "the option `env` also sets `TMPDIR`: remove one of them";
+            return refuse("own_tmp", true, problem);
+        }
+        Ok(())
+    }
+
+    fn verify_user(&self) -> Result<(), Error> {
+        let Some(user) = &self.user else {
+            return Ok(());
         };
-        let only_here = "it works only for a peer on this machine";
-        if self.own_tmp && is_elsewhere() {
-            return refuse("own_tmp", true, only_here);
+
+        if self.runs_elsewhere() {
+            return Err(user.option_error(ONLY_ON_THIS_MACHINE));
         }
-        if self.own_tmp
-            && self
-                .env
-                .iter()
-                .any(|(name, value)| name == "TMPDIR" && matches!(value, EnvValue::Set(_)))
-        {
-            return refuse(
-                "own_tmp",
-                true,
-                "the option `env` also sets `TMPDIR`: remove one of them",
-            );
+        if self.is_erlang() {
+            return Err(user.option_error("it cannot be combined with `erlang`"));
         }
-        match &self.user {
-            Some(user) if is_elsewhere() => Err(user.option_error(only_here)),
-            Some(user) if self.is_erlang() => {
-                Err(user.option_error("it cannot be combined with `erlang`"))
-            }
-            _ => Ok(()),
-        }
+        Ok(())
     }
 
     fn verify_clock_and_disk(&self) -> Result<(), Error> {
-        let is_elsewhere = || {
-            self.on.is_some()
-                || self
-                    .exec
-                    .as_ref()
-                    .or(self.program.as_ref())
-                    .and_then(Exec::launcher)
-                    .is_some()
-        };
-        if self.clock && is_elsewhere() {
+        if self.clock && self.runs_elsewhere() {
             return refuse(
                 "clock",
                 true,
                 "clock faults work only for a peer on this machine, outside containers",
             );
         }
-        if self.disk && is_elsewhere() {
+
+        if self.disk && self.runs_elsewhere() {
             return refuse(
                 "disk",
                 true,
@@ -316,6 +277,7 @@ impl StartOptions {
         let Some(dir) = &self.current_dir else {
             return Ok(());
         };
+
         let value = format!("{dir:?}");
         if self.own_dir {
             return refuse(
@@ -328,11 +290,13 @@ impl StartOptions {
         if has_nul(dir.as_os_str()) {
             return refuse("current_dir", value, CONTAINS_NUL);
         }
+
         if self.on.is_some() {
-            return Ok(()); // A missing directory is detected on the host.
+            // A missing directory is detected on the host.
+            return Ok(());
         }
         match std::fs::metadata(dir) {
-            Ok(found) if found.is_dir() => Ok(()),
+            Ok(metadata) if metadata.is_dir() => Ok(()),
             Ok(_) => refuse("current_dir", value, "it is not a directory"),
             Err(error) => Err(Error::option("current_dir", value, error).hint("create it first")),
         }
@@ -354,37 +318,26 @@ impl StartOptions {
         if let Some(problem) = program.problem() {
             return refuse("program", program, problem);
         }
-        let of_nodes = [
-            (
-                "exec",
-                self.exec.as_ref().map(Exec::to_string),
-                "`exec` starts a node, and `program` starts anything else, so set only one of \
-                 these two options",
-            ),
-            (
-                "connection",
-                (self.connection != Connection::StandardIo)
-                    .then(|| format!("{:?}", self.connection)),
-                "a `program` has no control connection",
-            ),
-            (
-                "detached",
-                self.detached
-                    .filter(|detached| !detached)
-                    .map(|detached| detached.to_string()),
-                "`peer` always captures the output of a peer that is started with the option \
-                 `program`",
-            ),
-            (
-                "frame_limit",
-                self.frame_limit.map(|limit| limit.to_string()),
-                "a `program` exchanges no messages",
-            ),
-        ];
-        for (option, value, problem) in of_nodes {
-            if let Some(value) = value {
-                return refuse(option, value, format!("{problem}: remove it, or `program`"));
-            }
+
+        let only_for_nodes = |option: &str, value: &dyn Display, problem: &str| {
+            refuse(option, value, format!("{problem}: remove it, or `program`"))
+        };
+        if let Some(exec) = &self.exec {
+            let problem = "`exec` starts a node, and `program` starts anything else, so set only \
+                           one of these two options";
+            return only_for_nodes("exec", exec, problem);
+        }
+        if self.connection != Connection::StandardIo {
+            let problem = "a `program` has no control connection";
+            return only_for_nodes("connection", &format!("{:?}", self.connection), problem);
+        }
+        if self.detached == Some(false) {
+            let problem = "`peer` always captures the output of a peer that is started with the \
+                           option `program`";
+            return only_for_nodes("detached", &false, problem);
+        }
+        if let Some(limit) = self.frame_limit {
+            return only_for_nodes("frame_limit", &limit, "a `program` exchanges no messages");
         }
         Ok(())
     }
@@ -393,52 +346,164 @@ impl StartOptions {
         let Some(ready) = &self.ready else {
             return Ok(());
         };
-        let problem = match ready.0 {
-            _ if self.is_erlang() || (self.program.is_none() && self.exec.is_none()) => Some(
-                "this option applies only with `program` or `exec`; this node reports by itself \
-                 when it has started",
-            ),
-            ReadyCondition::Line(_) if !self.relays_console() => Some(
-                "with `detached: false`, the node prints directly to the terminal, so `peer` \
-                 cannot wait for a line of its output",
-            ),
-            _ => ready.0.problem(),
-        };
-        problem.map_or(Ok(()), |problem| refuse("ready", ready, problem))
+        let Ready(condition) = ready;
+
+        if self.is_erlang() || (self.program.is_none() && self.exec.is_none()) {
+            let problem = "this option applies only with `program` or `exec`; this node reports by \
+                           itself when it has started";
+            return refuse("ready", ready, problem);
+        }
+        if matches!(condition, ReadyCondition::Line(_)) && !self.relays_console() {
+            let problem = "with `detached: false`, the node prints directly to the terminal, so \
+                           `peer` cannot wait for a line of its output";
+            return refuse("ready", ready, problem);
+        }
+        if let Some(problem) = condition.problem() {
+            return refuse("ready", ready, problem);
+        }
+        Ok(())
     }
 
+    /// Validates `host` and `longnames`.
     fn verify_host_name(&self) -> Result<(), Error> {
         let Some(host) = &self.host else {
-            if self.longnames == Some(true)
-                && self.exec.is_none()
-                && !self.is_erlang()
-                && !name::full_host_name().contains('.')
-            {
-                let problem = format!(
-                    "this machine's name `{}` has no domain; set the option `host` to a name with \
-                     a domain",
-                    name::full_host_name()
-                );
-                return refuse("longnames", true, problem);
+            return self.verify_default_host_name();
+        };
+        let refuse_host = |problem: &str| refuse("host", format!("{host:?}"), problem);
+
+        if host.contains('@') {
+            let problem = "it contains `@`; set the part before the `@` with the option `name`";
+            return refuse_host(problem);
+        }
+        if let Some(problem) = name::invalid_reason(host) {
+            return refuse_host(problem);
+        }
+
+        let has_domain = host.contains('.');
+        if self.longnames == Some(true) && !has_domain {
+            let problem = "a long name needs a domain in its host part, such as \"db1.test\"";
+            return refuse_host(problem);
+        }
+        if self.longnames == Some(false) && has_domain {
+            let problem =
+                "a short name has no domain, but this host has one: remove `longnames: false`";
+            return refuse_host(problem);
+        }
+        Ok(())
+    }
+
+    /// Validates `longnames` for a peer without the option `host`.
+    fn verify_default_host_name(&self) -> Result<(), Error> {
+        let needs_domain = self.longnames == Some(true) && self.exec.is_none() && !self.is_erlang();
+        if !needs_domain {
+            return Ok(());
+        }
+
+        let host = name::full_host_name();
+        if host.contains('.') {
+            return Ok(());
+        }
+        let problem = format!(
+            "this machine's name `{host}` has no domain; set the option `host` to a name with a \
+             domain"
+        );
+        refuse("longnames", true, problem)
+    }
+
+    fn verify_files(&self) -> Result<(), Error> {
+        if !self.files.is_empty() && !self.own_dir {
+            let problem = "the files need a directory: set `own_dir: true`";
+            return refuse("files", format!("{:?}", self.files), problem);
+        }
+        Ok(())
+    }
+
+    fn verify_args_and_env(&self) -> Result<(), Error> {
+        if let Some(arg) = self.args.iter().find(|arg| has_nul(arg)) {
+            return refuse("args", format!("{arg:?}"), CONTAINS_NUL);
+        }
+
+        for (key, value) in &self.env {
+            if key.is_empty() || has_nul(key) || key.as_bytes().contains(&b'=') {
+                let problem = "the name of a variable must not be empty, and cannot contain `=` or \
+                               a NUL byte";
+                return refuse("env", format!("{key:?}"), problem);
             }
+            if matches!(value, EnvValue::Set(value) if has_nul(value)) {
+                return refuse("env", format!("{key:?}"), "its value contains a NUL byte");
+            }
+        }
+        Ok(())
+    }
+
+    fn verify_shutdown(&self) -> Result<(), Error> {
+        let limit = match self.shutdown {
+            Shutdown::HaltWithin(limit)
+            | Shutdown::Graceful(limit)
+            | Shutdown::Signal(_, limit) => limit,
+            Shutdown::Close | Shutdown::Halt => return Ok(()),
+        };
+
+        if limit < MIN_SHUTDOWN_TIMEOUT {
+            let problem = format!(
+                "the time limit must be at least {}, or peer::UNLIMITED",
+                format_duration(MIN_SHUTDOWN_TIMEOUT)
+            );
+            return refuse("shutdown", self.shutdown, problem);
+        }
+        Ok(())
+    }
+
+    /// Rejects the values of `detached` and `ready` that cannot work with the option `on`.
+    fn verify_other_host(&self) -> Result<(), Error> {
+        let Some(host) = &self.on else {
             return Ok(());
         };
-        let problem = match (self.longnames, host.contains('.')) {
-            _ if host.contains('@') => {
-                Some("it contains `@`; set the part before the `@` with the option `name`")
-            }
-            _ if name::invalid_reason(host).is_some() => name::invalid_reason(host),
-            (Some(true), false) => {
-                Some("a long name needs a domain in its host part, such as \"db1.test\"")
-            }
-            (Some(false), true) => {
-                Some("a short name has no domain, but this host has one: remove `longnames: false`")
-            }
-            _ => None,
-        };
-        problem.map_or(Ok(()), |problem| {
-            refuse("host", format!("{host:?}"), problem)
-        })
+
+        if self.detached == Some(false) {
+            let problem = "a node on another host cannot use this terminal";
+            return refuse("detached", false, problem);
+        }
+        if let Some(ready) = &self.ready
+            && ready.0.needs_this_machine()
+        {
+            let problem = format!("it checks this machine, not host `{host}`");
+            return Err(Error::option("ready", ready, problem)
+                .hint("use `Ready::Line`, or a `Ready::Probe`, which runs there"));
+        }
+        Ok(())
+    }
+
+    /// If the node keeps the terminal, rejects the options that also need its standard streams.
+    fn verify_terminal(&self) -> Result<(), Error> {
+        let keeps_terminal = self.detached == Some(false);
+
+        if keeps_terminal && self.connection == Connection::StandardIo {
+            let problem = "the control connection uses standard I/O, so the node cannot also use \
+                           the terminal; set `connection: Connection::Tcp(0)` to keep the \
+                           terminal";
+            return refuse("detached", false, problem);
+        }
+        if keeps_terminal && self.input == Input::Fed {
+            let problem = "with `detached: false`, the node reads its input from the terminal; \
+                           remove `detached: false` to send input to the node";
+            return refuse("input", "Fed", problem);
+        }
+        Ok(())
+    }
+
+    fn verify_frame_limit(&self) -> Result<(), Error> {
+        if let Some(limit) = self.frame_limit
+            && !FRAME_LIMITS.contains(&limit)
+        {
+            let problem = format!(
+                "it must be between {} and {} bytes",
+                FRAME_LIMITS.start(),
+                FRAME_LIMITS.end()
+            );
+            return refuse("frame_limit", limit, problem);
+        }
+        Ok(())
     }
 }
 

@@ -146,12 +146,8 @@ impl BootNotices {
     /// # Errors
     /// `is_timeout` if no notice arrives in time.
     pub async fn recv_within(&mut self, timeout: Duration) -> Result<BootNotice, Error> {
-        match io_thread::within(
-            Deadline::after_unless_debugging(timeout),
-            self.receiver.recv(),
-        )
-        .await
-        {
+        let deadline = Deadline::after_unless_debugging(timeout);
+        match io_thread::within(deadline, self.receiver.recv()).await {
             Some(Some(notice)) => Ok(notice),
             None => Err(Error::timeout(
                 "waiting for a boot notice",

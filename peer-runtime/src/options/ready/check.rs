@@ -1,4 +1,4 @@
-//! The closure of `Ready::ReadyCheck`.
+//! The closure of `Ready::Check` and `Ready::CheckIp`.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr};
@@ -11,10 +11,10 @@ use peer_base::util::{io_thread, threads};
 use crate::options::look::Look;
 use crate::options::poll_result::run_attempt;
 
-/// The future of one call to the closure. If the closure reports "not ready", the error holds its
-/// result as text. Otherwise the future describes the result if it is unclear.
+/// The future of one call to the closure. [`ReadyCheck::call`] describes its output.
 type CheckFuture = Pin<Box<dyn Future<Output = Result<Option<String>, String>>>>;
 
+/// The closure is `None` only while this value is being dropped.
 struct CheckClosure(Option<Box<dyn Fn(IpAddr) -> CheckFuture + Send + Sync>>);
 
 /// Dropping the closure's captured values may block or panic, so the I/O thread hands the closure
@@ -42,25 +42,40 @@ pub(crate) struct ReadyCheck {
 
 impl ReadyCheck {
     #[track_caller]
-    pub(super) fn new<L: Look + 'static>(
-        needs_ip: bool,
+    pub(super) fn without_ip<L: Look + 'static>(
+        check: impl AsyncFn() -> L + Send + Sync + 'static,
+    ) -> Self {
+        let mut ready_check = Self::with_ip(async move |_| check().await);
+        ready_check.needs_ip = false;
+        ready_check
+    }
+
+    #[track_caller]
+    pub(super) fn with_ip<L: Look + 'static>(
         check: impl AsyncFn(IpAddr) -> L + Send + Sync + 'static,
     ) -> Self {
         let check = Arc::new(check);
         let call = move |ip| -> CheckFuture {
             let check = Arc::clone(&check);
-            Box::pin(async move { Ok(run_attempt(check(ip)).await?.ambiguity) })
+            Box::pin(async move {
+                let success = run_attempt(check(ip)).await?;
+                Ok(success.ambiguity)
+            })
         };
+
         let closure = Arc::new(AssertUnwindSafe(CheckClosure(Some(Box::new(call)))));
         Self {
             closure,
             location: Location::caller(),
             ip: Ipv4Addr::LOCALHOST.into(),
-            needs_ip,
+            needs_ip: true,
         }
     }
 
     /// Calls the closure once. This runs user code, so never poll the future on the I/O thread.
+    ///
+    /// `Ok` means "ready", and describes the closure's result if that is ambiguous. `Err` means
+    /// "not ready", and holds the closure's result as text.
     pub(crate) async fn call(&self) -> Result<Option<String>, String> {
         let CheckClosure(Some(closure)) = &**self.closure else {
             return Err("it was dropped".to_owned());

@@ -52,15 +52,10 @@ impl UrlHost {
 impl ReadyUrl {
     pub(crate) fn new(text: &str) -> Self {
         let text = text.trim();
-        let is_scheme = |scheme: &str| {
-            scheme
-                .bytes()
-                .all(|byte| byte.is_ascii_alphanumeric() || byte == b'+')
+        let (scheme, rest) = match text.split_once("://") {
+            Some((scheme, rest)) if is_scheme(scheme) => (scheme, rest),
+            _ => ("http", text),
         };
-        let (scheme, rest) = text
-            .split_once("://")
-            .filter(|(scheme, _)| is_scheme(scheme))
-            .unwrap_or(("http", text));
         let without_fragment = rest.split('#').next().unwrap_or_default();
         let parts = UrlParts::split(without_fragment);
 
@@ -85,6 +80,11 @@ impl ReadyUrl {
         };
         Self { masked, request }
     }
+}
+
+fn is_scheme(text: &str) -> bool {
+    text.bytes()
+        .all(|byte| byte.is_ascii_alphanumeric() || byte == b'+')
 }
 
 fn build_request(url: &UrlParts<'_>) -> Result<HttpRequest, &'static str> {
@@ -121,34 +121,34 @@ fn build_request(url: &UrlParts<'_>) -> Result<HttpRequest, &'static str> {
     Ok(HttpRequest { host, port, text })
 }
 
+/// Returns `None` if `host` is neither an IP address nor a name.
+///
+/// The unspecified address counts as loopback, because a server that listens on all addresses often
+/// prints `0.0.0.0` or `[::]` in its URL.
 fn parse_host(host: &str) -> Option<UrlHost> {
     if host.is_empty() || host.eq_ignore_ascii_case("localhost") {
         return Some(UrlHost::Localhost);
     }
-    // Treat the unspecified address as loopback: a server that listens on all addresses often
-    // prints `0.0.0.0` or `[::]` in its URL.
+
     if let Some(inner) = host.strip_prefix('[') {
         let ip: Ipv6Addr = inner.strip_suffix(']')?.parse().ok()?;
-        return Some(if ip.is_unspecified() {
-            UrlHost::Localhost
-        } else {
-            UrlHost::Ip(ip.into())
-        });
+        if ip.is_unspecified() {
+            return Some(UrlHost::Localhost);
+        }
+        return Some(UrlHost::Ip(ip.into()));
     }
-    if host
+
+    let is_numeric = host
         .bytes()
-        .all(|byte| byte.is_ascii_digit() || byte == b'.')
-    {
-        let ip: Ipv4Addr = host.parse().ok()?;
-        return Some(UrlHost::Ip(
-            if ip.is_unspecified() {
-                Ipv4Addr::LOCALHOST
-            } else {
-                ip
-            }
-            .into(),
-        ));
+        .all(|byte| byte.is_ascii_digit() || byte == b'.');
+    if is_numeric {
+        let mut ip: Ipv4Addr = host.parse().ok()?;
+        if ip.is_unspecified() {
+            ip = Ipv4Addr::LOCALHOST;
+        }
+        return Some(UrlHost::Ip(ip.into()));
     }
+
     let is_name = host
         .bytes()
         .all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
@@ -157,15 +157,16 @@ fn parse_host(host: &str) -> Option<UrlHost> {
 
 /// Builds the HTTP Basic `Authorization` header from `user` or `user:password`. Its secrets are
 /// masked from now on, because the server may log the request.
-fn authorization_header(user: &str) -> String {
-    let mut pair: Vec<u8> = percent_decode_str(user).collect();
-    match user.split_once(':') {
+fn authorization_header(login: &str) -> String {
+    let mut user_and_password: Vec<u8> = percent_decode_str(login).collect();
+    match login.split_once(':') {
         Some((_, password)) => {
             secrets::add_password(&percent_decode_str(password).decode_utf8_lossy())
         }
-        None => pair.push(b':'),
+        None => user_and_password.push(b':'),
     }
-    let credentials = STANDARD.encode(pair);
+
+    let credentials = STANDARD.encode(user_and_password);
     secrets::add_password(&credentials);
     format!("Authorization: Basic {credentials}\r\n")
 }
@@ -182,10 +183,9 @@ mod tests {
 
     #[test]
     fn a_url_is_read_as_people_type_it() {
-        let (v4, v6) = (
-            UrlHost::Ip(Ipv4Addr::LOCALHOST.into()),
-            UrlHost::Ip(Ipv6Addr::LOCALHOST.into()),
-        );
+        let v4 = UrlHost::Ip(Ipv4Addr::LOCALHOST.into());
+        let v6 = UrlHost::Ip(Ipv6Addr::LOCALHOST.into());
+
         for (url, server, port, path, host) in [
             (
                 "http://127.0.0.1:81/health",
