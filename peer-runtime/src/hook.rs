@@ -36,25 +36,39 @@ struct RuntimeExtension;
 impl ProcessExtension for RuntimeExtension {
     fn before_main(&self, start: &os::BeforeMain, args: &[OsString]) -> bool {
         os::open_files::record_initial_limit();
+
         if args.len() == 2 && args[1] == KEEPER_ARGUMENT {
             peer_keeper::serve(start, faults::prepare_interception);
         }
         hosts::run_relay_if_asked(args);
         #[cfg(any(hosts, feature = "erlang"))]
         crate::process::proxy_shell::serve_if_asked(args);
-        faults::linked_provider().inspect(|faults| faults.before_main(args));
+        if let Some(provider) = faults::linked_provider() {
+            provider.before_main(args);
+        }
+
         // Exit handlers run in reverse order of registration. So these two run after all others:
-        // first `leave_all`, then `end_keeper`.
+        // first `disconnect_all`, then `end_keeper`.
         os::at_exit(client::end_keeper);
         os::at_exit(hosts::disconnect_all);
-        PEER_HARNESS.iter().any(|harness| (harness.before_main)())
+
+        for harness in PEER_HARNESS {
+            let has_tests = (harness.before_main)();
+            if has_tests {
+                return true;
+            }
+        }
+        false
     }
 
     fn before_main_of_origin(&self, start: &os::BeforeMain, args: &[OsString], has_tests: bool) {
         if has_tests {
             client::record_runner(std::os::unix::process::parent_id());
         }
-        faults::linked_provider().inspect(|faults| faults.before_main_of_origin());
+        if let Some(provider) = faults::linked_provider() {
+            provider.before_main_of_origin();
+        }
+
         for harness in PEER_HARNESS {
             scope::set_thread_hooks(harness.threads);
             (harness.before_main_of_origin)(start, args);

@@ -13,6 +13,9 @@ pub use elf::{has_constant, name_contains};
 #[cfg(target_os = "macos")]
 pub use macos::{has_constant, name_contains};
 
+/// `_URC_NO_REASON`, with which a visitor asks for the next frame.
+const CONTINUE_UNWINDING: c_int = 0;
+
 // The stack unwinding functions. The standard library already links the library that provides them.
 unsafe extern "C" {
     fn _Unwind_Backtrace(
@@ -24,10 +27,11 @@ unsafe extern "C" {
 
 /// Whether the executable has the symbols of its private functions, which `strip = true` removes.
 pub fn has_symbols() -> bool {
-    name_contains(
-        &[callers as fn() -> Vec<usize> as usize],
-        &["2os9functions7callers"],
-    )
+    /// A part of the mangled name of `os::functions::callers`.
+    const MANGLED_PATH: &str = "2os9functions7callers";
+
+    let address = callers as fn() -> Vec<usize> as usize;
+    name_contains(&[address], &[MANGLED_PATH])
 }
 
 /// The addresses of the functions on the stack of the calling thread, innermost first. Reads no
@@ -35,16 +39,17 @@ pub fn has_symbols() -> bool {
 // It is never inlined, because `has_symbols` looks for its symbol.
 #[inline(never)]
 pub fn callers() -> Vec<usize> {
-    unsafe extern "C" fn visit(frame: *mut c_void, found: *mut c_void) -> c_int {
-        // SAFETY: the unwinder passes a valid frame, and `found` is the pointer to the vector that
-        // `callers` passed to the unwinder.
-        unsafe { (*found.cast::<Vec<usize>>()).push(_Unwind_GetRegionStart(frame)) };
-        0
+    unsafe extern "C" fn visit(frame: *mut c_void, functions: *mut c_void) -> c_int {
+        // SAFETY: the unwinder passes a valid frame, and `functions` is the pointer to the vector
+        // that `callers` passed to the unwinder.
+        unsafe { (*functions.cast::<Vec<usize>>()).push(_Unwind_GetRegionStart(frame)) };
+        CONTINUE_UNWINDING
     }
-    let mut found = Vec::<usize>::new();
-    // SAFETY: `found` outlives the call, which runs `visit` on this thread.
-    unsafe { _Unwind_Backtrace(visit, (&raw mut found).cast()) };
-    found
+
+    let mut functions = Vec::<usize>::new();
+    // SAFETY: `functions` outlives the call, which runs `visit` on this thread.
+    unsafe { _Unwind_Backtrace(visit, (&raw mut functions).cast()) };
+    functions
 }
 
 #[cfg(test)]
@@ -57,6 +62,7 @@ mod tests {
     #[test]
     fn the_callers_show_a_drop() {
         use peer_base::diag::libraries::language::DROP_SYMBOLS;
+
         struct Guard<'a>(&'a mut bool);
         impl Drop for Guard<'_> {
             #[inline(never)]

@@ -1,6 +1,7 @@
 //! The back end for Linux with the GNU C library.
 
 mod ancestor_stderr;
+mod cgroup;
 mod cpu_turns;
 mod files;
 #[cfg(hosts)]

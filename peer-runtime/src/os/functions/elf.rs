@@ -23,6 +23,7 @@ type NativeElfHeader = object::elf::FileHeader32<NativeEndian>;
 type NativeElfSymbol = <NativeElfHeader as FileHeader>::Sym;
 
 unsafe extern "C" {
+    /// The linker puts this symbol at the start of the section `.init_array`.
     static __init_array_start: usize;
 }
 
@@ -39,82 +40,102 @@ struct SymbolTable {
 
 impl SymbolTable {
     fn read_own_executable() -> Option<Self> {
-        let file = ProcDir::Own.open_executable().ok()?;
-        let size = usize::try_from(file.metadata().ok()?.len()).ok()?;
-        // SAFETY: this creates a new read-only mapping of the running executable, which is never
-        // removed. The kernel forbids writes to that file, so the bytes cannot change.
-        let image: &'static [u8] = unsafe {
-            let start = libc::mmap(
-                std::ptr::null_mut(),
-                size,
-                libc::PROT_READ,
-                libc::MAP_PRIVATE,
-                file.as_raw_fd(),
-                0,
-            );
-            (start != libc::MAP_FAILED).then(|| std::slice::from_raw_parts(start.cast(), size))?
-        };
-        let sections = NativeElfHeader::parse(image)
-            .ok()?
-            .sections(NativeEndian, image)
-            .ok()?;
+        let image = map_own_executable()?;
+        let header = NativeElfHeader::parse(image).ok()?;
+        let sections = header.sections(NativeEndian, image).ok()?;
+
         let table = sections.symbols(NativeEndian, image, SHT_SYMTAB).ok()?;
         // A stripped executable has no names.
         let names = sections
             .section(table.string_section())
-            .and_then(|it| it.data(NativeEndian, image));
-        let section = |name: &[u8]| Some(sections.section_by_name(NativeEndian, name)?.1);
-        let constructors = section(b".init_array")?.sh_addr(NativeEndian) as usize;
-        let bias = (&raw const __init_array_start)
-            .addr()
-            .wrapping_sub(constructors);
-        let constants = section(b".rodata")?.data(NativeEndian, image).ok()?;
+            .and_then(|section| section.data(NativeEndian, image))
+            .unwrap_or_default();
+
+        let (_, init_array) = sections.section_by_name(NativeEndian, b".init_array")?;
+        let address_in_file = init_array.sh_addr(NativeEndian) as usize;
+        let address_in_memory = (&raw const __init_array_start).addr();
+
+        let (_, rodata) = sections.section_by_name(NativeEndian, b".rodata")?;
         Some(Self {
             symbols: table.symbols(),
-            names: names.unwrap_or_default(),
-            bias,
-            constants,
+            names,
+            bias: address_in_memory.wrapping_sub(address_in_file),
+            constants: rodata.data(NativeEndian, image).ok()?,
         })
     }
 
-    /// The symbols that have `word` at the offset `field`.
-    fn symbols_with_word(
-        &self,
-        field: usize,
-        word: u32,
-    ) -> impl Iterator<Item = &'static NativeElfSymbol> {
-        let symbols = self.symbols;
+    /// Finds the symbol of the function whose address in the file is `value`.
+    ///
+    /// The table is searched as an array of 32-bit words, for the first word of `value`. Each hit
+    /// is only a candidate, because it may be in another field, or belong to another value.
+    fn function_with_value(&self, value: usize) -> Option<&'static NativeElfSymbol> {
+        const SYMBOL_SIZE: usize = size_of::<NativeElfSymbol>();
+        const VALUE_OFFSET: usize = offset_of!(NativeElfSymbol, st_value);
+
         let words: &[u32] =
-            object::slice_from_all_bytes(object::bytes_of_slice(symbols)).unwrap_or_default();
-        let next = move |from: usize| Some(from + find_word(&words[from..], word)?);
-        let offsets = std::iter::successors(next(0), move |last| next(last + 1))
-            .map(|at| at * size_of::<u32>());
-        offsets
-            .filter(move |at| at % size_of::<NativeElfSymbol>() == field)
-            .map(|at| &symbols[at / size_of::<NativeElfSymbol>()])
+            object::slice_from_all_bytes(object::bytes_of_slice(self.symbols)).unwrap_or_default();
+        let first_word = u32::from_ne_bytes(*value.to_ne_bytes().first_chunk()?);
+
+        let mut start = 0;
+        loop {
+            let index = start + find_word(&words[start..], first_word)?;
+            let byte_offset = index * size_of::<u32>();
+            let symbol = &self.symbols[byte_offset / SYMBOL_SIZE];
+
+            if byte_offset % SYMBOL_SIZE == VALUE_OFFSET
+                && symbol.st_type() == object::elf::STT_FUNC
+                && symbol.st_value(NativeEndian) as usize == value
+            {
+                return Some(symbol);
+            }
+            start = index + 1;
+        }
     }
 
-    fn name_at(&self, function: usize) -> Option<&'static [u8]> {
-        let value = function.wrapping_sub(self.bias);
-        let mut symbols = self.symbols_with_word(
-            offset_of!(NativeElfSymbol, st_value),
-            u32::from_ne_bytes(*value.to_ne_bytes().first_chunk()?),
-        );
-        let symbol = symbols.find(|it| {
-            it.st_type() == object::elf::STT_FUNC && it.st_value(NativeEndian) as usize == value
-        })?;
-        let name = self.names.get(symbol.st_name(NativeEndian) as usize..)?;
-        Some(&name[..find_bytes(name, &[0])?])
+    /// Returns the mangled name of the function that starts at this address in memory.
+    fn name_at(&self, address: usize) -> Option<&'static [u8]> {
+        let symbol = self.function_with_value(address.wrapping_sub(self.bias))?;
+        let from_name = self.names.get(symbol.st_name(NativeEndian) as usize..)?;
+        let length = find_bytes(from_name, b"\0")?;
+        Some(&from_name[..length])
     }
 }
 
-/// A search for bytes would be many times slower, because the table and the word both have many
-/// zeros.
+/// Maps the file of the running executable into memory, for the rest of the process's life.
+fn map_own_executable() -> Option<&'static [u8]> {
+    let file = ProcDir::Own.open_executable().ok()?;
+    let size = usize::try_from(file.metadata().ok()?.len()).ok()?;
+
+    // SAFETY: this creates a new read-only mapping of the running executable, which is never
+    // removed. The kernel forbids writes to that file, so the bytes cannot change.
+    unsafe {
+        let start = libc::mmap(
+            std::ptr::null_mut(),
+            size,
+            libc::PROT_READ,
+            libc::MAP_PRIVATE,
+            file.as_raw_fd(),
+            0,
+        );
+        if start == libc::MAP_FAILED {
+            return None;
+        }
+        Some(std::slice::from_raw_parts(start.cast(), size))
+    }
+}
+
+/// Returns the index of the first `word` in `words`. A search for bytes would be many times slower,
+/// because the table and the word both have many zeros.
 fn find_word(words: &[u32], word: u32) -> Option<usize> {
     // SAFETY: on Linux, a `wchar_t` has the size and the alignment of a `u32`. The function reads
     // only the slice.
     let found = unsafe { libc::wmemchr(words.as_ptr().cast(), word as libc::wchar_t, words.len()) };
-    (!found.is_null()).then(|| (found.addr() - words.as_ptr().addr()) / size_of::<u32>())
+    if found.is_null() {
+        return None;
+    }
+
+    let byte_offset = found.addr() - words.as_ptr().addr();
+    Some(byte_offset / size_of::<u32>())
 }
 
 /// Whether `text` is among the constants of this executable.
@@ -126,12 +147,13 @@ pub fn has_constant(text: &str) -> bool {
 
 /// Whether the mangled name of one of these functions contains one of `parts`.
 pub fn name_contains(functions: &[usize], parts: &'static [&'static str]) -> bool {
-    static NAMES: Mutex<BTreeMap<usize, &'static [u8]>> = Mutex::new(BTreeMap::new());
+    static NAME_CACHE: Mutex<BTreeMap<usize, &'static [u8]>> = Mutex::new(BTreeMap::new());
     let Some(table) = &*SYMBOL_TABLE else {
         return false;
     };
+
     functions.iter().any(|function| {
-        let name = *NAMES
+        let name = *NAME_CACHE
             .lock()
             .entry(*function)
             .or_insert_with(|| table.name_at(*function).unwrap_or_default());

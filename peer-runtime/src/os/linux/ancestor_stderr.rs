@@ -2,6 +2,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::path::Path;
 
 use rustix::fs::{OFlags, fcntl_setfl};
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
@@ -12,13 +13,15 @@ use crate::os::procfs::ProcDir;
 /// standard error of this process.
 pub fn open_parent_stderr() -> Option<File> {
     let parent = std::os::unix::process::parent_id();
-    let identity = |process: ProcDir| {
-        fs::metadata(process.descriptor_path(2))
-            .ok()
-            .map(|file| (file.dev(), file.ino()))
-    };
-    (identity(ProcDir::Id(parent))? != identity(ProcDir::Own)?)
-        .then(|| open_stderr(parent, OFlags::NONBLOCK))?
+    let stderr_of = |process: ProcDir| fs::metadata(process.descriptor_path(libc::STDERR_FILENO));
+
+    let parent_stderr = stderr_of(ProcDir::Id(parent)).ok()?;
+    let own_stderr = stderr_of(ProcDir::Own).ok()?;
+    if parent_stderr.dev() == own_stderr.dev() && parent_stderr.ino() == own_stderr.ino() {
+        return None;
+    }
+
+    open_stderr(parent, OFlags::NONBLOCK)
 }
 
 /// Opens the standard error of the process `pid`, for a child that expects its writes to block.
@@ -26,34 +29,34 @@ pub fn open_stderr_of(pid: u32) -> Option<File> {
     open_stderr(pid, OFlags::empty())
 }
 
+/// Reopens the standard error of a process with `flags` if possible, and otherwise duplicates its
+/// descriptor.
 fn open_stderr(pid: u32, flags: OFlags) -> Option<File> {
-    let (path, pid) = (
-        ProcDir::Id(pid).descriptor_path(2),
-        Pid::from_raw(pid.try_into().ok()?)?,
-    );
-    // Reopen the file if possible, and otherwise duplicate its descriptor. A socket cannot be
-    // reopened. A regular file must not be reopened: it would get a separate offset, and its owner
-    // would overwrite what this process writes.
-    let reopen = || {
-        let file = OpenOptions::new()
-            .append(true)
-            .custom_flags(libc::O_NOCTTY | libc::O_NONBLOCK)
-            .open(&path)
-            .ok()?;
-        fcntl_setfl(&file, OFlags::APPEND | flags)
-            .ok()
-            .map(|()| file)
-    };
-    let duplicate = || {
-        pidfd_getfd(
-            pidfd_open(pid, PidfdFlags::empty()).ok()?,
-            2,
-            PidfdGetfdFlags::empty(),
-        )
-        .ok()
-    };
-    (!fs::metadata(&path).ok()?.is_file())
-        .then(reopen)
-        .flatten()
-        .or_else(|| duplicate().map(File::from))
+    let path = ProcDir::Id(pid).descriptor_path(libc::STDERR_FILENO);
+    let pid = Pid::from_raw(pid.try_into().ok()?)?;
+
+    // A regular file must not be reopened: it would get a separate offset, and its owner would
+    // overwrite what this process writes.
+    if fs::metadata(&path).ok()?.is_file() {
+        return duplicate_stderr(pid);
+    }
+
+    // A socket cannot be reopened.
+    reopen(&path, flags).or_else(|| duplicate_stderr(pid))
+}
+
+fn reopen(path: &Path, flags: OFlags) -> Option<File> {
+    let file = OpenOptions::new()
+        .append(true)
+        .custom_flags(libc::O_NOCTTY | libc::O_NONBLOCK)
+        .open(path)
+        .ok()?;
+    fcntl_setfl(&file, OFlags::APPEND | flags).ok()?;
+    Some(file)
+}
+
+fn duplicate_stderr(pid: Pid) -> Option<File> {
+    let process = pidfd_open(pid, PidfdFlags::empty()).ok()?;
+    let stderr = pidfd_getfd(process, libc::STDERR_FILENO, PidfdGetfdFlags::empty()).ok()?;
+    Some(File::from(stderr))
 }

@@ -22,17 +22,23 @@ pub(super) fn wait_for_cpu_turns(pids: impl Iterator<Item = u32>) {
     let mut turns: Vec<_> = pids
         .filter_map(|pid| Some((pid, CpuTurn::new(ProcessActivity::read(pid)?))))
         .collect();
+
     while !turns.is_empty() && !deadline.remaining().is_zero() {
         std::thread::sleep(CONDITION_POLL_INTERVAL);
         turns.retain_mut(|(pid, turn)| {
-            ProcessActivity::read(*pid).is_some_and(|now| !turn.is_over(now))
+            let Some(activity) = ProcessActivity::read(*pid) else {
+                return false;
+            };
+            turn.record(activity);
+            !turn.is_over()
         });
     }
 }
 
-/// The first and the latest reading of a process.
+/// The first reading of a process, and its two most recent ones.
 struct CpuTurn {
     first: ProcessActivity,
+    previous: ProcessActivity,
     latest: ProcessActivity,
 }
 
@@ -40,17 +46,23 @@ impl CpuTurn {
     fn new(first: ProcessActivity) -> Self {
         Self {
             first,
+            previous: first,
             latest: first,
         }
     }
 
-    /// Records a new reading, and returns whether the process has had its turn. One idle reading is
-    /// not enough: the threads are read one after another, so a reading can miss work that one
-    /// thread hands to another.
-    fn is_over(&mut self, now: ProcessActivity) -> bool {
-        let before = std::mem::replace(&mut self.latest, now);
-        !(before.is_runnable || now.is_runnable)
-            || now.cpu_time.saturating_sub(self.first.cpu_time) >= CPU_TIME_PER_TURN
+    fn record(&mut self, activity: ProcessActivity) {
+        self.previous = self.latest;
+        self.latest = activity;
+    }
+
+    /// Whether the process has had its turn. Call this only after [`record`](Self::record).
+    fn is_over(&self) -> bool {
+        // One idle reading is not enough: the threads are read one after another, so a reading can
+        // miss work that one thread hands to another.
+        let is_idle = !self.previous.is_runnable && !self.latest.is_runnable;
+        let used_cpu_time = self.latest.cpu_time.saturating_sub(self.first.cpu_time);
+        is_idle || used_cpu_time >= CPU_TIME_PER_TURN
     }
 }
 
@@ -58,15 +70,22 @@ impl CpuTurn {
 mod tests {
     use super::*;
 
-    /// Returns the index of the reading that ends the turn. A reading has the CPU time in
-    /// milliseconds.
+    /// Returns the index of the reading that ends the turn. A reading says whether the process is
+    /// runnable, and has its CPU time in milliseconds.
     fn end(readings: &[(bool, u64)]) -> Option<usize> {
         let activity = |&(is_runnable, millis): &_| ProcessActivity {
             is_runnable,
             cpu_time: Duration::from_millis(millis),
         };
+
         let mut turn = CpuTurn::new(activity(&readings[0]));
-        (1..readings.len()).find(|at| turn.is_over(activity(&readings[*at])))
+        for (index, reading) in readings.iter().enumerate().skip(1) {
+            turn.record(activity(reading));
+            if turn.is_over() {
+                return Some(index);
+            }
+        }
+        None
     }
 
     #[test]

@@ -14,13 +14,17 @@ pub(crate) const OPEN_TO_ENTER: OFlags = OFlags::PATH;
 /// Lists the descriptors that a process has open for writing. Each entry has the descriptor number,
 /// the file's path, and a `/proc` path that still works after the file is deleted.
 pub fn files_open_for_writing(pid: u32) -> Vec<(u32, PathBuf, PathBuf)> {
-    let written = |fd| {
-        let link = ProcDir::Id(pid).descriptor_path(fd);
+    let process = ProcDir::Id(pid);
+    let mut files = Vec::new();
+
+    for fd in process.descriptors() {
+        let link = process.descriptor_path(fd);
         // The permission bits of the link show the mode in which the file was opened.
-        fs::symlink_metadata(&link)
-            .ok()
-            .filter(|link| link.mode() & libc::S_IWUSR != 0)?;
-        Some((fd.unsigned_abs(), fs::read_link(&link).ok()?, link))
-    };
-    ProcDir::Id(pid).descriptors().filter_map(written).collect()
+        let is_writable =
+            fs::symlink_metadata(&link).is_ok_and(|metadata| metadata.mode() & libc::S_IWUSR != 0);
+        if is_writable && let Ok(path) = fs::read_link(&link) {
+            files.push((fd.unsigned_abs(), path, link));
+        }
+    }
+    files
 }

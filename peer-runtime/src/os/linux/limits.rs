@@ -2,23 +2,23 @@
 //! processes.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::os::fd::RawFd;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use peer_report::facts::limits::{Limits, Listener, MemoryLimit, Usage};
 
+use super::cgroup;
 use super::cpu_turns::wait_for_cpu_turns;
 use crate::os::listed_children;
 use crate::os::procfs::{ProcDir, ProcFields, TcpState};
 
 /// The maximum number of processes that are read per process tree.
 const MAX_PROCESSES_PER_TREE: usize = 64;
-/// In cgroup v1, a limit above this value means that no limit is set.
-const CGROUP_V1_UNLIMITED: u64 = 1 << 62;
 
-/// The listening sockets of each network namespace, keyed by inode number.
-type ListenersByNamespace = BTreeMap<PathBuf, BTreeMap<u64, Listener>>;
+type ListenersByInode = BTreeMap<u64, Listener>;
+
+/// A cache of the listening sockets of each network namespace.
+type ListenersByNamespace = BTreeMap<PathBuf, ListenersByInode>;
 
 /// Reads the limits of each process together with its descendants, since a script or a supervisor
 /// may have started the actual server. Values that cannot be read are omitted.
@@ -32,7 +32,7 @@ pub fn read_limits(pids: &[u32]) -> Vec<Limits> {
         .map(|pid| list_process_tree(*pid, MAX_PROCESSES_PER_TREE))
         .collect();
     let mut namespaces = ListenersByNamespace::new();
-    let mut all: Vec<Limits> = trees
+    let mut tree_limits: Vec<Limits> = trees
         .iter()
         .map(|tree| read_tree_limits(tree, &mut namespaces))
         .collect();
@@ -43,63 +43,63 @@ pub fn read_limits(pids: &[u32]) -> Vec<Limits> {
             .iter()
             .any(|listener| listener.unaccepted > 0)
     };
-    let queued: Vec<_> = trees
+    let trees_with_queue: Vec<_> = trees
         .iter()
-        .zip(&mut all)
+        .zip(&mut tree_limits)
         .filter(|(_, limits)| has_queue(limits))
         .collect();
-    wait_for_cpu_turns(queued.iter().flat_map(|(tree, _)| tree.iter().copied()));
+    wait_for_cpu_turns(
+        trees_with_queue
+            .iter()
+            .flat_map(|(tree, _)| tree.iter().copied()),
+    );
+
     namespaces.clear();
-    for (tree, limits) in queued {
+    for (tree, limits) in trees_with_queue {
         limits.listeners = read_tree_limits(tree, &mut namespaces).listeners;
     }
-    all
+    tree_limits
 }
 
-/// Lists a process and its descendants, but at most `most` processes.
-pub(super) fn list_process_tree(root: u32, most: usize) -> Vec<u32> {
-    let (mut all, mut next) = (vec![root], 0);
-    while let Some(&pid) = all.get(next).filter(|_| all.len() < most) {
-        all.extend(listed_children(pid).unwrap_or_default());
-        next += 1;
+/// Lists a process and its descendants, breadth first, but at most `max_count` processes.
+pub(super) fn list_process_tree(root: u32, max_count: usize) -> Vec<u32> {
+    let mut pids = vec![root];
+    let mut next_parent = 0;
+    while next_parent < pids.len() && pids.len() < max_count {
+        let children = listed_children(pids[next_parent]).unwrap_or_default();
+        pids.extend(children);
+        next_parent += 1;
     }
-    all.truncate(most);
-    all
+
+    pids.truncate(max_count);
+    pids
 }
 
+/// Reads the limits of one process tree. Its root is the first of `pids`.
 fn read_tree_limits(pids: &[u32], namespaces: &mut ListenersByNamespace) -> Limits {
     let processes: Vec<MeasuredProcess> =
         pids.iter().map(|pid| MeasuredProcess::read(*pid)).collect();
-    let nearest = |usage: &dyn Fn(&MeasuredProcess) -> Option<Usage>| {
-        processes
-            .iter()
-            .filter_map(usage)
-            .max_by_key(|usage| (usage.percent(), usage.used))
-    };
+
+    let address_space = highest_usage(&processes, |process| {
+        process.memory_usage("VmSize", "Max address space")
+    });
+    let data = highest_usage(&processes, |process| {
+        process.memory_usage("VmData", "Max data size")
+    });
     let memory = [
-        (
-            MemoryLimit::AddressSpace,
-            nearest(&|process| process.memory_usage("VmSize", "Max address space")),
-        ),
-        (
-            MemoryLimit::Data,
-            nearest(&|process| process.memory_usage("VmData", "Max data size")),
-        ),
-        (
-            MemoryLimit::ControlGroup,
-            cgroup_memory_usage(
-                Path::new("/sys/fs/cgroup"),
-                &ProcDir::Id(pids[0]).read_text("cgroup").unwrap_or_default(),
-            ),
-        ),
+        (MemoryLimit::AddressSpace, address_space),
+        (MemoryLimit::Data, data),
+        (MemoryLimit::ControlGroup, cgroup::memory_usage(pids[0])),
     ];
+
     // Deduplicate by inode, since a child may have inherited a listening socket.
-    let listeners: BTreeMap<u64, Listener> = processes
-        .iter()
-        .flat_map(|it| it.listeners(namespaces))
-        .collect();
+    let mut listeners = ListenersByInode::new();
+    for process in &processes {
+        listeners.extend(process.listeners(namespaces));
+    }
+
     Limits {
-        descriptors: nearest(&MeasuredProcess::descriptor_usage),
+        descriptors: highest_usage(&processes, MeasuredProcess::descriptor_usage),
         resident: processes
             .iter()
             .filter_map(|process| process.status.bytes("VmRSS"))
@@ -126,7 +126,9 @@ pub fn read_open_ports(pid: u32) -> Option<Vec<u16>> {
         .chain(process.udp_table())
         .map(|row| row.local.port())
         .collect();
-    process.network_namespace().is_ok().then_some(ports)
+
+    let is_readable = process.network_namespace().is_ok();
+    is_readable.then_some(ports)
 }
 
 struct MeasuredProcess {
@@ -140,14 +142,10 @@ struct MeasuredProcess {
 impl MeasuredProcess {
     fn read(pid: u32) -> Self {
         let files = ProcDir::Id(pid);
-        let (status, limits) = (
-            files.status().unwrap_or_default(),
-            files.limits().unwrap_or_default(),
-        );
         Self {
             files,
-            status,
-            limits,
+            status: files.status().unwrap_or_default(),
+            limits: files.limits().unwrap_or_default(),
             descriptors: files.descriptors().collect(),
         }
     }
@@ -155,105 +153,74 @@ impl MeasuredProcess {
     /// Returns the number of open descriptors and the limit `RLIMIT_NOFILE`. The kernel applies the
     /// limit to descriptor numbers, so only descriptors numbered below the limit are counted.
     fn descriptor_usage(&self) -> Option<Usage> {
-        let limit = self
-            .limits
-            .number("Max open files")
-            .filter(|_| !self.descriptors.is_empty())?;
+        if self.descriptors.is_empty() {
+            return None;
+        }
+
+        let limit = self.limits.number("Max open files")?;
+        let below_limit = self.descriptors.iter().filter(|fd| (**fd as u64) < limit);
         Some(Usage {
-            used: self
-                .descriptors
-                .iter()
-                .filter(|fd| (**fd as u64) < limit)
-                .count() as u64,
+            used: below_limit.count() as u64,
             limit,
         })
     }
 
-    fn memory_usage(&self, field: &str, limit: &str) -> Option<Usage> {
+    fn memory_usage(&self, status_field: &str, limit_name: &str) -> Option<Usage> {
         Some(Usage {
-            used: self.status.bytes(field)?,
-            limit: self.limits.number(limit)?,
+            used: self.status.bytes(status_field)?,
+            limit: self.limits.number(limit_name)?,
         })
     }
 
-    fn listeners(&self, namespaces: &mut ListenersByNamespace) -> Vec<(u64, Listener)> {
-        let sockets: Vec<u64> = self
+    /// Returns the TCP listeners that the process has open.
+    fn listeners(&self, namespaces: &mut ListenersByNamespace) -> ListenersByInode {
+        let socket_inodes: Vec<u64> = self
             .descriptors
             .iter()
             .filter_map(|fd| self.files.socket_inode(*fd))
             .collect();
-        let Some(namespace) = self
-            .files
-            .network_namespace()
-            .ok()
-            .filter(|_| !sockets.is_empty())
-        else {
-            return Vec::new();
+        if socket_inodes.is_empty() {
+            return ListenersByInode::new();
+        }
+
+        let Ok(namespace) = self.files.network_namespace() else {
+            return ListenersByInode::new();
         };
-        let all = namespaces.entry(namespace).or_insert_with(|| {
-            let rows = self
-                .files
-                .tcp_table()
-                .into_iter()
-                .filter(|row| row.state == TcpState::Listening);
-            rows.map(|row| {
-                (
-                    row.inode,
-                    Listener {
-                        port: row.local.port(),
-                        unaccepted: row.queued,
-                    },
-                )
-            })
-            .collect()
-        });
-        sockets
+        let in_namespace = namespaces
+            .entry(namespace)
+            .or_insert_with(|| read_namespace_listeners(self.files));
+
+        socket_inodes
             .into_iter()
-            .filter_map(|inode| Some((inode, *all.get(&inode)?)))
+            .filter_map(|inode| Some((inode, *in_namespace.get(&inode)?)))
             .collect()
     }
 }
 
-/// Returns the memory usage of the control group that is closest to its limit, among the groups in
-/// `membership` and their ancestors.
-fn cgroup_memory_usage(mount: &Path, membership: &str) -> Option<Usage> {
-    let of_line = |line: &str| {
-        let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
-        let (mount, limit, used, caches) = match controllers {
-            "" => (
-                mount.to_owned(),
-                "memory.max",
-                "memory.current",
-                ["active_file", "inactive_file"],
-            ),
-            "memory" => (
-                mount.join("memory"),
-                "memory.limit_in_bytes",
-                "memory.usage_in_bytes",
-                ["total_active_file", "total_inactive_file"],
-            ),
-            _ => return None,
-        };
-        let usage = |group: &Path| {
-            let file = |name| fs::read_to_string(mount.join(group).join(name)).unwrap_or_default();
-            let number = |name| file(name).trim().parse::<u64>().ok();
-            let limit = number(limit).filter(|limit| *limit < CGROUP_V1_UNLIMITED)?;
-            let statistics = ProcFields(file("memory.stat"));
-            let cached = caches
-                .iter()
-                .filter_map(|name| statistics.number(name))
-                .sum();
-            Some(Usage {
-                used: number(used)?.saturating_sub(cached),
-                limit,
-            })
-        };
-        Path::new(path.trim_start_matches('/'))
-            .ancestors()
-            .filter_map(usage)
-            .max_by_key(|usage| usage.percent())
-    };
-    membership.lines().find_map(of_line)
+/// Returns the usage of the process that is closest to its limit.
+fn highest_usage(
+    processes: &[MeasuredProcess],
+    usage_of: impl Fn(&MeasuredProcess) -> Option<Usage>,
+) -> Option<Usage> {
+    processes
+        .iter()
+        .filter_map(usage_of)
+        .max_by_key(|usage| (usage.percent(), usage.used))
+}
+
+/// Reads all TCP listeners in the network namespace of a process.
+fn read_namespace_listeners(process: ProcDir) -> ListenersByInode {
+    let mut listeners = ListenersByInode::new();
+    for row in process.tcp_table() {
+        if row.state == TcpState::Listening {
+            let listener = Listener {
+                port: row.local.port(),
+                unaccepted: row.queued,
+            };
+            listeners.insert(row.inode, listener);
+        }
+    }
+    listeners
 }
 
 #[cfg(test)]
@@ -268,8 +235,9 @@ mod tests {
         let address = server.local_addr().unwrap();
         let _clients = [(); 3].map(|()| TcpStream::connect(address).unwrap());
         let _accepted = server.accept().unwrap();
-        let own = read_limits(&[std::process::id()]).remove(0);
-        let found: Vec<_> = own
+
+        let limits = read_limits(&[std::process::id()]).remove(0);
+        let found: Vec<_> = limits
             .listeners
             .iter()
             .filter(|listener| listener.port == address.port())
@@ -282,9 +250,10 @@ mod tests {
             }]
         );
         assert!(
-            own.descriptors
-                .is_some_and(|it| (5..it.limit).contains(&it.used))
-                && own.resident > Some(1 << 20)
+            limits
+                .descriptors
+                .is_some_and(|usage| (5..usage.limit).contains(&usage.used))
+                && limits.resident > Some(1 << 20)
         );
     }
 
@@ -320,44 +289,5 @@ mod tests {
             })
         );
         assert_eq!(process.memory_usage("VmData", "Max data size"), None);
-    }
-
-    #[test]
-    fn the_fullest_control_group_counts_without_its_cache() {
-        let mount = std::env::temp_dir().join(format!("peer-cgroup-{}", std::process::id()));
-        for (file, text) in [
-            ("ci/job/test/memory.max", "max\n"),
-            ("ci/job/memory.max", "1000\n"),
-            ("ci/job/memory.current", "990\n"),
-            (
-                "ci/job/memory.stat",
-                "anon 400\ninactive_file 500\nactive_file 90\n",
-            ),
-            ("ci/memory.max", "9000\n"),
-            ("ci/memory.current", "990\n"),
-            ("memory/free/memory.limit_in_bytes", "9223372036854771712\n"),
-            ("memory/free/memory.usage_in_bytes", "70\n"),
-            ("memory/old/memory.limit_in_bytes", "100\n"),
-            ("memory/old/memory.usage_in_bytes", "70\n"),
-        ] {
-            fs::create_dir_all(mount.join(file).parent().unwrap()).unwrap();
-            fs::write(mount.join(file), text).unwrap();
-        }
-        assert_eq!(
-            cgroup_memory_usage(&mount, "0::/ci/job/test\n"),
-            Some(Usage {
-                used: 400,
-                limit: 1000
-            })
-        );
-        assert_eq!(
-            cgroup_memory_usage(&mount, "5:cpu:/ci\n4:memory:/old\n0::/\n"),
-            Some(Usage {
-                used: 70,
-                limit: 100
-            })
-        );
-        assert_eq!(cgroup_memory_usage(&mount, "4:memory:/free\n0::/\n"), None);
-        fs::remove_dir_all(mount).unwrap();
     }
 }

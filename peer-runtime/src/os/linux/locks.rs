@@ -44,6 +44,7 @@ pub(crate) fn open_lock(path: &Path, access: &mut OpenOptions) -> io::Result<Fil
             opened => break opened?,
         }
     };
+
     if fifo.metadata()?.file_type().is_fifo() {
         Ok(fifo)
     } else {

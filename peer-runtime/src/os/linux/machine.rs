@@ -1,4 +1,5 @@
-//! The memory of this machine, and its core files.
+//! The memory and the core files of this machine, the signs that a process is crashing, and the
+//! capabilities of this thread.
 
 use crate::os::procfs::{self, ProcDir, RunState};
 
@@ -7,16 +8,11 @@ pub(crate) fn available_memory() -> Option<u64> {
     // In a container, `/proc/meminfo` shows the memory of the whole machine. This file has the
     // container's own limit, or `max`. The used part of the limit is not subtracted: most of it is
     // cache, which the kernel can free.
-    let limit = std::fs::read_to_string("/sys/fs/cgroup/memory.max")
-        .unwrap_or_default()
-        .trim()
-        .parse()
-        .ok();
-    procfs::counters("meminfo")
-        .bytes("MemAvailable")
-        .into_iter()
-        .chain(limit)
-        .min()
+    let limit_text = std::fs::read_to_string("/sys/fs/cgroup/memory.max").unwrap_or_default();
+    let container_limit = limit_text.trim().parse().ok();
+
+    let on_machine = procfs::counters("meminfo").bytes("MemAvailable");
+    [on_machine, container_limit].into_iter().flatten().min()
 }
 
 /// How many processes the kernel has killed for lack of memory.
@@ -43,20 +39,21 @@ pub(crate) fn is_dumping_core(pid: u32) -> bool {
 /// the tracer has not yet handled.
 pub(crate) fn awaits_crash_signal(pid: u32, is_traced: bool) -> bool {
     let status = ProcDir::Id(pid).status().unwrap_or_default();
-    let pending = (status.signals("SigPnd") | status.signals("ShdPnd")) & !status.signals("SigBlk");
-    crate::os::CRASH_SIGNALS
+
+    // In these masks, bit 0 stands for signal 1.
+    let pending = status.signals("SigPnd") | status.signals("ShdPnd");
+    let deliverable = pending & !status.signals("SigBlk");
+    let has_crash_signal = crate::os::CRASH_SIGNALS
         .iter()
-        .any(|signal| pending >> (signal - 1) & 1 == 1)
-        || is_traced && status.state() == Some(RunState::Traced)
+        .any(|signal| deliverable & (1 << (signal - 1)) != 0);
+
+    has_crash_signal || (is_traced && status.state() == Some(RunState::Traced))
 }
 
 /// Whether this thread is known to lack a capability, such as `SYS_ADMIN`.
 pub(crate) fn lacks_capability(name: &str) -> bool {
-    let (wanted, own) = (
-        rustix::thread::CapabilitySet::from_name(name),
-        rustix::thread::capabilities(None).ok(),
-    );
-    wanted
-        .zip(own)
-        .is_some_and(|(wanted, own)| !own.effective.contains(wanted))
+    let Some(capability) = rustix::thread::CapabilitySet::from_name(name) else {
+        return false;
+    };
+    rustix::thread::capabilities(None).is_ok_and(|sets| !sets.effective.contains(capability))
 }

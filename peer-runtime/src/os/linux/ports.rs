@@ -10,14 +10,15 @@ use crate::os::procfs::{ProcDir, sysctl};
 
 /// Whether the kernel lists a UDP socket with this local port.
 pub(crate) fn is_udp_port_bound(port: u16) -> io::Result<bool> {
-    // A machine without IPv6 lacks the second table.
-    let tables = ProcDir::Own.read_text("net/udp")?
-        + &ProcDir::Own.read_text("net/udp6").unwrap_or_default();
-    let port = format!(":{port:04X}");
-    Ok(tables
-        .lines()
-        .filter_map(|socket| socket.split_whitespace().nth(1))
-        .any(|local| local.ends_with(&port)))
+    let ipv4_table = ProcDir::Own.read_text("net/udp")?;
+    // A machine without IPv6 lacks this table.
+    let ipv6_table = ProcDir::Own.read_text("net/udp6").unwrap_or_default();
+
+    // The second column has the local address and port, in hexadecimal.
+    let port_suffix = format!(":{port:04X}");
+    let rows = ipv4_table.lines().chain(ipv6_table.lines());
+    let mut local_addresses = rows.filter_map(|row| row.split_whitespace().nth(1));
+    Ok(local_addresses.any(|address| address.ends_with(&port_suffix)))
 }
 
 /// Returns the port range from which the kernel picks the local ports of outgoing connections.
@@ -37,26 +38,30 @@ fn parse_port_range(text: &str) -> Option<RangeInclusive<u16>> {
 
 /// Parses the ports that the administrator reserved: `8080,9000-9010`.
 fn parse_reserved_ports(text: &str) -> Vec<RangeInclusive<u16>> {
-    let range = |text: &str| {
+    let parse_range = |text: &str| {
         let (first, last) = text.split_once('-').unwrap_or((text, text));
         Some(first.parse().ok()?..=last.parse().ok()?)
     };
-    text.trim().split(',').filter_map(range).collect()
+    text.trim().split(',').filter_map(parse_range).collect()
 }
 
 /// The interface that has the default route.
 #[cfg(hosts)]
 pub(crate) fn default_interface() -> Option<String> {
-    parse_default_interface(&ProcDir::Own.read_text("net/route").ok()?).map(str::to_owned)
+    let routes = ProcDir::Own.read_text("net/route").ok()?;
+    parse_default_interface(&routes).map(str::to_owned)
 }
 
 #[cfg(hosts)]
 fn parse_default_interface(routes: &str) -> Option<&str> {
+    /// The address 0.0.0.0 in hexadecimal.
+    const DEFAULT_DESTINATION: &str = "00000000";
+
     routes.lines().find_map(|route| {
         let mut columns = route.split_whitespace();
-        columns
-            .next()
-            .filter(|_| columns.next() == Some("00000000"))
+        let interface = columns.next()?;
+        let destination = columns.next()?;
+        (destination == DEFAULT_DESTINATION).then_some(interface)
     })
 }
 
@@ -65,13 +70,8 @@ fn parse_default_interface(routes: &str) -> Option<&str> {
 #[cfg(hosts)]
 pub(crate) fn network_identity() -> String {
     let kernel = sysctl("kernel/random/boot_id").unwrap_or_else(|_| name::full_host_name());
-    format!(
-        "{kernel}\n{}",
-        ProcDir::Own
-            .network_namespace()
-            .unwrap_or_default()
-            .display()
-    )
+    let namespace = ProcDir::Own.network_namespace().unwrap_or_default();
+    format!("{kernel}\n{}", namespace.display())
 }
 
 #[cfg(test)]

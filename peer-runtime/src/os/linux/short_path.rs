@@ -13,11 +13,8 @@ pub(crate) struct ShortPath(OwnedFd);
 
 impl ShortPath {
     pub(crate) fn new(file: &Path) -> io::Result<Self> {
-        Ok(Self(rustix::fs::open(
-            file,
-            OFlags::PATH | OFlags::CLOEXEC,
-            Mode::empty(),
-        )?))
+        let descriptor = rustix::fs::open(file, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?;
+        Ok(Self(descriptor))
     }
 
     pub(crate) fn path(&self) -> PathBuf {

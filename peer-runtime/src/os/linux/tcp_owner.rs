@@ -12,32 +12,35 @@ use crate::os::procfs::ProcDir;
 /// Whether the other end of `socket` belongs to the process `pid` or to one of its descendants.
 pub(crate) fn is_connected_to(socket: &OwnedFd, pid: u32) -> io::Result<bool> {
     let socket = SockRef::from(socket);
-    let address = |address: io::Result<socket2::SockAddr>| {
-        // Drop the IPv6 scope id, since the kernel's TCP table does not include it.
-        address
-            .ok()?
-            .as_socket()
-            .map(|address| SocketAddr::new(address.ip(), address.port()))
-    };
-    let (Some(ours), Some(theirs)) = (address(socket.local_addr()), address(socket.peer_addr()))
-    else {
+    let Some(ours) = socket.local_addr().ok().and_then(without_scope_id) else {
         return Ok(false);
     };
-    let mut rows = ProcDir::Own.tcp_table_of_family(ours.is_ipv4()).into_iter();
-    let row = rows.find(|row| (row.local, row.remote) == (theirs, ours));
-    Ok(row.is_some_and(|row| tree_has_socket(pid, row.inode)))
+    let Some(theirs) = socket.peer_addr().ok().and_then(without_scope_id) else {
+        return Ok(false);
+    };
+
+    let table = ProcDir::Own.tcp_table_of_family(ours.is_ipv4());
+    let other_end = table
+        .iter()
+        .find(|row| row.local == theirs && row.remote == ours);
+    Ok(other_end.is_some_and(|row| tree_has_socket(pid, row.inode)))
+}
+
+/// Drops the IPv6 scope id, since the kernel's TCP table does not include it.
+fn without_scope_id(address: socket2::SockAddr) -> Option<SocketAddr> {
+    let address = address.as_socket()?;
+    Some(SocketAddr::new(address.ip(), address.port()))
 }
 
 /// Whether the process or one of its descendants has the socket with this inode number open.
 fn tree_has_socket(pid: u32, inode: u64) -> bool {
-    ProcDir::Id(pid)
-        .sockets()
-        .iter()
-        .any(|(_, open)| *open == inode)
-        || listed_children(pid)
-            .into_iter()
-            .flatten()
-            .any(|child| tree_has_socket(child, inode))
+    let sockets = ProcDir::Id(pid).sockets();
+    if sockets.iter().any(|(_, open_inode)| *open_inode == inode) {
+        return true;
+    }
+
+    let children = listed_children(pid).unwrap_or_default();
+    children.iter().any(|child| tree_has_socket(*child, inode))
 }
 
 #[cfg(test)]
@@ -53,6 +56,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let theirs = OwnedFd::from(TcpStream::connect(listener.local_addr().unwrap()).unwrap());
         let ours = OwnedFd::from(listener.accept().unwrap().0);
+
         let is_found = std::thread::scope(|scope| {
             let launch = || {
                 // The `Command` is dropped after the spawn, so that only the child keeps the socket
@@ -63,7 +67,9 @@ mod tests {
                     .spawn()
                     .unwrap();
                 let is_found = is_connected_to(&ours, std::process::id());
-                child.kill().and_then(|()| child.wait()).unwrap();
+
+                child.kill().unwrap();
+                child.wait().unwrap();
                 is_found.unwrap()
             };
             scope.spawn(launch).join().unwrap()

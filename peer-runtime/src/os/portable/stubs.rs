@@ -67,23 +67,23 @@ pub(crate) fn reserved_ports() -> Vec<RangeInclusive<u16>> {
     Vec::new()
 }
 
-pub(crate) fn is_udp_port_bound(_: u16) -> io::Result<bool> {
-    Err(io::ErrorKind::Unsupported.into())
-}
-
-// Unsupported operations, which return an error.
-
-#[cfg(feature = "erlang")]
-pub(crate) fn is_connected_to(_: &std::os::fd::OwnedFd, _: u32) -> io::Result<bool> {
-    let why =
-        "`Connection::Tcp` to an Erlang node needs Linux with glibc; use `Connection::StandardIo`";
-    Err(io::Error::new(io::ErrorKind::Unsupported, why))
-}
-
 pub(crate) fn lacks_capability(_: &str) -> bool {
     false
 }
 
 pub fn read_process_trees(_: &[u32]) -> Vec<Vec<peer_report::facts::process::Process>> {
     Vec::new()
+}
+
+// Unsupported operations, which return an error.
+
+pub(crate) fn is_udp_port_bound(_: u16) -> io::Result<bool> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+#[cfg(feature = "erlang")]
+pub(crate) fn is_connected_to(_: &std::os::fd::OwnedFd, _: u32) -> io::Result<bool> {
+    let problem =
+        "`Connection::Tcp` to an Erlang node needs Linux with glibc; use `Connection::StandardIo`";
+    Err(io::Error::new(io::ErrorKind::Unsupported, problem))
 }

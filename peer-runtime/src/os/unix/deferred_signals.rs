@@ -15,13 +15,13 @@ static INSTALLER_PID: AtomicU32 = AtomicU32::new(0);
 pub fn defer_signals(signals: &[rustix::process::Signal], writer: UnixStream) {
     NOTIFY_SOCKET.store(writer.into_raw_fd(), Ordering::SeqCst);
     INSTALLER_PID.store(std::process::id(), Ordering::SeqCst);
-    for signal in signals
-        .iter()
-        .map(|signal| signal.as_raw())
-        .filter(|signal| current_handler(*signal) == libc::SIG_DFL)
-    {
-        // SAFETY: the handler makes only async-signal-safe calls.
-        unsafe { libc::signal(signal, forward_signal as *const () as usize) };
+
+    for signal in signals {
+        let signal = signal.as_raw();
+        if current_handler(signal) == libc::SIG_DFL {
+            // SAFETY: the handler makes only async-signal-safe calls.
+            unsafe { libc::signal(signal, forward_signal as *const () as usize) };
+        }
     }
 }
 
@@ -43,19 +43,17 @@ extern "C" fn forward_signal(signal: c_int) {
         return;
     }
     if INSTALLER_PID.load(Ordering::SeqCst) != std::process::id() {
-        return die_of_signal(signal); // A forked child has no reports to write.
+        // A forked child has no reports to write.
+        die_of_signal(signal);
+        return;
     }
-    let (byte, flags) = ([signal as u8], libc::MSG_DONTWAIT | libc::MSG_NOSIGNAL);
+
+    let socket = NOTIFY_SOCKET.load(Ordering::SeqCst);
+    let byte = [signal as u8];
+    let flags = libc::MSG_DONTWAIT | libc::MSG_NOSIGNAL;
     // SAFETY: the buffer has one byte, and the socket is never closed.
-    if unsafe {
-        libc::send(
-            NOTIFY_SOCKET.load(Ordering::SeqCst),
-            byte.as_ptr().cast(),
-            1,
-            flags,
-        )
-    } != 1
-    {
+    let sent = unsafe { libc::send(socket, byte.as_ptr().cast(), 1, flags) };
+    if sent != 1 {
         die_of_signal(signal);
     }
 }

@@ -4,11 +4,11 @@
 //! relative to its directory, and no link is followed.
 
 use std::ffi::OsStr;
-use std::fs::{self, File, Metadata};
+use std::fs::{self, File, Metadata, Permissions};
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{MetadataExt, fchown, lchown, symlink};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown, lchown, symlink};
 use std::path::Path;
 
 use peer_keeper::os::UserCredentials;
@@ -34,39 +34,54 @@ fn walk(
     path: &Path,
     visit: &mut TreeVisitor<'_>,
 ) -> io::Result<()> {
-    let found = rustix::fs::statat(parent, name, AtFlags::SYMLINK_NOFOLLOW)?;
-    match FileType::from_raw_mode(found.st_mode) {
-        FileType::Directory | FileType::RegularFile => {}
+    let stat = rustix::fs::statat(parent, name, AtFlags::SYMLINK_NOFOLLOW)?;
+
+    match FileType::from_raw_mode(stat.st_mode) {
+        FileType::Directory | FileType::RegularFile => {
+            let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+            let file = File::from(rustix::fs::openat(parent, name, flags, Mode::empty())?);
+            let metadata = file.metadata()?;
+
+            visit(path, TreeEntry::Open(&file, &metadata))?;
+            if metadata.is_dir() {
+                walk_children(&file, path, visit)?;
+            }
+            Ok(())
+        }
         FileType::Symlink => {
             let target = rustix::fs::readlinkat(parent, name, Vec::new())?;
-            return visit(
-                path,
-                TreeEntry::Link {
-                    target: OsStr::from_bytes(target.as_bytes()),
-                    owner: found.st_uid,
-                },
-            );
+            let link = TreeEntry::Link {
+                target: OsStr::from_bytes(target.as_bytes()),
+                owner: stat.st_uid,
+            };
+            visit(path, link)
         }
-        _ => return Ok(()),
+        _ => Ok(()),
     }
-    let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-    let file = File::from(rustix::fs::openat(parent, name, flags, Mode::empty())?);
-    let metadata = file.metadata()?;
-    visit(path, TreeEntry::Open(&file, &metadata))?;
-    let mut walked = Ok(());
-    if metadata.is_dir() {
-        for entry in Dir::read_from(&file)? {
-            let entry = entry?;
-            let name = OsStr::from_bytes(entry.file_name().to_bytes());
-            if name != "." && name != ".." {
-                match walk(file.as_fd(), name, &path.join(name), visit) {
-                    Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                    below => walked = walked.and(below),
-                }
-            }
+}
+
+fn walk_children(directory: &File, path: &Path, visit: &mut TreeVisitor<'_>) -> io::Result<()> {
+    let mut first_error = None;
+    for entry in Dir::read_from(directory)? {
+        let entry = entry?;
+        let name = OsStr::from_bytes(entry.file_name().to_bytes());
+        if name == "." || name == ".." {
+            continue;
+        }
+
+        let walked = walk(directory.as_fd(), name, &path.join(name), visit);
+        if let Err(error) = walked
+            && error.kind() != io::ErrorKind::NotFound
+            && first_error.is_none()
+        {
+            first_error = Some(error);
         }
     }
-    walked
+
+    match first_error {
+        Some(error) => Err(error),
+        None => Ok(()),
+    }
 }
 
 /// Gives a directory and its files to `user`. A file with several names keeps its owner, because
@@ -75,50 +90,60 @@ pub(crate) fn chown_tree(directory: &Path, user: &UserCredentials) -> io::Result
     if !directory.exists() {
         return Ok(());
     }
-    walk(
-        CWD,
-        directory.as_os_str(),
-        directory,
-        &mut |_, entry| match entry {
-            TreeEntry::Open(file, found)
-                if found.uid() != user.uid && (found.is_dir() || found.nlink() == 1) =>
-            {
-                fchown(file, Some(user.uid), Some(user.gid))
-            }
-            _ => Ok(()),
-        },
-    )
+
+    walk(CWD, directory.as_os_str(), directory, &mut |_, entry| {
+        let TreeEntry::Open(file, metadata) = entry else {
+            return Ok(());
+        };
+        let has_one_name = metadata.is_dir() || metadata.nlink() == 1;
+        if has_one_name && metadata.uid() != user.uid {
+            fchown(file, Some(user.uid), Some(user.gid))?;
+        }
+        Ok(())
+    })
 }
 
 /// Moves a directory, also to another file system.
 pub(crate) fn move_tree(from: &Path, to: &Path) -> io::Result<()> {
     match fs::rename(from, to) {
         Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
-            copy_tree(from, to).and_then(|()| fs::remove_dir_all(from))
+            copy_tree(from, to)?;
+            fs::remove_dir_all(from)
         }
         renamed => renamed,
     }
 }
 
-/// The copy belongs to this user, and others cannot enter it. Links keep their owner, which shows
-/// who has made them.
+/// Copies a directory. The copy belongs to this user, and others cannot enter it. Links keep their
+/// owner, which shows who has made them.
 fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
-    let plain =
-        |found: &Metadata| std::os::unix::fs::PermissionsExt::from_mode(found.mode() & 0o777);
     walk(CWD, from.as_os_str(), to, &mut |path, entry| match entry {
         TreeEntry::Link { target, owner } => {
-            symlink(target, path).and_then(|()| lchown(path, Some(owner), None))
+            symlink(target, path)?;
+            lchown(path, Some(owner), None)
         }
         TreeEntry::Open(..) if path == to => peer_base::os::secure_dir::create(path),
-        TreeEntry::Open(_, found) if found.is_dir() => {
-            fs::create_dir(path).and_then(|()| fs::set_permissions(path, plain(found)))
+        TreeEntry::Open(_, metadata) if metadata.is_dir() => {
+            fs::create_dir(path)?;
+            fs::set_permissions(path, plain_permissions(metadata))
         }
-        TreeEntry::Open(mut file, found) => {
-            let mut copy = File::create_new(path)?;
-            // On a full disk, a partial copy would take the room of all later files.
-            io::copy(&mut file, &mut copy).inspect_err(|_| drop(fs::remove_file(path)))?;
-            copy.set_modified(found.modified()?)?;
-            copy.set_permissions(plain(found))
-        }
+        TreeEntry::Open(file, metadata) => copy_file(file, metadata, path),
     })
+}
+
+fn copy_file(mut file: &File, metadata: &Metadata, to: &Path) -> io::Result<()> {
+    let mut copy = File::create_new(to)?;
+    if let Err(error) = io::copy(&mut file, &mut copy) {
+        // On a full disk, a partial copy would take the room of all later files.
+        let _ = fs::remove_file(to);
+        return Err(error);
+    }
+
+    copy.set_modified(metadata.modified()?)?;
+    copy.set_permissions(plain_permissions(metadata))
+}
+
+/// Returns the permissions without the setuid, setgid and sticky bits.
+fn plain_permissions(metadata: &Metadata) -> Permissions {
+    Permissions::from_mode(metadata.mode() & 0o777)
 }
