@@ -1,21 +1,24 @@
 //! Fuzzes the readers of `cargo metadata`, of cargo's fingerprints and of its build messages.
 
+use crate::util::cargo::parse_built_executable;
 use crate::util::cargo::test_target::{flags_from_fingerprint, flags_from_metadata};
 
-/// Checks that what is read begins with a flag, so that cargo cannot take it for the name of a
-/// test.
+/// Checks that each list of arguments begins with a flag, so that cargo cannot take its first word
+/// for the name of a test.
 pub fn cargo(input: &[u8]) -> bool {
-    let read = [
+    let flag_lists = [
         flags_from_metadata(input, "kv", "kv", Some(&"src/lib.rs".into())),
         flags_from_fingerprint(input),
     ];
     assert!(
-        read.iter()
+        flag_lists
+            .iter()
             .flatten()
             .all(|flags| flags.first().is_none_or(|flag| flag.starts_with("--")))
     );
-    read.iter().any(Option::is_some)
-        || crate::util::cargo::parse_built_executable(&String::from_utf8_lossy(input)).is_some()
+
+    flag_lists.iter().any(Option::is_some)
+        || parse_built_executable(&String::from_utf8_lossy(input)).is_some()
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use peer_base::diag::backtrace::user_location;
 use peer_node::diag::panic::PanicListEntry;
 
-use super::stream::{ReadSizes, read_and_check};
+use super::stream::{ReadSizes, StreamStart, read_and_check};
 use crate::output::crashes::{CrashScanEvent, CrashScanner};
 use crate::output::excerpt::JournalExcerpt;
 use crate::output::journal::OutputSource;
@@ -16,27 +16,40 @@ use crate::output::transcript::Transcript;
 /// The maximum frame length, chosen to fit the frames that a test would send.
 const MAX_FRAME_BYTES: usize = 100_000;
 
+/// The smallest limit for the length of a line. It has room for any UTF-8 character.
+const MIN_LINE_BYTES: usize = 4;
+
 /// Fuzzes the console. The first four input bytes are parameters: the seed for read sizes, the
-/// maximum line length, the size of the `OutputTail` buffer that keeps the last output, and the number of
-/// lines to show from that buffer. The rest is the node's standard output.
+/// maximum line length, the size of the `OutputTail` buffer that keeps the last output, and the
+/// number of lines to show from that buffer. The rest is the node's standard output.
 pub fn console(input: &[u8]) -> bool {
-    let Some((&[cuts, longest, keeps, last], bytes)) = input.split_first_chunk() else {
+    let Some((&[seed, line_bytes, tail_bytes, tail_lines], bytes)) = input.split_first_chunk()
+    else {
         return false;
     };
-    let (cuts, longest) = (ReadSizes::new(cuts), 4 + usize::from(longest));
-    let found = read_and_check(false, MAX_FRAME_BYTES, bytes, cuts.clone());
-    let text = found.text();
-    check_lines(&text, longest, cuts.clone());
+    let read_sizes = ReadSizes::new(seed);
+    let max_line_bytes = MIN_LINE_BYTES + usize::from(line_bytes);
+    let tail_lines = 1 + usize::from(tail_lines);
+
+    let content = read_and_check(
+        StreamStart::Text,
+        MAX_FRAME_BYTES,
+        bytes,
+        read_sizes.clone(),
+    );
+    let text = content.text();
+    check_lines(&text, max_line_bytes, read_sizes.clone());
     check_panics(&String::from_utf8_lossy(&text));
-    check_reports(&text, cuts.clone());
-    check_tail(&text, usize::from(keeps), cuts, 1 + usize::from(last));
-    !text.is_empty() && found.frames().next().is_some()
+    check_reports(&text, read_sizes.clone());
+    check_tail(&text, usize::from(tail_bytes), read_sizes, tail_lines);
+
+    !text.is_empty() && content.frames().next().is_some()
 }
 
 /// Makes two nodes print the same text concurrently. The console splits long lines into pieces, so
 /// this checks that the pieces add up to the original line.
-fn check_lines(text: &[u8], longest: usize, mut cuts: ReadSizes) {
-    let console = Transcript::with_limits(Some(Arc::new(|_, _| {})), longest, usize::MAX);
+fn check_lines(text: &[u8], max_line_bytes: usize, mut read_sizes: ReadSizes) {
+    let console = Transcript::with_limits(Some(Arc::new(|_, _| {})), max_line_bytes, usize::MAX);
     let print = |node, bytes| {
         console.add_output(
             node,
@@ -44,61 +57,75 @@ fn check_lines(text: &[u8], longest: usize, mut cuts: ReadSizes) {
             JournalExcerpt::without_journal(OutputSource::Console, bytes),
         )
     };
-    let (mut one, mut other) = (text, text);
-    while !one.is_empty() || !other.is_empty() {
-        print("one", cuts.take_piece(&mut one));
-        print("other", cuts.take_piece(&mut other));
+
+    let mut rest_of_one = text;
+    let mut rest_of_other = text;
+    while !rest_of_one.is_empty() || !rest_of_other.is_empty() {
+        print("one", read_sizes.take_piece(&mut rest_of_one));
+        print("other", read_sizes.take_piece(&mut rest_of_other));
         let unfinished = console.partial_line_bytes();
         assert!(
-            unfinished <= 2 * 2 * longest,
+            unfinished <= 2 * 2 * max_line_bytes,
             "room for {unfinished} bytes of unfinished lines"
         );
     }
+
     console.flush();
     assert_eq!(console.partial_line_bytes(), 0, "a line was not shown");
-    let kept = console.logged_lines();
-    assert!(kept.is_sorted_by_key(|line| line.at), "{kept:?}");
+
+    let logged = console.logged_lines();
+    assert!(logged.is_sorted_by_key(|line| line.at), "{logged:?}");
     for node in ["one", "other"] {
-        let mut shown = kept
+        let mut shown = logged
             .iter()
             .filter(|line| line.node == node)
             .map(|line| &*line.text);
-        let lines = text
-            .strip_suffix(b"\n")
-            .unwrap_or(text)
-            .split(|byte| *byte == b'\n');
-        for line in lines.filter(|_| !text.is_empty()) {
-            let (whole, mut joined) = (String::from_utf8_lossy(line), String::new());
-            loop {
-                let piece = shown.next().expect("a line was lost");
-                assert!(piece.len() <= longest * '\u{fffd}'.len_utf8(), "{piece}");
-                joined.push_str(piece);
-                if joined.len() >= whole.len() {
-                    break;
-                }
-            }
-            assert_eq!(joined, whole, "a character was cut in two");
+        for line in text.split_inclusive(|byte| *byte == b'\n') {
+            let line = line.strip_suffix(b"\n").unwrap_or(line);
+            check_pieces(&String::from_utf8_lossy(line), &mut shown, max_line_bytes);
         }
         assert_eq!(shown.next(), None, "of {node}");
     }
 }
 
-/// Checks that a `OutputTail` buffer keeps the end of the text, and shows no more than the requested
-/// number of lines.
-fn check_tail(text: &[u8], keeps: usize, mut cuts: ReadSizes, count: usize) {
-    let (mut tail, mut rest) = (OutputTail::with_limit(keeps), text);
-    while !rest.is_empty() {
-        tail.push(cuts.take_piece(&mut rest));
+/// Takes the pieces of one line from `shown`, and checks that they add up to `whole`.
+fn check_pieces<'a>(whole: &str, shown: &mut impl Iterator<Item = &'a str>, max_line_bytes: usize) {
+    let mut joined = String::new();
+    loop {
+        let piece = shown.next().expect("a line was lost");
+        // Each invalid byte may become a replacement character.
+        assert!(
+            piece.len() <= max_line_bytes * '\u{fffd}'.len_utf8(),
+            "{piece}"
+        );
+
+        joined.push_str(piece);
+        if joined.len() >= whole.len() {
+            break;
+        }
     }
-    let end = String::from_utf8_lossy(&text[text.len().saturating_sub(keeps)..]).into_owned();
+    assert_eq!(joined, whole, "a character was cut in two");
+}
+
+/// Checks that an `OutputTail` buffer keeps the end of the text, and shows no more than the
+/// requested number of lines.
+fn check_tail(text: &[u8], tail_bytes: usize, mut read_sizes: ReadSizes, count: usize) {
+    let mut tail = OutputTail::with_limit(tail_bytes);
+    let mut rest = text;
+    while !rest.is_empty() {
+        tail.push(read_sizes.take_piece(&mut rest));
+    }
+
+    let end = String::from_utf8_lossy(&text[text.len().saturating_sub(tail_bytes)..]).into_owned();
     assert_eq!(
         tail.last_lines(usize::MAX),
         end.lines().collect::<Vec<_>>().join("\n")
     );
-    let some = tail.last_lines(count);
+
+    let shown = tail.last_lines(count);
     assert!(
-        some.split('\n').count() <= count + 1,
-        "{count} lines were asked for: {some}"
+        shown.split('\n').count() <= count + 1,
+        "{count} lines were asked for: {shown}"
     );
 }
 
@@ -112,7 +139,7 @@ fn check_panics(text: &str) {
 }
 
 /// Checks that the reports of crashes do not depend on how the output is cut into pieces.
-fn check_reports(text: &[u8], mut cuts: ReadSizes) {
+fn check_reports(text: &[u8], mut read_sizes: ReadSizes) {
     let starts = [
         "",
         "panicked at ",
@@ -120,27 +147,32 @@ fn check_reports(text: &[u8], mut cuts: ReadSizes) {
         "Traceback (most recent call last):\n",
         "==7==ERROR: AddressSanitizer: ",
     ];
-    for text in starts.map(|start| [start.as_bytes(), text].concat()) {
-        let [whole, in_pieces] = [true, false].map(|is_whole| {
-            let (mut reader, mut all, mut rest) = (CrashScanner::default(), Vec::new(), &text[..]);
-            while !rest.is_empty() {
-                let piece = if is_whole {
-                    std::mem::take(&mut rest)
-                } else {
-                    cuts.take_piece(&mut rest)
-                };
-                reader.scan(piece, &mut |found| all.push(found));
-            }
-            reader.finish(&mut |found| all.push(found));
-            all
-        });
+
+    for start in starts {
+        let text = [start.as_bytes(), text].concat();
+        let mut single_read = ReadSizes::WHOLE;
+        let whole = scan_for_crashes(&text, &mut single_read);
+        let in_pieces = scan_for_crashes(&text, &mut read_sizes);
         assert_eq!(whole, in_pieces);
+
+        let first_report_event = whole
+            .iter()
+            .find(|event| !matches!(event, CrashScanEvent::Indicator(_)));
         assert!(
-            whole
-                .iter()
-                .find(|found| !matches!(found, CrashScanEvent::Indicator(_)))
-                .is_none_or(|first| matches!(first, CrashScanEvent::New(_))),
+            first_report_event.is_none_or(|event| matches!(event, CrashScanEvent::New(_))),
             "{whole:?}"
         );
     }
+}
+
+fn scan_for_crashes(mut text: &[u8], read_sizes: &mut ReadSizes) -> Vec<CrashScanEvent> {
+    let mut scanner = CrashScanner::default();
+    let mut events = Vec::new();
+
+    while !text.is_empty() {
+        let piece = read_sizes.take_piece(&mut text);
+        scanner.scan(piece, &mut |event| events.push(event));
+    }
+    scanner.finish(&mut |event| events.push(event));
+    events
 }

@@ -11,13 +11,14 @@ pub fn http(input: &[u8]) -> bool {
         let parsed = httparse::Request::new(&mut headers).parse(request.text.as_bytes());
         assert_eq!(parsed, Ok(httparse::Status::Complete(request.text.len())));
     }
+
     let whole = parse_status(input);
     match parse_status(&input[..input.len() / 2]) {
         Ok(None) => assert!(input.len() / 2 < MAX_HEAD_BYTES),
-        Ok(found) => assert_eq!(whole, Ok(found)),
+        Ok(status) => assert_eq!(whole, Ok(status)),
         // The quoted start of the reply may grow.
         Err(HttpStatusError::Other(_)) => assert!(matches!(whole, Err(HttpStatusError::Other(_)))),
-        Err(known) => assert_eq!(whole, Err(known)),
+        Err(error) => assert_eq!(whole, Err(error)),
     }
     matches!(whole, Ok(Some(_)))
 }

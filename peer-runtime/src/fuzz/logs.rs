@@ -14,34 +14,42 @@ use crate::output::exit_explanation::ExitMessage;
 pub fn logs(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input);
     let lines: Vec<&str> = text.lines().collect();
+
     for reason in [Reason::Exited(1), Reason::Exited(101), Reason::Killed(6)] {
         assert!(
-            ExitMessage::find(&text, &reason).is_none_or(|words| !words.to_string().contains('\n'))
+            ExitMessage::find(&text, &reason)
+                .is_none_or(|message| !message.to_string().contains('\n'))
         );
     }
     assert_eq!(log_groups::sort(lines.iter().copied()).len(), lines.len());
     assert!(backtraces::cut(&text).lines().count() <= lines.len());
-    let has_message = |line: &&&str| {
-        assert!(line.ends_with(without_time(line)));
-        std::hint::black_box((
-            structured(line),
-            begins_record(line),
-            titles::state(line),
-            timestamps::delay(line, std::time::UNIX_EPOCH),
-        ));
-        let Logged {
-            level: Level::Error | Level::Warning,
-            message,
-            ..
-        } = Logged::of(line)
-        else {
-            return false;
-        };
-        assert!(!message.is_empty(), "{line:?}");
-        assert_eq!(pattern(&format!("{message} 4711")), pattern(&message));
-        true
-    };
-    lines.iter().filter(has_message).count() > 0
+
+    let mut has_message = false;
+    for line in lines {
+        has_message |= check_line(line);
+    }
+    has_message
+}
+
+/// Returns whether the line is an error or a warning.
+fn check_line(line: &str) -> bool {
+    assert!(line.ends_with(without_time(line)));
+    // These parsers are only checked for panics.
+    std::hint::black_box((
+        structured(line),
+        begins_record(line),
+        titles::state(line),
+        timestamps::delay(line, std::time::UNIX_EPOCH),
+    ));
+
+    let Logged { level, message, .. } = Logged::of(line);
+    if !matches!(level, Level::Error | Level::Warning) {
+        return false;
+    }
+
+    assert!(!message.is_empty(), "{line:?}");
+    assert_eq!(pattern(&format!("{message} 4711")), pattern(&message));
+    true
 }
 
 #[cfg(test)]

@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 use peer_node::api::codec::Encoding;
 use peer_node::protocol::wire::message::{self, ToOrigin, ToPeer};
 
+use super::stream::LENGTH_PREFIX_BYTES;
 use crate::link::legacy_protocol;
 
-/// Checks the decoder of one message type. This is a macro because messages borrow from buffers
-/// with different lifetimes.
+/// Checks the decoder of one message type, and returns the message with its payload if the bytes
+/// decode. This is a macro because messages borrow from buffers with different lifetimes.
 macro_rules! check {
     ($message:ty, $bytes:expr) => {{
         let bytes: &[u8] = $bytes;
@@ -19,22 +20,27 @@ macro_rules! check {
                 None
             }
             Ok((message, payload)) => {
-                let header = bytes.len() - payload.len();
+                let header_len = bytes.len() - payload.len();
                 assert_eq!(
                     payload,
-                    &bytes[header..],
+                    &bytes[header_len..],
                     "the payload is not what follows the header"
                 );
+
                 // The header decodes without the payload, and fails to decode without its last
                 // byte.
                 let alone =
-                    message::decode::<$message>(&bytes[..header]).expect("the header alone");
+                    message::decode::<$message>(&bytes[..header_len]).expect("the header alone");
                 assert_eq!(alone, (message.clone(), &[][..]));
-                assert!(header == 0 || message::decode::<$message>(&bytes[..header - 1]).is_err());
+                assert!(
+                    header_len == 0
+                        || message::decode::<$message>(&bytes[..header_len - 1]).is_err()
+                );
+
                 let mut again = Vec::new();
                 message::append(&mut again, u32::MAX as usize, &message, payload)
                     .expect("no limit");
-                let same = message::decode::<$message>(&again[4..])
+                let same = message::decode::<$message>(&again[LENGTH_PREFIX_BYTES..])
                     .expect("what was encoded can be decoded");
                 assert_eq!(same, (message.clone(), payload));
                 Some((message, payload))
@@ -45,9 +51,10 @@ macro_rules! check {
 
 /// Checks the decoders of messages. The input is the content of a frame.
 pub fn messages(input: &[u8]) -> bool {
-    drop(legacy_protocol::decode_panic(input));
+    let _ = legacy_protocol::decode_panic(input);
     let to_peer = check!(ToPeer<'_>, input);
     let to_origin = check!(ToOrigin<'_>, input);
+
     if let Some((ToPeer::Boot(spec), _)) = &to_peer {
         let shown = format!("{spec:?}");
         assert!(
@@ -55,10 +62,14 @@ pub fn messages(input: &[u8]) -> bool {
             "the token is shown: {shown}"
         );
     }
-    let payload = to_peer
-        .map(|(_, payload)| payload)
-        .or(to_origin.map(|(_, payload)| payload));
-    payload.inspect(|payload| check_payload(payload)).is_some()
+
+    match (to_peer, to_origin) {
+        (Some((_, payload)), _) | (None, Some((_, payload))) => {
+            check_payload(payload);
+            true
+        }
+        (None, None) => false,
+    }
 }
 
 /// A payload type that resembles users' types and contains many kinds of values.
@@ -77,13 +88,16 @@ fn check_payload(bytes: &[u8]) {
         let Ok(value) = encoding.decode::<SamplePayload>(bytes) else {
             continue;
         };
-        let (mut once, mut twice) = (Vec::new(), Vec::new());
+
+        let mut once = Vec::new();
         encoding
             .append(&value, &mut once)
             .expect("what was decoded can be encoded");
         let again: SamplePayload = encoding
             .decode(&once)
             .expect("what was encoded can be decoded");
+
+        let mut twice = Vec::new();
         encoding.append(&again, &mut twice).expect("and again");
         assert_eq!(once, twice, "{encoding:?}: {value:?}");
     }

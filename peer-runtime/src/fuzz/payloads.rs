@@ -62,7 +62,7 @@ struct Marker;
 struct Wrapper(Vec<u8>);
 
 /// Deserializes a `Vec<u8>` backwards, through a custom visitor, as user code might.
-fn reversed<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<u8>, D::Error> {
+fn reversed<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D::Error> {
     struct Reversed;
     impl<'de> Visitor<'de> for Reversed {
         type Value = Vec<u8>;
@@ -79,15 +79,16 @@ fn reversed<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<u8>, D::Error> {
             Ok(bytes.into())
         }
     }
-    from.deserialize_seq(Reversed)
+
+    deserializer.deserialize_seq(Reversed)
 }
 
 /// No decoder may panic, and a decoded value must survive further round trips.
 pub fn payloads(bytes: &[u8]) -> bool {
     assert!(!value::is_err(bytes) || value::is_negative(bytes));
     assert!(value::describe(bytes).len() < 2_000);
-    drop(value::decode_by_name::<IgnoredAny>(bytes));
-    drop(value::decode_same_type::<Value>(bytes));
+    let _ = value::decode_by_name::<IgnoredAny>(bytes);
+    let _ = value::decode_same_type::<Value>(bytes);
 
     let Ok(decoded) = value::decode::<Value>(bytes) else {
         return false;

@@ -18,6 +18,7 @@ use serde::Serialize;
 
 use super::hello::TOKEN;
 use super::messages::SamplePayload;
+use super::stream::LENGTH_PREFIX_BYTES;
 
 /// Returns the seed inputs for the named fuzz target.
 pub(super) fn of(target: &str) -> Vec<Vec<u8>> {
@@ -34,16 +35,16 @@ pub(super) fn of(target: &str) -> Vec<Vec<u8>> {
         "terms" => terms(),
         "messages" => all_frames()
             .iter()
-            .map(|frame| frame[4..].to_vec())
+            .map(|frame| frame[LENGTH_PREFIX_BYTES..].to_vec())
             .collect(),
         _ => panic!("no seeds for `{target}`: write some"),
     }
 }
 
 fn all_frames() -> Vec<Vec<u8>> {
-    let mut all = frames_to_peer();
-    all.extend(frames_to_origin());
-    all
+    let mut frames = frames_to_peer();
+    frames.extend(frames_to_origin());
+    frames
 }
 
 fn frame<M: Serialize>(message: &M, payload: &[u8]) -> Vec<u8> {
@@ -74,6 +75,7 @@ fn payloads() -> [Vec<u8>; 2] {
         table,
         Err('é'),
     );
+
     [Encoding::Postcard, Encoding::MessagePack].map(|encoding| {
         let mut bytes = Vec::new();
         encoding
@@ -85,7 +87,7 @@ fn payloads() -> [Vec<u8>; 2] {
 
 fn frames_to_peer() -> Vec<Vec<u8>> {
     let [postcard, message_pack] = payloads();
-    let boot = |connect| {
+    let boot = |transport| {
         ToPeer::Boot(BootSpec {
             protocol: PROTOCOL_VERSION,
             name: "suite-case-1-4711".to_owned(),
@@ -93,7 +95,7 @@ fn frames_to_peer() -> Vec<Vec<u8>> {
             longnames: true,
             origin: "suite-4710@host".to_owned(),
             token: TOKEN,
-            transport: connect,
+            transport,
             build: 1 << 99,
             frame_limit: u32::MAX,
             terminal_pid: Some(1),
@@ -103,6 +105,7 @@ fn frames_to_peer() -> Vec<Vec<u8>> {
             directory: Some("/tmp/suite-case-4710-1/suite-case-1-4711".into()),
         })
     };
+
     let addresses: Vec<SocketAddr> = ["127.0.0.1:4000", "[::1]:65535"]
         .iter()
         .map(|text| text.parse().expect("an address"))
@@ -122,6 +125,7 @@ fn frames_to_peer() -> Vec<Vec<u8>> {
         )
         .with_hint("look")
     };
+
     vec![
         frame(&boot(ControlTransport::StandardIo), &[]),
         frame(
@@ -195,6 +199,7 @@ fn frames_to_origin() -> Vec<Vec<u8>> {
         timeout,
     };
     let panic = from_payload(Box::new("attempt to divide by zero"));
+
     vec![
         frame(&hello_message(), &[]),
         frame(&ToOrigin::Started { node: "node@host" }, &[]),
@@ -237,9 +242,9 @@ fn frames_to_origin() -> Vec<Vec<u8>> {
 }
 
 fn frames() -> Vec<Vec<u8>> {
-    let all = all_frames().concat();
+    let stream = all_frames().concat();
     vec![
-        [&[6, 3], &all[..]].concat(),
+        [&[6, 3], &stream[..]].concat(),
         // Edge cases: text instead of a frame, a length prefix without its data, an empty frame,
         // and a truncated frame.
         b"\x06\x02Segmentation fault".to_vec(),
@@ -257,18 +262,22 @@ fn frames() -> Vec<Vec<u8>> {
 }
 
 fn hello() -> Vec<Vec<u8>> {
-    let said = message::to_frame(&hello_message());
-    let first = [&MAGIC[..], &said].concat();
-    let mut wrong = first.clone();
-    *wrong
-        .iter_mut()
-        .rfind(|byte| **byte == 0xfe)
-        .expect("the last byte of the token") = 0;
+    let hello_frame = message::to_frame(&hello_message());
+    let handshake = [&MAGIC[..], &hello_frame].concat();
+
+    let mut wrong_token = handshake.clone();
+    let token_end = wrong_token
+        .iter()
+        .rposition(|byte| *byte == 0xfe)
+        .expect("the last byte of the token");
+    wrong_token[token_end] = 0;
+
+    // The first two bytes of each seed are the parameters of the target.
     vec![
-        [&[0, 0], &first[..]].concat(),
-        [&[5, 77], &first[..], &all_frames().concat()[..200]].concat(),
-        [&[5, 255], &said[..]].concat(),
-        [&[2, 1], &wrong[..]].concat(),
+        [&[0, 0], &handshake[..]].concat(),
+        [&[5, 77], &handshake[..], &all_frames().concat()[..200]].concat(),
+        [&[5, 255], &hello_frame[..]].concat(),
+        [&[2, 1], &wrong_token[..]].concat(),
         [&[0, 0], &MAGIC[..], &message::to_frame(&ToOrigin::Bye)].concat(),
         [
             &[3, 3],
@@ -284,9 +293,10 @@ fn hello() -> Vec<Vec<u8>> {
 
 fn console() -> Vec<Vec<u8>> {
     let session = frames_to_origin().concat();
-    let cause =
+    let panic_text =
         "thread 'main' panicked at src/lib.rs:1:2:\nwhy\nstack backtrace:\n  0: f\n  1: g\n";
-    let mut all = vec![
+
+    let mut seeds = vec![
         [
             b"\x03\x40\xff\x05Welcome to host\n",
             &MAGIC[..],
@@ -294,21 +304,22 @@ fn console() -> Vec<Vec<u8>> {
             b"last words\n",
         ]
         .concat(),
-        [b"\x02\x01\xff\x03", cause.as_bytes(), MAGIC, &session].concat(),
+        [b"\x02\x01\xff\x03", panic_text.as_bytes(), MAGIC, &session].concat(),
     ];
+
     for text in [
         "\u{20ac}x",
         "\n",
         "a long line\r\nand one\n",
         "\u{20ac}\u{1f980}\n\n",
     ] {
-        all.push([b"\x0b\x06\xff\x02", text.repeat(20).as_bytes()].concat());
+        seeds.push([b"\x0b\x06\xff\x02", text.repeat(20).as_bytes()].concat());
     }
-    all.push(
+    seeds.push(
         b"\x07\x00\x30\x01\xe2\x82\xe2\xf0\x9f\xa6\xc3\x80\xff\xe2\x82\xe2\xf0\x9f\xa6\xc3\x80\xff"
             .to_vec(),
     );
-    all
+    seeds
 }
 
 /// Returns Erlang terms as this crate encodes them, and as older OTP releases and the `compressed`
@@ -349,14 +360,16 @@ fn terms() -> Vec<Vec<u8>> {
         table,
         Err('é'),
     );
+
     let written = [
         Term::new(&value),
         Term::new(&vec![other]),
         Term::new(&payload),
     ];
-    let mut all: Vec<_> = written
+    let mut seeds: Vec<_> = written
         .map(|term| term.expect("it is a term").to_binary())
         .into();
+
     let others: [&[u8]; 12] = [
         b"\x83\x6b\x00\x03abc",
         b"\x83\x64\x00\x02\xe9a",
@@ -372,6 +385,6 @@ fn terms() -> Vec<Vec<u8>> {
         // `term_to_binary(lists:duplicate(100, 97), [compressed])`.
         b"\x83\x50\x00\x00\x00\x67\x78\x9c\xcb\x66\x48\x49\xa4\x03\x00\x00\xcc\xcb\x26\xb4",
     ];
-    all.extend(others.map(<[u8]>::to_vec));
-    all
+    seeds.extend(others.map(<[u8]>::to_vec));
+    seeds
 }

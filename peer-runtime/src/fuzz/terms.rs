@@ -46,6 +46,7 @@ pub(super) enum UntaggedSample {
 pub fn terms(input: &[u8]) -> bool {
     check_stream(input);
     check_flags(input);
+
     let term = match Term::from_binary(input) {
         Ok(term) => term,
         Err(error) => {
@@ -53,6 +54,7 @@ pub fn terms(input: &[u8]) -> bool {
             return false;
         }
     };
+
     let bytes = term.to_binary();
     let again = Term::from_binary(&bytes).expect("what was read can be written");
     assert_eq!(again.to_binary(), bytes, "{term}");
@@ -64,6 +66,7 @@ pub fn terms(input: &[u8]) -> bool {
     if let Err(problem) = term::append(&term, &mut Vec::new()) {
         assert!(problem.to_string().ends_with("twice"), "{problem}");
     }
+
     check_round_trip::<SamplePayload>(&term);
     check_round_trip::<SampleRecord>(&term);
     check_round_trip::<Vec<SampleRecord>>(&term);
@@ -73,12 +76,17 @@ pub fn terms(input: &[u8]) -> bool {
 /// Decodes the input as the control connection of an Erlang node, and checks that decoding
 /// terminates.
 fn check_stream(input: &[u8]) {
+    const FRAME_LIMIT: usize = 4096;
+
     for framing in [OtpFraming::LengthPrefixed, OtpFraming::Characters] {
         let mut decoder =
             OtpDecoder::new(framing, read_to_origin).with_substitute(substitute_oversized);
-        let (mut rest, mut items) = (input, 0);
-        while let Ok((used, Some(_))) = decoder.next(rest, 4096) {
-            (rest, items) = (&rest[used..], items + 1);
+        let mut rest = input;
+        let mut items = 0;
+
+        while let Ok((used, Some(_))) = decoder.next(rest, FRAME_LIMIT) {
+            rest = &rest[used..];
+            items += 1;
             assert!(items <= input.len());
         }
     }
@@ -86,14 +94,13 @@ fn check_stream(input: &[u8]) {
 
 /// Parses the input as a `vm.args` file, and checks that the flags survive a round trip.
 fn check_flags(input: &[u8]) {
-    let Ok(read) = flags::parse(&String::from_utf8_lossy(input), "vm.args") else {
+    let Ok(parsed) = flags::parse(&String::from_utf8_lossy(input), "vm.args") else {
         return;
     };
-    assert_eq!(
-        flags::parse(&flags::format_args_file(&read), "its copy")
-            .expect("what was written can be read"),
-        read
-    );
+
+    let written = flags::format_args_file(&parsed);
+    let parsed_again = flags::parse(&written, "its copy").expect("what was written can be read");
+    assert_eq!(parsed_again, parsed);
 }
 
 /// Checks that a `T` decoded from the term survives a round trip. Compares the encoded bytes, since
