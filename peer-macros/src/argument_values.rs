@@ -17,6 +17,7 @@ use crate::{path, start_option};
 /// The maximum number of nodes in an argument. A larger number is assumed to be a typo.
 /// `StartOptions` has no such limit.
 const MAX_NODES: u32 = 1000;
+const MAX_RETRIES: u32 = 100;
 
 /// Arguments that repeat a test or a group.
 pub(crate) const REPEATS: [&str; 5] = [
@@ -47,103 +48,135 @@ pub(crate) const START_OPTIONS: [&str; 13] = [
 /// Generates an initializer for each field that the arguments set. All other fields keep their
 /// default.
 pub(crate) fn entry_fields(arguments: &MacroArguments, errors: &mut MacroErrors) -> TokenStream {
-    let repeats: Vec<&Ident> = arguments
-        .0
-        .iter()
-        .map(|argument| &argument.name)
-        .filter(|name| name.to_string().starts_with("repeat"))
-        .collect();
-    if let [first, rest @ ..] = &repeats[..] {
-        rest.iter().for_each(|second| {
-            errors.add_at(
-                second,
-                format!(
-                    "`{first}` already sets how often the tests run: remove one of the two \
-                     arguments"
-                ),
-            )
-        });
+    check_single_repeat(arguments, errors);
+
+    let mut fields = TokenStream::new();
+    let mut start_options = Vec::new();
+    for argument in arguments.iter() {
+        if START_OPTIONS.contains(&argument.example) {
+            start_options.push(argument);
+        } else if let Some(field) = entry_field(argument, arguments, errors) {
+            fields.extend(field);
+        }
     }
-    let (options, others): (Vec<_>, Vec<_>) = arguments
-        .0
-        .iter()
-        .partition(|argument| START_OPTIONS.contains(&argument.example));
-    let mut fields: TokenStream = others
-        .iter()
-        .filter_map(|argument| entry_field(argument, arguments, errors))
-        .collect();
-    let (mut common, mut of_member) = (TokenStream::new(), TokenStream::new());
+
     // A node with a `peer_down` option would ignore the test's `crashes` setting, so pass `crashes`
     // to the node, too.
-    let has_peer_down = options.iter().any(|option| option.name == "peer_down");
-    for option in options.into_iter().chain(
-        others
-            .into_iter()
-            .filter(|it| has_peer_down && it.name == "crashes"),
-    ) {
-        match parse2(if option.name == "own_tmp" {
+    if arguments.has("peer_down")
+        && let Some(crashes) = arguments.get("crashes")
+    {
+        start_options.push(crashes);
+    }
+    fields.extend(start_option_fields(&start_options, errors));
+    fields
+}
+
+/// Reports each of the [`REPEATS`] after the first one.
+fn check_single_repeat(arguments: &MacroArguments, errors: &mut MacroErrors) {
+    let mut repeats = arguments
+        .iter()
+        .map(|argument| &argument.name)
+        .filter(|name| name.to_string().starts_with("repeat"));
+    let Some(first) = repeats.next() else {
+        return;
+    };
+
+    for other in repeats {
+        errors.add_at(
+            other,
+            format!(
+                "`{first}` already sets how often the tests run: remove one of the two arguments"
+            ),
+        );
+    }
+}
+
+/// Generates the field `options` for the values that are the same in all nodes, and
+/// `member_options` for the closures that compute a value for each node.
+fn start_option_fields(options: &[&MacroArgument], errors: &mut MacroErrors) -> TokenStream {
+    let mut common_calls = TokenStream::new();
+    let mut member_statements = TokenStream::new();
+    for option in options {
+        // `own_tmp` is a flag in the attribute, but its method takes a `bool`.
+        let value = if option.name == "own_tmp" {
             quote!(true)
         } else {
             option.value.clone()
-        }) {
+        };
+        match parse2(value) {
             Ok(Expr::Closure(closure)) => {
-                of_member.extend(start_option::for_member(&option.name, &closure, errors))
+                member_statements.extend(start_option::for_member(&option.name, &closure, errors));
             }
-            Ok(value) => common.extend(start_option::method_call(&option.name, &value)),
+            Ok(value) => common_calls.extend(start_option::method_call(&option.name, &value)),
             Err(error) => errors.add(error),
         }
     }
-    if !common.is_empty() {
-        fields.extend(quote!(options: |options| options #common,));
+
+    let mut fields = TokenStream::new();
+    if !common_calls.is_empty() {
+        fields.extend(quote!(options: |options| options #common_calls,));
     }
-    if !of_member.is_empty() {
-        let configure = some(
-            &quote!(|__options, __member| { #of_member ::core::result::Result::Ok(__options) }),
-        );
+    if !member_statements.is_empty() {
+        let configure = some(&quote! {
+            |__options, __member| { #member_statements ::core::result::Result::Ok(__options) }
+        });
         fields.extend(quote!(member_options: #configure,));
     }
     fields
 }
 
+/// Generates the fields that one argument sets. Returns `None` if it sets none, or is invalid.
 fn entry_field(
     argument: &MacroArgument,
-    all: &MacroArguments,
+    arguments: &MacroArguments,
     errors: &mut MacroErrors,
 ) -> Option<TokenStream> {
     let private = path::private_alias();
     let key = &argument.name;
     let name = key.to_string();
+
     let value = match name.as_str() {
         "nodes" => number_in_range(argument, 1..=MAX_NODES, errors)?,
-        "retries" => number_in_range(argument, 0..=100, errors)?,
+        "retries" => number_in_range(argument, 0..=MAX_RETRIES, errors)?,
         "weight" => some(&number_in_range(argument, 1..=MAX_NODES, errors)?),
         "worker_threads" => {
             let number = number_in_range(argument, 1..=u32::MAX, errors)?;
             some(&quote!(#number as usize))
         }
-        "connection" => match one_of(argument, ["stdio", "tcp", "distribution"], errors)? {
-            0 => quote!(#private::Connection::StandardIo),
-            1 => quote!(#private::Connection::Tcp(0)),
-            _ => quote!(#private::Connection::Distribution),
-        },
-        "flavor" => match one_of(argument, ["current_thread", "multi_thread"], errors)? {
-            0 => quote!(#private::Flavor::CurrentThread),
-            _ => quote!(#private::Flavor::MultiThread),
-        },
-        "leaks" => match one_of(argument, ["report", "fail"], errors)? {
-            0 => quote!(#private::Leaks::Report),
-            _ => quote!(#private::Leaks::Fail),
-        },
-        "crashes" => match one_of(argument, ["fail", "report", "ignore"], errors)? {
-            0 => quote!(#private::Crashes::Fail),
-            1 => quote!(#private::Crashes::Report),
-            _ => quote!(#private::Crashes::Ignore),
-        },
+        "connection" => {
+            let choices = [
+                ("stdio", quote!(#private::Connection::StandardIo)),
+                ("tcp", quote!(#private::Connection::Tcp(0))),
+                ("distribution", quote!(#private::Connection::Distribution)),
+            ];
+            one_of(argument, &choices, errors)?
+        }
+        "flavor" => {
+            let choices = [
+                ("current_thread", quote!(#private::Flavor::CurrentThread)),
+                ("multi_thread", quote!(#private::Flavor::MultiThread)),
+            ];
+            one_of(argument, &choices, errors)?
+        }
+        "leaks" => {
+            let choices = [
+                ("report", quote!(#private::Leaks::Report)),
+                ("fail", quote!(#private::Leaks::Fail)),
+            ];
+            one_of(argument, &choices, errors)?
+        }
+        "crashes" => {
+            let choices = [
+                ("fail", quote!(#private::Crashes::Fail)),
+                ("report", quote!(#private::Crashes::Report)),
+                ("ignore", quote!(#private::Crashes::Ignore)),
+            ];
+            one_of(argument, &choices, errors)?
+        }
         "each" => {
-            let (private, function) = (path::private_alias(), &argument.value);
-            some(
-                &quote!(|node, rank| ::std::boxed::Box::pin(async move { #private::outcome(#function(node, rank).await) })),
-            )
+            let function = &argument.value;
+            let future = quote!(async move { #private::outcome(#function(node, rank).await) });
+            some(&quote!(|node, rank| ::std::boxed::Box::pin(#future)))
         }
         "ports" => {
             let names = &argument.value;
@@ -151,15 +184,17 @@ fn entry_field(
         }
         "allow" => allowed_warnings(argument, errors)?,
         "timetrap" => timetrap_value(argument, errors)?,
-        "versions" => return versions_fields(argument, all.get("nodes"), errors),
+        "versions" => return versions_fields(argument, arguments.get("nodes"), errors),
         "shuffle" => return shuffle_fields(argument, errors),
         "clocks" | "disks" | "exclusive" | "network" | "fillable" | "incremental_syncs"
         | "own_dirs" | "sequence" | "strict" => {
             quote!(true)
         }
         "everywhere" | "parallel" | "crate" => return None,
+        // Only the `REPEATS` remain, because the parser has rejected unknown names.
         _ => return repeat_field(&name, argument, errors),
     };
+
     Some(quote!(#key: #value,))
 }
 
@@ -170,19 +205,18 @@ fn repeat_field(
 ) -> Option<TokenStream> {
     let private = path::private_alias();
     let rounds = number_in_range(argument, 0..=u32::MAX, errors)?;
-    let until = match name.strip_prefix("repeat_until_") {
-        Some("any_fail") => "AnyFail",
-        Some("any_ok") => "AnyOk",
-        Some("all_fail") => "AllFail",
-        Some(_) => "AllOk",
-        None => {
-            return Some(
-                quote!(repeat: #private::Repeat { rounds: #rounds, ..#private::Repeat::ONCE },),
-            );
-        }
+    let Some(condition) = name.strip_prefix("repeat_until_") else {
+        let repeat = quote!(#private::Repeat { rounds: #rounds, ..#private::Repeat::ONCE });
+        return Some(quote!(repeat: #repeat,));
     };
-    let until = Ident::new(until, Span::call_site());
-    let until = some(&quote!(#private::Until::#until));
+
+    let variant = match condition {
+        "any_fail" => quote!(AnyFail),
+        "any_ok" => quote!(AnyOk),
+        "all_fail" => quote!(AllFail),
+        _ => quote!(AllOk),
+    };
+    let until = some(&quote!(#private::Until::#variant));
     Some(quote!(repeat: #private::Repeat { rounds: #rounds, until: #until },))
 }
 
@@ -200,10 +234,13 @@ fn versions_fields(
     if count == 0 {
         errors.add_at(argument, format!("write `{}`", argument.example));
     }
+
     let Some(nodes) = nodes else {
         return Some(quote!(versions: &[#list], nodes: #count,));
     };
-    if matches!(literal(nodes), Some(Lit::Int(given)) if given.base10_parse().is_ok_and(|given: u32| given < count))
+    if let Some(Lit::Int(number)) = literal(nodes)
+        && let Ok(node_count) = number.base10_parse::<u32>()
+        && node_count < count
     {
         errors.add_at(
             nodes,
@@ -238,13 +275,8 @@ const WARNINGS: [&str; 16] = [
 
 /// Generates the value for `allow = ["panic", "exit"]` or `allow = "panic"`.
 fn allowed_warnings(argument: &MacroArgument, errors: &mut MacroErrors) -> Option<TokenStream> {
-    let list = match argument
-        .value
-        .clone()
-        .into_iter()
-        .collect::<Vec<_>>()
-        .as_slice()
-    {
+    let tokens: Vec<TokenTree> = argument.value.clone().into_iter().collect();
+    let list = match &tokens[..] {
         [TokenTree::Group(list)] if list.delimiter() == Delimiter::Bracket => list.stream(),
         _ => argument.value.clone(),
     };
@@ -252,45 +284,47 @@ fn allowed_warnings(argument: &MacroArgument, errors: &mut MacroErrors) -> Optio
         errors.add_at(argument, format!("write `{}`", argument.example));
         return None;
     };
-    let (private, mut kinds) = (path::private_alias(), Vec::new());
+
+    let mut variants = Vec::new();
     for name in names {
-        match WARNINGS
+        let variant = WARNINGS
             .iter()
-            .find(|known| known.to_lowercase() == name.value())
-        {
-            Some(kind) => kinds.push(Ident::new(kind, Span::call_site())),
-            None => {
-                let all = WARNINGS
-                    .map(|known| format!("\"{}\"", known.to_lowercase()))
-                    .join(", ");
-                errors.add_at(
-                    &name,
-                    format!("unknown kind of warning: the kinds are {all}"),
-                );
-            }
+            .find(|known| known.to_lowercase() == name.value());
+        match variant {
+            Some(variant) => variants.push(Ident::new(variant, Span::call_site())),
+            None => errors.add_at(&name, unknown_warning_message()),
         }
     }
-    Some(quote!(&[#(#private::Warning::#kinds),*]))
+
+    let private = path::private_alias();
+    Some(quote!(&[#(#private::Warning::#variants),*]))
+}
+
+fn unknown_warning_message() -> String {
+    let kinds = WARNINGS
+        .map(|known| format!("\"{}\"", known.to_lowercase()))
+        .join(", ");
+    format!("unknown kind of warning: the kinds are {kinds}")
 }
 
 fn shuffle_fields(argument: &MacroArgument, errors: &mut MacroErrors) -> Option<TokenStream> {
     if argument.value.is_empty() {
         return Some(quote!(shuffle: true,));
     }
-    let seed: Option<u64> = match literal(argument) {
-        Some(Lit::Int(seed)) if seed.suffix().is_empty() => seed.base10_parse().ok(),
-        _ => None,
-    };
+
+    let seed = integer_value(argument);
     if seed.is_none() {
         errors.add_at(
             &argument.value,
             "a seed is a whole number: write `shuffle = 42`",
         );
     }
+
     let seed = some(&quote!(#seed));
     Some(quote!(shuffle: true, seed: #seed,))
 }
 
+/// Generates `Some(value)`.
 fn some(value: &TokenStream) -> TokenStream {
     quote!(::core::option::Option::Some(#value))
 }
@@ -306,67 +340,77 @@ fn string_value(argument: &MacroArgument) -> Option<String> {
     }
 }
 
-/// Reads a number in the range `allowed`.
+/// Returns the argument's value, if that is an integer literal without a type suffix.
+fn integer_value(argument: &MacroArgument) -> Option<u64> {
+    match literal(argument) {
+        Some(Lit::Int(number)) if number.suffix().is_empty() => number.base10_parse().ok(),
+        _ => None,
+    }
+}
+
+/// Generates the argument's value as a `u32`, or reports an error if it is no number in `allowed`.
 fn number_in_range(
     argument: &MacroArgument,
     allowed: RangeInclusive<u32>,
     errors: &mut MacroErrors,
 ) -> Option<TokenStream> {
-    let number = match literal(argument) {
-        Some(Lit::Int(number)) if number.suffix().is_empty() => number.base10_parse().ok(),
-        _ => None,
-    };
-    let number = number.filter(|number| allowed.contains(number));
-    if number.is_none() {
-        let MacroArgument { name, example, .. } = argument;
-        let bounds = match (allowed.start(), allowed.end()) {
-            (least, &u32::MAX) => format!("of at least {least}"),
-            (least, most) => format!("from {least} to {most}"),
-        };
-        errors.add_at(
-            &argument.value,
-            format!("`{name}` takes a number {bounds}: write `{example}`"),
-        );
+    if let Some(number) = integer_value(argument)
+        && let Ok(number) = u32::try_from(number)
+        && allowed.contains(&number)
+    {
+        return Some(quote!(#number));
     }
-    number.map(|number| quote!(#number))
+
+    let MacroArgument { name, example, .. } = argument;
+    let bounds = match allowed.into_inner() {
+        (least, u32::MAX) => format!("of at least {least}"),
+        (least, most) => format!("from {least} to {most}"),
+    };
+    errors.add_at(
+        &argument.value,
+        format!("`{name}` takes a number {bounds}: write `{example}`"),
+    );
+    None
 }
 
-/// Returns the index of the argument's string value in `allowed`, or reports an error if the value
-/// is not listed.
-fn one_of<const N: usize>(
+/// Returns the code that `choices` lists for the argument's string value, or reports an error if
+/// the value is not listed.
+fn one_of(
     argument: &MacroArgument,
-    allowed: [&str; N],
+    choices: &[(&str, TokenStream)],
     errors: &mut MacroErrors,
-) -> Option<usize> {
-    let text = string_value(argument);
-    let found = allowed
-        .iter()
-        .position(|allowed| text.as_deref() == Some(allowed));
-    if found.is_none() {
-        let all = allowed.map(|allowed| format!("`{} = \"{allowed}\"`", argument.name));
-        errors.add_at(&argument.value, format!("write {}", all.join(" or ")));
+) -> Option<TokenStream> {
+    let value = string_value(argument);
+    for (choice, code) in choices {
+        if value.as_deref() == Some(choice) {
+            return Some(code.clone());
+        }
     }
-    found
+
+    let examples: Vec<_> = choices
+        .iter()
+        .map(|(choice, _)| format!("`{} = \"{choice}\"`", argument.name))
+        .collect();
+    errors.add_at(&argument.value, format!("write {}", examples.join(" or ")));
+    None
 }
 
 fn timetrap_value(argument: &MacroArgument, errors: &mut MacroErrors) -> Option<TokenStream> {
-    match string_value(argument).as_deref().and_then(duration) {
-        Some(Duration::MAX) => Some(some(&quote!(::core::time::Duration::MAX))),
-        Some(duration) => {
-            let milliseconds = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-            Some(some(
-                &quote!(::core::time::Duration::from_millis(#milliseconds)),
-            ))
-        }
-        None => {
-            errors.add_at(
-                &argument.value,
-                "write a time such as \"30s\", \"500ms\", \"2m\" or \"1h\", or \"off\" for no \
-                 limit",
-            );
-            None
-        }
-    }
+    let Some(limit) = string_value(argument).as_deref().and_then(duration) else {
+        errors.add_at(
+            &argument.value,
+            "write a time such as \"30s\", \"500ms\", \"2m\" or \"1h\", or \"off\" for no limit",
+        );
+        return None;
+    };
+
+    let expression = if limit == Duration::MAX {
+        quote!(::core::time::Duration::MAX)
+    } else {
+        let milliseconds = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX);
+        quote!(::core::time::Duration::from_millis(#milliseconds))
+    };
+    Some(some(&expression))
 }
 
 /// Parses a time limit. A plain number is in seconds, and `"off"` is `Duration::MAX`. Environment
@@ -377,6 +421,7 @@ fn duration(text: &str) -> Option<Duration> {
     if ["0", "false", "no", "off"].contains(&&*text) {
         return Some(Duration::MAX);
     }
+
     let duration = match text.parse() {
         Ok(seconds) => Duration::try_from_secs_f64(seconds).ok(),
         // Humantime panics if the sum of the terms overflows.

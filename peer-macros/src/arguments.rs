@@ -14,7 +14,88 @@ pub(crate) struct MacroArgument {
     pub(crate) example: &'static str,
 }
 
-pub(crate) struct MacroArguments(pub(crate) Vec<MacroArgument>);
+impl MacroArgument {
+    /// Parses the tokens between two commas, and checks them against the examples in `known`.
+    fn parse(attribute: &str, input: &TokenStream, known: &[&'static str]) -> syn::Result<Self> {
+        let mut tokens = input.clone().into_iter();
+        let Some(TokenTree::Ident(name)) = tokens.next() else {
+            let message = format!(
+                "each argument of this attribute must begin with its name, as in `{}`",
+                known[0]
+            );
+            return Err(syn::Error::new_spanned(input, message));
+        };
+
+        let Some(example) = known
+            .iter()
+            .find(|example| name == name_in_example(example))
+        else {
+            let message = unknown_argument_message(attribute, &name, known);
+            return Err(syn::Error::new_spanned(&name, message));
+        };
+
+        let Some(value) = ArgumentForm::of_example(example).parse_value(tokens) else {
+            let message = format!("write `{}`", example.replace("[ = 42]", " = 42"));
+            return Err(syn::Error::new_spanned(input, message));
+        };
+
+        Ok(Self {
+            name,
+            value,
+            example,
+        })
+    }
+}
+
+/// What must follow the name of an argument.
+#[derive(Clone, Copy)]
+enum ArgumentForm {
+    /// Nothing, as in `exclusive`.
+    Flag,
+    /// A value, as in `nodes = 4`.
+    Value,
+    /// A value or nothing, as in `shuffle[ = 42]`.
+    OptionalValue,
+    /// A list in parentheses, as in `versions("v1.2", "self")`.
+    List,
+}
+
+impl ArgumentForm {
+    fn of_example(example: &str) -> Self {
+        let after_name = &example[name_in_example(example).len()..];
+        match after_name.chars().next() {
+            None => Self::Flag,
+            Some('[') => Self::OptionalValue,
+            Some('(') => Self::List,
+            Some(_) => Self::Value,
+        }
+    }
+
+    /// Extracts the value, which is empty for a flag. Returns `None` if the tokens do not have this
+    /// form.
+    fn parse_value(self, mut after_name: impl Iterator<Item = TokenTree>) -> Option<TokenStream> {
+        let first = after_name.next();
+        let rest: TokenStream = after_name.collect();
+
+        match (self, first) {
+            (Self::Flag | Self::OptionalValue, None) => Some(TokenStream::new()),
+            (Self::Value | Self::OptionalValue, Some(TokenTree::Punct(sign)))
+                if sign.as_char() == '=' && !rest.is_empty() =>
+            {
+                Some(rest)
+            }
+            (Self::List, Some(TokenTree::Group(list)))
+                if list.delimiter() == Delimiter::Parenthesis && rest.is_empty() =>
+            {
+                Some(list.stream())
+            }
+            _ => None,
+        }
+    }
+}
+
+/// The valid arguments of one attribute, in the order in which they are written.
+pub(crate) struct MacroArguments(Vec<MacroArgument>);
 
 impl MacroArguments {
     /// Splits and checks the arguments of `attribute`. `known` holds one example for each accepted
@@ -26,60 +107,25 @@ impl MacroArguments {
         known: &[&'static str],
         errors: &mut MacroErrors,
     ) -> Self {
-        let mut found = Self(Vec::new());
+        let mut arguments = Self(Vec::new());
         for piece in split_at_commas(input, errors) {
-            let mut tokens = piece.clone().into_iter();
-            let name = match tokens.next() {
-                Some(TokenTree::Ident(name)) => name,
-                _ => {
-                    errors.add_at(
-                        piece,
-                        format!(
-                            "each argument of this attribute must begin with its name, as in `{}`",
-                            known[0]
-                        ),
-                    );
-                    continue;
+            match MacroArgument::parse(attribute, &piece, known) {
+                Ok(MacroArgument { name, .. }) if arguments.has(&name.to_string()) => {
+                    errors.add_at(&name, format!("duplicate argument `{name}`: remove one"));
                 }
-            };
-            let Some(example) = known
-                .iter()
-                .copied()
-                .find(|example| name == name_in_example(example))
-            else {
-                errors.add_at(&name, unknown_argument_message(attribute, &name, known));
-                continue;
-            };
-            let after_name = tokens.next();
-            let rest: TokenStream = tokens.collect();
-            let form = example[name_in_example(example).len()..].chars().next();
-            let (is_valid, value) = match (form, after_name) {
-                (None | Some('['), None) => (true, rest),
-                (Some(' ' | '['), Some(TokenTree::Punct(sign))) => {
-                    (sign.as_char() == '=' && !rest.is_empty(), rest)
-                }
-                (Some('('), Some(TokenTree::Group(list))) => (
-                    list.delimiter() == Delimiter::Parenthesis && rest.is_empty(),
-                    list.stream(),
-                ),
-                _ => (false, rest),
-            };
-            if !is_valid {
-                errors.add_at(
-                    piece,
-                    format!("write `{}`", example.replace("[ = 42]", " = 42")),
-                );
-            } else if found.get(&name.to_string()).is_some() {
-                errors.add_at(&name, format!("duplicate argument `{name}`: remove one"));
-            } else {
-                found.0.push(MacroArgument {
-                    name,
-                    value,
-                    example,
-                });
+                Ok(argument) => arguments.0.push(argument),
+                Err(error) => errors.add(error),
             }
         }
-        found
+        arguments
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &MacroArgument> {
+        self.0.iter()
+    }
+
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.get(name).is_some()
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<&MacroArgument> {
@@ -93,55 +139,56 @@ fn name_in_example(example: &str) -> &str {
 
 /// Splits at the commas. A trailing comma is allowed.
 fn split_at_commas(input: TokenStream, errors: &mut MacroErrors) -> Vec<TokenStream> {
-    let mut pieces = vec![TokenStream::new()];
+    let mut pieces = Vec::new();
+    let mut piece = TokenStream::new();
     for token in input {
-        match (&token, pieces.last_mut()) {
-            (TokenTree::Punct(comma), Some(piece)) if comma.as_char() == ',' => {
-                if piece.is_empty() {
-                    errors.add_at(
-                        &token,
-                        "there is no argument before this comma: remove the comma",
-                    );
-                } else {
-                    pieces.push(TokenStream::new());
-                }
-            }
-            (_, piece) => piece
-                .into_iter()
-                .for_each(|piece| piece.extend([token.clone()])),
+        let is_comma = matches!(&token, TokenTree::Punct(sign) if sign.as_char() == ',');
+        if !is_comma {
+            piece.extend([token]);
+        } else if piece.is_empty() {
+            errors.add_at(
+                &token,
+                "there is no argument before this comma: remove the comma",
+            );
+        } else {
+            pieces.push(std::mem::take(&mut piece));
         }
     }
-    pieces.retain(|piece| !piece.is_empty());
+
+    if !piece.is_empty() {
+        pieces.push(piece);
+    }
     pieces
 }
 
 fn unknown_argument_message(attribute: &str, name: &Ident, known: &[&str]) -> String {
-    let other = match name.to_string().as_str() {
-        "ignore" => "#[ignore = \"why\"]",
-        "should_panic" => "#[should_panic]",
-        "cfg" => "#[cfg(..)]",
-        _ => {
-            let known: Vec<String> = known
-                .iter()
-                .map(|example| format!("`{}`", name_in_example(example)))
-                .collect();
-            return format!(
-                "unknown argument `{name}`: `{attribute}` takes {}",
-                known.join(", ")
-            );
-        }
+    let separate_attribute = match name.to_string().as_str() {
+        "ignore" => Some("#[ignore = \"why\"]"),
+        "should_panic" => Some("#[should_panic]"),
+        "cfg" => Some("#[cfg(..)]"),
+        _ => None,
     };
-    format!("`{name}` is an attribute of its own: write `{other}` below this one")
+    if let Some(example) = separate_attribute {
+        return format!("`{name}` is an attribute of its own: write `{example}` below this one");
+    }
+
+    let known_names: Vec<String> = known
+        .iter()
+        .map(|example| format!("`{}`", name_in_example(example)))
+        .collect();
+    format!(
+        "unknown argument `{name}`: `{attribute}` takes {}",
+        known_names.join(", ")
+    )
 }
 
 impl ToTokens for MacroArgument {
     fn to_tokens(&self, tokens: &mut TokenStream) {
         let Self { name, value, .. } = self;
-        tokens.extend(if value.is_empty() {
-            quote!(#name)
-        } else {
-            quote!(#name = #value)
-        });
+        name.to_tokens(tokens);
+        if !value.is_empty() {
+            tokens.extend(quote!(= #value));
+        }
     }
 }
 
@@ -155,8 +202,8 @@ mod tests {
         let known = ["nodes = 4", "shuffle[ = 42]", "exclusive"];
         let input = input.parse().expect("the test's own input is valid");
         let arguments = MacroArguments::parse("#[test]", input, &known, &mut errors);
+
         let arguments: Vec<String> = arguments
-            .0
             .iter()
             .map(|argument| argument.to_token_stream().to_string())
             .collect();

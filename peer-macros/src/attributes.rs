@@ -36,6 +36,7 @@ impl TestAttributes {
             should_panic: quote!(#private::ShouldPanic::No),
             ..Self::default()
         };
+
         for attribute in attributes {
             sorted.add(&attribute.meta, None, attribute, errors);
         }
@@ -52,8 +53,10 @@ impl TestAttributes {
         errors: &mut MacroErrors,
     ) {
         if meta.path().is_ident("cfg_attr") {
-            return self.add_conditional(meta, condition, whole, errors);
+            self.add_conditional(meta, condition, whole, errors);
+            return;
         }
+
         let written = match condition {
             Some(condition) => quote!(#[cfg_attr(#condition, #meta)]),
             None => quote!(#[#meta]),
@@ -62,29 +65,11 @@ impl TestAttributes {
             Some("doc") => self.test.push(written),
             Some("cfg") => self.cfg.push(written),
             Some("ignore") => {
-                match ignore_reason(meta) {
-                    Some(reason) => {
-                        let yes = quote!(::core::option::Option::Some(#reason));
-                        self.ignore = select_by_cfg(condition, &yes, &self.ignore);
-                    }
-                    None => {
-                        errors.add_at(meta, "write `#[ignore]` or `#[ignore = \"the reason\"]`")
-                    }
-                }
+                self.record_ignore(meta, condition, errors);
                 self.test.push(written);
             }
             Some("should_panic") => {
-                match expected_panic(meta) {
-                    Some(yes) => {
-                        self.should_panic = select_by_cfg(condition, &yes, &self.should_panic)
-                    }
-                    None => errors.add_at(
-                        meta,
-                        "write `#[should_panic]` or `#[should_panic(expected = \"part of the \
-                         message\")]`",
-                    ),
-                }
-                self.may_panic = true;
+                self.record_should_panic(meta, condition, errors);
                 self.test.push(written);
             }
             // Lint levels go on both the `#[test]` function and the function with the test body.
@@ -97,47 +82,81 @@ impl TestAttributes {
         }
     }
 
+    fn record_ignore(
+        &mut self,
+        meta: &Meta,
+        condition: Option<&TokenStream>,
+        errors: &mut MacroErrors,
+    ) {
+        let Some(reason) = ignore_reason(meta) else {
+            errors.add_at(meta, "write `#[ignore]` or `#[ignore = \"the reason\"]`");
+            return;
+        };
+        let value = quote!(::core::option::Option::Some(#reason));
+        self.ignore = select_by_cfg(condition, &value, &self.ignore);
+    }
+
+    fn record_should_panic(
+        &mut self,
+        meta: &Meta,
+        condition: Option<&TokenStream>,
+        errors: &mut MacroErrors,
+    ) {
+        self.may_panic = true;
+
+        let Some(value) = expected_panic(meta) else {
+            errors.add_at(
+                meta,
+                "write `#[should_panic]` or `#[should_panic(expected = \"part of the message\")]`",
+            );
+            return;
+        };
+        self.should_panic = select_by_cfg(condition, &value, &self.should_panic);
+    }
+
+    /// Adds the attributes in `meta`, which is a `cfg_attr(condition, attribute, ..)`.
     fn add_conditional(
         &mut self,
         meta: &Meta,
-        outer: Option<&TokenStream>,
+        outer_condition: Option<&TokenStream>,
         whole: &Attribute,
         errors: &mut MacroErrors,
     ) {
         let parts = meta
             .require_list()
             .and_then(|list| list.parse_args_with(Punctuated::<Meta, Token![,]>::parse_terminated));
-        match parts {
-            Ok(parts) => {
-                let mut parts = parts.iter();
-                let Some(condition) = parts.next() else {
-                    return;
-                };
-                let condition = match outer {
-                    Some(outer) => quote!(all(#outer, #condition)),
-                    None => quote!(#condition),
-                };
-                for part in parts {
-                    self.add(part, Some(&condition), whole, errors);
-                }
-            }
+        let Ok(parts) = parts else {
             // Leave a malformed `cfg_attr` on the function with the test body, so that the compiler
             // reports the mistake.
-            Err(_) => self.body.push(quote!(#whole)),
+            self.body.push(quote!(#whole));
+            return;
+        };
+
+        let mut parts = parts.iter();
+        let Some(condition) = parts.next() else {
+            return;
+        };
+        let condition = match outer_condition {
+            Some(outer) => quote!(all(#outer, #condition)),
+            None => quote!(#condition),
+        };
+
+        for attribute in parts {
+            self.add(attribute, Some(&condition), whole, errors);
         }
     }
 }
 
-/// Generates an expression that evaluates to `yes` if the `cfg` predicate `condition` holds or is
-/// absent. Otherwise it evaluates to `before`, the value that the earlier attributes have produced.
+/// Generates an expression that evaluates to `value` if the `cfg` predicate `condition` holds or is
+/// absent. Otherwise it evaluates to `previous`, which the earlier attributes have produced.
 fn select_by_cfg(
     condition: Option<&TokenStream>,
-    yes: &TokenStream,
-    before: &TokenStream,
+    value: &TokenStream,
+    previous: &TokenStream,
 ) -> TokenStream {
     match condition {
-        Some(condition) => quote!(if ::core::cfg!(#condition) { #yes } else { #before }),
-        None => yes.clone(),
+        Some(condition) => quote!(if ::core::cfg!(#condition) { #value } else { #previous }),
+        None => value.clone(),
     }
 }
 
@@ -199,6 +218,7 @@ mod tests {
             parse_quote!(#[should_panic(expected = "boom")]),
             parse_quote!(#[allow(dead_code)]),
         ]);
+
         assert!(messages.is_empty());
         assert_eq!(
             (sorted.test.len(), sorted.cfg.len(), sorted.body.len()),
@@ -218,6 +238,7 @@ mod tests {
     #[test]
     fn a_conditional_ignore_stays_conditional() {
         let (sorted, messages) = sort(&[parse_quote!(#[cfg_attr(miri, ignore, allow(dead_code))])]);
+
         assert!(messages.is_empty());
         assert_eq!(
             sorted.test[0].to_string(),
@@ -227,6 +248,7 @@ mod tests {
             sorted.body[0].to_string(),
             quote!(#[cfg_attr(miri, allow(dead_code))]).to_string()
         );
+
         let none = quote!(::core::option::Option::None);
         let ignore =
             quote!(if ::core::cfg!(miri) { ::core::option::Option::Some("") } else { #none });

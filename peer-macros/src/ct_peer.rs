@@ -14,33 +14,13 @@ const USAGE: &str = "`ct_peer!` takes options and a release";
 
 pub(crate) fn expand(input: TokenStream) -> TokenStream {
     let mut errors = MacroErrors::default();
-    let (face, input) = path::split_crate_path(input);
-    let private = path::private_alias();
-    let (input, release) = split_release(input);
+    let (crate_path, input) = path::split_crate_path(input);
+    let (options, release) = split_release(input);
     let release = only_expression(USAGE, release, &mut errors);
-    let default = quote!(#private::StartOptions::new());
-    let options = match only_group(&input) {
-        Some((Delimiter::Brace, pairs)) => {
-            let calls = option_calls(pairs, &mut errors);
-            quote!(#default #calls)
-        }
-        Some((Delimiter::Bracket, list)) if list.is_empty() => default,
-        _ if begins_with_key(&input) => {
-            errors.add_at(
-                input,
-                "put the options in braces: `ct_peer!({ name: \"other\" })`",
-            );
-            default
-        }
-        _ => match only_expression(USAGE, input, &mut errors) {
-            Some(Expr::Array(list)) => {
-                let arguments = start_option::argument_array(list.elems.iter());
-                quote!(#default.args(#arguments))
-            }
-            options => options.map_or(default, |options| quote!(#options)),
-        },
-    };
-    let here = enclosing_function_path();
+    let options = options_expression(options, &mut errors);
+
+    let private = path::private_alias();
+    let function_path = enclosing_function_path();
     let start = match release {
         Some(Expr::Array(list)) => {
             errors.add_at(
@@ -48,27 +28,66 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
                 "the second argument of `ct_peer!` selects a release and cannot be a list: put all \
                 command line arguments into one list",
             );
-            quote!(#private::ct_peer(#here, #options))
+            quote!(#private::ct_peer(#function_path, #options))
         }
         Some(release) => {
-            quote!(#private::ct_peer_or_skip(#here, #private::StartOptions::from(#options).release(#release)))
+            let options = quote!(#private::StartOptions::from(#options).release(#release));
+            quote!(#private::ct_peer_or_skip(#function_path, #options))
         }
-        None => quote!(#private::ct_peer(#here, #options)),
+        None => quote!(#private::ct_peer(#function_path, #options)),
     };
-    wrap_in_block(&face, &errors, &start)
+
+    wrap_in_block(&crate_path, &errors, &start)
+}
+
+/// Generates the start options from the first argument of `ct_peer!`. That is `{ key: value, .. }`,
+/// a list of command-line arguments, another expression, or nothing.
+fn options_expression(input: TokenStream, errors: &mut MacroErrors) -> TokenStream {
+    let private = path::private_alias();
+    let default = quote!(#private::StartOptions::new());
+
+    if let Some(pairs) = only_group(&input, Delimiter::Brace) {
+        let calls = option_calls(pairs, errors);
+        return quote!(#default #calls);
+    }
+    if only_group(&input, Delimiter::Bracket).is_some_and(|list| list.is_empty()) {
+        return default;
+    }
+    if begins_with_key(&input) {
+        errors.add_at(
+            input,
+            "put the options in braces: `ct_peer!({ name: \"other\" })`",
+        );
+        return default;
+    }
+
+    match only_expression(USAGE, input, errors) {
+        Some(Expr::Array(list)) => {
+            let arguments = start_option::argument_array(list.elems.iter());
+            quote!(#default.args(#arguments))
+        }
+        Some(options) => quote!(#options),
+        None => default,
+    }
 }
 
 /// Splits input of the form `options, release` into its two parts. Input of any other form is
 /// returned whole, as the options.
 fn split_release(input: TokenStream) -> (TokenStream, TokenStream) {
     let parser = |input: ParseStream<'_>| {
-        let options = match input.peek(syn::token::Brace) || input.peek2(Token![,]) {
-            true => input.parse::<TokenTree>()?.into_token_stream(),
-            false => input.parse::<Expr>()?.into_token_stream(),
+        // Options in braces are not a Rust expression, so a single token tree is left unparsed.
+        let is_single_tree = input.peek(syn::token::Brace) || input.peek2(Token![,]);
+        let options = if is_single_tree {
+            input.parse::<TokenTree>()?.into_token_stream()
+        } else {
+            input.parse::<Expr>()?.into_token_stream()
         };
+
         input.parse::<Token![,]>()?;
-        Ok((options, input.parse()?))
+        let release = input.parse()?;
+        Ok((options, release))
     };
+
     parser
         .parse2(input.clone())
         .unwrap_or((input, TokenStream::new()))
@@ -76,16 +95,17 @@ fn split_release(input: TokenStream) -> (TokenStream, TokenStream) {
 
 pub(crate) fn expand_name(input: TokenStream) -> TokenStream {
     let mut errors = MacroErrors::default();
-    let (face, input) = path::split_crate_path(input);
+    let (crate_path, input) = path::split_crate_path(input);
     let private = path::private_alias();
+
     let name = match only_expression("`ct_peer_name!` takes one argument", input, &mut errors) {
         Some(case) => quote!(#private::ct_peer_name_of(::core::module_path!(), #case)),
         None => {
-            let here = enclosing_function_path();
-            quote!(#private::ct_peer_name(#here))
+            let function_path = enclosing_function_path();
+            quote!(#private::ct_peer_name(#function_path))
         }
     };
-    wrap_in_block(&face, &errors, &name)
+    wrap_in_block(&crate_path, &errors, &name)
 }
 
 /// Generates code that returns the path of the surrounding function, with `::here` appended.
@@ -100,36 +120,37 @@ fn enclosing_function_path() -> TokenStream {
 /// each of `errors`. The expression is kept even if there are errors, so that the compiler reports
 /// no follow-up errors.
 fn wrap_in_block(
-    face: &TokenStream,
+    crate_path: &TokenStream,
     errors: &MacroErrors,
     expression: &TokenStream,
 ) -> TokenStream {
-    let import = path::import_private(face);
+    let import = path::import_private(crate_path);
     quote!({ #import #errors #expression })
 }
 
-/// Whether the input begins with `key:` or `key =`.
+/// Whether the input begins with `key:` or `key =`, but not with `name::` or `name ==`.
 fn begins_with_key(input: &TokenStream) -> bool {
-    let mut tokens = input.clone().into_iter();
-    let (Some(TokenTree::Ident(_)), Some(TokenTree::Punct(sign))) = (tokens.next(), tokens.next())
-    else {
+    let tokens: Vec<TokenTree> = input.clone().into_iter().collect();
+    let [TokenTree::Ident(_), sign, rest @ ..] = &tokens[..] else {
         return false;
     };
-    let is_path = matches!(tokens.next(), Some(TokenTree::Punct(next)) if matches!(next.as_char(), ':' | '='));
-    matches!(sign.as_char(), ':' | '=') && !is_path
+    is_colon_or_equals(sign) && !rest.first().is_some_and(is_colon_or_equals)
 }
 
-/// If the input is a single token group, returns its delimiter and content. A trailing comma is
-/// allowed.
-fn only_group(input: &TokenStream) -> Option<(Delimiter, TokenStream)> {
+fn is_colon_or_equals(token: &TokenTree) -> bool {
+    matches!(token, TokenTree::Punct(sign) if matches!(sign.as_char(), ':' | '='))
+}
+
+/// If the input is a single token group with this delimiter, returns its content. A trailing comma
+/// is allowed.
+fn only_group(input: &TokenStream, delimiter: Delimiter) -> Option<TokenStream> {
     let tokens: Vec<TokenTree> = input.clone().into_iter().collect();
-    match &tokens[..] {
-        [TokenTree::Group(group)] => Some((group.delimiter(), group.stream())),
-        [TokenTree::Group(group), TokenTree::Punct(comma)] if comma.as_char() == ',' => {
-            Some((group.delimiter(), group.stream()))
-        }
-        _ => None,
-    }
+    let group = match &tokens[..] {
+        [TokenTree::Group(group)] => group,
+        [TokenTree::Group(group), TokenTree::Punct(comma)] if comma.as_char() == ',' => group,
+        _ => return None,
+    };
+    (group.delimiter() == delimiter).then(|| group.stream())
 }
 
 /// Parses the whole input as one expression. Returns `None` for empty input, and after an error.
@@ -137,6 +158,7 @@ fn only_expression(usage: &str, input: TokenStream, errors: &mut MacroErrors) ->
     if input.is_empty() {
         return None;
     }
+
     let parser = |input: ParseStream<'_>| {
         let expression: Expr = input.parse()?;
         input.parse::<Option<Token![,]>>()?;
@@ -149,31 +171,35 @@ fn only_expression(usage: &str, input: TokenStream, errors: &mut MacroErrors) ->
             format!("{usage}: remove the others"),
         ))
     };
-    parser.parse2(input).map_err(|error| errors.add(error)).ok()
+
+    errors.ok_or_add(parser.parse2(input))
 }
 
 /// Turns `key: value, ..` into the calls `.key(value)`. The compiler reports an unknown key as a
 /// missing method.
 fn option_calls(input: TokenStream, errors: &mut MacroErrors) -> TokenStream {
     let parser = |input: ParseStream<'_>| {
-        let (mut calls, mut seen) = (TokenStream::new(), Vec::new());
+        let mut calls = TokenStream::new();
+        let mut seen_keys = Vec::new();
         while !input.is_empty() {
             let (key, value) = parse_option(input)?;
             calls.extend(start_option::method_call(&key, &value));
-            if seen.contains(&key) && key != "arg" && key != "env_var" {
+
+            let may_repeat = key == "arg" || key == "env_var";
+            if seen_keys.contains(&key) && !may_repeat {
                 errors.add_at(&key, format!("duplicate option `{key}`: remove one"));
             }
-            seen.push(key);
+            seen_keys.push(key);
+
             if !input.is_empty() {
                 input.parse::<Token![,]>()?;
             }
         }
         Ok(calls)
     };
-    parser.parse2(input).unwrap_or_else(|error| {
-        errors.add(error);
-        TokenStream::new()
-    })
+
+    let calls = parser.parse2(input);
+    errors.ok_or_add(calls).unwrap_or_default()
 }
 
 fn parse_option(input: ParseStream<'_>) -> syn::Result<(Ident, Expr)> {
@@ -185,6 +211,7 @@ fn parse_option(input: ParseStream<'_>) -> syn::Result<(Ident, Expr)> {
         ));
     }
     input.parse::<Token![:]>()?;
+
     if input.is_empty() || input.peek(Token![,]) {
         return Err(syn::Error::new(
             key.span(),

@@ -22,6 +22,17 @@ impl MacroErrors {
         self.0.push(error);
     }
 
+    /// Returns the value of `result`, or adds its error and returns `None`.
+    pub(crate) fn ok_or_add<T>(&mut self, result: syn::Result<T>) -> Option<T> {
+        match result {
+            Ok(value) => Some(value),
+            Err(error) => {
+                self.add(error);
+                None
+            }
+        }
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

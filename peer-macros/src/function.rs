@@ -49,6 +49,7 @@ impl AnnotatedFunction {
                     format!("`{attribute}` goes on a function: move it to a `fn`"),
                 )
             })?;
+
             if input.peek(Token![;]) {
                 return Err(input.error("this function has no body: write one"));
             }
@@ -59,43 +60,52 @@ impl AnnotatedFunction {
                 body: input.parse()?,
             })
         };
-        parser.parse2(item).map_err(|error| errors.add(error)).ok()
+
+        errors.ok_or_add(parser.parse2(item))
     }
 
     /// Finds the functions among the items of a module. The other items can be any tokens.
     pub(crate) fn all_in_module(module: TokenStream) -> Vec<Self> {
-        fn function(input: ParseStream<'_>) -> syn::Result<AnnotatedFunction> {
-            let attributes = input.call(Attribute::parse_outer)?;
-            let (visibility, signature) = (input.parse()?, input.parse()?);
-            Ok(AnnotatedFunction {
-                attributes,
-                visibility,
-                signature,
-                body: input.parse::<TokenTree>()?.into(),
-            })
-        }
         let parser = |input: ParseStream<'_>| {
-            let mut found = Vec::new();
+            let mut functions = Vec::new();
             while !input.is_empty() {
-                match function(&input.fork()) {
-                    Ok(_) => found.push(function(input)?),
-                    Err(_) => drop(input.parse::<TokenTree>()?),
+                let is_at_function = Self::parse_next(&input.fork()).is_ok();
+                if is_at_function {
+                    functions.push(Self::parse_next(input)?);
+                } else {
+                    let _skipped: TokenTree = input.parse()?;
                 }
             }
-            Ok(found)
+            Ok(functions)
         };
+
         parser.parse2(module).unwrap_or_default()
+    }
+
+    /// Parses one function, and leaves the items that follow it in `input`.
+    fn parse_next(input: ParseStream<'_>) -> syn::Result<Self> {
+        Ok(Self {
+            attributes: input.call(Attribute::parse_outer)?,
+            visibility: input.parse()?,
+            signature: input.parse()?,
+            body: input.parse::<TokenTree>()?.into(),
+        })
     }
 
     /// Whether the path of one of its attributes ends in `name`.
     pub(crate) fn has_attribute(&self, name: &str) -> bool {
-        self.attributes.iter().any(|attribute| {
-            attribute
-                .path()
-                .segments
-                .last()
-                .is_some_and(|last| last.ident == name)
-        })
+        self.find_attribute(name).is_some()
+    }
+
+    /// Returns the first attribute whose path ends in `name`.
+    pub(crate) fn find_attribute(&self, name: &str) -> Option<&Attribute> {
+        self.attributes
+            .iter()
+            .find(|attribute| attribute_name(attribute) == name)
+    }
+
+    pub(crate) fn is_async(&self) -> bool {
+        self.signature.asyncness.is_some()
     }
 
     /// The name without `r#`.
@@ -117,6 +127,22 @@ impl AnnotatedFunction {
         match &self.signature.output {
             ReturnType::Default => None,
             ReturnType::Type(_, ty) => Some(ty),
+        }
+    }
+
+    /// Generates the return type, which is `()` if none is written.
+    pub(crate) fn return_type_or_unit(&self) -> TokenStream {
+        match self.return_type() {
+            Some(ty) => quote!(#ty),
+            None => quote!(()),
+        }
+    }
+
+    /// Returns a span that makes compile errors point to the return type, if one is written.
+    pub(crate) fn return_type_span(&self) -> Span {
+        match self.return_type() {
+            Some(ty) => EndSpans::of(ty).first,
+            None => Span::call_site(),
         }
     }
 
@@ -150,25 +176,22 @@ impl AnnotatedFunction {
     /// and `cfg` on parameters.
     pub(crate) fn check(&self, errors: &mut MacroErrors) {
         let signature = &self.signature;
-        if let Safety::Unsafe(word) = &signature.safety {
+        if let Safety::Unsafe(keyword) = &signature.safety {
             errors.add_at(
-                word,
+                keyword,
                 "this function cannot be unsafe: remove `unsafe`, or wrap it in a safe function",
             );
         }
         if let Some(abi) = &signature.abi {
             errors.add_at(abi, "this function cannot be extern: remove `extern`");
         }
+
         for parameter in &signature.generics.params {
-            errors.add_at(
-                parameter,
-                match parameter {
-                    GenericParam::Lifetime(_) => {
-                        "this function cannot have lifetimes: remove this one"
-                    }
-                    _ => "this function cannot be generic: write a concrete type",
-                },
-            );
+            let message = match parameter {
+                GenericParam::Lifetime(_) => "this function cannot have lifetimes: remove this one",
+                _ => "this function cannot be generic: write a concrete type",
+            };
+            errors.add_at(parameter, message);
         }
         if let Some(clause) = &signature.generics.where_clause {
             errors.add_at(
@@ -176,6 +199,7 @@ impl AnnotatedFunction {
                 "this function cannot have a `where` clause: remove it",
             );
         }
+
         if let Some(receiver) = signature.receiver() {
             errors.add_at(receiver, "this function cannot be a method: remove `self`");
         }
@@ -194,8 +218,8 @@ impl AnnotatedFunction {
 
     /// Rejects a test or a hook that is `const`.
     pub(crate) fn check_not_const(&self, errors: &mut MacroErrors) {
-        if let Some(word) = &self.signature.constness {
-            errors.add_at(word, "this function cannot be const: remove `const`");
+        if let Some(keyword) = &self.signature.constness {
+            errors.add_at(keyword, "this function cannot be const: remove `const`");
         }
     }
 
@@ -211,28 +235,33 @@ impl AnnotatedFunction {
         future: &TokenStream,
     ) -> EntryParts {
         let private = path::private_alias();
-        let (mut checks, mut inputs, mut arguments) = (Vec::new(), Vec::new(), Vec::new());
+        let mut checks = Vec::new();
+        let mut requirements = Vec::new();
+        let mut arguments = Vec::new();
         for parameter in self.parameters() {
-            let (ty, (start, end)) = (&parameter.ty, first_and_last_span(&parameter.ty));
-            let from_inputs = quote_spanned!(start=> <#ty as #private::FromInputs<'_>>);
-            let requires = quote_spanned!(start=> #from_inputs::REQUIRES);
-            let check = quote_spanned!(end=> .check(#role));
-            checks.push(quote!(const _: () = #requires #check;));
-            arguments.push(quote_spanned!(start=> #from_inputs::from_inputs(_inputs)));
-            inputs.push(requires);
+            let ty = &parameter.ty;
+            let EndSpans { first, last } = EndSpans::of(ty);
+            let from_inputs = quote_spanned!(first=> <#ty as #private::FromInputs<'_>>);
+            let requirement = quote_spanned!(first=> #from_inputs::REQUIRES);
+            let check = quote_spanned!(last=> .check(#role));
+
+            checks.push(quote!(const _: () = #requirement #check;));
+            requirements.push(requirement);
+            arguments.push(quote_spanned!(first=> #from_inputs::from_inputs(_inputs)));
         }
+
         let mut callee = self.callee();
-        callee.set_span(
-            self.return_type()
-                .map_or(callee.span(), |result| first_and_last_span(result).0),
-        );
+        if self.return_type().is_some() {
+            callee.set_span(self.return_type_span());
+        }
         let mut call = quote!(#callee(#(#arguments),*));
-        if self.signature.asyncness.is_none() {
+        if !self.is_async() {
             call = quote!(#private::synchronous(move || #call));
         }
+
         EntryParts {
             checks: quote!(#(#checks)*),
-            requires: quote!(&[#(#inputs),*]),
+            requires: quote!(&[#(#requirements),*]),
             // The compiler builds one `__run` function for every test. To keep compile times low,
             // `__run` creates only a single future.
             run: quote! {
@@ -248,22 +277,41 @@ impl AnnotatedFunction {
 pub(crate) struct EntryParts {
     /// Constants that fail to compile if a parameter has the wrong type.
     pub(crate) checks: TokenStream,
+    /// A slice with the `Requirement` of each parameter.
     pub(crate) requires: TokenStream,
     /// The definition of the generated function `__run`, which calls the test or hook.
     pub(crate) run: TokenStream,
 }
 
-/// Returns the spans of the first and the last token. Both spans keep their source location, but
-/// get the hygiene of the macro call site, so that lints treat the code as generated.
-pub(crate) fn first_and_last_span(tokens: &impl ToTokens) -> (Span, Span) {
-    let mut spans = tokens
-        .to_token_stream()
-        .into_iter()
-        .map(|token| token.span());
-    let first = spans.next().unwrap_or_else(Span::call_site);
-    let last = spans.last().unwrap_or(first);
-    (
-        first.resolved_at(Span::call_site()),
-        last.resolved_at(Span::call_site()),
-    )
+/// The spans of the first and the last token of some code. A compile error underlines all of that
+/// code if the generated expression begins with the one span and ends with the other.
+pub(crate) struct EndSpans {
+    pub(crate) first: Span,
+    pub(crate) last: Span,
+}
+
+impl EndSpans {
+    /// Both spans keep their source location, but get the hygiene of the macro call site, so that
+    /// lints treat the code as generated.
+    pub(crate) fn of(tokens: &impl ToTokens) -> Self {
+        let mut spans = tokens
+            .to_token_stream()
+            .into_iter()
+            .map(|token| token.span());
+        let first = spans.next().unwrap_or_else(Span::call_site);
+        let last = spans.last().unwrap_or(first);
+
+        Self {
+            first: first.resolved_at(Span::call_site()),
+            last: last.resolved_at(Span::call_site()),
+        }
+    }
+}
+
+/// The last segment of the attribute's path.
+pub(crate) fn attribute_name(attribute: &Attribute) -> String {
+    match attribute.path().segments.last() {
+        Some(segment) => segment.ident.to_string(),
+        None => String::new(),
+    }
 }

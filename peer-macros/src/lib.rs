@@ -22,6 +22,8 @@ mod start_option;
 
 use proc_macro::TokenStream;
 
+use crate::hook::Moment;
+
 #[doc = include_str!("docs/remote.md")]
 #[proc_macro_attribute]
 pub fn remote(arguments: TokenStream, item: TokenStream) -> TokenStream {
@@ -55,73 +57,37 @@ pub fn shared(arguments: TokenStream, item: TokenStream) -> TokenStream {
 #[doc = include_str!("docs/init_per_group.md")]
 #[proc_macro_attribute]
 pub fn init_per_group(arguments: TokenStream, item: TokenStream) -> TokenStream {
-    hook::expand(
-        "init_per_group",
-        "InitPerGroup",
-        arguments.into(),
-        item.into(),
-    )
-    .into()
+    hook::expand(Moment::InitPerGroup, arguments.into(), item.into()).into()
 }
 
 #[doc = include_str!("docs/end_per_group.md")]
 #[proc_macro_attribute]
 pub fn end_per_group(arguments: TokenStream, item: TokenStream) -> TokenStream {
-    hook::expand(
-        "end_per_group",
-        "EndPerGroup",
-        arguments.into(),
-        item.into(),
-    )
-    .into()
+    hook::expand(Moment::EndPerGroup, arguments.into(), item.into()).into()
 }
 
 #[doc = include_str!("docs/init_per_testcase.md")]
 #[proc_macro_attribute]
 pub fn init_per_testcase(arguments: TokenStream, item: TokenStream) -> TokenStream {
-    hook::expand(
-        "init_per_testcase",
-        "InitPerTestcase",
-        arguments.into(),
-        item.into(),
-    )
-    .into()
+    hook::expand(Moment::InitPerTestcase, arguments.into(), item.into()).into()
 }
 
 #[doc = include_str!("docs/end_per_testcase.md")]
 #[proc_macro_attribute]
 pub fn end_per_testcase(arguments: TokenStream, item: TokenStream) -> TokenStream {
-    hook::expand(
-        "end_per_testcase",
-        "EndPerTestcase",
-        arguments.into(),
-        item.into(),
-    )
-    .into()
+    hook::expand(Moment::EndPerTestcase, arguments.into(), item.into()).into()
 }
 
 #[doc = include_str!("docs/init_per_suite.md")]
 #[proc_macro_attribute]
 pub fn init_per_suite(arguments: TokenStream, item: TokenStream) -> TokenStream {
-    hook::expand(
-        "init_per_suite",
-        "InitPerSuite",
-        arguments.into(),
-        item.into(),
-    )
-    .into()
+    hook::expand(Moment::InitPerSuite, arguments.into(), item.into()).into()
 }
 
 #[doc = include_str!("docs/end_per_suite.md")]
 #[proc_macro_attribute]
 pub fn end_per_suite(arguments: TokenStream, item: TokenStream) -> TokenStream {
-    hook::expand(
-        "end_per_suite",
-        "EndPerSuite",
-        arguments.into(),
-        item.into(),
-    )
-    .into()
+    hook::expand(Moment::EndPerSuite, arguments.into(), item.into()).into()
 }
 
 /// Expands `peer::ct_peer!`. That wrapper macro passes `$crate` before the user's input.

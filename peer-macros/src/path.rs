@@ -24,16 +24,17 @@ pub(crate) fn private_alias_at(span: Span) -> TokenStream {
     quote_spanned!(span=> __peer)
 }
 
-/// Generates the `use` item for the private module of `peer`. `face` is the path of the `peer`
-/// crate.
-pub(crate) fn import_private(face: &TokenStream) -> TokenStream {
-    let (module, name) = (private_module_path(face), private_alias());
-    quote!(use #module as #name;)
+/// Generates the `use` item for the private module of `peer`. `crate_path` is the path of the
+/// `peer` crate.
+pub(crate) fn import_private(crate_path: &TokenStream) -> TokenStream {
+    let module = private_module_path(crate_path);
+    let alias = private_alias();
+    quote!(use #module as #alias;)
 }
 
 /// The full path of the private module, for code without [`import_private`].
-pub(crate) fn private_module_path(face: &TokenStream) -> TokenStream {
-    quote!(#face::__private)
+pub(crate) fn private_module_path(crate_path: &TokenStream) -> TokenStream {
+    quote!(#crate_path::__private)
 }
 
 /// Returns the path of the `peer` crate in the package being compiled. This is the `crate` argument
@@ -42,14 +43,13 @@ pub(crate) fn peer_crate_path(arguments: &MacroArguments, errors: &mut MacroErro
     crate_path_of("peer", arguments, errors)
 }
 
-/// Like [`face`], but returns the path of `package`. That is the crate through which the user
-/// reached the macro: `peer` or `peer-node`.
+/// Like [`peer_crate_path`], but returns the path of `package`. That is the crate through which the
+/// user reached the macro: `peer` or `peer-node`.
 pub(crate) fn crate_path_of(
     package: &str,
     arguments: &MacroArguments,
     errors: &mut MacroErrors,
 ) -> TokenStream {
-    let library = package.replace('-', "_");
     if let Some(argument) = arguments.get("crate") {
         match syn::parse2(argument.value.clone()).and_then(|path: LitStr| path.parse::<Path>()) {
             Ok(path) => return quote!(#path),
@@ -59,46 +59,52 @@ pub(crate) fn crate_path_of(
             ),
         }
     }
-    let rustc: Vec<String> = std::env::args().collect();
-    let name = dependency_name(&rustc, &library).unwrap_or_else(|| {
-        // Report the error only under rustc. Editors also expand macros, in processes that have no
-        // `--extern` arguments.
-        if rustc.iter().any(|argument| argument == "--extern") && arguments.get("crate").is_none() {
-            errors.add(syn::Error::new(
-                Span::call_site(),
-                format!(
-                    "this package does not depend on `{package}`: add the dependency, or write its \
-                     path, as in `{CRATE_ARGUMENT}`"
-                ),
-            ));
-        }
-        &library
-    });
-    let name = Ident::new(name, Span::call_site());
+
+    let library = package.replace('-', "_");
+    let command_line: Vec<String> = std::env::args().collect();
+    let dependency = dependency_name(&command_line, &library);
+
+    // Report a missing dependency only under rustc. Editors also expand macros, in processes that
+    // have no `--extern` arguments.
+    let is_under_rustc = command_line.iter().any(|argument| argument == "--extern");
+    if dependency.is_none() && is_under_rustc && !arguments.has("crate") {
+        let message = format!(
+            "this package does not depend on `{package}`: add the dependency, or write its path, \
+             as in `{CRATE_ARGUMENT}`"
+        );
+        errors.add(syn::Error::new(Span::call_site(), message));
+    }
+
+    let name = Ident::new(dependency.unwrap_or(&library), Span::call_site());
     quote!(::#name)
 }
 
 /// Splits the input into the leading `$crate` token, which the wrapper macro in `peer` adds, and
 /// the user's input.
 pub(crate) fn split_crate_path(input: TokenStream) -> (TokenStream, TokenStream) {
-    let mut input = input.into_iter();
-    (input.next().into_iter().collect(), input.collect())
+    let mut tokens = input.into_iter();
+    let crate_path = tokens.by_ref().take(1).collect();
+    let user_input = tokens.collect();
+    (crate_path, user_input)
 }
 
 /// Finds the name under which the package being compiled imports `library`. The name is taken from
 /// a rustc argument such as `--extern cluster=/target/debug/deps/libpeer-1f.rmeta`.
-fn dependency_name<'a>(rustc: &'a [String], library: &str) -> Option<&'a str> {
-    let externs = rustc.iter().filter_map(|argument| argument.split_once('='));
-    let mut names = externs.filter_map(|(name, file)| {
+fn dependency_name<'a>(command_line: &'a [String], library: &str) -> Option<&'a str> {
+    let file_prefix = format!("lib{library}-");
+    for argument in command_line {
+        let Some((name, path)) = argument.split_once('=') else {
+            continue;
+        };
+
         // The crate name may have a prefix of options, as in `priv:name`.
-        let name = name.rsplit(':').next()?;
-        let is_renamed = file
-            .rsplit('/')
-            .next()?
-            .starts_with(&format!("lib{library}-"));
-        (name == library || is_renamed).then_some(name)
-    });
-    names.next()
+        let name = name.rsplit(':').next().unwrap_or(name);
+        let file_name = path.rsplit('/').next().unwrap_or(path);
+        if name == library || file_name.starts_with(&file_prefix) {
+            return Some(name);
+        }
+    }
+    None
 }
 
 /// Generates the `SourceLocation` of `span`. The generated `line!` and `column!` calls are given
@@ -123,16 +129,19 @@ fn written_at(span: Span) -> (u32, u32) {
         // The `proc_macro` API is not available in unit tests.
         return (0, 0);
     }
-    let number = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
-    (number(span.unwrap().line()), number(span.unwrap().column()))
+
+    let compiler_span: proc_macro::Span = span.unwrap();
+    let line = u32::try_from(compiler_span.line()).unwrap_or(u32::MAX);
+    let column = u32::try_from(compiler_span.column()).unwrap_or(u32::MAX);
+    (line, column)
 }
 
 /// Generates `#[cfg(test)]` for items that only tests need. Generates nothing under
 /// `--cfg trybuild`, because the cases in `tests/ui` need these items but are not compiled as
 /// tests.
 pub(crate) fn cfg_test() -> TokenStream {
-    let is_case = std::env::args().any(|argument| argument == "trybuild");
-    if is_case {
+    let is_ui_test = std::env::args().any(|argument| argument == "trybuild");
+    if is_ui_test {
         TokenStream::new()
     } else {
         quote!(#[cfg(test)])
@@ -142,7 +151,8 @@ pub(crate) fn cfg_test() -> TokenStream {
 /// Generates the entry `ty { fields }` in the link-time table `table`.
 pub(crate) fn table_entry(table: &str, ty: &str, fields: &TokenStream) -> TokenStream {
     let private = private_alias();
-    let [table, ty] = [table, ty].map(|name| Ident::new(name, Span::call_site()));
+    let table = Ident::new(table, Span::call_site());
+    let ty = Ident::new(ty, Span::call_site());
     quote! {
         #[#private::linkme::distributed_slice(#private::#table)]
         #[linkme(crate = #private::linkme)]

@@ -10,76 +10,97 @@ use crate::arguments::MacroArguments;
 use crate::errors::MacroErrors;
 use crate::{argument_values, hook, path};
 
+const GROUP_ARGUMENTS: [&str; 7] = [
+    "parallel",
+    "sequence",
+    "shuffle[ = 42]",
+    "timetrap = \"30s\"",
+    "weight = 3",
+    "network",
+    path::CRATE_ARGUMENT,
+];
+const SUITE_ARGUMENTS: [&str; 3] = ["timetrap = \"30s\"", "weight = 3", "network"];
+/// The arguments about warnings, which both a group and a suite take.
 const WARNING_ARGUMENTS: [&str; 2] = ["strict", "allow = [\"panic\"]"];
 
 pub(crate) fn expand(arguments: TokenStream, item: TokenStream) -> TokenStream {
     let mut errors = MacroErrors::default();
     let known = [
-        "parallel",
-        "sequence",
-        "shuffle[ = 42]",
-        "timetrap = \"30s\"",
-        "weight = 3",
-        "network",
-        path::CRATE_ARGUMENT,
-    ];
-    let known = [&known[..], &WARNING_ARGUMENTS, &argument_values::REPEATS];
-    let arguments = MacroArguments::parse("#[peer_group]", arguments, &known.concat(), &mut errors);
+        &GROUP_ARGUMENTS[..],
+        &WARNING_ARGUMENTS,
+        &argument_values::REPEATS,
+    ]
+    .concat();
+    let arguments = MacroArguments::parse("#[peer_group]", arguments, &known, &mut errors);
     let fields = argument_values::entry_fields(&arguments, &mut errors);
-    if let (Some(sequence), Some(_)) = (arguments.get("sequence"), arguments.get("parallel")) {
+    if let Some(sequence) = arguments.get("sequence")
+        && arguments.has("parallel")
+    {
         errors.add_at(
             sequence,
             "a group cannot be both `sequence` and `parallel`: remove one",
         );
     }
-    let import = path::import_private(&path::peer_crate_path(&arguments, &mut errors));
-    let module = parse_module
-        .parse2(item.clone())
-        .map_err(|error| errors.add(error))
-        .ok();
-    let (Some((head, name, content)), true) = (module, errors.is_empty()) else {
-        return quote!(#item #errors);
+    let crate_path = path::peer_crate_path(&arguments, &mut errors);
+
+    let module = errors.ok_or_add(parse_module.parse2(item.clone()));
+    let InlineModule {
+        head,
+        name,
+        content,
+    } = match module {
+        Some(module) if errors.is_empty() => module,
+        _ => return quote!(#item #errors),
     };
-    let (private, in_tests, place) = (
-        path::private_alias(),
-        path::cfg_test(),
-        path::source_location(name.span()),
-    );
-    let entry = path::table_entry(
-        "GROUPS",
-        "Group",
-        &quote! {
-            module: ::core::module_path!(),
-            place: #place,
-            #fields
-            ..#private::Group::DEFAULT
-        },
-    );
-    let content = content.stream();
+
+    let import = path::import_private(&crate_path);
     let hooks = hook::entries_for_named_hooks(content.clone(), &import, &mut errors);
     if !errors.is_empty() {
         return quote!(#item #errors);
     }
+
+    let location = path::source_location(name.span());
+    let fields = quote!(module: ::core::module_path!(), place: #location, #fields);
+    let entry = group_entry(&import, &fields);
     quote! {
         #[allow(clippy::wildcard_imports, reason = "clippy allows `use super::*` in test modules")]
         #head #name {
             #content
             #hooks
-
-            #in_tests
-            const _: () = { #import #entry };
+            #entry
         }
     }
 }
 
-/// Parses a module into three parts: the tokens before its name, its name, and its unparsed
-/// content.
-fn parse_module(input: ParseStream<'_>) -> syn::Result<(TokenStream, Ident, Group)> {
+/// Generates an anonymous constant that registers a group. Other fields than `fields` keep their
+/// default.
+fn group_entry(import: &TokenStream, fields: &TokenStream) -> TokenStream {
+    let private = path::private_alias();
+    let all_fields = quote!(#fields ..#private::Group::DEFAULT);
+    let entry = path::table_entry("GROUPS", "Group", &all_fields);
+
+    let cfg_test = path::cfg_test();
+    quote! {
+        #cfg_test
+        const _: () = { #import #entry };
+    }
+}
+
+struct InlineModule {
+    /// The tokens before the name.
+    head: TokenStream,
+    name: Ident,
+    /// The unparsed tokens between the braces.
+    content: TokenStream,
+}
+
+fn parse_module(input: ParseStream<'_>) -> syn::Result<InlineModule> {
     let attributes = input.call(Attribute::parse_outer)?;
     let visibility: Visibility = input.parse()?;
     if !input.peek(Token![mod]) {
         return Err(input.error("`#[peer_group]` goes on a module: move it to a `mod`"));
     }
+
     let keyword: Token![mod] = input.parse()?;
     let name = input.parse()?;
     if input.peek(Token![;]) {
@@ -87,42 +108,28 @@ fn parse_module(input: ParseStream<'_>) -> syn::Result<(TokenStream, Ident, Grou
             input.error("a group needs its tests in the same file: write `mod name { .. }`")
         );
     }
-    Ok((
-        quote!(#(#attributes)* #visibility #keyword),
+
+    let braces: Group = input.parse()?;
+    Ok(InlineModule {
+        head: quote!(#(#attributes)* #visibility #keyword),
         name,
-        input.parse()?,
-    ))
+        content: braces.stream(),
+    })
 }
 
 /// Expands the arguments of `peer::main!(timetrap = "30s", weight = 3)`, which follow `$crate`.
 pub(crate) fn expand_suite(input: TokenStream) -> TokenStream {
-    let (face, arguments) = path::split_crate_path(input);
+    let (crate_path, arguments) = path::split_crate_path(input);
     let mut errors = MacroErrors::default();
-    let known = [
-        &["timetrap = \"30s\"", "weight = 3", "network"][..],
-        &WARNING_ARGUMENTS,
-    ]
-    .concat();
+    let known = [&SUITE_ARGUMENTS[..], &WARNING_ARGUMENTS].concat();
     let arguments = MacroArguments::parse("peer::main!", arguments, &known, &mut errors);
     let fields = argument_values::entry_fields(&arguments, &mut errors);
     if fields.is_empty() {
         return quote!(#errors);
     }
-    let (private, in_tests, import) = (
-        path::private_alias(),
-        path::cfg_test(),
-        path::import_private(&face),
-    );
-    let entry = path::table_entry(
-        "GROUPS",
-        "Group",
-        &quote!(#fields ..#private::Group::DEFAULT),
-    );
-    quote! {
-        #in_tests
-        const _: () = { #import #entry };
-        #errors
-    }
+
+    let entry = group_entry(&path::import_private(&crate_path), &fields);
+    quote!(#entry #errors)
 }
 
 #[cfg(test)]
@@ -142,18 +149,23 @@ mod tests {
             item.clone(),
         )
         .to_string();
+
         let whole = item.to_string();
         let unclosed = whole
             .strip_suffix('}')
             .expect("it ends with a brace")
             .trim_end();
         assert!(text.contains(unclosed) && text.ends_with('}'), "{text}");
+
         let private = path::private_alias();
         let fields = quote! {
             sequence: true,
             shuffle: true,
             seed: ::core::option::Option::Some(7u64),
-            repeat: #private::Repeat { rounds: 3u32, until: ::core::option::Option::Some(#private::Until::AnyFail) },
+            repeat: #private::Repeat {
+                rounds: 3u32,
+                until: ::core::option::Option::Some(#private::Until::AnyFail)
+            },
             weight: ::core::option::Option::Some(3u32),
         };
         assert!(text.contains(&fields.to_string()), "{text}");

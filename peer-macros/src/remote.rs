@@ -23,14 +23,17 @@ pub(crate) fn expand(package: &str, arguments: TokenStream, item: TokenStream) -
         &[path::CRATE_ARGUMENT, "erlang = \"mydb_admin\""],
         &mut errors,
     );
-    let import = path::import_private(&path::crate_path_of(package, &arguments, &mut errors));
-    let entry = AnnotatedFunction::parse("#[remote]", item.clone(), &mut errors).map(|function| {
-        check(&function, &mut errors);
-        remote_entry(&function, &arguments, &import)
-    });
+    let crate_path = path::crate_path_of(package, &arguments, &mut errors);
+
+    let Some(function) = AnnotatedFunction::parse("#[remote]", item.clone(), &mut errors) else {
+        return quote!(#item #errors);
+    };
+    check(&function, &mut errors);
     if !errors.is_empty() {
         return quote!(#item #errors);
     }
+
+    let entry = remote_entry(&function, &arguments, &path::import_private(&crate_path));
     quote! {
         #[allow(clippy::needless_pass_by_value, reason = "a call passes owned arguments")]
         #item
@@ -50,12 +53,12 @@ fn check(function: &AnnotatedFunction, errors: &mut MacroErrors) {
             ),
         );
     }
-    for ty in function
-        .parameters()
-        .map(|parameter| &*parameter.ty)
-        .chain(function.return_type())
-    {
-        check_type(ty.to_token_stream(), errors);
+
+    for parameter in function.parameters() {
+        check_type(parameter.ty.to_token_stream(), errors);
+    }
+    if let Some(return_type) = function.return_type() {
+        check_type(return_type.to_token_stream(), errors);
     }
 }
 
@@ -94,23 +97,17 @@ fn remote_entry(
     arguments: &MacroArguments,
     import: &TokenStream,
 ) -> TokenStream {
-    let private = path::private_alias();
-    let conditions = function.cfg_attributes();
-    let assertions = assertions(function);
-    let place = path::source_location(function.signature.ident.span());
+    let callee = function.callee();
     let name = function.name();
     let signature = signature_text(function);
-    let callee = function.callee();
-    let tuple = tuple_of_arguments(function);
-    let inferred = inferred_function(function);
     let arity = function.parameters().count();
-    let erlang = arguments
-        .get("erlang")
-        .map_or_else(|| quote!(""), |argument| argument.value.clone());
-    let (kind, answer) = match function.signature.asyncness {
-        Some(_) => (quote!(Async), quote!(answer_async)),
-        None => (quote!(Sync), quote!(answer)),
+    let erlang = match arguments.get("erlang") {
+        Some(argument) => argument.value.clone(),
+        None => quote!(""),
     };
+    let location = path::source_location(function.signature.ident.span());
+    let handler = handler_expression(function);
+
     let entry = path::table_entry(
         "REMOTE_FUNCTIONS",
         "RemoteFunction",
@@ -121,18 +118,38 @@ fn remote_entry(
             signature: #signature,
             arity: #arity,
             erlang: #erlang,
-            place: #place,
-            handler: #private::Handler::#kind(|request| #private::#answer::<#inferred, #tuple, _>(#callee, request)),
+            place: #location,
+            handler: #handler,
         },
     );
+
+    let cfg_attributes = function.cfg_attributes();
+    let assertions = assertions(function);
     quote! {
-        #(#conditions)*
+        #(#cfg_attributes)*
         #[allow(deprecated, reason = "the entry in the table does not use the function")]
         const _: () = {
             #import
             #assertions
             #entry
         };
+    }
+}
+
+/// Generates the `Handler` that answers a request by calling the function.
+fn handler_expression(function: &AnnotatedFunction) -> TokenStream {
+    let private = path::private_alias();
+    let callee = function.callee();
+    let function_type = inferred_function(function);
+    let argument_types = tuple_of_arguments(function);
+    let generics = quote!(<#function_type, #argument_types, _>);
+
+    if function.is_async() {
+        let answer = quote!(#private::answer_async::#generics(#callee, request));
+        quote!(#private::Handler::Async(|request| #answer))
+    } else {
+        let answer = quote!(#private::answer::#generics(#callee, request));
+        quote!(#private::Handler::Sync(|request| #answer))
     }
 }
 
@@ -145,6 +162,8 @@ fn signature_text(function: &AnnotatedFunction) -> String {
     for sign in ["::", "<", ">", ",", ":", ";"] {
         text = text.replace(&format!(" {sign}"), sign);
     }
+
+    // The first parenthesis begins the parameters. The arrow has lost a space because of its `>`.
     text.replacen(" (", "(", 1)
         .replace("->", " -> ")
         .replace("  ", " ")
@@ -154,13 +173,15 @@ fn signature_text(function: &AnnotatedFunction) -> String {
 /// compiler reports each invalid type at the function's definition.
 fn assertions(function: &AnnotatedFunction) -> TokenStream {
     let arguments = function.parameters().map(|parameter| {
-        let (ty, private) = (&parameter.ty, path::private_alias_at(parameter.ty.span()));
+        let ty = &parameter.ty;
+        let private = path::private_alias_at(ty.span());
         quote_spanned!(ty.span()=> #private::assert_sendable::<#ty>();)
     });
     let result = function.return_type().map(|ty| {
         let private = path::private_alias_at(ty.span());
         quote_spanned!(ty.span()=> #private::assert_returnable::<#ty, _>();)
     });
+
     quote!(const _: fn() = || { #(#arguments)* #result };)
 }
 

@@ -10,9 +10,10 @@ use crate::path;
 /// Generates `.key(value)`. The compiler reports an unknown key as a missing method.
 pub(crate) fn method_call(key: &Ident, value: &Expr) -> TokenStream {
     let value = match value {
+        // The method `env_var` takes the name and the value as two arguments.
         Expr::Tuple(pair) if key == "env_var" => {
-            let pair = &pair.elems;
-            quote!(#pair)
+            let name_and_value = &pair.elems;
+            quote!(#name_and_value)
         }
         Expr::Array(list) if key == "args" => argument_array(list.elems.iter()),
         Expr::Lit(literal) => enum_variant(key, &literal.lit).unwrap_or_else(|| quote!(#value)),
@@ -34,23 +35,32 @@ pub(crate) fn for_member(
             format!("the closure receives one `&Member`: write `{key} = |node| ..`"),
         );
     }
+
     // Inline the closure's body instead of calling the closure. This allows the elements of an
     // `args` list in the body to have different types. Also, a `?` in the body then returns from
     // the generated code, so that the error fails the start of the node.
-    let (before, value) = match &*closure.body {
-        body @ Expr::Block(block) => match &block.block.stmts[..] {
-            [before @ .., Stmt::Expr(last, None)] => (before, last),
-            _ => (&[][..], body),
-        },
-        body => (&[][..], body),
-    };
-    let (parameter, call) = (closure.inputs.first(), method_call(key, value));
-    quote!(let __options = { let #parameter = __member; #(#before)* __options #call };)
+    let (statements, value) = split_final_expression(&closure.body);
+    let parameter = closure.inputs.first();
+    let call = method_call(key, value);
+    quote!(let __options = { let #parameter = __member; #(#statements)* __options #call };)
+}
+
+/// Splits a block into its leading statements and the expression that gives its value. Any other
+/// `body` is returned whole, without statements.
+fn split_final_expression(body: &Expr) -> (&[Stmt], &Expr) {
+    if let Expr::Block(block) = body
+        && let [statements @ .., Stmt::Expr(value, None)] = &block.block.stmts[..]
+    {
+        (statements, value)
+    } else {
+        (&[], body)
+    }
 }
 
 /// Generates an `OsString` array from command-line arguments, which can have different types.
 pub(crate) fn argument_array<'a>(elements: impl ExactSizeIterator<Item = &'a Expr>) -> TokenStream {
-    let (private, count) = (path::private_alias(), elements.len());
+    let private = path::private_alias();
+    let count = elements.len();
     let elements = elements.map(|element| quote!(#private::Argument(#element).os_string()));
     quote!({
         #[allow(unused_imports)]
