@@ -92,7 +92,7 @@ pub(crate) struct RunSummary {
 }
 
 impl RunSummary {
-    /// Counts one more result.
+    /// Counts one more result. A skipped hook does not count.
     pub(crate) fn count(&mut self, kind: UnitKind, verdict: &TestVerdict) {
         match verdict {
             TestVerdict::Passed => self.passed += 1,
@@ -100,7 +100,11 @@ impl RunSummary {
                 self.passed += 1;
                 self.flaky += 1;
             }
-            verdict if verdict.is_skip() => self.ignored += usize::from(kind == UnitKind::Test),
+            verdict if verdict.is_skip() => {
+                if kind == UnitKind::Test {
+                    self.ignored += 1;
+                }
+            }
             _ => self.failed += 1,
         }
     }
@@ -177,9 +181,12 @@ pub struct EventSink {
     output: Arc<OutputQueue>,
 }
 
+/// The counters that limit the live output in the event queue.
 #[derive(Default)]
 struct OutputQueue {
+    /// The total length of the lines that are sent and not received yet.
     bytes: AtomicUsize,
+    /// How many lines were dropped since the last event.
     dropped: AtomicUsize,
 }
 
@@ -193,16 +200,15 @@ pub(crate) struct RunEventReceiver {
 pub(crate) fn event_channel() -> (EventSink, RunEventReceiver) {
     let (sender, receiver) = mpsc::channel();
     let output = Arc::<OutputQueue>::default();
-    (
-        EventSink {
-            sender,
-            output: Arc::clone(&output),
-        },
-        RunEventReceiver { receiver, output },
-    )
+    let sink = EventSink {
+        sender,
+        output: Arc::clone(&output),
+    };
+    (sink, RunEventReceiver { receiver, output })
 }
 
 impl EventSink {
+    /// Queues `event`. If lines of output were dropped before it, that is announced first.
     pub(crate) fn send(&self, event: RunEvent) {
         let lines = self.output.dropped.swap(0, Ordering::Relaxed);
         if lines > 0 {
@@ -220,13 +226,15 @@ impl EventSink {
 
     /// Returns a callback that sends each line of output of the test or hook `name`.
     pub(crate) fn output_callback(&self, name: &str) -> LiveOutputSink {
-        let (sink, name) = (self.clone(), Arc::<str>::from(name));
+        let sink = self.clone();
+        let name = Arc::<str>::from(name);
         Arc::new(move |label, line| {
             let queue = &sink.output;
             if queue.bytes.load(Ordering::Relaxed) > MAX_QUEUED_OUTPUT_BYTES {
                 queue.dropped.fetch_add(1, Ordering::Relaxed);
                 return;
             }
+
             queue.bytes.fetch_add(line.len(), Ordering::Relaxed);
             sink.send(RunEvent::Output {
                 name: Arc::clone(&name),
@@ -248,6 +256,7 @@ impl RunEventReceiver {
             Err(mpsc::RecvTimeoutError::Timeout) => return Ok(None),
             event => event?,
         };
+
         if let RunEvent::Output { line, .. } = &event {
             self.output.bytes.fetch_sub(line.len(), Ordering::Relaxed);
         }

@@ -5,8 +5,8 @@
 //!
 //! The core modules are layered in this order: `declare`, `plan`, `outcome`, `event`, `run`. None
 //! of them imports a later one. `report` turns events into text. `runners` connects `run` with
-//! `report`. `plain_test` supports the tests that libtest runs itself, and `ending` cleans up at
-//! process exit.
+//! `report`. `plain_test` supports the tests that libtest runs itself, and `exit_handler` cleans up
+//! at process exit.
 
 mod api;
 mod await_point;

@@ -1,4 +1,5 @@
-//! The tests that are running in this process, for whom a thread of a pool may be working.
+//! The tests that are running in this process. A thread of a shared pool may be working for any of
+//! them.
 
 use std::time::Instant;
 
@@ -7,11 +8,26 @@ use peer_runtime::scope::Scope;
 use peer_runtime::state::thread_loan::LifetimeWatch;
 use tokio::sync::watch;
 
-/// Each test with its scope. A thread of libtest has none.
-static RUNNING_TESTS: Mutex<Vec<(Option<Scope>, LifetimeWatch)>> = Mutex::new(Vec::new());
+static RUNNING_TESTS: Mutex<Vec<ConcurrentTest>> = Mutex::new(Vec::new());
 
-/// When the last test with a scope has ended, and when the last thread of libtest has.
-static LAST_TEST_ENDS: Mutex<[Option<Instant>; 2]> = Mutex::new([None; 2]);
+static LAST_TEST_ENDS: Mutex<LastTestEnds> = Mutex::new(LastTestEnds {
+    with_scope: None,
+    libtest_thread: None,
+});
+
+struct ConcurrentTest {
+    /// `None` for a thread that runs a plain test, if this executable has libtest.
+    scope: Option<Scope>,
+    /// This channel closes when the test ends.
+    lifetime: LifetimeWatch,
+}
+
+/// When the last test of each kind has ended.
+#[derive(Clone, Copy)]
+struct LastTestEnds {
+    with_scope: Option<Instant>,
+    libtest_thread: Option<Instant>,
+}
 
 /// A guard that counts as a running test.
 pub(crate) struct RunningTestGuard(watch::Sender<()>);
@@ -28,7 +44,9 @@ impl RunningTestGuard {
 
     fn new(scope: Option<Scope>) -> Self {
         let (sender, lifetime) = watch::channel(());
-        RUNNING_TESTS.lock().push((scope, lifetime));
+        RUNNING_TESTS
+            .lock()
+            .push(ConcurrentTest { scope, lifetime });
         Self(sender)
     }
 
@@ -39,12 +57,14 @@ impl RunningTestGuard {
 
 impl Drop for RunningTestGuard {
     fn drop(&mut self) {
-        let own = self.lifetime();
-        for (scope, _) in RUNNING_TESTS
-            .lock()
-            .extract_if(.., |(_, test)| test.same_channel(&own))
-        {
-            LAST_TEST_ENDS.lock()[usize::from(scope.is_none())] = Some(Instant::now());
+        let lifetime = self.lifetime();
+        let mut running_tests = RUNNING_TESTS.lock();
+        for ended in running_tests.extract_if(.., |test| test.lifetime.same_channel(&lifetime)) {
+            let now = Some(Instant::now());
+            match ended.scope {
+                Some(_) => LAST_TEST_ENDS.lock().with_scope = now,
+                None => LAST_TEST_ENDS.lock().libtest_thread = now,
+            }
         }
     }
 }
@@ -54,35 +74,46 @@ pub(crate) fn running_scopes() -> Vec<Scope> {
     RUNNING_TESTS
         .lock()
         .iter()
-        .filter_map(|(scope, _)| scope.clone())
+        .filter_map(|test| test.scope.clone())
         .collect()
 }
 
-/// Returns the running tests other than that of `scope`, which may have the thread `own`.
+/// Returns the running tests other than that of `scope`. `test_thread` is the libtest thread of
+/// that test, if it has one. Threads count as tests only if the executable `has_libtest`.
 pub(crate) fn other_running_tests(
     scope: &Scope,
-    own: Option<&LifetimeWatch>,
+    test_thread: Option<&LifetimeWatch>,
     has_libtest: bool,
 ) -> Vec<LifetimeWatch> {
-    let is_other = |(other, test): &&(Option<Scope>, LifetimeWatch)| match other {
-        Some(other) => scope.self_and_enclosing().all(|own| own.id() != other.id()),
-        None => has_libtest && !own.is_some_and(|own| own.same_channel(test)),
+    let is_same_test = |test: &ConcurrentTest| match &test.scope {
+        Some(test_scope) => scope
+            .self_and_enclosing()
+            .any(|scope| scope.id() == test_scope.id()),
+        None => test_thread.is_some_and(|thread| thread.same_channel(&test.lifetime)),
     };
+
     RUNNING_TESTS
         .lock()
         .iter()
-        .filter(is_other)
-        .map(|(_, test)| test.clone())
+        .filter(|test| has_libtest || test.scope.is_some())
+        .filter(|test| !is_same_test(test))
+        .map(|test| test.lifetime.clone())
         .collect()
 }
 
 /// Whether another test of this process has run beside a running test that began at `since`.
 pub(crate) fn has_overlapped_other_test(since: Instant, has_libtest: bool) -> bool {
-    let running = RUNNING_TESTS
+    let running_count = RUNNING_TESTS
         .lock()
         .iter()
-        .filter(|(scope, _)| has_libtest || scope.is_some())
+        .filter(|test| has_libtest || test.scope.is_some())
         .count();
-    let [of_scope, of_thread] = *LAST_TEST_ENDS.lock();
-    running > 1 || of_scope.max(of_thread.filter(|_| has_libtest)) > Some(since)
+
+    let ends = *LAST_TEST_ENDS.lock();
+    let last_end = if has_libtest {
+        ends.with_scope.max(ends.libtest_thread)
+    } else {
+        ends.with_scope
+    };
+    running_count > 1 || last_end.is_some_and(|end| end > since)
 }

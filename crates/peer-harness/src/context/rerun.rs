@@ -12,8 +12,8 @@
 //! The command is for the workspace directory. It repeats the target, the features of the package,
 //! the profiles, `--target`, and the flag for an ignored test. It sets `PEER_SEED` to the seed of
 //! the nemesis, the exploration or the network, or else to the value of this run, and repeats those
-//! of `REPEATED_VARIABLES` that are set. It has no other variable, such as `RUSTFLAGS`, and no toolchain. A
-//! nextest archive does not record the features of its build.
+//! of `REPEATED_VARIABLES` that are set. It has no other variable, such as `RUSTFLAGS`, and no
+//! toolchain. A nextest archive does not record the features of its build.
 //!
 //! There is no command for a hook, for a doctest, or for a test that ran after others of its
 //! `sequence`.
@@ -75,22 +75,27 @@ pub(crate) fn command_with_variables(
     seed: Option<u64>,
     schedule: Option<&Path>,
 ) -> Option<String> {
-    let value = |name| {
-        schedule
-            .filter(|_| name == NEMESIS)
-            .map(|it| it.display().to_string())
-            .or_else(|| setting::read_text(name))
+    let mut assignments = String::new();
+    let mut assign = |name: &str, value: Option<String>| {
+        if let Some(value) = value {
+            assignments.push_str(&format!("{name}={} ", shell_quote(&value)));
+        }
     };
-    let seed = (
-        "PEER_SEED",
-        seed.map(|seed| seed.to_string())
-            .or_else(|| setting::read_text("PEER_SEED")),
-    );
-    let variables = std::iter::once(seed).chain(REPEATED_VARIABLES.map(|name| (name, value(name))));
-    let variables: String = variables
-        .filter_map(|(name, value)| Some(format!("{name}={} ", shell_quote(&value?))))
-        .collect();
-    Some(variables + &command(test, ignored)?)
+
+    let seed = match seed {
+        Some(seed) => Some(seed.to_string()),
+        None => setting::read_text("PEER_SEED"),
+    };
+    assign("PEER_SEED", seed);
+    for name in REPEATED_VARIABLES {
+        let value = match schedule {
+            Some(file) if name == NEMESIS => Some(file.display().to_string()),
+            _ => setting::read_text(name),
+        };
+        assign(name, value);
+    }
+
+    Some(assignments + &command(test, ignored)?)
 }
 
 /// Returns the command that reruns `test`. Returns `None` if cargo or nextest started an executable
@@ -116,10 +121,11 @@ pub fn command_or_executable(test: &str, ignored: IgnoreStatus) -> String {
 
 /// The command that runs this executable directly, without cargo or nextest.
 fn direct_command(test: &str, ignored: IgnoreStatus) -> String {
-    shell_join(
-        std::iter::once(&*name::own_executable_path().to_string_lossy())
-            .chain(libtest_filter_args(test, ignored)),
-    )
+    let executable = name::own_executable_path();
+    let executable = executable.to_string_lossy();
+    let mut words = vec![executable.as_ref()];
+    words.extend(libtest_filter_args(test, ignored));
+    shell_join(words)
 }
 
 fn libtest_filter_args(test: &str, ignored: IgnoreStatus) -> impl Iterator<Item = &str> {
@@ -132,59 +138,52 @@ fn libtest_filter_args(test: &str, ignored: IgnoreStatus) -> impl Iterator<Item 
 }
 
 fn cargo_command(build: &TestTargetSelector, test: &str, ignored: IgnoreStatus) -> String {
-    shell_join(
-        ["cargo", "test"]
-            .into_iter()
-            .chain(cargo_target_args(build, "--profile"))
-            .chain(["--"])
-            .chain(libtest_filter_args(test, ignored)),
-    )
+    let mut words = vec!["cargo", "test"];
+    words.extend(cargo_target_args(build, "--profile"));
+    words.push("--");
+    words.extend(libtest_filter_args(test, ignored));
+    shell_join(words)
 }
 
 fn nextest_command(
     build: &TestTargetSelector,
-    profile: Option<&str>,
+    nextest_profile: Option<&str>,
     test: &str,
     ignored: IgnoreStatus,
 ) -> String {
-    let mut words = [
-        vec!["cargo", "nextest", "run"],
-        cargo_target_args(build, "--cargo-profile"),
-    ]
-    .concat();
-    words.extend(
-        profile
-            .filter(|profile| *profile != "default")
-            .into_iter()
-            .flat_map(|profile| ["--profile", profile]),
-    );
-    words.extend(
-        (ignored != IgnoreStatus::No)
-            .then_some(["--run-ignored", "all"])
-            .into_iter()
-            .flatten(),
-    );
+    let mut words = vec!["cargo", "nextest", "run"];
+    words.extend(cargo_target_args(build, "--cargo-profile"));
+    if let Some(profile) = nextest_profile
+        && profile != "default"
+    {
+        words.extend(["--profile", profile]);
+    }
+    if ignored != IgnoreStatus::No {
+        words.extend(["--run-ignored", "all"]);
+    }
+
     // A function path contains no character that needs escaping in a nextest filterset.
-    shell_join(words.into_iter().chain(["-E", &format!("test(={test})")]))
+    let filterset = format!("test(={test})");
+    words.extend(["-E", &filterset]);
+    shell_join(words)
 }
 
 /// The cargo flags that select the executable. `profile_flag` is the flag for the cargo profile,
 /// which cargo and nextest spell differently.
 fn cargo_target_args<'a>(build: &'a TestTargetSelector, profile_flag: &'a str) -> Vec<&'a str> {
-    let profile = match &*build.profile {
-        "debug" => Vec::new(),
-        "release" => vec!["--release"],
-        profile => vec![profile_flag, profile],
-    };
-    ["-p", &build.package]
-        .into_iter()
-        .chain(build.flags.iter().map(String::as_str))
-        .chain(profile)
-        .collect()
+    let mut args = vec!["-p", &build.package];
+    args.extend(build.flags.iter().map(String::as_str));
+    match &*build.profile {
+        "debug" => {}
+        "release" => args.push("--release"),
+        profile => args.extend([profile_flag, profile]),
+    }
+    args
 }
 
-fn shell_join<'a>(words: impl Iterator<Item = &'a str>) -> String {
-    words.map(shell_quote).collect::<Vec<_>>().join(" ")
+fn shell_join(words: Vec<&str>) -> String {
+    let quoted: Vec<_> = words.into_iter().map(shell_quote).collect();
+    quoted.join(" ")
 }
 
 /// Quotes a word for a shell. Quoting fails only for a NUL byte, which cannot occur in a path or an

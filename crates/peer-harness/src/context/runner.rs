@@ -34,9 +34,15 @@ pub(crate) fn is_process_per_test() -> bool {
 /// Whether nextest may run the test of this process again if it fails. Older versions do not count
 /// the attempts.
 pub(crate) fn may_retry() -> bool {
-    is_nextest()
-        && setting::read_text("NEXTEST_ATTEMPT")
-            .is_none_or(|it| Some(it) != setting::read_text("NEXTEST_TOTAL_ATTEMPTS"))
+    if !is_nextest() {
+        return false;
+    }
+    let Some(attempt) = setting::read_text("NEXTEST_ATTEMPT") else {
+        return true;
+    };
+
+    let is_last_attempt = setting::read_text("NEXTEST_TOTAL_ATTEMPTS") == Some(attempt);
+    !is_last_attempt
 }
 
 /// The iteration of nextest's stress test.

@@ -4,6 +4,7 @@
 //! would replace the executables of the running tests.
 
 use std::collections::HashSet;
+use std::path::Path;
 use std::sync::LazyLock;
 use std::{env, fs, io};
 
@@ -16,8 +17,8 @@ use crate::declare::{Group, TESTS};
 const LIBTEST_OPTIONS: &str =
     "--logfile --test-threads --color --format --shuffle-seed -Z -j --jobs --junit";
 
-/// The arguments of nextest that leave out no test of an executable that runs: with a value, and
-/// without one.
+/// The options of nextest that take a value, and that cannot leave out a test of an executable that
+/// runs.
 const NEXTEST_OPTIONS: &str = "-p --package --exclude --bin --example --test --bench -F --features \
                                --build-jobs --cargo-profile --target --target-dir --manifest-path \
                                --cargo-message-format --config -Z -j --jobs --test-threads \
@@ -28,6 +29,8 @@ const NEXTEST_OPTIONS: &str = "-p --package --exclude --bin --example --test --b
                                --archive-file --archive-format --extract-to --cargo-metadata \
                                --binaries-metadata --workspace-remap --target-dir-remap \
                                --build-dir-remap --user-config-file";
+
+/// Like `NEXTEST_OPTIONS`, for the flags that take no value.
 const NEXTEST_FLAGS: &str = "--workspace --all --lib --bins --examples --tests --benches \
                              --all-targets --all-features --no-default-features -r --release \
                              --frozen --locked --offline --cargo-quiet --cargo-verbose --timings \
@@ -48,74 +51,98 @@ pub(crate) struct TestFilter {
 impl TestFilter {
     /// The selection of this process.
     pub(crate) fn of_this_process() -> &'static Self {
-        static OWN: LazyLock<TestFilter> = LazyLock::new(|| {
-            TestFilter::default().with_libtest_args(
-                env::args_os()
-                    .skip(1)
-                    .map(|it| it.to_string_lossy().into_owned()),
-            )
+        static FILTER: LazyLock<TestFilter> = LazyLock::new(|| {
+            let arguments = env::args_os()
+                .skip(1)
+                .map(|argument| argument.to_string_lossy().into_owned());
+            TestFilter::default().with_libtest_args(arguments)
         });
-        &OWN
+        &FILTER
     }
 
     /// The selection of the nextest process `pid`, if it is known.
     pub(crate) fn of_nextest(pid: u32) -> Option<Self> {
         let arguments = processes::arguments(pid)
             .into_iter()
-            .map(|it| String::from_utf8_lossy(&it).into_owned());
-        let usual = cargo::workspace_root()?.join(".config/nextest.toml");
-        Self::parse_nextest(arguments, |file| {
-            match fs::read_to_string(file.map_or(&*usual, AsRef::as_ref)) {
-                Ok(text) => text.lines().any(|line| {
-                    !line.trim_start().starts_with('#') && line.contains("default-filter")
-                }),
-                Err(error) => file.is_some() || error.kind() != io::ErrorKind::NotFound,
-            }
+            .map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+        let default_config = cargo::workspace_root()?.join(".config/nextest.toml");
+        Self::parse_nextest(arguments, |config| {
+            may_have_default_filter(config, &default_config)
         })
     }
 
-    /// `may_filter` says whether a configuration file, or else the usual one, may have a default
-    /// filter. Any argument that is not known here may leave out tests, as `--partition` and `-E`
-    /// do.
+    /// Parses a whole command line of `nextest run`. Returns `None` if it may leave out further
+    /// tests. Any argument that is not known here may do so, as `--partition` and `-E` do.
+    ///
+    /// `may_filter` receives the value of `--config-file`, if any, and says whether the
+    /// configuration may have a default filter.
     fn parse_nextest(
-        mut rest: impl Iterator<Item = String>,
+        mut arguments: impl Iterator<Item = String>,
         may_filter: impl Fn(Option<&str>) -> bool,
     ) -> Option<Self> {
-        let (mut own, mut config, mut has_default) = (Self::default(), None, true);
-        rest.next()?;
-        while let Some(argument) = rest.next().filter(|it| it != "--") {
+        let mut selection = Self::default();
+        let mut positionals = Vec::new();
+        let mut config_file = None;
+        let mut uses_default_filter = true;
+
+        let _program = arguments.next()?;
+        while let Some(argument) = arguments.next() {
+            if argument == "--" {
+                break;
+            }
+
             let (name, attached) = split_attached_value(&argument);
-            let mut value = || attached.map(str::to_owned).or_else(|| rest.next());
+            let mut take_value = || attached.map(str::to_owned).or_else(|| arguments.next());
             match name {
-                "--run-ignored" => match &*value()? {
-                    "all" => own.with_ignored = true,
-                    which => own.only_ignored = which != "default",
+                "--run-ignored" => match take_value()?.as_str() {
+                    "all" => selection.with_ignored = true,
+                    "default" => selection.only_ignored = false,
+                    _ => selection.only_ignored = true,
                 },
-                // Nextest resolves a relative path in its own directory.
-                "--config-file" => config = Some(value().filter(|path| path.starts_with('/'))?),
-                "--ignore-default-filter" => has_default = false,
-                _ if is_among(name, NEXTEST_OPTIONS) => drop(value()),
+                "--config-file" => {
+                    let path = take_value()?;
+                    if !path.starts_with('/') {
+                        // Nextest resolves a relative path in its own working directory.
+                        return None;
+                    }
+                    config_file = Some(path);
+                }
+                "--ignore-default-filter" => uses_default_filter = false,
+                _ if is_among(name, NEXTEST_OPTIONS) => {
+                    take_value();
+                }
                 _ if is_among(&argument, NEXTEST_FLAGS) => {}
                 _ if name.starts_with('-') => return None,
-                _ => own.filters.push(argument),
+                _ => positionals.push(argument),
             }
         }
-        let command: Vec<_> = own.filters.drain(..own.filters.len().min(2)).collect();
-        let is_run = command == ["nextest", "run"] || command == ["nextest", "r"];
-        (is_run && !(has_default && may_filter(config.as_deref())))
-            .then(|| own.with_libtest_args(rest))
+
+        let [command, subcommand, filters @ ..] = positionals.as_slice() else {
+            return None;
+        };
+        if command != "nextest" || !matches!(subcommand.as_str(), "run" | "r") {
+            return None;
+        }
+        if uses_default_filter && may_filter(config_file.as_deref()) {
+            return None;
+        }
+
+        selection.filters = filters.to_vec();
+        Some(selection.with_libtest_args(arguments))
     }
 
-    fn with_libtest_args(mut self, mut rest: impl Iterator<Item = String>) -> Self {
-        while let Some(argument) = rest.next() {
+    fn with_libtest_args(mut self, mut arguments: impl Iterator<Item = String>) -> Self {
+        while let Some(argument) = arguments.next() {
             let (name, attached) = split_attached_value(&argument);
-            let mut value = || attached.map(str::to_owned).or_else(|| rest.next());
+            let mut take_value = || attached.map(str::to_owned).or_else(|| arguments.next());
             match name {
-                "--skip" => self.skips.extend(value()),
+                "--skip" => self.skips.extend(take_value()),
                 "--exact" => self.is_exact = true,
                 "--ignored" => self.only_ignored = true,
                 "--include-ignored" => self.with_ignored = true,
-                _ if is_among(name, LIBTEST_OPTIONS) => drop(value()),
+                _ if is_among(name, LIBTEST_OPTIONS) => {
+                    take_value();
+                }
                 _ if name.starts_with('-') => {}
                 _ => self.filters.push(argument),
             }
@@ -135,11 +162,14 @@ impl TestFilter {
 
     /// The paths of the selected tests in `group`.
     pub(crate) fn selected_tests_in(&self, group: &Group) -> HashSet<String> {
-        let all = TESTS.iter().filter(|test| group.contains(test.module));
-        all.filter_map(|test| {
-            Some(test.path()).filter(|path| self.selects(path, test.ignore.is_some()))
-        })
-        .collect()
+        let mut selected = HashSet::new();
+        for test in TESTS.iter().filter(|test| group.contains(test.module)) {
+            let path = test.path();
+            if self.selects(&path, test.ignore.is_some()) {
+                selected.insert(path);
+            }
+        }
+        selected
     }
 
     fn selects(&self, test: &str, is_ignored: bool) -> bool {
@@ -150,9 +180,24 @@ impl TestFilter {
                 test.contains(filter)
             }
         };
-        (self.with_ignored || is_ignored == self.only_ignored)
-            && (self.filters.is_empty() || self.filters.iter().any(matches))
-            && !self.skips.iter().any(matches)
+
+        let passes_ignore_flags = self.with_ignored || is_ignored == self.only_ignored;
+        let passes_filters = self.filters.is_empty() || self.filters.iter().any(matches);
+        let is_skipped = self.skips.iter().any(matches);
+        passes_ignore_flags && passes_filters && !is_skipped
+    }
+}
+
+/// Whether nextest's configuration may set a `default-filter`. A file that cannot be read may do
+/// so, unless it is the default file and does not exist.
+fn may_have_default_filter(explicit_config: Option<&str>, default_config: &Path) -> bool {
+    let path = explicit_config.map_or(default_config, Path::new);
+    match fs::read_to_string(path) {
+        Ok(text) => text
+            .lines()
+            .filter(|line| !line.trim_start().starts_with('#'))
+            .any(|line| line.contains("default-filter")),
+        Err(error) => explicit_config.is_some() || error.kind() != io::ErrorKind::NotFound,
     }
 }
 
@@ -163,7 +208,10 @@ fn split_attached_value(argument: &str) -> (&str, Option<&str>) {
         [b'-', _, _, ..] => argument.split_at_checked(2),
         _ => None,
     };
-    parts.map_or((argument, None), |(name, value)| (name, Some(value)))
+    match parts {
+        Some((name, value)) => (name, Some(value)),
+        None => (argument, None),
+    }
 }
 
 fn is_among(name: &str, names: &str) -> bool {
@@ -180,15 +228,15 @@ mod tests {
 
     /// The selected tests among `get`, `get_all`, `put`, and the ignored test `slow`.
     fn chosen(selection: TestFilter) -> String {
-        let all = ["get", "get_all", "put", "slow"]
+        let selected = ["get", "get_all", "put", "slow"]
             .into_iter()
             .filter(|test| selection.selects(test, *test == "slow"));
-        all.collect::<Vec<_>>().join(" ")
+        selected.collect::<Vec<_>>().join(" ")
     }
 
     #[test]
     fn the_arguments_of_libtest_select_tests() {
-        let of = |line| TestFilter::default().with_libtest_args(words(line));
+        let parse = |line| TestFilter::default().with_libtest_args(words(line));
         for (line, tests) in [
             ("--test-threads 1 --format=terse", "get get_all put"),
             ("get", "get get_all"),
@@ -197,8 +245,9 @@ mod tests {
             ("--ignored", "slow"),
             ("--include-ignored l", "get_all slow"),
         ] {
-            assert_eq!(chosen(of(line)), tests, "{line}");
+            assert_eq!(chosen(parse(line)), tests, "{line}");
         }
+
         let lines = [
             "--exact get --nocapture",
             "get",
@@ -206,14 +255,14 @@ mod tests {
             "--exact --skip get",
         ];
         assert_eq!(
-            lines.map(|line| of(line).is_one_test()),
+            lines.map(|line| parse(line).is_one_test()),
             [true, false, false, false]
         );
     }
 
     #[test]
     fn the_selection_of_nextest_is_unknown_unless_every_argument_is_understood() {
-        let of = |line: &str, may_filter| {
+        let parse = |line: &str, may_filter| {
             TestFilter::parse_nextest(words(&format!("cargo-nextest nextest {line}")), |_| {
                 may_filter
             })
@@ -230,12 +279,13 @@ mod tests {
             ("run l -- --include-ignored", "get_all slow"),
         ] {
             assert_eq!(
-                (of(line, false).as_deref(), of(line, true)),
+                (parse(line, false).as_deref(), parse(line, true)),
                 (Some(tests), None),
                 "{line}"
             );
         }
-        assert!(of("run --ignore-default-filter", true).is_some());
+        assert!(parse("run --ignore-default-filter", true).is_some());
+
         for line in [
             "run --partition count:1/2",
             "run -Eall()",
@@ -244,7 +294,7 @@ mod tests {
             "run --config-file a",
             "bench",
         ] {
-            assert_eq!(of(line, false), None, "{line}");
+            assert_eq!(parse(line, false), None, "{line}");
         }
     }
 }

@@ -28,15 +28,34 @@ impl RunSettings {
     /// Fills in each unset setting from the environment. An error holds one message for each
     /// invalid variable.
     pub(crate) fn or_environment(self) -> Result<Self, Vec<String>> {
-        let jobs = |text: &str| setting::parse_number(text, 1..=slots::MAX_BUDGET);
-        let threads = |text: &str| setting::parse_number(text, 1..=u32::MAX);
-        let seed = |text: &str| setting::parse_number(text, 0..=u64::MAX);
-        let problems = &mut setting::invalid_switches().collect();
-        let settings = Self {
+        let mut problems: Vec<String> = setting::invalid_switches().collect();
+        let mut settings = self.fill_from_variables(&mut problems);
+        // `PEER_CAMPAIGN=off` is parsed as `Duration::MAX`.
+        if settings.campaign_duration == Some(Duration::MAX) {
+            settings.campaign_duration = None;
+        }
+
+        // The runtime reads these variables itself. They are only validated here.
+        if let Err(error) = setting::parse_variable("PEER_HOST_TIMEOUT", setting::parse_duration) {
+            problems.push(error.to_string());
+        }
+        if let Some(error) = placement::configuration_error() {
+            problems.push(format!("{}: {error}", placement::PLACEMENT_VARIABLE));
+        }
+
+        if problems.is_empty() {
+            Ok(settings)
+        } else {
+            Err(problems)
+        }
+    }
+
+    fn fill_from_variables(self, problems: &mut Vec<String>) -> Self {
+        Self {
             jobs: value_or_variable(
                 self.jobs,
                 "PEER_JOBS",
-                jobs,
+                |text| setting::parse_number(text, 1..=slots::MAX_BUDGET),
                 "how many nodes run at once, in all your runs together",
                 problems,
             ),
@@ -44,14 +63,14 @@ impl RunSettings {
             threads: value_or_variable(
                 self.threads,
                 "RUST_TEST_THREADS",
-                threads,
+                |text| setting::parse_number(text, 1..=u32::MAX),
                 "how many nodes this run uses at once",
                 problems,
             ),
             seed: value_or_variable(
                 self.seed,
                 "PEER_SEED",
-                seed,
+                |text| setting::parse_number(text, 0..=u64::MAX),
                 "the seed of random orders",
                 problems,
             ),
@@ -68,41 +87,32 @@ impl RunSettings {
                 setting::parse_duration,
                 "how long a test with a nemesis runs",
                 problems,
-            )
-            .filter(|limit| *limit != Duration::MAX),
-        };
-        problems.extend(
-            setting::parse_variable("PEER_HOST_TIMEOUT", setting::parse_duration)
-                .err()
-                .map(|it| it.to_string()),
-        );
-        problems.extend(
-            placement::configuration_error()
-                .map(|problem| format!("{}: {problem}", placement::PLACEMENT_VARIABLE)),
-        );
-        if problems.is_empty() {
-            Ok(settings)
-        } else {
-            Err(std::mem::take(problems))
+            ),
         }
     }
 }
 
-/// Returns `set` if it has a value. Otherwise parses the environment variable `name`, and adds any
-/// error to `problems`.
+/// Returns `value` if it is set. Otherwise parses the environment variable `name`, and adds any
+/// error to `problems`, with the `meaning` of the variable.
 fn value_or_variable<N>(
-    set: Option<N>,
+    value: Option<N>,
     name: &str,
     parse: fn(&str) -> Result<N, setting::ExpectedSetting>,
-    what: &str,
+    meaning: &str,
     problems: &mut Vec<String>,
 ) -> Option<N> {
-    let parse = |text: &str| parse(text).map_err(|valid| format!("{valid} ({what})"));
-    set.or_else(|| {
-        setting::parse_variable(name, parse)
-            .map_err(|problem| problems.push(problem.to_string()))
-            .ok()?
-    })
+    if value.is_some() {
+        return value;
+    }
+
+    let parse = |text: &str| parse(text).map_err(|expected| format!("{expected} ({meaning})"));
+    match setting::parse_variable(name, parse) {
+        Ok(value) => value,
+        Err(error) => {
+            problems.push(error.to_string());
+            None
+        }
+    }
 }
 
 /// Whether to show output live: `RUST_TEST_NOCAPTURE` or `PEER_DEBUG` is set.

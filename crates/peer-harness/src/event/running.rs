@@ -11,15 +11,23 @@ use peer_runtime::scope::Scope;
 
 use super::{RunningAttempt, UnitKind};
 
-/// For each running test or hook: its path, and its latest attempt.
-static RUNNING_UNITS: Mutex<Vec<(String, Option<Arc<RunningAttempt>>)>> = Mutex::new(Vec::new());
+static RUNNING_UNITS: Mutex<Vec<RunningUnit>> = Mutex::new(Vec::new());
+
+/// A running test or hook.
+struct RunningUnit {
+    name: String,
+    latest_attempt: Option<Arc<RunningAttempt>>,
+}
 
 /// A guard that removes a test or a hook from the list when it is dropped.
 pub(crate) struct RunningUnitGuard(String);
 
 /// Registers a test or a hook by its path.
 pub(crate) fn register(name: &str) -> RunningUnitGuard {
-    RUNNING_UNITS.lock().push((name.to_owned(), None));
+    RUNNING_UNITS.lock().push(RunningUnit {
+        name: name.to_owned(),
+        latest_attempt: None,
+    });
     RunningUnitGuard(name.to_owned())
 }
 
@@ -31,13 +39,14 @@ pub(crate) fn set_attempt(name: &str, kind: UnitKind, scope: &Scope) -> Arc<Runn
         started_at: Instant::now(),
         scope: scope.clone(),
     });
-    let earlier = RUNNING_UNITS
-        .lock()
-        .iter_mut()
-        .find(|(known, _)| known == name)
-        .map(|it| it.1.replace(Arc::clone(&running)));
-    // The lock is released before the earlier attempt is dropped.
-    drop(earlier);
+
+    let mut units = RUNNING_UNITS.lock();
+    if let Some(unit) = units.iter_mut().find(|unit| unit.name == name) {
+        let earlier_attempt = unit.latest_attempt.replace(Arc::clone(&running));
+        // Release the lock before dropping the attempt.
+        drop(units);
+        drop(earlier_attempt);
+    }
     running
 }
 
@@ -46,7 +55,7 @@ pub(crate) fn names() -> Vec<String> {
     RUNNING_UNITS
         .lock()
         .iter()
-        .map(|(name, _)| name.clone())
+        .map(|unit| unit.name.clone())
         .collect()
 }
 
@@ -57,19 +66,18 @@ pub(crate) fn attempts() -> Vec<Arc<RunningAttempt>> {
     RUNNING_UNITS
         .lock()
         .iter()
-        .filter_map(|(_, attempt)| attempt.clone())
+        .filter_map(|unit| unit.latest_attempt.clone())
         .collect()
 }
 
 impl Drop for RunningUnitGuard {
     fn drop(&mut self) {
-        let mut all = RUNNING_UNITS.lock();
-        let ended = all
-            .iter()
-            .position(|(name, _)| *name == self.0)
-            .map(|at| all.remove(at));
-        // Release the lock before dropping the attempt.
-        drop(all);
-        drop(ended);
+        let mut units = RUNNING_UNITS.lock();
+        if let Some(index) = units.iter().position(|unit| unit.name == self.0) {
+            let ended_unit = units.remove(index);
+            // Release the lock before dropping the unit's attempt.
+            drop(units);
+            drop(ended_unit);
+        }
     }
 }
