@@ -62,22 +62,28 @@ impl<E: Debug + 'static> Outcome for Result<(), E> {
 
 impl BodyError {
     pub(crate) fn from_error<E: Debug + 'static>(error: E) -> Self {
-        scope::existing_scope().inspect(|scope| scope.end_teardown());
+        // The body has returned, so the drops just before this were its teardown.
+        if let Some(scope) = scope::existing_scope() {
+            scope.end_teardown();
+        }
+
         let any = &error as &dyn Any;
         if let Some(failure) = any.downcast_ref::<Failure>() {
             return Self::from_failure(failure);
         }
-        // The order of these steps matters. First, `failure::notify_observer` waits briefly for exiting peers,
-        // so that a crash gets an earlier timestamp than this failure. Then take the timestamp.
-        // Format the error last, because `anyhow` may take a second to resolve its backtrace.
+
+        // The order of these steps matters. First, `failure::notify_observer` waits briefly for
+        // exiting peers, so that a crash gets an earlier timestamp than this failure. Then take the
+        // timestamp. Format the error last, because `anyhow` may take a second to resolve its
+        // backtrace.
         failure::notify_observer();
-        let at = true_time();
+        let returned_at = true_time();
         match any.downcast_ref::<Error>() {
-            Some(own) => Self::from_peer_error(own.clone()),
+            Some(peer_error) => Self::from_peer_error(peer_error.clone()),
             None => Self {
                 content: BodyErrorContent::Text(format!("{error:?}")),
                 location: None,
-                at: Some(at),
+                at: Some(returned_at),
             },
         }
     }
@@ -91,12 +97,12 @@ impl BodyError {
     }
 
     pub(crate) fn from_failure(failure: &Failure) -> Self {
-        let own = failure.error().downcast_ref().cloned();
+        let content = match failure.error().downcast_ref::<Error>() {
+            Some(peer_error) => BodyErrorContent::PeerError(peer_error.clone()),
+            None => BodyErrorContent::Text(failure.to_string()),
+        };
         Self {
-            content: own.map_or_else(
-                || BodyErrorContent::Text(failure.to_string()),
-                BodyErrorContent::PeerError,
-            ),
+            content,
             location: Some(failure.location().into()),
             at: Some(failure.at()),
         }

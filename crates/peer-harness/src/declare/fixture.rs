@@ -68,33 +68,41 @@ pub struct Codec {
 impl Codec {
     pub(super) fn for_type<T: Shareable>() -> Self {
         Self {
-            encode: |fixtures| {
-                fixtures
-                    .innermost::<T>()
-                    .map_or(Ok(Vec::new()), value::encode)
-            },
-            decode: |bytes| match bytes {
-                [] => Ok(None),
-                bytes => Ok(Some(Arc::new(ManuallyDrop::into_inner(
-                    value::decode::<UndroppedFixture<T>>(bytes)?.0,
-                )))),
-            },
+            encode: encode_fixture::<T>,
+            decode: decode_fixture::<T>,
         }
     }
 }
 
-/// A copy of a fixture. The decoder may make several, and their `Drop` could end a server.
+/// Encodes the innermost fixture of type `T`. If there is none, the result is empty.
+fn encode_fixture<T: Shareable>(fixtures: &Fixtures) -> Result<Vec<u8>, ValueError> {
+    match fixtures.innermost::<T>() {
+        Some(fixture) => value::encode(fixture),
+        None => Ok(Vec::new()),
+    }
+}
+
+fn decode_fixture<T: Shareable>(bytes: &[u8]) -> Result<Option<FixtureValue>, ValueError> {
+    if bytes.is_empty() {
+        return Ok(None);
+    }
+    let UndroppedFixture(fixture) = value::decode::<UndroppedFixture<T>>(bytes)?;
+    Ok(Some(Arc::new(ManuallyDrop::into_inner(fixture))))
+}
+
+/// A copy of a fixture that is never dropped. The decoder may make several copies, and their `Drop`
+/// could end a server.
 struct UndroppedFixture<T>(ManuallyDrop<T>);
 
 impl<T: Serialize> Serialize for UndroppedFixture<T> {
-    fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        T::serialize(&self.0, to)
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        T::serialize(&self.0, serializer)
     }
 }
 
 impl<'de, T: DeserializeOwned> serde::Deserialize<'de> for UndroppedFixture<T> {
-    fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        T::deserialize(from).map(|fixture| Self(ManuallyDrop::new(fixture)))
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        T::deserialize(deserializer).map(|fixture| Self(ManuallyDrop::new(fixture)))
     }
 }
 

@@ -99,9 +99,11 @@ impl Group {
 
     /// Whether `module` is the module of this group, or is inside it.
     pub(crate) fn contains(&self, module: &str) -> bool {
-        let is_inside =
-            |rest: &str| self.module.is_empty() || rest.is_empty() || rest.starts_with("::");
-        module.strip_prefix(self.module).is_some_and(is_inside)
+        let is_suite = self.module.is_empty();
+        match module.strip_prefix(self.module) {
+            Some(rest) => is_suite || rest.is_empty() || rest.starts_with("::"),
+            None => false,
+        }
     }
 
     /// Returns the group that represents the whole test target.
@@ -112,12 +114,19 @@ impl Group {
             .unwrap_or(&Self::DEFAULT)
     }
 
-    /// Returns the `Moment` at which the group's init hook runs, and the `Moment` at which its end
-    /// hook runs.
-    pub(crate) fn hook_moments(&self) -> [Moment; 2] {
+    /// The `Moment` at which the group's init hook runs.
+    pub(crate) fn init_moment(&self) -> Moment {
         match self.module {
-            "" => [Moment::InitPerSuite, Moment::EndPerSuite],
-            _ => [Moment::InitPerGroup, Moment::EndPerGroup],
+            "" => Moment::InitPerSuite,
+            _ => Moment::InitPerGroup,
+        }
+    }
+
+    /// The `Moment` at which the group's end hook runs.
+    pub(crate) fn end_moment(&self) -> Moment {
+        match self.module {
+            "" => Moment::EndPerSuite,
+            _ => Moment::EndPerGroup,
         }
     }
 }

@@ -55,25 +55,34 @@ impl Hook {
         }
     }
 
-    /// The module of the hook's group, which is empty for the suite. Outside any group, a hook
-    /// around each test belongs to the suite if it stands in the root of the crate or beside a hook
-    /// of the suite.
+    /// The module of the hook's group, which is empty for the suite.
     pub(crate) fn group_module(&self) -> &'static str {
-        let is_of_suite = self.moment.is_of_suite()
-            || matches!(
-                self.moment,
-                Moment::InitPerTestcase | Moment::EndPerTestcase
-            ) && GROUPS.iter().all(|group| group.module != self.module)
-                && (!self.module.contains("::")
-                    || HOOKS
-                        .iter()
-                        .any(|other| other.moment.is_of_suite() && other.module == self.module));
+        let is_of_suite = match self.moment {
+            Moment::InitPerSuite | Moment::EndPerSuite => true,
+            Moment::InitPerGroup | Moment::EndPerGroup => false,
+            Moment::InitPerTestcase | Moment::EndPerTestcase => self.is_in_suite_module(),
+        };
         if is_of_suite { "" } else { self.module }
+    }
+
+    /// Whether the hook's module is no group, and either is the root of the crate or has a hook of
+    /// the suite.
+    fn is_in_suite_module(&self) -> bool {
+        if GROUPS.iter().any(|group| group.module == self.module) {
+            return false;
+        }
+
+        let is_crate_root = !self.module.contains("::");
+        is_crate_root
+            || HOOKS
+                .iter()
+                .any(|other| other.moment.is_of_suite() && other.module == self.module)
     }
 
     /// The type of the fixture that the hook returns, if any.
     pub(crate) fn fixture_type(&self) -> Option<Kind> {
-        Some(self.output).filter(|kind| kind.id() != TypeId::of::<()>())
+        let returns_value = self.output.id() != TypeId::of::<()>();
+        returns_value.then_some(self.output)
     }
 
     /// The hook with this path.
@@ -141,7 +150,10 @@ impl<T: 'static> Infallible for Returned<T> {
     where
         T: Send + Sync,
     {
-        Ok((TypeId::of::<T>() != TypeId::of::<()>()).then(|| Arc::new(output) as FixtureValue))
+        if TypeId::of::<T>() == TypeId::of::<()>() {
+            return Ok(None);
+        }
+        Ok(Some(Arc::new(output)))
     }
 }
 

@@ -46,27 +46,31 @@ impl Member {
     /// current scope.
     pub(crate) fn reserve_all(
         count: usize,
-        ports: &[&str],
+        port_names: &[&str],
         scope: &Scope,
     ) -> Result<Vec<Self>, Error> {
-        let lease = |name: &&str| Ok(((*name).to_owned(), scope::free_port()?));
-        let of_one = |_| {
-            ports
-                .iter()
-                .map(lease)
-                .collect::<Result<_, Error>>()
-                .map(NamedPorts)
-        };
         let endpoints = (0..count)
             .map(|_| scope.network().reserve_endpoint())
             .collect::<Result<_, _>>()?;
-        Ok(Self {
+        let ports = (0..count)
+            .map(|_| Self::lease_ports(port_names))
+            .collect::<Result<_, _>>()?;
+
+        let first = Self {
             rank: 0,
+            ports,
             endpoints,
-            ports: (0..count).map(of_one).collect::<Result<_, _>>()?,
+        };
+        Ok(first.all().collect())
+    }
+
+    /// Leases one port for each name.
+    fn lease_ports(names: &[&str]) -> Result<NamedPorts, Error> {
+        let mut ports = Vec::new();
+        for &name in names {
+            ports.push((name.to_owned(), scope::free_port()?));
         }
-        .all()
-        .collect())
+        Ok(NamedPorts(ports))
     }
 
     /// Returns this node's index in [`Nodes`](peer_runtime::Nodes), starting at 0.
@@ -105,10 +109,15 @@ impl Member {
         })
     }
 
-    /// Adds this node's ports to `options`, and its endpoint unless they choose one.
+    /// Puts this node's ports before those in `options`. Also sets the node's endpoint, unless the
+    /// options already say which network to use.
     pub(crate) fn add_ports_and_endpoint(&self, mut options: StartOptions) -> StartOptions {
         options.ports.0.splice(..0, self.ports().0.iter().cloned());
-        options.network = options.network.or(self.endpoint().map(Some));
+        if options.network.is_none()
+            && let Some(endpoint) = self.endpoint()
+        {
+            options.network = Some(Some(endpoint));
+        }
         options
     }
 

@@ -46,6 +46,7 @@ pub struct Rank(Arc<RankInfo>);
 struct RankInfo {
     rank: usize,
     names: Vec<String>,
+    /// For each rank, the id by which mailbox addresses name its node.
     homes: Vec<u128>,
 }
 
@@ -130,11 +131,10 @@ impl Rank {
 
 impl fmt::Debug for Rank {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (rank, size, name) = (self.rank(), self.size(), self.name());
         f.debug_struct("Rank")
-            .field("rank", &rank)
-            .field("size", &size)
-            .field("name", &name)
+            .field("rank", &self.rank())
+            .field("size", &self.size())
+            .field("name", &self.name())
             .finish()
     }
 }

@@ -40,20 +40,21 @@ pub struct SharedFunction {
 }
 
 impl SharedFunction {
-    /// Identifies the function in all executables of a run. Each file in `tests/` is a crate of its
-    /// own, so the module path counts only if one source location defines several functions of this
-    /// name.
+    /// Identifies the function in all executables of a run.
+    ///
+    /// Each file in `tests/` is a crate of its own, so one function may have a different module
+    /// path in each executable. The id therefore includes that path only if one source location
+    /// defines several functions of this name.
     pub(crate) fn id(&self) -> String {
-        let source = self.source_id();
-        let is_unique = SHARED
+        let source_id = self.source_id();
+        let definitions = SHARED
             .iter()
-            .filter(|other| other.source_id() == source)
-            .count()
-            == 1;
-        if is_unique {
-            source
+            .filter(|other| other.source_id() == source_id)
+            .count();
+        if definitions == 1 {
+            source_id
         } else {
-            format!("{}::{source}", self.module)
+            format!("{}::{source_id}", self.module)
         }
     }
 
@@ -62,10 +63,10 @@ impl SharedFunction {
             file,
             line,
             column,
-            written: (inner, _),
+            written: (line_in_macro, _),
         } = self.place;
         format!(
-            "{}@{}:{line}:{column}:{inner}",
+            "{}@{}:{line}:{column}:{line_in_macro}",
             self.name,
             normalize_path(file.as_ref()).display()
         )
@@ -75,19 +76,19 @@ impl SharedFunction {
         SHARED.iter().find(|function| function.id() == id)
     }
 
-    pub(crate) fn error(&self, kind: ErrorKind, what: impl ToString) -> Error {
+    pub(crate) fn error(&self, kind: ErrorKind, message: impl ToString) -> Error {
         Error::new(
             kind,
             format!("the shared function `{}`", self.name),
-            what.to_string(),
+            message.to_string(),
         )
     }
 
     fn decode<T: Transferable>(&self, reply: Result<Vec<u8>, Error>) -> Result<T, Error> {
-        value::decode(&reply?).map_err(|why| {
+        value::decode(&reply?).map_err(|error| {
             self.error(
                 ErrorKind::Codec,
-                format!("its result cannot be decoded: {why}"),
+                format!("its result cannot be decoded: {error}"),
             )
         })
     }
@@ -95,11 +96,15 @@ impl SharedFunction {
 
 /// Removes the `..` that `#[path]` leaves in the name of a file.
 fn normalize_path(file: &Path) -> PathBuf {
-    file.components()
-        .fold(PathBuf::new(), |path, part| match (part, path.parent()) {
-            (Component::ParentDir, Some(parent)) if path.file_name().is_some() => parent.to_owned(),
-            _ => path.join(part),
-        })
+    let mut path = PathBuf::new();
+    for component in file.components() {
+        if component == Component::ParentDir && path.file_name().is_some() {
+            path.pop();
+        } else {
+            path.push(component);
+        }
+    }
+    path
 }
 
 /// An argument or a result of a shared function.
@@ -128,12 +133,12 @@ impl<E: Debug + From<Error>> SharedError for E {}
 
 /// Encodes an argument. Generated code calls it.
 pub fn encode_argument<T: Serialize>(argument: &T) -> Encoded {
-    value::encode(argument).map_err(|why| format!("an argument cannot be encoded: {why}"))
+    value::encode(argument).map_err(|error| format!("an argument cannot be encoded: {error}"))
 }
 
 /// Decodes an argument. Generated code calls it.
 pub fn decode_argument<T: Transferable>(bytes: &[u8]) -> Result<T, String> {
-    value::decode(bytes).map_err(|why| format!("an argument cannot be decoded: {why}"))
+    value::decode(bytes).map_err(|error| format!("an argument cannot be decoded: {error}"))
 }
 
 /// Converts `T`, the return type of a shared function. As with `Returned`, generated code resolves
@@ -172,8 +177,8 @@ pub trait SharedValue<T> {
     where
         T: Transferable,
     {
-        value::encode(&*std::mem::ManuallyDrop::new(value))
-            .map_err(|why| format!("its result cannot be encoded: {why}"))
+        let value = std::mem::ManuallyDrop::new(value);
+        value::encode(&*value).map_err(|error| format!("its result cannot be encoded: {error}"))
     }
 
     /// Makes the result for a caller, or panics.

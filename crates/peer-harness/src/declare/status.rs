@@ -62,7 +62,7 @@ impl fmt::Display for TestStatus {
             Self::TimedOut(limit) => {
                 write!(f, "timed out after {}", timeouts::format_duration(*limit))
             }
-            Self::Skipped(why) => write!(f, "skipped: {why}"),
+            Self::Skipped(reason) => write!(f, "skipped: {reason}"),
         }
     }
 }

@@ -2,8 +2,8 @@
 //! runtime of their own.
 //!
 //! A synchronous body is wrapped in a future, like any other body. On its first poll, the future
-//! signals [`block_on_body`] to leave the runtime. `drive` then polls the future again, outside the
-//! runtime.
+//! signals [`block_on_body`] to leave the runtime. That function then polls the future again,
+//! outside the runtime.
 //!
 //! The init hooks, the start of the nodes and the body of an attempt thus stay one future on one
 //! thread. So time limits, stack reports and abandoned threads need no separate code for
@@ -36,17 +36,20 @@ pub async fn synchronous<T>(body: impl FnOnce() -> T) -> T {
     result
 }
 
-async fn move_to(place: RuntimePosition) {
-    poll_fn(|_| match (RUNTIME_POSITION.get(), place) {
-        (now, wanted) if now == wanted => Poll::Ready(()),
-        (_, RuntimePosition::Outside) => {
-            RUNTIME_POSITION.set(RuntimePosition::Leaving);
-            Poll::Pending
+/// Yields until [`block_on_body`] polls the future at the `target` position. No waker is needed,
+/// because that function polls the future again after each move.
+async fn move_to(target: RuntimePosition) {
+    poll_fn(|_| {
+        if RUNTIME_POSITION.get() == target {
+            return Poll::Ready(());
         }
-        // The body has finished, and the future must return to the runtime. No waker is needed:
-        // `drive` polls the future only once outside the runtime, and then polls it inside the
-        // runtime again.
-        _ => Poll::Pending,
+
+        // Only leaving needs a signal. `block_on_body` polls the future just once outside the
+        // runtime, and then returns into the runtime by itself.
+        if target == RuntimePosition::Outside {
+            RUNTIME_POSITION.set(RuntimePosition::Leaving);
+        }
+        Poll::Pending
     })
     .await;
 }
@@ -56,18 +59,19 @@ pub(crate) fn block_on_body<T>(runtime: &Runtime, future: impl Future<Output = T
     let mut future = pin!(future);
     loop {
         RUNTIME_POSITION.set(RuntimePosition::Inside);
-        let inside = runtime.block_on(poll_fn(|cx| match future.as_mut().poll(cx) {
+        let finished = runtime.block_on(poll_fn(|cx| match future.as_mut().poll(cx) {
+            Poll::Ready(result) => Poll::Ready(Some(result)),
             Poll::Pending if RUNTIME_POSITION.get() == RuntimePosition::Inside => Poll::Pending,
-            polled => Poll::Ready(polled),
+            // A synchronous part has asked to leave the runtime.
+            Poll::Pending => Poll::Ready(None),
         }));
-        if let Poll::Ready(result) = inside {
+        if let Some(result) = finished {
             return result;
         }
+
         RUNTIME_POSITION.set(RuntimePosition::Outside);
-        if let Poll::Ready(result) = future
-            .as_mut()
-            .poll(&mut Context::from_waker(Waker::noop()))
-        {
+        let mut context = Context::from_waker(Waker::noop());
+        if let Poll::Ready(result) = future.as_mut().poll(&mut context) {
             return result;
         }
     }
@@ -83,12 +87,11 @@ mod tests {
             .build()
             .unwrap();
         let has_runtime = || tokio::runtime::Handle::try_current().is_ok();
+
         let seen = block_on_body(&runtime, async {
             let before = has_runtime();
-            let (first, second) = (
-                synchronous(has_runtime).await,
-                synchronous(has_runtime).await,
-            );
+            let first = synchronous(has_runtime).await;
+            let second = synchronous(has_runtime).await;
             [before, first, second, has_runtime()]
         });
         assert_eq!(seen, [true, false, false, true]);

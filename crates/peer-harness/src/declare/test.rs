@@ -55,13 +55,14 @@ impl ScenarioBody {
 
     pub(crate) fn run(&self) -> BodyResult {
         let body = self.0.lock().take();
-        body.expect("a scenario has no retries and no rounds")()
+        let body = body.expect("a scenario has no retries and no rounds");
+        body()
     }
 }
 
 impl std::fmt::Debug for ScenarioBody {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Given").finish_non_exhaustive()
+        f.debug_struct("ScenarioBody").finish_non_exhaustive()
     }
 }
 
@@ -184,12 +185,10 @@ impl Test {
     };
 
     pub(crate) fn policy(&self) -> IncidentPolicy {
-        let (crashes, is_strict, forbids_leaks) =
-            (self.crashes, self.strict, self.leaks == Leaks::Fail);
         IncidentPolicy {
-            crashes,
-            is_strict,
-            forbids_leaks,
+            crashes: self.crashes,
+            is_strict: self.strict,
+            forbids_leaks: self.leaks == Leaks::Fail,
             allowed: 0,
         }
         .allowing(self.allow)
@@ -212,10 +211,12 @@ impl Test {
     /// The expression by which the test's source code refers to the node with this rank, such as
     /// `nodes[1]`.
     pub(crate) fn node_label(&self, rank: usize) -> String {
-        let mut parameters = self.requires.iter().zip(self.parameters);
-        let nodes = parameters
-            .find(|(requires, name)| matches!(requires, Requirement::Nodes) && !name.is_empty());
-        format!("{}[{rank}]", nodes.map_or("nodes", |(_, name)| name))
+        for (requirement, name) in self.requires.iter().zip(self.parameters) {
+            if matches!(requirement, Requirement::Nodes) && !name.is_empty() {
+                return format!("{name}[{rank}]");
+            }
+        }
+        format!("nodes[{rank}]")
     }
 
     /// The runtime settings for the test body. `has_inits` says whether init hooks run on the same
@@ -237,8 +238,9 @@ impl Test {
 
     /// The start options for the disks and clocks that the test asks for.
     pub(crate) fn disk_and_clock_options(&self) -> StartOptions {
-        let options = StartOptions::new().disk(self.disks).clock(self.clocks);
-        options
+        StartOptions::new()
+            .disk(self.disks)
+            .clock(self.clocks)
             .fillable(self.fillable)
             .incremental_syncs(self.incremental_syncs)
     }

@@ -1,5 +1,5 @@
-//! Validates the declarations. Rejects misplaced hooks, a group `weight` without an init hook, and
-//! fixture parameters that no init hook provides.
+//! Validates the declarations. Rejects misplaced hooks, a group `weight` without an init hook,
+//! parameters that nothing provides, and what a `shared` init hook cannot have.
 
 use peer_base::util::sort;
 use peer_node::protocol::registry::SourceLocation;
@@ -15,24 +15,34 @@ pub(crate) fn declaration_errors(suite: &GroupPlan) -> Vec<String> {
     check_hook_placement(&mut problems);
     check_branch(suite, &[], &[], &mut problems);
     check_networks(suite, &mut problems);
-    check_shared(suite, &[], false, &mut problems);
+    check_shared(suite, &ProcessLocal::default(), &mut problems);
     problems
 }
 
-/// Rejects what the process of a `shared` init hook cannot have: a network, and the fixtures of
-/// other processes. `local` lists those fixtures.
-fn check_shared(branch: &GroupPlan, local: &[Kind], has_network: bool, problems: &mut Vec<String>) {
-    let (has_network, own) = (
-        has_network || branch.group.network,
-        branch.init.and_then(Hook::fixture_type),
-    );
-    let mut inside: Vec<_> = local
-        .iter()
-        .copied()
-        .filter(|kind| own.is_none_or(|own| own.id() != kind.id()))
-        .collect();
-    if let Some(init) = branch.init.filter(|_| branch.is_shared()) {
-        if has_network {
+/// What the enclosing groups have only in the process of a test. A `shared` init hook runs in
+/// another process, and cannot use it.
+#[derive(Clone, Default)]
+struct ProcessLocal {
+    fixtures: Vec<Kind>,
+    has_network: bool,
+}
+
+/// Rejects the `shared` init hooks in `plan` whose groups need a network or a local fixture.
+fn check_shared(plan: &GroupPlan, outside: &ProcessLocal, problems: &mut Vec<String>) {
+    let mut inside = outside.clone();
+    inside.has_network |= plan.group.network;
+    if let Some(fixture) = plan.init.and_then(Hook::fixture_type) {
+        // The group's own fixture hides an outer one of the same type.
+        inside.fixtures.retain(|outer| outer.id() != fixture.id());
+        if !plan.is_shared() {
+            inside.fixtures.push(fixture);
+        }
+    }
+
+    if let Some(init) = plan.init
+        && plan.is_shared()
+    {
+        if inside.has_network {
             problems.push(format!(
                 "`{}` ({}) is `shared`, so its nodes cannot join a test network: remove `shared` \
                  or `network`",
@@ -40,76 +50,75 @@ fn check_shared(branch: &GroupPlan, local: &[Kind], has_network: bool, problems:
                 init.place
             ));
         }
-        for (hook, local) in [(init, local)]
-            .into_iter()
-            .chain(branch.end.map(|end| (end, &inside[..])))
-        {
-            let required = hook
-                .requires
-                .iter()
-                .filter_map(|required| required.fixture_type());
-            problems.extend(
-                required
-                    .filter(|kind| local.iter().any(|it| it.id() == kind.id()))
-                    .map(|kind| {
-                        format!(
-                            "`{}` ({}) runs in the process of a `shared` hook, so it cannot take \
-                             `&{kind}`: add `shared` to the hook that returns that fixture",
-                            hook.path(),
-                            hook.place
-                        )
-                    }),
-            );
+        reject_local_fixtures(init, &outside.fixtures, problems);
+        if let Some(end) = plan.end {
+            reject_local_fixtures(end, &inside.fixtures, problems);
         }
-    } else {
-        inside.extend(own);
     }
-    for item in &branch.items {
-        if let PlanItem::Group(inner) = item {
-            check_shared(inner, &inside, has_network, problems);
+
+    for nested in plan.nested_groups() {
+        check_shared(nested, &inside, problems);
+    }
+}
+
+/// Rejects each parameter of `hook`, which runs in a fixture process, that takes a local fixture.
+fn reject_local_fixtures(hook: &Hook, local_fixtures: &[Kind], problems: &mut Vec<String>) {
+    for kind in required_fixtures(hook.requires) {
+        if local_fixtures.iter().any(|local| local.id() == kind.id()) {
+            problems.push(format!(
+                "`{}` ({}) runs in the process of a `shared` hook, so it cannot take `&{kind}`: \
+                 add `shared` to the hook that returns that fixture",
+                hook.path(),
+                hook.place
+            ));
         }
     }
 }
 
+fn required_fixtures(requirements: &[Requirement]) -> impl Iterator<Item = Kind> {
+    requirements
+        .iter()
+        .filter_map(|requirement| requirement.fixture_type())
+}
+
 /// Rejects tests and hooks that take a `Net` parameter but have no network.
-fn check_networks(branch: &GroupPlan, problems: &mut Vec<String>) {
-    if branch.group.network {
+fn check_networks(plan: &GroupPlan, problems: &mut Vec<String>) {
+    if plan.group.network {
         return;
     }
-    let missing =
-        |path: String, place: SourceLocation, requires: &[Requirement], attribute: &str| {
-            let takes_one = requires
-                .iter()
-                .any(|required| matches!(required, Requirement::Network));
-            takes_one.then(|| {
-            format!(
-                "`{path}` ({place}) takes a `Net`, but has no network: add `network` to {attribute}"
-            )
-        })
-        };
-    for hook in [branch.init, branch.end, branch.init_case, branch.end_case]
-        .into_iter()
-        .flatten()
-    {
-        let attribute = if branch.name().is_empty() {
-            "`peer::main!`"
-        } else {
-            "its `#[peer_group]`"
-        };
-        problems.extend(missing(hook.path(), hook.place, hook.requires, attribute));
-    }
-    for item in &branch.items {
-        match item {
-            PlanItem::Test(test) if test.network => {}
-            PlanItem::Test(test) => problems.extend(missing(
-                test.path(),
-                test.place,
-                test.requires,
-                "its `#[peer_test]`",
-            )),
-            PlanItem::Group(inner) => check_networks(inner, problems),
+
+    let group_attribute = match plan.name() {
+        "" => "`peer::main!`",
+        _ => "its `#[peer_group]`",
+    };
+    let hooks = [plan.init, plan.end, plan.init_case, plan.end_case];
+    for hook in hooks.into_iter().flatten() {
+        if requires_network(hook.requires) {
+            problems.push(no_network_error(&hook.path(), hook.place, group_attribute));
         }
     }
+
+    for item in &plan.items {
+        match item {
+            PlanItem::Test(test) => {
+                if !test.network && requires_network(test.requires) {
+                    let attribute = "its `#[peer_test]`";
+                    problems.push(no_network_error(&test.path(), test.place, attribute));
+                }
+            }
+            PlanItem::Group(nested) => check_networks(nested, problems),
+        }
+    }
+}
+
+fn requires_network(requirements: &[Requirement]) -> bool {
+    requirements
+        .iter()
+        .any(|requirement| matches!(requirement, Requirement::Network))
+}
+
+fn no_network_error(path: &str, place: SourceLocation, attribute: &str) -> String {
+    format!("`{path}` ({place}) takes a `Net`, but has no network: add `network` to {attribute}")
 }
 
 /// Rejects hooks that are outside any group, and duplicate hooks of the same kind in one group or
@@ -117,22 +126,22 @@ fn check_networks(branch: &GroupPlan, problems: &mut Vec<String>) {
 fn check_hook_placement(problems: &mut Vec<String>) {
     let mut hooks: Vec<&Hook> = HOOKS.iter().collect();
     sort::by_key(&mut hooks, |hook| hook.place);
+
     for (index, hook) in hooks.iter().enumerate() {
-        let (name, place, is_of_suite) = (
-            hook.moment.name(),
-            hook.place,
-            hook.group_module().is_empty(),
-        );
+        let name = hook.moment.name();
+        let place = hook.place;
+        let is_of_suite = hook.group_module().is_empty();
         if !is_of_suite && !GROUPS.iter().any(|group| group.module == hook.module) {
             problems.push(format!(
                 "`#[{name}]` ({place}) is outside of any group: move it directly into a module \
                  with `#[peer_group]`"
             ));
         }
-        let is_same = |other: &&&Hook| {
-            other.moment == hook.moment && other.group_module() == hook.group_module()
-        };
-        if let Some(first) = hooks[..index].iter().find(is_same) {
+
+        let duplicate = hooks[..index].iter().find(|earlier| {
+            earlier.moment == hook.moment && earlier.group_module() == hook.group_module()
+        });
+        if let Some(first) = duplicate {
             let owner = if is_of_suite { "target" } else { "group" };
             problems.push(format!(
                 "a {owner} can have only one `#[{name}]`: remove the one at {} or at {place}",
@@ -142,54 +151,65 @@ fn check_hook_placement(problems: &mut Vec<String>) {
     }
 }
 
-/// Checks the weight and the fixture parameters of a group, recursively. `provided` lists the
-/// fixtures of the enclosing groups. `per_test` lists the fixtures of their `init_per_testcase`
-/// hooks.
+/// Checks the weight and the fixture parameters of a group, recursively. `outer_fixtures` lists the
+/// fixtures of the enclosing groups, and `outer_per_test` those of their `init_per_testcase` hooks.
 fn check_branch(
-    branch: &GroupPlan,
-    provided: &[Kind],
-    per_test: &[Kind],
+    plan: &GroupPlan,
+    outer_fixtures: &[Kind],
+    outer_per_test: &[Kind],
     problems: &mut Vec<String>,
 ) {
-    let (group, [init, _]) = (branch.group, branch.group.hook_moments());
-    if let (Some(weight), None) = (group.weight, branch.init) {
-        let whose = match branch.name() {
-            "" => format!("`peer::main!(weight = {weight})`"),
-            _ => format!("`weight` of the group at {}", group.place),
-        };
-        problems.push(format!(
-            "{whose} reserves capacity for the nodes that the hook `#[{}]` starts, but that hook \
-             does not exist: add the hook, or remove `weight`",
-            init.name()
-        ));
-    }
-    check_hook(branch.init, provided, problems);
-    let provided = [
-        provided,
-        branch.init.and_then(Hook::fixture_type).as_slice(),
-    ]
-    .concat();
-    check_hook(branch.end, &provided, problems);
-    check_hook(
-        branch.init_case,
-        &[&provided[..], per_test].concat(),
-        problems,
-    );
-    let per_test = [
-        per_test,
-        branch.init_case.and_then(Hook::fixture_type).as_slice(),
-    ]
-    .concat();
-    let all = [&provided[..], &per_test].concat();
-    check_hook(branch.end_case, &all, problems);
-    for item in &branch.items {
+    check_weight(plan, problems);
+
+    check_hook(plan.init, outer_fixtures, problems);
+    let group_fixtures = with_fixture_of(plan.init, outer_fixtures);
+    check_hook(plan.end, &group_fixtures, problems);
+
+    let init_case_fixtures = [&group_fixtures, outer_per_test].concat();
+    check_hook(plan.init_case, &init_case_fixtures, problems);
+    let test_fixtures = with_fixture_of(plan.init_case, &init_case_fixtures);
+    check_hook(plan.end_case, &test_fixtures, problems);
+
+    let per_test = with_fixture_of(plan.init_case, outer_per_test);
+    for item in &plan.items {
         match item {
-            PlanItem::Test(test) => {
-                check_required_fixtures(&test.path(), test.place, test.requires, &all, problems)
-            }
-            PlanItem::Group(inner) => check_branch(inner, &provided, &per_test, problems),
+            PlanItem::Test(test) => check_required_fixtures(
+                &test.path(),
+                test.place,
+                test.requires,
+                &test_fixtures,
+                problems,
+            ),
+            PlanItem::Group(nested) => check_branch(nested, &group_fixtures, &per_test, problems),
         }
     }
+}
+
+/// Returns `fixtures`, followed by the fixture that `init` returns, if any.
+fn with_fixture_of(init: Option<&Hook>, fixtures: &[Kind]) -> Vec<Kind> {
+    let mut fixtures = fixtures.to_vec();
+    fixtures.extend(init.and_then(Hook::fixture_type));
+    fixtures
+}
+
+/// Rejects a `weight` on a group without an init hook.
+fn check_weight(plan: &GroupPlan, problems: &mut Vec<String>) {
+    let Some(weight) = plan.group.weight else {
+        return;
+    };
+    if plan.init.is_some() {
+        return;
+    }
+
+    let argument = match plan.name() {
+        "" => format!("`peer::main!(weight = {weight})`"),
+        _ => format!("`weight` of the group at {}", plan.group.place),
+    };
+    problems.push(format!(
+        "{argument} reserves capacity for the nodes that the hook `#[{}]` starts, but that hook \
+         does not exist: add the hook, or remove `weight`",
+        plan.group.init_moment().name()
+    ));
 }
 
 fn check_hook(hook: Option<&Hook>, provided: &[Kind], problems: &mut Vec<String>) {
@@ -198,6 +218,7 @@ fn check_hook(hook: Option<&Hook>, provided: &[Kind], problems: &mut Vec<String>
     }
 }
 
+/// Rejects each fixture parameter of the test or hook `path` whose type is not `provided`.
 fn check_required_fixtures(
     path: &str,
     place: SourceLocation,
@@ -205,32 +226,33 @@ fn check_required_fixtures(
     provided: &[Kind],
     problems: &mut Vec<String>,
 ) {
-    let by_value = [
+    let taken_by_value = [
         (Kind::of::<Nodes>(), "Nodes"),
         (Kind::of::<Rank>(), "Rank"),
         (Kind::of::<TestStatus>(), "TestStatus"),
     ];
-    for kind in required
-        .iter()
-        .filter_map(|required| required.fixture_type())
-    {
+
+    for kind in required_fixtures(required) {
         let is_kind = |other: &Kind| other.id() == kind.id();
         if provided.iter().any(is_kind) {
             continue;
         }
-        if let Some((_, name)) = by_value.iter().find(|(kind, _)| is_kind(kind)) {
+
+        if let Some((_, name)) = taken_by_value.iter().find(|(kind, _)| is_kind(kind)) {
             problems.push(format!(
                 "`{path}` ({place}) takes `&{name}`: write `{name}`, without `&`"
             ));
             continue;
         }
-        let list: Vec<String> = provided.iter().map(|kind| format!("`{kind}`")).collect();
-        let there = match &list[..] {
-            [] => "add one".to_owned(),
-            list => format!("they return {}", list.join(", ")),
+
+        let hint = if provided.is_empty() {
+            "add one".to_owned()
+        } else {
+            let names: Vec<String> = provided.iter().map(|kind| format!("`{kind}`")).collect();
+            format!("they return {}", names.join(", "))
         };
         problems.push(format!(
-            "`{path}` ({place}) takes `&{kind}`, but no `init` hook above it returns one: {there}"
+            "`{path}` ({place}) takes `&{kind}`, but no `init` hook above it returns one: {hint}"
         ));
     }
 }

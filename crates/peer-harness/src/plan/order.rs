@@ -7,12 +7,12 @@ pub(crate) fn shuffle<T>(items: &mut [T], seed: u64, name: &str, round: u32) {
     // A Fisher-Yates shuffle. It is implemented here because a dependency could change its
     // algorithm, which would change the order for a given seed.
     for last in (1..items.len()).rev() {
-        let at = split_mix(&mut state) % (last as u64 + 1);
-        items.swap(last, at as usize);
+        let chosen = split_mix(&mut state) % (last as u64 + 1);
+        items.swap(last, chosen as usize);
     }
 }
 
-/// The next number of SplitMix64.
+/// Returns the next number of the generator SplitMix64, whose definition has these constants.
 fn split_mix(state: &mut u64) -> u64 {
     *state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let mixed = (*state ^ (*state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -23,13 +23,16 @@ fn split_mix(state: &mut u64) -> u64 {
 /// Hashes the arguments with FNV-1a. Unlike the standard library's hash, the result is the same in
 /// every Rust release.
 fn fnv1a(seed: u64, name: &str, round: u32) -> u64 {
+    const OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
+    const PRIME: u64 = 0x0100_0000_01b3;
+
     let bytes = seed
         .to_le_bytes()
         .into_iter()
         .chain(name.bytes())
         .chain(round.to_le_bytes());
-    bytes.fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
-        (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
+    bytes.fold(OFFSET_BASIS, |hash, byte| {
+        (hash ^ u64::from(byte)).wrapping_mul(PRIME)
     })
 }
 

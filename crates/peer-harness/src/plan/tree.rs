@@ -11,7 +11,9 @@ pub(crate) struct GroupPlan {
     pub(crate) group: &'static Group,
     pub(crate) init: Option<&'static Hook>,
     pub(crate) end: Option<&'static Hook>,
+    /// The `init_per_testcase` hook.
     pub(crate) init_case: Option<&'static Hook>,
+    /// The `end_per_testcase` hook.
     pub(crate) end_case: Option<&'static Hook>,
     pub(crate) items: Vec<PlanItem>,
 }
@@ -27,12 +29,13 @@ impl GroupPlan {
     pub(crate) fn suite(tests: &[&'static Test]) -> Self {
         let mut suite = Self::new(Group::suite());
         for test in tests {
-            let mut branch = &mut suite;
+            let mut plan = &mut suite;
             for group in enclosing_groups(test) {
-                branch = branch.get_or_insert_group(group);
+                plan = plan.get_or_insert_group(group);
             }
-            branch.items.push(PlanItem::Test(test));
+            plan.items.push(PlanItem::Test(test));
         }
+
         suite.sort();
         suite
     }
@@ -51,30 +54,36 @@ impl GroupPlan {
     }
 
     fn new(group: &'static Group) -> Self {
-        let find = |moment: Moment| {
+        let find_hook = |moment: Moment| {
             HOOKS
                 .iter()
                 .find(|hook| hook.moment == moment && hook.group_module() == group.module)
         };
-        let [init, end] = group.hook_moments().map(find);
-        let [init_case, end_case] = [Moment::InitPerTestcase, Moment::EndPerTestcase].map(find);
+
         Self {
             group,
-            init,
-            end,
-            init_case,
-            end_case,
+            init: find_hook(group.init_moment()),
+            end: find_hook(group.end_moment()),
+            init_case: find_hook(Moment::InitPerTestcase),
+            end_case: find_hook(Moment::EndPerTestcase),
             items: Vec::new(),
         }
     }
 
     fn get_or_insert_group(&mut self, group: &'static Group) -> &mut Self {
-        let is_it = |item: &PlanItem| matches!(item, PlanItem::Group(inner) if inner.group.module == group.module);
-        let at = self.items.iter().position(is_it).unwrap_or_else(|| {
-            self.items.push(PlanItem::Group(Self::new(group)));
-            self.items.len() - 1
+        let existing = self.items.iter().position(|item| match item {
+            PlanItem::Group(inner) => inner.group.module == group.module,
+            PlanItem::Test(_) => false,
         });
-        match &mut self.items[at] {
+        let index = match existing {
+            Some(index) => index,
+            None => {
+                self.items.push(PlanItem::Group(Self::new(group)));
+                self.items.len() - 1
+            }
+        };
+
+        match &mut self.items[index] {
             PlanItem::Group(inner) => inner,
             PlanItem::Test(_) => unreachable!("the index always points to a group"),
         }
@@ -91,11 +100,22 @@ impl GroupPlan {
 
     /// All tests in this group and its nested groups, in order.
     pub(crate) fn tests(&self) -> Vec<&'static Test> {
-        let tests = self.items.iter().flat_map(|item| match item {
-            PlanItem::Test(test) => vec![*test],
-            PlanItem::Group(inner) => inner.tests(),
-        });
-        tests.collect()
+        let mut tests = Vec::new();
+        for item in &self.items {
+            match item {
+                PlanItem::Test(test) => tests.push(*test),
+                PlanItem::Group(inner) => tests.extend(inner.tests()),
+            }
+        }
+        tests
+    }
+
+    /// The groups directly inside this group.
+    pub(super) fn nested_groups(&self) -> impl Iterator<Item = &Self> {
+        self.items.iter().filter_map(|item| match item {
+            PlanItem::Group(inner) => Some(inner),
+            PlanItem::Test(_) => None,
+        })
     }
 
     /// The group's path within the crate. Empty for the suite.
@@ -112,13 +132,9 @@ impl GroupPlan {
         self.init.or(self.end)
     }
 
-    /// Whether the predicate `holds` is true for this group or for any group nested in it.
-    pub(crate) fn any_group(&self, holds: &dyn Fn(&Self) -> bool) -> bool {
-        holds(self)
-            || self
-                .items
-                .iter()
-                .any(|item| matches!(item, PlanItem::Group(inner) if inner.any_group(holds)))
+    /// Whether `predicate` is true for this group or for any group nested in it.
+    pub(crate) fn any_group(&self, predicate: &dyn Fn(&Self) -> bool) -> bool {
+        predicate(self) || self.nested_groups().any(|inner| inner.any_group(predicate))
     }
 
     /// Whether the init hook runs once for the whole run, in a process of its own.
@@ -129,30 +145,34 @@ impl GroupPlan {
     /// The groups from this one down to the group of the init hook `init`. Empty if no test needs
     /// that hook.
     pub(crate) fn path_to_hook(&self, init: &Hook) -> Vec<&Self> {
-        if self.init.is_some_and(|own| std::ptr::eq(own, init)) {
+        if self.init.is_some_and(|hook| std::ptr::eq(hook, init)) {
             return vec![self];
         }
-        let inner = self.items.iter().filter_map(|item| {
-            if let PlanItem::Group(inner) = item {
-                Some(inner)
-            } else {
-                None
+
+        for inner in self.nested_groups() {
+            let mut path = inner.path_to_hook(init);
+            if !path.is_empty() {
+                path.insert(0, self);
+                return path;
             }
-        });
-        let found = inner
-            .map(|inner| inner.path_to_hook(init))
-            .find(|path| !path.is_empty());
-        found
-            .map(|path| [vec![self], path].concat())
-            .unwrap_or_default()
+        }
+        Vec::new()
     }
 }
 
 impl PlanItem {
+    /// The path of the test or the group within the crate.
+    pub(crate) fn path(&self) -> String {
+        match self {
+            Self::Test(test) => test.path(),
+            Self::Group(plan) => plan.name().to_owned(),
+        }
+    }
+
     fn place(&self) -> SourceLocation {
         match self {
             Self::Test(test) => test.place,
-            Self::Group(branch) => branch.group.place,
+            Self::Group(plan) => plan.group.place,
         }
     }
 }
@@ -160,26 +180,24 @@ impl PlanItem {
 /// How many tests run before `test` in the outermost `sequence` group that contains it. Ignored
 /// tests do not count.
 pub(crate) fn position_in_sequence(test: &Test) -> usize {
-    let Some(sequence) = enclosing_groups(test)
-        .into_iter()
-        .find(|group| group.sequence)
-    else {
+    let groups = enclosing_groups(test);
+    let Some(sequence) = groups.iter().find(|group| group.sequence) else {
         return 0;
     };
-    let before = declare::all_tests()
+
+    declare::all_tests()
         .into_iter()
-        .take_while(|other| !std::ptr::eq(*other, test));
-    before
-        .filter(|other| other.ignore.is_none() && sequence.contains(other.module))
+        .take_while(|other| !std::ptr::eq(*other, test))
+        .filter(|earlier| earlier.ignore.is_none() && sequence.contains(earlier.module))
         .count()
 }
 
 /// The groups around a test, outermost first.
 fn enclosing_groups(test: &Test) -> Vec<&'static Group> {
-    let mut around: Vec<_> = GROUPS
+    let mut groups: Vec<_> = GROUPS
         .iter()
         .filter(|group| !group.module.is_empty() && group.contains(test.module))
         .collect();
-    sort::by_key(&mut around, |group| group.module.len());
-    around
+    sort::by_key(&mut groups, |group| group.module.len());
+    groups
 }

@@ -18,24 +18,32 @@ pub(crate) fn slots_for_test(test: &Test) -> u32 {
 /// How many slots a group reserves for itself and its contents. `capacity` is the number of slots
 /// of the run. Nested groups run one after the other, so only the largest of their reservations
 /// counts.
-pub(crate) fn slots_for_group(branch: &GroupPlan, runs_ignored: bool, capacity: u32) -> u32 {
-    let own = branch.group.weight.unwrap_or(0);
-    let capacity = capacity.saturating_sub(own);
-    let (mut side_by_side, mut heaviest) = (0u32, 0);
-    for item in &branch.items {
-        let one = match item {
-            PlanItem::Test(test) if test.ignore.is_some() && !runs_ignored => 0,
+pub(crate) fn slots_for_group(plan: &GroupPlan, runs_ignored: bool, capacity: u32) -> u32 {
+    let group_weight = plan.group.weight.unwrap_or(0);
+    let remaining_capacity = capacity.saturating_sub(group_weight);
+
+    let mut sum_of_tests: u32 = 0;
+    let mut heaviest_item = 0;
+    for item in &plan.items {
+        match item {
+            PlanItem::Test(test) if test.ignore.is_some() && !runs_ignored => {}
             PlanItem::Test(test) => {
-                side_by_side = side_by_side.saturating_add(slots_for_test(test));
-                slots_for_test(test)
+                let slots = slots_for_test(test);
+                sum_of_tests = sum_of_tests.saturating_add(slots);
+                heaviest_item = heaviest_item.max(slots);
             }
-            PlanItem::Group(inner) => slots_for_group(inner, runs_ignored, capacity),
-        };
-        heaviest = heaviest.max(one);
+            PlanItem::Group(inner) => {
+                let slots = slots_for_group(inner, runs_ignored, remaining_capacity);
+                heaviest_item = heaviest_item.max(slots);
+            }
+        }
     }
-    own.saturating_add(if branch.group.sequence {
-        heaviest
+
+    let slots_for_contents = if plan.group.sequence {
+        heaviest_item
     } else {
-        heaviest.max(side_by_side.min(capacity))
-    })
+        // The tests run side by side, as far as the capacity allows.
+        heaviest_item.max(sum_of_tests.min(remaining_capacity))
+    };
+    group_weight.saturating_add(slots_for_contents)
 }
