@@ -1,7 +1,8 @@
 //! Reports for people and for programs. No other module of the harness prints.
 //!
 //! Under `peer::main!()`, one thread receives the events of the run and owns all reporters
-//! ([`start_reporter`]). Under stock libtest, each test's own thread prints the events ([`LibtestReporter`]).
+//! ([`start_reporter`]). Under stock libtest, each test's own thread prints the events
+//! ([`LibtestReporter`]).
 //!
 //! The output of other processes is stored unchanged, because `--format json` needs it that way.
 //! Control characters are replaced where text is displayed, because only the code that prints knows
@@ -12,6 +13,8 @@ mod bundle;
 mod campaign;
 mod early_exit;
 mod formats;
+#[cfg(feature = "harness")]
+mod index_entry;
 mod libtest;
 mod live_output;
 #[cfg(feature = "harness")]

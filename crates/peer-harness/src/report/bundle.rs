@@ -4,27 +4,25 @@
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
-use peer_base::text::truncate;
-use peer_base::util::setting;
 use peer_report::bundle_texts::{self, Run};
 use peer_report::campaign::{REGRESSION_FILE, SHRUNK_FILE};
 use peer_report::facts::files::Core;
-use peer_report::json::result_json;
 use peer_report::problem::Problem;
-use peer_report::render::palette::Palette;
-use peer_report::render::result::{Rendered, round, skip_reason};
-use peer_report::report::{Attempt, Report};
+use peer_report::render::result::Rendered;
+use peer_report::report::Report;
 use peer_report::verdict::TestVerdict;
 
-use super::stderr;
-use crate::bundle::{
-    self, Bundle, BundleWriteError, core_files, github_summary, run_index, source_excerpts,
-};
-use crate::event::{RunNote, running};
+use super::{index_entry, stderr};
+use crate::bundle::{self, Bundle, BundleWriteError, core_files, source_excerpts};
+use crate::event::{RunNote, RunningAttempt, running};
 use crate::outcome::{AttemptOutcome, FinishedUnit, PeerSnapshots, ReportSubject};
 
-/// The maximum length of a headline in a list of failed tests, in bytes.
-const MAX_HEADLINE_BYTES: usize = 1_500;
+/// Whether the harness runs a test again after the attempt that gets a bundle.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum AttemptKind {
+    Retried,
+    Final,
+}
 
 /// Writes the bundles of a run.
 #[derive(Default)]
@@ -42,14 +40,10 @@ impl BundleRecorder {
             .or_default();
         finished.add_rerun_command();
         finished.report.attempt = pages.len() + 1;
-        stderr::print_problems(&write_and_index(&mut finished, true));
-        pages.push(
-            finished
-                .report
-                .attempts
-                .pop()
-                .and_then(|last| last.bundle.page),
-        );
+
+        let problems = write_and_index(&mut finished, AttemptKind::Retried);
+        stderr::print_problems(&problems);
+        pages.push(last_page(&finished.report).cloned());
     }
 
     /// Writes the bundle of the last attempt if that failed. Adds the pages of all attempts'
@@ -59,13 +53,11 @@ impl BundleRecorder {
             .retried
             .remove(&finished.report.name)
             .unwrap_or_default();
-        finished
-            .report
-            .attempts
-            .iter_mut()
-            .zip(pages)
-            .for_each(|(earlier, page)| earlier.bundle.page = page);
-        let problems = write_and_index(finished, false);
+        for (earlier, page) in finished.report.attempts.iter_mut().zip(pages) {
+            earlier.bundle.page = page;
+        }
+
+        let problems = write_and_index(finished, AttemptKind::Final);
         if finished.report.verdict.fails() {
             add_comments(&mut finished.report, problems);
         } else {
@@ -74,89 +66,101 @@ impl BundleRecorder {
     }
 }
 
-/// Writes the bundle of a failure that is no result, and returns the note about it.
+/// Returns the page of the last attempt's bundle, if it has one.
+fn last_page(report: &Report) -> Option<&PathBuf> {
+    report.attempts.last()?.bundle.page.as_ref()
+}
+
+/// Writes the bundle of a run that failed in another way while a schedule was shrunk. That is no
+/// result of the test, so it gets only the returned note.
 pub(super) fn write_shrinking_failure(mut finished: FinishedUnit) -> RunNote {
     let written = if bundle::is_enabled() {
-        write(&mut finished, false)
+        write(&mut finished, AttemptKind::Final)
     } else {
         Ok(())
     };
-    let Rendered { headline, last, .. } = Rendered::of(&finished.report);
-    let page = last
-        .bundle
-        .page
-        .as_ref()
-        .map(|page| format!("its bundle: {}", page.display()));
-    let problem = written.err().map(|error| error.to_string());
-    let rest: String = problem
-        .into_iter()
-        .chain(page)
-        .map(|text| format!("; {text}"))
-        .collect();
-    RunNote::Progress(format!("the other failure: {headline}{rest}"))
+
+    let result = Rendered::of(&finished.report);
+    let mut text = format!("the other failure: {}", result.headline);
+    if let Err(error) = written {
+        text.push_str(&format!("; {error}"));
+    }
+    if let Some(page) = &result.last.bundle.page {
+        text.push_str(&format!("; its bundle: {}", page.display()));
+    }
+    RunNote::Progress(text)
 }
 
-/// Writes a bundle for each attempt that is still running when the process exits. `why` is reported
-/// as the failure.
-pub(super) fn write_for_early_exit(why: &str) {
+/// Writes a bundle for each attempt that is still running when the process exits. `reason` is
+/// reported as the failure.
+pub(super) fn write_for_early_exit(reason: &str) {
     for running in running::attempts() {
-        let scope = &running.scope;
-        let mut outcome = AttemptOutcome::new(
-            Some(Problem::error(why)),
-            running.started_at.elapsed(),
-            PeerSnapshots::capture(scope),
-        );
-        outcome.attempt = Attempt {
-            labels: scope.labels(),
-            output: scope.collect_output(scope.enclosing_scopes(), false),
-            directory: scope.directory(),
-            ..outcome.attempt
-        };
-        outcome.collect_bundle_files(scope);
-        outcome.attempt.comments.splice(0..0, scope.take_comments());
+        let name = &running.name;
+        let outcome = outcome_at_exit(&running, reason);
         let mut finished = FinishedUnit::new(
-            &running.name,
+            name,
             ReportSubject::Hook,
             TestVerdict::Failed,
             vec![outcome],
         );
-        let mut lines = write_and_index(&mut finished, false);
-        let page = finished
-            .report
-            .attempts
-            .pop()
-            .and_then(|last| last.bundle.page);
-        lines
-            .extend(page.map(|page| format!("`{}`: its bundle: {}", running.name, page.display())));
+
+        let mut lines = write_and_index(&mut finished, AttemptKind::Final);
+        if let Some(page) = last_page(&finished.report) {
+            lines.push(format!("`{name}`: its bundle: {}", page.display()));
+        }
         stderr::print_problems(&lines);
     }
 }
 
-/// Writes a bundle if the attempt failed, and adds the attempt to the run's index. Returns a
-/// message for each write error.
-fn write_and_index(finished: &mut FinishedUnit, is_retried: bool) -> Vec<String> {
-    let report = &finished.report;
-    let fails = report.verdict.fails();
-    // Libtest and nextest do not tell this crate about ignored tests. For consistency, the index
-    // omits ignored tests under every runner.
-    let is_ignored =
-        report.attempts.is_empty() && report.test().is_some_and(|test| test.is_ignored);
-    if !bundle::is_enabled() || is_ignored || report.test().is_none() && !fails {
-        return Vec::new();
-    }
-    let problem = if fails {
-        write(finished, is_retried)
-            .err()
-            .map(|error| error.to_string())
-    } else {
-        None
-    };
-    problem
-        .into_iter()
-        .chain(add_to_index(&Rendered::of(&finished.report)))
-        .collect()
+/// Collects the evidence of a running attempt, as if it had failed with `reason`.
+fn outcome_at_exit(running: &RunningAttempt, reason: &str) -> AttemptOutcome {
+    let scope = &running.scope;
+    let mut outcome = AttemptOutcome::new(
+        Some(Problem::error(reason)),
+        running.started_at.elapsed(),
+        PeerSnapshots::capture(scope),
+    );
+
+    outcome.attempt.labels = scope.labels();
+    let is_last_collection = false;
+    outcome.attempt.output = scope.collect_output(scope.enclosing_scopes(), is_last_collection);
+    outcome.attempt.directory = scope.directory();
+    outcome.collect_bundle_files(scope);
+    outcome.attempt.comments.splice(0..0, scope.take_comments());
+    outcome
 }
 
+/// Writes a bundle if the attempt failed, and adds the attempt to the run's index. Returns a
+/// message for each write error.
+fn write_and_index(finished: &mut FinishedUnit, kind: AttemptKind) -> Vec<String> {
+    let mut problems = Vec::new();
+    if !bundle::is_enabled() || !belongs_in_index(&finished.report) {
+        return problems;
+    }
+
+    if finished.report.verdict.fails() {
+        let written = write(finished, kind);
+        if let Err(error) = written {
+            problems.push(error.to_string());
+        }
+    }
+    problems.extend(index_entry::add_to_index(&Rendered::of(&finished.report)));
+    problems
+}
+
+/// Whether a result is that of a failed hook, or of a test that was not ignored.
+fn belongs_in_index(report: &Report) -> bool {
+    let Some(test) = report.test() else {
+        return report.verdict.fails();
+    };
+
+    // Libtest and nextest do not tell this crate about ignored tests. For consistency, the index
+    // omits ignored tests under every runner.
+    let has_run = !report.attempts.is_empty();
+    has_run || !test.is_ignored
+}
+
+/// Adds comments about the bundle to the last attempt of `report`.
 pub(super) fn add_comments(report: &mut Report, comments: impl IntoIterator<Item = String>) {
     if let Some(last) = report.attempts.last_mut() {
         last.bundle.comments.extend(comments);
@@ -164,181 +168,120 @@ pub(super) fn add_comments(report: &mut Report, comments: impl IntoIterator<Item
 }
 
 /// Writes the bundle of the last attempt, and adds its page to the report.
-pub(super) fn write(finished: &mut FinishedUnit, is_retried: bool) -> Result<(), BundleWriteError> {
+pub(super) fn write(
+    finished: &mut FinishedUnit,
+    kind: AttemptKind,
+) -> Result<(), BundleWriteError> {
     let report = &mut finished.report;
     let sources = source_excerpts::read_excerpts(&report.locations());
-    let Some(Attempt { bundle: facts, .. }) = report.attempts.last_mut() else {
+    let Some(last) = report.attempts.last_mut() else {
         return Ok(());
     };
+    let facts = &mut last.bundle;
     for Core { node, command, .. } in &facts.cores {
-        facts.comments.extend(
-            command
-                .iter()
-                .map(|command| format!("core file of `{node}`: {command}")),
-        );
+        if let Ok(command) = command {
+            let comment = format!("core file of `{node}`: {command}");
+            facts.comments.push(comment);
+        }
     }
-    let directory = Bundle::create_directory(&report.name, is_retried.then_some(report.attempt))?;
+
+    let retried_attempt = match kind {
+        AttemptKind::Retried => Some(report.attempt),
+        AttemptKind::Final => None,
+    };
+    let directory = Bundle::create_directory(&report.name, retried_attempt)?;
+
     facts.sources = sources;
     for dump in &finished.bundle_contents.dumps {
         let path = directory.join(&dump.file_name).display().to_string();
-        let path = shlex::try_quote(&path).unwrap_or_default();
-        facts
-            .comments
-            .push(format!("load the dump: {} {path}", dump.load_command));
+        let quoted_path = shlex::try_quote(&path).unwrap_or_default();
+        let comment = format!("load the dump: {} {quoted_path}", dump.load_command);
+        facts.comments.push(comment);
     }
-    let texts = prepare_texts(finished, &directory, is_retried);
-    let FinishedUnit {
-        report,
-        bundle_contents: contents,
-        ..
-    } = finished;
-    let page = Bundle {
-        texts,
-        attachments: &contents.attachments,
-        files: contents.files.as_ref(),
-    }
-    .write(&directory)?;
-    let Some(Attempt { bundle: facts, .. }) = report.attempts.last_mut() else {
-        return Ok(());
+    add_replay_command(finished, &directory);
+
+    let bundle = Bundle {
+        texts: render_texts(&finished.report, kind),
+        attachments: &finished.bundle_contents.attachments,
+        files: finished.bundle_contents.files.as_ref(),
     };
-    facts.page = Some(page);
-    (1..)
-        .zip(&facts.cores)
-        .try_for_each(|(number, core)| core_files::copy_if_enabled(core, &directory, number))
+    let page = bundle.write(&directory)?;
+
+    if let Some(last) = finished.report.attempts.last_mut() {
+        last.bundle.page = Some(page);
+        for (number, core) in (1..).zip(&last.bundle.cores) {
+            core_files::copy_if_enabled(core, &directory, number)?;
+        }
+    }
+    Ok(())
 }
 
 /// Writes the texts of a finding's bundle again, after its schedule was shrunk.
 pub(super) fn rewrite_after_shrinking(finished: &mut FinishedUnit) -> Result<(), BundleWriteError> {
-    let Some(Attempt { bundle: facts, .. }) = finished.report.attempts.last_mut() else {
+    let Some(last) = finished.report.attempts.last_mut() else {
         return Ok(());
     };
-    // The user may have removed the bundle. The texts in a bundle do not name its page.
-    let Some(page) = facts.page.take_if(|page| page.exists()) else {
+    // The texts in a bundle do not name its page, so take the page out of the report until they
+    // are rendered.
+    let Some(page) = last.bundle.page.take_if(|page| page.exists()) else {
+        // There is no bundle, or the user has removed it.
         return Ok(());
     };
-    facts
-        .attachments
-        .extend([SHRUNK_FILE, REGRESSION_FILE].map(String::from));
-    let texts = prepare_texts(finished, &page.with_file_name(""), false);
-    finished
-        .report
-        .attempts
-        .last_mut()
-        .into_iter()
-        .for_each(|last| last.bundle.page = Some(page.clone()));
-    let written = texts.iter().try_for_each(|(file, text)| {
-        bundle::campaign::write_atomically(&page.with_file_name(file), text)
-    });
-    written.map_err(|error| BundleWriteError::Update(page, error))
-}
+    let new_files = [SHRUNK_FILE, REGRESSION_FILE].map(String::from);
+    last.bundle.attachments.extend(new_files);
 
-/// Adds the command that replays a file in `directory` to the report, and returns the texts of the
-/// bundle.
-fn prepare_texts(
-    finished: &mut FinishedUnit,
-    directory: &Path,
-    is_retried: bool,
-) -> Vec<(String, String)> {
-    let replay = finished
-        .report
-        .attempts
-        .last()
-        .and_then(|last| last.bundle.replay.clone());
-    let rerun = replay
-        .as_ref()
-        .filter(|it| it.is_rerun)
-        .and_then(|it| finished.rerun_command(Some(&directory.join(it.file))));
-    let report = &mut finished.report;
-    if let Some((replay, Attempt { bundle: facts, .. })) = replay.zip(report.attempts.last_mut()) {
-        if replay.file == SHRUNK_FILE {
-            facts.comments.push(format!(
-                "`{REGRESSION_FILE}` in the bundle has the lines for a regression test"
-            ));
-        }
-        match rerun {
-            Some(_) => (report.rerun, facts.rerun_note) = (rerun, replay.note()),
-            None => facts.comments.push(replay.text(directory)),
+    let directory = page.with_file_name("");
+    add_replay_command(finished, &directory);
+    let texts = render_texts(&finished.report, AttemptKind::Final);
+    if let Some(last) = finished.report.attempts.last_mut() {
+        last.bundle.page = Some(page.clone());
+    }
+
+    for (file_name, text) in &texts {
+        if let Err(error) =
+            bundle::campaign::write_atomically(&page.with_file_name(file_name), text)
+        {
+            return Err(BundleWriteError::Update(page, error));
         }
     }
+    Ok(())
+}
+
+/// If a file of the bundle in `directory` replays the failure, adds its command to the report. It
+/// becomes the rerun command if no seed repeats the failure, and otherwise a comment.
+fn add_replay_command(finished: &mut FinishedUnit, directory: &Path) {
+    let last = finished.report.attempts.last();
+    let Some(replay) = last.and_then(|last| last.bundle.replay.clone()) else {
+        return;
+    };
+    let rerun_command = if replay.is_rerun {
+        finished.rerun_command(Some(&directory.join(replay.file)))
+    } else {
+        None
+    };
+
+    let Some(last) = finished.report.attempts.last_mut() else {
+        return;
+    };
+    if replay.file == SHRUNK_FILE {
+        last.bundle.comments.push(format!(
+            "`{REGRESSION_FILE}` in the bundle has the lines for a regression test"
+        ));
+    }
+    if let Some(command) = rerun_command {
+        finished.report.rerun = Some(command);
+        last.bundle.rerun_note = replay.note();
+    } else {
+        last.bundle.comments.push(replay.text(directory));
+    }
+}
+
+/// Returns the name and the contents of each text file of the bundle.
+fn render_texts(report: &Report, kind: AttemptKind) -> Vec<(String, String)> {
     let run = Run {
         executable: bundle::executable_name(),
-        is_retried,
-        nextest_attempt: nextest_attempt().map(|it| it.0),
+        is_retried: kind == AttemptKind::Retried,
+        nextest_attempt: index_entry::nextest_attempt().map(|attempt| attempt.number),
     };
     bundle_texts::of(report, &run)
-}
-
-/// Adds the result to the run's index and to the GitHub job summary. Returns a message for each
-/// write error.
-pub(super) fn add_to_index(result: &Rendered<'_>) -> Vec<String> {
-    let (report, mut problems) = (result.report, Vec::new());
-    let fails = report.verdict.fails();
-    let own = report
-        .test()
-        .filter(|test| test.retries > 0)
-        .map(|test| (report.attempt, test.retries as usize + 1));
-    let attempts = [("attempt", own), ("nextest attempt", nextest_attempt())];
-    let attempts = attempts
-        .iter()
-        .filter_map(|(what, at)| at.map(|(number, of)| format!("{what} {number} of {of}")));
-    let is_retry = report.attempt > 1 || nextest_attempt().is_some_and(|(number, _)| number > 1);
-    let headline = if fails {
-        result.headline.clone()
-    } else {
-        skip_reason(&report.verdict).unwrap_or_default()
-    };
-    let headline = if headline.len() > MAX_HEADLINE_BYTES {
-        format!("{} …", truncate::prefix(&headline, MAX_HEADLINE_BYTES))
-    } else {
-        headline
-    };
-    let (fact, cause) = if fails {
-        (result.first_fact(), result.cause_key())
-    } else {
-        (None, None)
-    };
-    let entry = run_index::IndexEntry {
-        name: &report.name,
-        verdict: if is_retry && report.verdict.is_ok() {
-            "flaky"
-        } else {
-            result_json::words(&report.verdict).1
-        },
-        attempt: round(report)
-            .into_iter()
-            .chain(attempts)
-            .collect::<Vec<_>>()
-            .join(", "),
-        is_retry,
-        took: result.last.took,
-        headline: &Palette::Plain.sanitize(&headline),
-        first_fact: &Palette::Plain.sanitize(fact.as_deref().unwrap_or_default()),
-        cause_key: &Palette::Plain.sanitize(truncate::prefix(
-            cause.as_deref().unwrap_or_default(),
-            MAX_HEADLINE_BYTES,
-        )),
-        page: result.last.bundle.page.as_deref(),
-        campaign_page: result.last.bundle.campaign.as_deref(),
-    };
-    // Report a failure to update the index only if the attempt has a bundle, which the index should
-    // link to. For an attempt without a bundle, the missing row only makes the totals in the index
-    // incomplete.
-    if let (Err(error), Some(_)) = (run_index::append_entry(&entry), entry.page) {
-        problems.push(format!("cannot add the result to the run's index: {error}"));
-    }
-    problems.extend(
-        github_summary::append_entry(&entry)
-            .err()
-            .map(|error| error.to_string()),
-    );
-    problems
-}
-
-/// If nextest is configured to retry, returns the number of the current attempt and the maximum
-/// number of attempts.
-fn nextest_attempt() -> Option<(usize, usize)> {
-    let number = |name| setting::read_text(name)?.parse().ok();
-    number("NEXTEST_ATTEMPT")
-        .zip(number("NEXTEST_TOTAL_ATTEMPTS"))
-        .filter(|(_, of)| *of > 1)
 }

@@ -16,13 +16,14 @@ use crate::bundle;
 use crate::event::RunNote;
 use crate::outcome::FinishedUnit;
 
-/// The least time between two progress lines. A long campaign prints about [`PROGRESS_LINES_PER_CAMPAIGN`] of them.
+/// The least time between two progress lines.
 const MIN_PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+/// About how many progress lines a long campaign prints.
 const PROGRESS_LINES_PER_CAMPAIGN: u32 = 100;
 
 #[derive(Default)]
 pub(super) struct CampaignReporter {
-    /// By the names of their tests.
+    /// The campaigns, by the names of their tests.
     by_test: HashMap<String, TrackedCampaign>,
     is_stopped: bool,
 }
@@ -32,8 +33,8 @@ struct TrackedCampaign {
     /// The latest summary, and when it came.
     last: Campaign,
     updated_at: Option<Instant>,
-    /// For each finding, the page of its bundle, and its result until that is printed.
-    findings: Vec<(Option<PathBuf>, Option<Box<FinishedUnit>>)>,
+    /// One entry for each finding, in the same order as in the summary.
+    findings: Vec<HeldFinding>,
     /// The time of the campaign at its last progress line.
     last_progress_at: Duration,
     /// The directory of the summary, or why it cannot be written.
@@ -41,205 +42,243 @@ struct TrackedCampaign {
     directory: Option<Result<PathBuf, bundle::BundleWriteError>>,
 }
 
+struct HeldFinding {
+    /// The page of the finding's bundle.
+    page: Option<PathBuf>,
+    /// The result of the failed round, until it is released for printing.
+    result: Option<Box<FinishedUnit>>,
+}
+
 impl CampaignReporter {
     /// Adds the page of its test's campaign to a result.
     pub(super) fn add_campaign_page(&self, report: &mut Report) {
-        if let Some((shown, last)) = self
-            .by_test
-            .get(&report.name)
-            .zip(report.attempts.last_mut())
+        if let Some(tracked) = self.by_test.get(&report.name)
+            && let Some(attempt) = report.attempts.last_mut()
         {
-            last.bundle.campaign = shown.last.page.clone();
+            attempt.bundle.campaign = tracked.last.page.clone();
         }
     }
 
-    /// Keeps the result of a finding until [`release_findings`](Self::release). Returns any other result.
+    /// Keeps the result of a finding until [`release_findings`](Self::release_findings). Returns
+    /// any other result.
     pub(super) fn hold_if_finding(
         &mut self,
         finished: Box<FinishedUnit>,
     ) -> Option<Box<FinishedUnit>> {
-        if finished.report.rounds != OF_CAMPAIGN {
+        let report = &finished.report;
+        if report.rounds != OF_CAMPAIGN {
             return Some(finished);
         }
-        let page = finished
-            .report
+
+        let page = report
             .attempts
             .last()
             .and_then(|last| last.bundle.page.clone());
-        self.by_test
-            .entry(finished.report.name.clone())
-            .or_default()
-            .findings
-            .push((page, Some(finished)));
+        let tracked = self.by_test.entry(report.name.clone()).or_default();
+        tracked.findings.push(HeldFinding {
+            page,
+            result: Some(finished),
+        });
         None
     }
 
     /// Returns the results of the findings that are no longer being shrunk.
     pub(super) fn release_findings(&mut self) -> Vec<FinishedUnit> {
         let mut results = Vec::new();
-        for TrackedCampaign { last, findings, .. } in self.by_test.values_mut() {
-            let is_due = |index: usize| {
-                self.is_stopped || last.findings.get(index).is_some_and(|it| !it.is_shrinking)
-            };
-            results.extend(
-                (0..)
-                    .zip(findings)
-                    .filter_map(|(index, it)| Some(*it.1.take_if(|_| is_due(index))?)),
-            );
+        for tracked in self.by_test.values_mut() {
+            for (index, held) in tracked.findings.iter_mut().enumerate() {
+                let finding = tracked.last.findings.get(index);
+                let is_settled = finding.is_some_and(|finding| !finding.is_shrinking);
+                if !is_settled && !self.is_stopped {
+                    continue;
+                }
+                if let Some(result) = held.result.take() {
+                    results.push(*result);
+                }
+            }
         }
         results
     }
 
-    /// Adds the paths of its files to the summary, and writes them. Returns the lines that are due.
+    /// Takes a new summary of a campaign, writes its files, and adds their paths to it. Returns the
+    /// notes to print.
     pub(super) fn update(&mut self, campaign: &mut Campaign) -> Vec<RunNote> {
         if self.is_stopped {
             campaign.state = State::Stopped;
-            campaign
-                .findings
-                .iter_mut()
-                .for_each(|finding| finding.is_shrinking = false);
+            for finding in &mut campaign.findings {
+                finding.is_shrinking = false;
+            }
         }
-        self.by_test
-            .entry(campaign.test.clone())
-            .or_default()
-            .update(campaign)
-            .into_iter()
-            .map(RunNote::Campaign)
-            .collect()
+
+        let tracked = self.by_test.entry(campaign.test.clone()).or_default();
+        let lines = tracked.update(campaign);
+        lines.into_iter().map(RunNote::Campaign).collect()
     }
 
     /// Ends the running campaigns as they are, because the process may end before their rounds do.
     /// Returns their last lines, each with the name of its test.
     pub(super) fn stop(&mut self) -> Vec<(String, RunNote)> {
         self.is_stopped = true;
-        let running = self
+        let running: Vec<Campaign> = self
             .by_test
             .values()
-            .filter(|shown| shown.last.state == State::Running);
-        let now = |it: &TrackedCampaign| {
-            Some(Campaign {
-                took: it.last.took + it.updated_at?.elapsed(),
-                ..it.last.clone()
-            })
-        };
+            .filter(|tracked| tracked.last.state == State::Running)
+            .filter_map(TrackedCampaign::current_summary)
+            .collect();
+
         let mut notes = Vec::new();
-        for mut campaign in Vec::from_iter(running.filter_map(now)) {
-            notes.extend(
-                self.update(&mut campaign)
-                    .into_iter()
-                    .map(|note| (campaign.test.clone(), note)),
-            );
+        for mut campaign in running {
+            for note in self.update(&mut campaign) {
+                notes.push((campaign.test.clone(), note));
+            }
         }
         notes
     }
 }
 
 /// Names the cause of a finding, and its bundle.
-fn describe_finding(
-    CampaignFinding {
-        headline, bundle, ..
-    }: &CampaignFinding,
-) -> String {
-    bundle.iter().fold(headline.clone(), |text, page| {
-        format!("{text}; its bundle: {}", page.display())
-    })
+fn describe_finding(finding: &CampaignFinding) -> String {
+    match &finding.bundle {
+        Some(page) => format!("{}; its bundle: {}", finding.headline, page.display()),
+        None => finding.headline.clone(),
+    }
 }
 
-/// Adds the shrunk schedule to a result and its bundle. Returns the command that reruns it, or else
-/// a problem.
+/// Returns the lines about a campaign that has just ended. `summary_note` says where its summary
+/// is, or why that could not be written.
+fn final_lines(campaign: &Campaign, summary_note: Option<String>) -> Vec<String> {
+    let first_line = match summary_note {
+        Some(note) => format!("{}; {note}", campaign.line()),
+        None => campaign.line(),
+    };
+
+    let mut lines = vec![first_line];
+    if campaign.faults > 0 {
+        lines.push(campaign.coverage());
+    }
+    if campaign.state == State::Stopped {
+        for finding in &campaign.findings {
+            lines.push(format!(
+                "the finding of round {}: {}",
+                finding.round,
+                describe_finding(finding)
+            ));
+        }
+    }
+    lines
+}
+
+/// Adds the shrunk schedule to a result and its bundle. Returns a line to print, with a write error
+/// or with the command that reruns that schedule.
 fn add_shrunk_schedule(result: &mut FinishedUnit, shrunk: &Shrunk) -> Option<String> {
     result.report.attempts.last_mut()?.add_shrunk(shrunk);
     #[cfg(feature = "harness")]
     if let Err(problem) = super::bundle::rewrite_after_shrinking(result) {
         return Some(problem.to_string());
     }
-    result.report.attempts.last()?.bundle.rerun_note.as_ref()?;
-    Some(format!("rerun: {}", result.report.rerun.as_ref()?))
+
+    // The rerun command has a note only if it replays the schedule from the bundle.
+    let has_rerun_note = result.report.attempts.last()?.bundle.rerun_note.is_some();
+    match &result.report.rerun {
+        Some(command) if has_rerun_note => Some(format!("rerun: {command}")),
+        _ => None,
+    }
 }
 
 impl TrackedCampaign {
+    /// Returns the latest summary, with its duration extended until now. Returns `None` before the
+    /// first summary.
+    fn current_summary(&self) -> Option<Campaign> {
+        let age = self.updated_at?.elapsed();
+        Some(Campaign {
+            took: self.last.took + age,
+            ..self.last.clone()
+        })
+    }
+
+    /// Writes and keeps a new summary. Returns the lines to print.
     fn update(&mut self, campaign: &mut Campaign) -> Vec<String> {
         let mut lines = self.update_findings(&mut campaign.findings);
-        let page = self
-            .write(campaign)
-            .map(|page| format!("; {page}"))
-            .unwrap_or_default();
-        match campaign.state {
-            _ if self.last.state != State::Running => {}
-            State::Running
-                if campaign.took
-                    < self.last_progress_at
-                        + MIN_PROGRESS_INTERVAL
-                            .max(campaign.limit / PROGRESS_LINES_PER_CAMPAIGN) => {}
-            State::Running => {
+        let summary_note = self.write(campaign);
+
+        let was_running = self.last.state == State::Running;
+        if was_running {
+            if campaign.state != State::Running {
+                lines.extend(final_lines(campaign, summary_note));
+            } else if self.is_progress_due(campaign) {
                 self.last_progress_at = campaign.took;
                 lines.push(campaign.line());
             }
-            state => {
-                lines.push(campaign.line() + &page);
-                lines.extend((campaign.faults > 0).then(|| campaign.coverage()));
-                let findings = campaign.findings.iter().filter(|_| state == State::Stopped);
-                lines.extend(findings.map(|it| {
-                    format!(
-                        "the finding of round {}: {}",
-                        it.round,
-                        describe_finding(it)
-                    )
-                }));
-            }
         }
-        (self.last, self.updated_at) = (campaign.clone(), Some(Instant::now()));
+
+        self.last = campaign.clone();
+        self.updated_at = Some(Instant::now());
         lines
     }
 
+    fn is_progress_due(&self, campaign: &Campaign) -> bool {
+        let interval = MIN_PROGRESS_INTERVAL.max(campaign.limit / PROGRESS_LINES_PER_CAMPAIGN);
+        campaign.took >= self.last_progress_at + interval
+    }
+
+    /// Adds the pages of their bundles to `findings`, and newly shrunk schedules to those bundles.
     /// Returns the lines about the findings that are new, or have just been shrunk.
     fn update_findings(&mut self, findings: &mut [CampaignFinding]) -> Vec<String> {
         let mut lines = Vec::new();
-        for (index, (finding, (page, result))) in
-            findings.iter_mut().zip(&mut self.findings).enumerate()
-        {
-            let (before, round) = (self.last.findings.get(index), finding.round);
-            finding.bundle = page.clone();
-            if before.is_none() {
+        for (index, (finding, held)) in findings.iter_mut().zip(&mut self.findings).enumerate() {
+            finding.bundle = held.page.clone();
+            let round = finding.round;
+
+            let previous = self.last.findings.get(index);
+            if previous.is_none() {
                 lines.push(format!(
                     "round {round} of the campaign has a new finding: {}",
                     describe_finding(finding)
                 ));
             }
-            if let Some(before) = before.filter(|before| !before.is_shrinking) {
-                // After an interrupt, the bundle already has the best schedule of that moment.
-                finding.shrunk = before.shrunk.clone();
+
+            if let Some(previous) = previous
+                && !previous.is_shrinking
+            {
+                // Keep the schedule that is in the bundle. After an interrupt, that is the best
+                // schedule of that moment.
+                finding.shrunk = previous.shrunk.clone();
             } else if let Some(shrunk) = finding.settled() {
                 lines.push(format!(
                     "the finding of round {round}: {}",
                     shrunk.summary()
                 ));
-                lines.extend(
-                    result
-                        .as_mut()
-                        .and_then(|result| add_shrunk_schedule(result, shrunk)),
-                );
+                if let Some(result) = &mut held.result {
+                    let line = add_shrunk_schedule(result, shrunk);
+                    lines.extend(line);
+                }
             }
         }
         lines
     }
 
-    /// Returns where the summary is, or why it could not be written.
+    /// Writes the summary, and sets its `page`. Returns a text that says where the summary is, or
+    /// why it could not be written. Returns `None` if bundles are turned off.
     #[cfg(feature = "harness")]
     fn write(&mut self, campaign: &mut Campaign) -> Option<String> {
         if !bundle::is_enabled() {
             return None;
         }
-        let written = match self
+
+        let directory = self
             .directory
-            .get_or_insert_with(|| bundle::campaign::create_directory(&campaign.test))
-        {
+            .get_or_insert_with(|| bundle::campaign::create_directory(&campaign.test));
+        let written = match directory {
             Ok(directory) => bundle::campaign::write_summary(campaign, directory)
                 .map_err(|error| error.to_string()),
             Err(error) => Err(error.to_string()),
         };
+
         campaign.page = written.clone().ok();
-        Some(written.map_or_else(|why| why, |page| format!("its summary: {}", page.display())))
+        match written {
+            Ok(page) => Some(format!("its summary: {}", page.display())),
+            Err(message) => Some(message),
+        }
     }
 
     #[cfg(not(feature = "harness"))]

@@ -15,34 +15,41 @@ use crate::report::notes::{describe_exit_caller, error_line};
 /// needed because the program that reads them may have stopped reading.
 const EXIT_REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// `running` are the tests and hooks that the exit cuts short. `sink` is that of the run, under
-/// `peer::main!()`.
+/// Reports that an exit cuts the `running` tests and hooks short. Under `peer::main!()`, `sink`
+/// leads to the reporter thread, which then prints the failures so far.
 pub(crate) fn early_exit(running: Vec<String>, sink: Option<&EventSink>) {
-    let why = format!(
+    let reason = format!(
         "{} called std::process::exit and ended the run",
         describe_exit_caller(&running)
     );
     #[cfg(feature = "harness")]
     if !running.is_empty() && crate::bundle::is_enabled() {
-        // The exiting thread has already lost its thread-locals, so write the bundles on a new
-        // thread. If that thread cannot be started or times out, there is no bundle.
-        let (why, (written, done)) = (why.clone(), mpsc::channel::<()>());
-        let write = move || {
-            super::bundle::write_for_early_exit(&why);
-            drop(written);
-        };
-        let _ = peer_base::util::threads::spawn("peer-bundle", write)
-            .map(|_| done.recv_timeout(EXIT_REPORT_TIMEOUT));
+        write_bundles(reason.clone());
     }
+
     if let Some(sink) = sink {
         let (printed, reported) = mpsc::sync_channel(1);
         sink.send(RunEvent::ProcessExits { running, printed });
         // If the wait times out, the process exits without the reports.
         let _ = reported.recv_timeout(EXIT_REPORT_TIMEOUT);
     } else {
-        stderr::print(&format!("[peer] {why}"));
+        stderr::print(&format!("[peer] {reason}"));
         if runner::is_nextest() {
-            stderr::print(&error_line(&why));
+            stderr::print(&error_line(&reason));
         }
+    }
+}
+
+/// Writes the bundles on a new thread, because the exiting thread has already lost its
+/// thread-locals. If the new thread cannot be started or times out, there is no bundle.
+#[cfg(feature = "harness")]
+fn write_bundles(reason: String) {
+    let (done_sender, done) = mpsc::channel::<()>();
+    let spawned = peer_base::util::threads::spawn("peer-bundle", move || {
+        super::bundle::write_for_early_exit(&reason);
+        drop(done_sender);
+    });
+    if spawned.is_ok() {
+        let _ = done.recv_timeout(EXIT_REPORT_TIMEOUT);
     }
 }

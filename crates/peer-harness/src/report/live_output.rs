@@ -24,7 +24,9 @@ pub(crate) fn sink() -> &'static EventSink {
         // causes.
         let _ = threads::spawn("peer-output", move || {
             while let Ok(event) = events.recv_timeout(Duration::MAX) {
-                event.into_iter().for_each(print);
+                if let Some(event) = event {
+                    print(event);
+                }
             }
         });
         sink
@@ -40,7 +42,7 @@ fn print(event: RunEvent) {
             stderr::print(&format!("[peer] {}", notes::describe_dropped_lines(lines)))
         }
         RunEvent::Noted { name, note } => uncaptured::print_note(&name, &note),
-        // Dropping the event drops its `printed` sender, which wakes up `flush`.
+        // Dropping the event that `flush` has sent drops its `printed` sender, which wakes `flush`.
         _ => {}
     }
 }
@@ -48,6 +50,8 @@ fn print(event: RunEvent) {
 /// Waits until all lines that were sent so far have been printed.
 pub(crate) fn flush() {
     let Some(sink) = SINK.get() else { return };
+
+    // The process need not be exiting. The event is only a marker behind the queued lines.
     let (printed, answer) = mpsc::sync_channel(1);
     sink.send(RunEvent::ProcessExits {
         running: Vec::new(),

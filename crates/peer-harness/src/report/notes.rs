@@ -19,7 +19,7 @@ pub(super) const REPORT_SEPARATOR: &str = "\n======== report ========\n";
 pub(crate) fn render_note(name: &str, note: &RunNote) -> String {
     let text = match note {
         RunNote::DirectoryKept(path) => format!("kept directory: {}", path.display()),
-        RunNote::Blocked(by) => blocked(by),
+        RunNote::Blocked(thread) => blocked(thread),
         RunNote::SignalsNotWatched(error) => {
             format!("cannot watch signals: {error}; Ctrl-C will kill this run at once")
         }
@@ -28,6 +28,7 @@ pub(crate) fn render_note(name: &str, note: &RunNote) -> String {
         | RunNote::Progress(text)
         | RunNote::Problem(text) => text.clone(),
     };
+
     let text = text.replace('\n', " ");
     if name.is_empty() {
         text
@@ -39,7 +40,10 @@ pub(crate) fn render_note(name: &str, note: &RunNote) -> String {
 /// Prefixes a line of live output with its node's label. The line keeps the node name, because
 /// concurrent tests use the same labels.
 pub(crate) fn render_live_line(label: Option<&str>, line: &str) -> String {
-    label.map_or_else(|| line.to_owned(), |label| format!("{label} {line}"))
+    match label {
+        Some(label) => format!("{label} {line}"),
+        None => line.to_owned(),
+    }
 }
 
 /// Says how many lines of output were dropped.
@@ -56,15 +60,12 @@ pub(crate) fn error_line(headline: &str) -> String {
 pub(crate) fn describe_exit_caller(running: &[String]) -> String {
     match running {
         [] => "code outside of tests".to_owned(),
-        [one] if Hook::find(one).is_some() => format!("hook `{one}`"),
-        [one] => format!("test `{one}`"),
-        all => format!(
-            "one of {}",
-            all.iter()
-                .map(|name| format!("`{name}`"))
-                .collect::<Vec<_>>()
-                .join(", ")
-        ),
+        [name] if Hook::find(name).is_some() => format!("hook `{name}`"),
+        [name] => format!("test `{name}`"),
+        names => {
+            let quoted: Vec<_> = names.iter().map(|name| format!("`{name}`")).collect();
+            format!("one of {}", quoted.join(", "))
+        }
     }
 }
 

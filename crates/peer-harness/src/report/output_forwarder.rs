@@ -26,54 +26,55 @@ enum ForwarderMessage {
 pub(crate) struct OutputForwarder(mpsc::Sender<ForwarderMessage>);
 
 impl OutputForwarder {
-    /// Must be called on a thread of the test, whose capture the new thread inherits.
+    /// Starts the forwarding thread, or returns `None` if that fails. Must be called on a thread of
+    /// the test, because the new thread inherits libtest's output capture from its creator.
     pub(crate) fn start() -> Option<Self> {
         let (sender, messages) = mpsc::channel();
-        let forward = move || {
-            let mut printed = 0;
-            for message in messages {
-                match message {
-                    ForwarderMessage::Line(line) if printed < MAX_FORWARDED_BYTES => {
-                        printed += line.len();
-                        print_captured(if printed < MAX_FORWARDED_BYTES {
-                            &line
-                        } else {
-                            "[peer] the later output is left out"
-                        });
-                    }
-                    ForwarderMessage::Line(_) => {}
-                    ForwarderMessage::Flush(done) => drop(done),
-                    ForwarderMessage::End => return,
-                }
-            }
-        };
-        threads::spawn("peer-output", forward)
-            .ok()
-            .map(|()| Self(sender))
+        threads::spawn("peer-output", move || forward(messages)).ok()?;
+        Some(Self(sender))
     }
 
     pub(crate) fn output_callback(&self) -> LiveOutputSink {
         let sender = self.0.clone();
-        // A send fails only after the test has ended.
         Arc::new(move |label, line| {
-            drop(sender.send(ForwarderMessage::Line(notes::render_live_line(
-                label.as_deref(),
-                &line,
-            ))))
+            let line = notes::render_live_line(label.as_deref(), &line);
+            // A send fails only after the test has ended.
+            let _ = sender.send(ForwarderMessage::Line(line));
         })
     }
 
+    /// Waits until the lines so far are printed, for at most `FLUSH_TIMEOUT`.
     pub(crate) fn flush(&self) {
         let (done, printed) = mpsc::channel();
-        let _ = self
-            .0
-            .send(ForwarderMessage::Flush(done))
-            .map(|()| printed.recv_timeout(FLUSH_TIMEOUT));
+        let sent = self.0.send(ForwarderMessage::Flush(done));
+        if sent.is_ok() {
+            let _ = printed.recv_timeout(FLUSH_TIMEOUT);
+        }
     }
 }
 
 impl Drop for OutputForwarder {
     fn drop(&mut self) {
         let _ = self.0.send(ForwarderMessage::End);
+    }
+}
+
+/// The main function of the forwarding thread.
+fn forward(messages: mpsc::Receiver<ForwarderMessage>) {
+    let mut total_bytes = 0;
+    for message in messages {
+        match message {
+            ForwarderMessage::Line(_) if total_bytes >= MAX_FORWARDED_BYTES => {}
+            ForwarderMessage::Line(line) => {
+                total_bytes += line.len();
+                if total_bytes < MAX_FORWARDED_BYTES {
+                    print_captured(&line);
+                } else {
+                    print_captured("[peer] the later output is left out");
+                }
+            }
+            ForwarderMessage::Flush(done) => drop(done),
+            ForwarderMessage::End => return,
+        }
     }
 }

@@ -18,8 +18,13 @@ use crate::context::runner;
 use crate::outcome::{AttemptOutcome, FinishedUnit, ReportSubject};
 use crate::report::notes;
 
-/// The reports of the panics that are being printed, each with its thread.
-static POSTPONED_REPORTS: Mutex<Vec<(ThreadId, String)>> = Mutex::new(Vec::new());
+static POSTPONED_REPORTS: Mutex<Vec<PostponedReport>> = Mutex::new(Vec::new());
+
+/// A report that waits until the panic of `thread` has been printed.
+struct PostponedReport {
+    thread: ThreadId,
+    text: String,
+}
 
 pub(crate) struct PlainTestReport {
     report: Report,
@@ -29,71 +34,51 @@ pub(crate) struct PlainTestReport {
 impl PlainTestReport {
     /// Renders the failure of the test `name`, and writes its bundle.
     pub(crate) fn new(name: &str, mut outcome: AttemptOutcome) -> Self {
-        // Only the report of a panic stands next to the output that libtest has captured.
-        if !LibtestReporter::default().is_live()
-            && !matches!(outcome.attempt.problem, Some(Problem::Panicked(_)))
-        {
-            outcome
-                .attempt
-                .output
-                .iter_mut()
-                .for_each(|line| line.is_shown = false);
+        // Only the report of a panic is printed next to the output that libtest has captured. Any
+        // other report must repeat that output, unless it was shown live.
+        let is_panic = matches!(outcome.attempt.problem, Some(Problem::Panicked(_)));
+        if !LibtestReporter::default().is_live() && !is_panic {
+            for line in &mut outcome.attempt.output {
+                line.is_shown = false;
+            }
         }
-        let mut finished = FinishedUnit::new(
-            name,
-            ReportSubject::PlainTest,
-            outcome.attempt.verdict(),
-            vec![outcome],
-        );
+
+        let verdict = outcome.attempt.verdict();
+        let mut finished =
+            FinishedUnit::new(name, ReportSubject::PlainTest, verdict, vec![outcome]);
         finished.add_rerun_command();
         #[cfg(feature = "harness")]
         if crate::bundle::is_enabled() {
-            let problem = super::bundle::write(&mut finished, false)
-                .err()
-                .map(|error| error.to_string());
-            super::bundle::add_comments(&mut finished.report, problem);
+            let written = super::bundle::write(&mut finished, super::bundle::AttemptKind::Final);
+            if let Err(error) = written {
+                super::bundle::add_comments(&mut finished.report, [error.to_string()]);
+            }
         }
+
         let mut report = finished.report;
         let result = verbosity::render_for_terminal(&report);
         let text = result.cause_text() + &result.details.text(Palette::Plain);
-        // The report may be kept until the process exits. To save memory, keep only the data that
-        // its headline needs.
+
+        // Save memory, because the report may be kept until the process exits.
         for attempt in &mut report.attempts {
-            let Attempt {
-                problem,
-                evidence,
-                took,
-                labels,
-                bundle,
-                ..
-            } = std::mem::take(attempt);
-            *attempt = Attempt {
-                problem,
-                evidence,
-                took,
-                labels,
-                ..Attempt::default()
-            };
-            attempt.bundle.page = bundle.page;
+            discard_details(attempt);
         }
         Self { report, text }
     }
 
     /// The report below a line that sets it apart from the output before it.
     pub(crate) fn text_with_separator(&self) -> String {
-        sanitize::escape_workflow_commands(&sanitize::text(&format!(
-            "{}{}",
-            notes::REPORT_SEPARATOR,
-            self.text.trim_end()
-        )))
-        .into_owned()
+        let text = format!("{}{}", notes::REPORT_SEPARATOR, self.text.trim_end());
+        sanitize::escape_workflow_commands(&sanitize::text(&text)).into_owned()
     }
 
-    /// Has the report printed after the panic of the calling thread.
+    /// Keeps the report for [`print_postponed`], which runs after the panic of the calling thread
+    /// has been printed.
     pub(crate) fn postpone(&self) {
-        POSTPONED_REPORTS
-            .lock()
-            .push((thread::current().id(), self.text_with_separator()));
+        POSTPONED_REPORTS.lock().push(PostponedReport {
+            thread: thread::current().id(),
+            text: self.text_with_separator(),
+        });
     }
 
     pub(crate) fn has_bundle(&self) -> bool {
@@ -105,28 +90,26 @@ impl PlainTestReport {
 
     /// Adds the lines of `output` that came after the failure to the bundle.
     pub(crate) fn save_teardown_output(&self, output: &[Line]) {
-        let Some(Attempt {
-            bundle,
-            took,
-            labels,
-            ..
-        }) = self.report.attempts.last()
-        else {
+        let Some(attempt) = self.report.attempts.last() else {
             return;
         };
-        let later = output
-            .iter()
-            .filter(|line| line.at > *took && line.kind == LineKind::Output);
-        let text: String = later
-            .map(|line| notes::render_live_line(labels.of(&line.node), &format!("{line}\n")))
-            .collect();
-        if let Some(file) = bundle
-            .page
-            .as_ref()
-            .filter(|_| !text.is_empty())
-            .map(|page| page.with_file_name("teardown.txt"))
-            && let Err(error) = std::fs::write(&file, &*sanitize::text(&text))
-        {
+        let Some(page) = &attempt.bundle.page else {
+            return;
+        };
+
+        let mut text = String::new();
+        for line in output {
+            if line.at > attempt.took && line.kind == LineKind::Output {
+                let label = attempt.labels.of(&line.node);
+                text.push_str(&notes::render_live_line(label, &format!("{line}\n")));
+            }
+        }
+        if text.is_empty() {
+            return;
+        }
+
+        let file = page.with_file_name("teardown.txt");
+        if let Err(error) = std::fs::write(&file, &*sanitize::text(&text)) {
             stderr::print_problems(&[format!("cannot write {}: {error}", file.display())]);
         }
     }
@@ -134,14 +117,12 @@ impl PlainTestReport {
     /// Prints the report directly to standard error, for use after libtest has printed its own
     /// output.
     pub(crate) fn print(&self) {
-        if runner::is_nextest() {
-            return stderr::print(&self.text_with_separator());
-        }
-        stderr::print(&format!(
-            "\n---- {} ----\n{}",
-            self.report.name,
-            self.text.trim_end()
-        ));
+        let text = if runner::is_nextest() {
+            self.text_with_separator()
+        } else {
+            format!("\n---- {} ----\n{}", self.report.name, self.text.trim_end())
+        };
+        stderr::print(&text);
     }
 
     /// Confirms the failure: adds the report to the run's index, and prints the failure reason for
@@ -150,9 +131,13 @@ impl PlainTestReport {
         let result = Rendered::of(&self.report);
         #[cfg(feature = "harness")]
         if crate::bundle::is_enabled() {
-            stderr::print_problems(&super::bundle::add_to_index(&result));
+            let problems = super::index_entry::add_to_index(&result);
+            stderr::print_problems(&problems);
         }
-        if let Some(reason) = result.reason_for_nextest().filter(|_| runner::is_nextest()) {
+
+        if runner::is_nextest()
+            && let Some(reason) = result.reason_for_nextest()
+        {
             stderr::print(&notes::error_line(&reason));
         }
     }
@@ -160,37 +145,51 @@ impl PlainTestReport {
     /// Removes the report's bundle, because the test has passed after all.
     pub(crate) fn withdraw(&self) {
         #[cfg(feature = "harness")]
-        self.report
-            .attempts
-            .iter()
-            .filter_map(|it| it.bundle.page.as_deref())
-            .for_each(crate::bundle::Bundle::remove);
+        for attempt in &self.report.attempts {
+            if let Some(page) = &attempt.bundle.page {
+                crate::bundle::Bundle::remove(page);
+            }
+        }
     }
+}
+
+/// Keeps only the page of the attempt's bundle, and the data that its headline needs.
+fn discard_details(attempt: &mut Attempt) {
+    let full = std::mem::take(attempt);
+    attempt.problem = full.problem;
+    attempt.evidence = full.evidence;
+    attempt.took = full.took;
+    attempt.labels = full.labels;
+    attempt.bundle.page = full.bundle.page;
 }
 
 /// Prints the report of the calling thread's panic.
 pub(crate) fn print_postponed() {
-    let own = Vec::from_iter(
-        POSTPONED_REPORTS
-            .lock()
-            .extract_if(.., |(id, _)| *id == thread::current().id()),
-    );
-    own.iter().for_each(|(_, text)| print_captured(text));
+    let reports: Vec<_> = POSTPONED_REPORTS
+        .lock()
+        .extract_if(.., |report| report.thread == thread::current().id())
+        .collect();
+    for report in reports {
+        print_captured(&report.text);
+    }
 }
 
 /// Prints the reports that are left because a panic hook of the user has called `exit`.
 pub(crate) fn print_all_postponed() {
-    let all = std::mem::take(&mut *POSTPONED_REPORTS.lock());
-    all.iter().for_each(|(_, text)| stderr::print(text));
+    let reports = std::mem::take(&mut *POSTPONED_REPORTS.lock());
+    for report in reports {
+        stderr::print(&report.text);
+    }
 }
 
 /// Prints the lines of peers that were held back from the live output, because their test has
 /// passed after all.
 pub(crate) fn print_muted(output: &[Line]) {
-    output
-        .iter()
-        .filter(|line| !line.is_shown && !line.node.is_empty())
-        .for_each(|line| stderr::print(&line.to_string()));
+    for line in output {
+        if !line.is_shown && !line.node.is_empty() {
+            stderr::print(&line.to_string());
+        }
+    }
 }
 
 /// Prints `text` so that libtest captures it. Must be called on a test's thread.
@@ -205,12 +204,14 @@ pub(crate) fn print_captured(text: &str) {
     );
 }
 
-/// Saves the output of plain tests beside the bundles of this run, if there may be any. Returns the
-/// file.
+/// Saves the output of plain tests beside the bundles of this run, and returns the file. Returns
+/// `None` if bundles are turned off, or if the file cannot be written.
 #[cfg(feature = "harness")]
 pub(crate) fn save_output(text: &str) -> Option<PathBuf> {
-    crate::bundle::is_enabled()
-        .then(|| crate::bundle::save_run_file("plain-tests.txt", &sanitize::text(text)).ok())?
+    if !crate::bundle::is_enabled() {
+        return None;
+    }
+    crate::bundle::save_run_file("plain-tests.txt", &sanitize::text(text)).ok()
 }
 
 #[cfg(not(feature = "harness"))]

@@ -56,17 +56,19 @@ impl RunProgress {
             RunEvent::UnitFinished { finished, done } => {
                 self.remove(&finished.report.name);
                 self.done = *done;
-                self.failed += usize::from(finished.report.verdict.fails());
+                if finished.report.verdict.fails() {
+                    self.failed += 1;
+                }
             }
             RunEvent::CampaignUpdated(campaign) => {
-                // The entry is that of the first round.
+                // The progress of the campaign replaces the entry of its first round.
                 self.remove(&campaign.test);
-                match campaign.state {
-                    State::Running => self
-                        .campaigns
-                        .insert(campaign.test.clone(), campaign.brief()),
-                    _ => self.campaigns.remove(&campaign.test),
-                };
+                if campaign.state == State::Running {
+                    self.campaigns
+                        .insert(campaign.test.clone(), campaign.brief());
+                } else {
+                    self.campaigns.remove(&campaign.test);
+                }
             }
             RunEvent::HookPassed { name } => self.remove(name),
             _ => {}
@@ -79,18 +81,20 @@ impl RunProgress {
 
     /// The time until the next "still running" report or the next redraw is due.
     pub(super) fn time_until_update(&self, bar: &ProgressBar) -> Duration {
-        let due = self
+        let next_report_at = self
             .entries
             .iter()
             .filter_map(ProgressEntry::next_report_at)
             .min();
-        let due = due.map_or(Duration::MAX, |at| {
-            at.saturating_duration_since(Instant::now())
-        });
+        let until_report = match next_report_at {
+            Some(time) => time.saturating_duration_since(Instant::now()),
+            None => Duration::MAX,
+        };
+
         if bar.is_hidden() {
-            due
+            until_report
         } else {
-            due.min(REDRAW_INTERVAL)
+            until_report.min(REDRAW_INTERVAL)
         }
     }
 
@@ -100,17 +104,16 @@ impl RunProgress {
         let now = Instant::now();
         let mut due = Vec::new();
         for entry in &mut self.entries {
-            let before = entry.times_reported;
+            let reported_before = entry.times_reported;
             // Several reports may be overdue if this process was paused. Send only the latest of
             // them.
-            while entry.next_report_at().is_some_and(|at| at <= now) {
+            while entry.next_report_at().is_some_and(|time| time <= now) {
                 entry.times_reported += 1;
             }
-            if entry.times_reported > before {
-                due.push((
-                    Arc::clone(&entry.running),
-                    timeouts::next_long_test_notice(entry.times_reported - 1),
-                ));
+
+            if entry.times_reported > reported_before {
+                let running_time = timeouts::next_long_test_notice(entry.times_reported - 1);
+                due.push((Arc::clone(&entry.running), running_time));
             }
         }
         due
@@ -118,13 +121,13 @@ impl RunProgress {
 
     /// Draws the progress line, unless it was drawn a moment ago.
     pub(super) fn draw(&mut self, bar: &ProgressBar) {
-        if bar.is_hidden()
-            || self
-                .drawn_at
-                .is_some_and(|drawn| drawn.elapsed() < REDRAW_INTERVAL)
-        {
+        let was_just_drawn = self
+            .drawn_at
+            .is_some_and(|time| time.elapsed() < REDRAW_INTERVAL);
+        if bar.is_hidden() || was_just_drawn {
             return;
         }
+
         self.drawn_at = Some(Instant::now());
         bar.set_message(self.text());
         bar.tick();
@@ -135,25 +138,18 @@ impl RunProgress {
         if self.failed > 0 {
             text.push_str(&format!(", {} failed", self.failed));
         }
+
         for ProgressEntry { running, .. } in &self.entries {
-            text.push_str(&format!(
-                "  {} ({}s)",
-                running.name,
-                running.started_at.elapsed().as_secs()
-            ));
-            text.extend(
-                running
-                    .scope
-                    .progress()
-                    .text()
-                    .map(|progress| format!(": {progress}")),
-            );
+            let seconds = running.started_at.elapsed().as_secs();
+            text.push_str(&format!("  {} ({seconds}s)", running.name));
+            if let Some(progress) = running.scope.progress().text() {
+                text.push_str(&format!(": {progress}"));
+            }
         }
-        text.extend(
-            self.campaigns
-                .iter()
-                .map(|(test, progress)| format!("  {test}: {progress}")),
-        );
+        for (test, progress) in &self.campaigns {
+            text.push_str(&format!("  {test}: {progress}"));
+        }
+
         Palette::Plain.sanitize(&text).into_owned()
     }
 }

@@ -3,7 +3,7 @@
 
 use std::thread::{self, JoinHandle};
 
-use peer_report::campaign::State;
+use peer_report::campaign::{Campaign, State};
 use peer_report::render::result::Rendered;
 
 use super::bundle::{self, BundleRecorder};
@@ -18,7 +18,8 @@ use super::settings::{ReportFormat, ReportSettings};
 use super::stderr;
 use super::terminal::{ReporterStartError, Terminal};
 use crate::declare::Test;
-use crate::event::{RunEvent, RunEventReceiver};
+use crate::event::{RunEvent, RunEventReceiver, RunNote};
+use crate::outcome::FinishedUnit;
 use crate::report::notes::{self, AttemptActivity};
 
 #[cfg(feature = "junit")]
@@ -49,10 +50,9 @@ pub(crate) fn start_reporter(
         .spawn(move || {
             reporter.run(&events);
             !reporter.terminal.has_failed()
-        });
-    Ok(ReporterThread {
-        thread: thread.map_err(ReporterStartError::Thread)?,
-    })
+        })
+        .map_err(ReporterStartError::Thread)?;
+    Ok(ReporterThread { thread })
 }
 
 /// Prints the list of tests, without starting a run. Returns false if the list cannot be written.
@@ -94,25 +94,28 @@ enum FormatReporter {
 
 impl RunReporter {
     fn open(settings: &ReportSettings) -> Result<Self, ReporterStartError> {
+        let terminal = Terminal::open(settings)?;
+        let format_reporter = match settings.format {
+            ReportFormat::Pretty | ReportFormat::Terse => {
+                FormatReporter::Human(HumanReporter::new(settings))
+            }
+            ReportFormat::Json => FormatReporter::Json,
+            ReportFormat::LibtestJson => {
+                FormatReporter::LibtestJson(LibtestJsonReporter::default())
+            }
+        };
+        #[cfg(feature = "junit")]
+        let junit = match &settings.junit {
+            Some(path) => Some(JUnitReporter::create(path)?),
+            None => None,
+        };
+
         Ok(Self {
-            terminal: Terminal::open(settings)?,
-            format_reporter: match settings.format {
-                ReportFormat::Json => FormatReporter::Json,
-                ReportFormat::LibtestJson => {
-                    FormatReporter::LibtestJson(LibtestJsonReporter::default())
-                }
-                format => FormatReporter::Human(HumanReporter::new(
-                    format == ReportFormat::Terse,
-                    settings.report_time,
-                )),
-            },
+            terminal,
+            format_reporter,
             nextest: settings.under_nextest.then(NextestReporter::default),
             #[cfg(feature = "junit")]
-            junit: settings
-                .junit
-                .as_deref()
-                .map(JUnitReporter::create)
-                .transpose()?,
+            junit,
             progress: RunProgress::default(),
             bundles: BundleRecorder::default(),
             campaigns: CampaignReporter::default(),
@@ -121,108 +124,73 @@ impl RunReporter {
 
     /// Reports until the run has finished, or its process exits.
     fn run(&mut self, events: &RunEventReceiver) {
-        while let Ok(event) =
-            events.recv_timeout(self.progress.time_until_update(&self.terminal.bar))
-        {
-            let is_last = matches!(
-                event,
-                Some(RunEvent::RunFinished(_) | RunEvent::ProcessExits { .. })
-            );
-            let idle = event.is_none();
-            if is_last || matches!(event, Some(RunEvent::Interrupted)) {
-                // Hide the progress line, because after an interrupt the shell may take the
-                // terminal back at any time.
-                self.terminal.hide_bar();
-            }
-            if let Some(event) = event {
-                self.progress.handle_event(&event);
-                self.handle_event(event);
-            }
-            if is_last {
-                return;
-            }
-            // Report long-running tests only when the queue is empty, because a queued event may
-            // say that the test has already ended.
-            let due = if idle {
-                self.progress.take_due()
-            } else {
-                Vec::new()
-            };
-            for (running, time) in due {
-                let activity = AttemptActivity::capture(&running);
-                self.dispatch(&ReporterMessage::StillRunning {
-                    running: &running,
-                    time,
-                    activity,
-                });
+        loop {
+            let timeout = self.progress.time_until_update(&self.terminal.bar);
+            match events.recv_timeout(timeout) {
+                Ok(Some(event)) => {
+                    let is_last = matches!(
+                        event,
+                        RunEvent::RunFinished(_) | RunEvent::ProcessExits { .. }
+                    );
+                    if is_last || matches!(event, RunEvent::Interrupted) {
+                        // Hide the progress line, because after an interrupt the shell may take the
+                        // terminal back at any time.
+                        self.terminal.hide_bar();
+                    }
+
+                    self.progress.handle_event(&event);
+                    self.handle_event(event);
+                    if is_last {
+                        return;
+                    }
+                }
+                // Report long-running tests only when the queue is empty, because a queued event
+                // may say that the test has already ended.
+                Ok(None) => self.report_long_running(),
+                Err(_) => return,
             }
             self.progress.draw(&self.terminal.bar);
         }
     }
 
+    fn report_long_running(&mut self) {
+        for (running, time) in self.progress.take_due() {
+            let activity = AttemptActivity::capture(&running);
+            self.dispatch(&ReporterMessage::StillRunning {
+                running: &running,
+                time,
+                activity,
+            });
+        }
+    }
+
     fn handle_event(&mut self, event: RunEvent) {
+        let has_output_events = matches!(self.format_reporter, FormatReporter::Json);
         match event {
-            RunEvent::Output {
-                ref label,
-                ref line,
-                ..
-            } => match self.format_reporter {
-                FormatReporter::Human(_) | FormatReporter::LibtestJson(_) => self
-                    .terminal
-                    .print_error(&notes::render_live_line(label.as_deref(), line)),
-                FormatReporter::Json => self.dispatch(&ReporterMessage::Event(&event)),
-            },
-            RunEvent::OutputDropped { lines } => self
-                .terminal
-                .print_note(&notes::describe_dropped_lines(lines)),
-            RunEvent::Noted { name, note } => {
-                self.terminal.print_note(&notes::render_note(&name, &note));
-                super::uncaptured::repeat_note_in_nextest(&name, &note);
+            RunEvent::Output { label, line, .. } if !has_output_events => {
+                let line = notes::render_live_line(label.as_deref(), &line);
+                self.terminal.print_error(&line);
             }
+            RunEvent::OutputDropped { lines } => {
+                let text = notes::describe_dropped_lines(lines);
+                self.terminal.print_note(&text);
+            }
+            RunEvent::Noted { name, note } => self.print_note(&name, &note),
             RunEvent::Retried(finished) => self.bundles.record_retried(*finished),
-            RunEvent::FailedWhileShrinking(finished) => self.handle_event(RunEvent::Noted {
-                name: finished.report.name.clone(),
-                note: bundle::write_shrinking_failure(*finished),
-            }),
-            RunEvent::CampaignUpdated(mut campaign) => {
-                let has_ended = campaign.state != State::Running;
-                for note in self.campaigns.update(&mut campaign) {
-                    self.handle_event(RunEvent::Noted {
-                        name: campaign.test.clone(),
-                        note,
-                    });
-                }
-                self.send_findings();
-                if has_ended {
-                    self.dispatch(&ReporterMessage::Event(&RunEvent::CampaignUpdated(
-                        campaign,
-                    )));
-                }
+            RunEvent::FailedWhileShrinking(finished) => {
+                let test = finished.report.name.clone();
+                let note = bundle::write_shrinking_failure(*finished);
+                self.print_note(&test, &note);
             }
+            RunEvent::CampaignUpdated(campaign) => self.update_campaign(campaign),
             RunEvent::Interrupted => {
                 self.dispatch(&ReporterMessage::Event(&event));
                 self.stop_campaigns();
             }
-            RunEvent::UnitFinished { mut finished, done } => {
-                finished.add_rerun_command();
-                self.campaigns.add_campaign_page(&mut finished.report);
-                self.bundles.record(&mut finished);
-                if let Some(finished) = self.campaigns.hold_if_finding(finished) {
-                    self.dispatch(&ReporterMessage::Result {
-                        result: &Rendered::of(&finished.report),
-                        done,
-                    });
-                }
-            }
+            RunEvent::UnitFinished { finished, done } => self.report_result(finished, done),
             RunEvent::ProcessExits { running, printed } => {
                 self.stop_campaigns();
-                let missing = self.progress.tests.saturating_sub(self.progress.done);
-                let of = self.progress.tests;
-                self.dispatch(&ReporterMessage::Exit(&format!(
-                    "{} called std::process::exit and ended the run without a result for {missing} \
-                     of {of} tests",
-                    notes::describe_exit_caller(&running)
-                )));
+                self.report_early_exit(&running);
                 // Sending fails only if the exiting thread has stopped waiting for the reports.
                 let _ = printed.send(());
             }
@@ -230,14 +198,60 @@ impl RunReporter {
         }
     }
 
+    fn print_note(&mut self, name: &str, note: &RunNote) {
+        self.terminal.print_note(&notes::render_note(name, note));
+        super::uncaptured::repeat_note_in_nextest(name, note);
+    }
+
+    /// Writes the bundle of a result, and reports it. The finding of a campaign is reported later,
+    /// by `send_findings`. `done` tests of the run have a result by now.
+    fn report_result(&mut self, mut finished: Box<FinishedUnit>, done: usize) {
+        finished.add_rerun_command();
+        self.campaigns.add_campaign_page(&mut finished.report);
+        self.bundles.record(&mut finished);
+
+        if let Some(finished) = self.campaigns.hold_if_finding(finished) {
+            self.dispatch(&ReporterMessage::Result {
+                result: &Rendered::of(&finished.report),
+                done,
+            });
+        }
+    }
+
+    fn report_early_exit(&mut self, running: &[String]) {
+        let caller = notes::describe_exit_caller(running);
+        let total = self.progress.tests;
+        let missing = total.saturating_sub(self.progress.done);
+        let reason = format!(
+            "{caller} called std::process::exit and ended the run without a result for {missing} \
+             of {total} tests"
+        );
+        self.dispatch(&ReporterMessage::Exit(&reason));
+    }
+
+    /// Prints the news of a campaign. The format reporters get only its final summary.
+    fn update_campaign(&mut self, mut campaign: Box<Campaign>) {
+        // Read the state first, because after an interrupt `update` marks every summary as stopped.
+        let has_ended = campaign.state != State::Running;
+        for note in self.campaigns.update(&mut campaign) {
+            self.print_note(&campaign.test, &note);
+        }
+        self.send_findings();
+
+        if has_ended {
+            let event = RunEvent::CampaignUpdated(campaign);
+            self.dispatch(&ReporterMessage::Event(&event));
+        }
+    }
+
     fn stop_campaigns(&mut self) {
-        self.campaigns
-            .stop()
-            .into_iter()
-            .for_each(|(name, note)| self.handle_event(RunEvent::Noted { name, note }));
+        for (test, note) in self.campaigns.stop() {
+            self.print_note(&test, &note);
+        }
         self.send_findings();
     }
 
+    /// Reports the findings of campaigns whose schedules are no longer being shrunk.
     fn send_findings(&mut self) {
         for finished in self.campaigns.release_findings() {
             self.dispatch(&ReporterMessage::Result {
@@ -247,6 +261,7 @@ impl RunReporter {
         }
     }
 
+    /// Passes `message` to each reporter.
     fn dispatch(&mut self, message: &ReporterMessage<'_>) {
         let terminal = &mut self.terminal;
         match &mut self.format_reporter {
@@ -254,13 +269,15 @@ impl RunReporter {
             FormatReporter::Json => json::print(message, terminal),
             FormatReporter::LibtestJson(json) => json.receive(message, terminal),
         }
-        if let ReporterMessage::Exit(why) = message {
-            terminal.print_note(why);
+        if let ReporterMessage::Exit(reason) = message {
+            terminal.print_note(reason);
         }
+
         #[cfg(feature = "junit")]
         if let Some(junit) = &mut self.junit {
             junit.receive(message, terminal);
         }
+
         // Run the nextest reporter last, because nextest treats everything after the first `Error:`
         // line as the failure reason.
         if let Some(nextest) = &mut self.nextest {

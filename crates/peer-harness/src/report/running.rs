@@ -15,25 +15,21 @@ pub(crate) fn print_running() {
         stderr::print("[peer] no test with nodes is running");
     }
     for running in &attempts {
-        render_activity_and_stacks(running)
-            .lines()
-            .for_each(stderr::print);
+        for line in render_activity_and_stacks(running).lines() {
+            stderr::print(line);
+        }
     }
 }
 
 fn render_activity_and_stacks(running: &RunningAttempt) -> String {
-    let peers = PeerSnapshots::capture_and_inspect(
-        &running.scope,
-        true,
-        Deadline::after(NODE_QUERY_TIMEOUT),
-    );
+    let with_awaits = true;
+    let deadline = Deadline::after(NODE_QUERY_TIMEOUT);
+    let peers = PeerSnapshots::capture_and_inspect(&running.scope, with_awaits, deadline);
     let stacks =
         peer_report::render::stacks::listing(&peers.stacks.nodes(), &peers.suspended_functions);
-    let since = seconds(running.started_at.elapsed());
-    format!(
-        "[peer] {} has been running for {since}\n{}{}",
-        running.name,
-        AttemptActivity::capture(running).text(),
-        stacks
-    )
+
+    let name = &running.name;
+    let running_time = seconds(running.started_at.elapsed());
+    let activity = AttemptActivity::capture(running).text();
+    format!("[peer] {name} has been running for {running_time}\n{activity}{stacks}")
 }

@@ -12,7 +12,7 @@ pub(super) fn print(line: &str) {
 
 /// Prints error messages about the arguments, the environment or the plan.
 pub(crate) fn print_problems(problems: &[String]) {
-    problems
-        .iter()
-        .for_each(|problem| print(&format!("[peer] {problem}")));
+    for problem in problems {
+        print(&format!("[peer] {problem}"));
+    }
 }

@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::os::fd::AsFd;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anstream::{AutoStream, ColorChoice};
 use indicatif::{ProgressBar, ProgressStyle};
@@ -41,58 +41,30 @@ pub(super) struct Terminal {
 }
 
 impl Terminal {
+    /// Opens the outputs. The log file is created before the run, so that an error stops the run
+    /// before any test starts.
     pub(super) fn open(settings: &ReportSettings) -> Result<Self, ReporterStartError> {
-        let (out, out_name) = match &settings.logfile {
-            Some(path) => {
-                let name = format!("--logfile {}", path.display());
-                // The file is created before the run, so that an error stops the run before any
-                // test starts.
-                let file = path
-                    .parent()
-                    .map_or(Ok(()), std::fs::create_dir_all)
-                    .and_then(|()| File::create(path));
-                (
-                    file.map_err(|error| ReporterStartError::File {
-                        flag: "--logfile",
-                        path: path.clone(),
-                        error,
-                    })?,
-                    name,
-                )
-            }
-            None => (
-                duplicate_stream(io::stdout())?,
-                "standard output".to_owned(),
-            ),
+        let out = match &settings.logfile {
+            Some(path) => create_with_parents(path).map_err(|error| ReporterStartError::File {
+                flag: "--logfile",
+                path: path.clone(),
+                error,
+            })?,
+            None => duplicate_stream(io::stdout())?,
+        };
+        let out_name = match &settings.logfile {
+            Some(path) => format!("--logfile {}", path.display()),
+            None => "standard output".to_owned(),
         };
         let err = duplicate_stream(io::stderr())?;
-        let palette = |file: &File| {
-            Palette::colored_if(
-                settings
-                    .color
-                    .unwrap_or_else(|| AutoStream::choice(file) != ColorChoice::Never),
-            )
-        };
-        let (out_palette, err_palette) = (palette(&out), palette(&err));
-        let draws =
-            settings.format == ReportFormat::Pretty && !settings.live && !setting::is_on("CI");
-        // The spinner hides itself if standard error is not a terminal.
-        let bar = if draws {
-            ProgressBar::new_spinner()
-        } else {
-            ProgressBar::hidden()
-        };
-        if let Ok(style) = ProgressStyle::with_template("{spinner} {wide_msg}") {
-            bar.set_style(style);
-        }
-        let (out, err) = (Box::new(out), Box::new(err));
+
         Ok(Self {
-            out,
+            out_palette: choose_palette(&out, settings),
+            out: Box::new(out),
             out_name,
-            out_palette,
-            err,
-            err_palette,
-            bar,
+            err_palette: choose_palette(&err, settings),
+            err: Box::new(err),
+            bar: create_progress_bar(settings),
             has_failed: false,
         })
     }
@@ -115,11 +87,13 @@ impl Terminal {
 
     /// Prints text that is already safe for a terminal.
     pub(super) fn print_raw(&mut self, text: &str) {
-        let (out, text) = (&mut self.out, sanitize::escape_workflow_commands(text));
-        if let Err(error) = self
-            .bar
-            .suspend(|| out.write_all(text.as_bytes()).and_then(|()| out.flush()))
-        {
+        let text = sanitize::escape_workflow_commands(text);
+        let written = self.bar.suspend(|| {
+            self.out.write_all(text.as_bytes())?;
+            self.out.flush()
+        });
+
+        if let Err(error) = written {
             let name = self.out_name.clone();
             self.report_write_error(&name, &error);
         }
@@ -127,12 +101,10 @@ impl Terminal {
 
     /// Prints a line on standard error.
     pub(super) fn print_error(&mut self, line: &str) {
-        let line = sanitize::escape_workflow_commands(&self.err_palette.sanitize(line))
-            .into_owned()
-            + "\n";
-        let err = &mut self.err;
+        let line = self.err_palette.sanitize(line);
+        let line = sanitize::escape_workflow_commands(&line).into_owned() + "\n";
         // Ignore write errors, because there is nowhere else to report them.
-        let _ = self.bar.suspend(|| err.write_all(line.as_bytes()));
+        let _ = self.bar.suspend(|| self.err.write_all(line.as_bytes()));
     }
 
     /// Prints a message from the harness on standard error, with the prefix `[peer]`.
@@ -140,18 +112,50 @@ impl Terminal {
         self.print_error(&format!("[peer] {text}"));
     }
 
-    /// Fails the run because `what` cannot be written. Prints only the first such error. A broken
+    /// Fails the run because `output` cannot be written. Prints only the first such error. A broken
     /// pipe is ignored.
-    pub(super) fn report_write_error(&mut self, what: &str, error: &io::Error) {
-        if error.kind() != ErrorKind::BrokenPipe && !std::mem::replace(&mut self.has_failed, true) {
-            self.print_note(&format!("cannot write {what}: {error}; the run fails"));
+    pub(super) fn report_write_error(&mut self, output: &str, error: &io::Error) {
+        if error.kind() == ErrorKind::BrokenPipe || self.has_failed {
+            return;
         }
+        self.has_failed = true;
+        self.print_note(&format!("cannot write {output}: {error}; the run fails"));
     }
 
     /// Whether a report could not be written.
     pub(super) fn has_failed(&self) -> bool {
         self.has_failed
     }
+}
+
+fn create_with_parents(path: &Path) -> io::Result<File> {
+    if let Some(directory) = path.parent() {
+        std::fs::create_dir_all(directory)?;
+    }
+    File::create(path)
+}
+
+fn choose_palette(output: &File, settings: &ReportSettings) -> Palette {
+    let has_colors = settings
+        .color
+        .unwrap_or_else(|| AutoStream::choice(output) != ColorChoice::Never);
+    Palette::colored_if(has_colors)
+}
+
+fn create_progress_bar(settings: &ReportSettings) -> ProgressBar {
+    let shows_progress =
+        settings.format == ReportFormat::Pretty && !settings.live && !setting::is_on("CI");
+    // The spinner hides itself if standard error is not a terminal.
+    let bar = if shows_progress {
+        ProgressBar::new_spinner()
+    } else {
+        ProgressBar::hidden()
+    };
+
+    if let Ok(style) = ProgressStyle::with_template("{spinner} {wide_msg}") {
+        bar.set_style(style);
+    }
+    bar
 }
 
 /// Duplicates the stream's descriptor, to bypass the standard library's lock. A test may hold that

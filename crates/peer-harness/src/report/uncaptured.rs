@@ -1,4 +1,4 @@
-//! Makes skipped tests, flaky tests and caveats visible under libtest and nextest. Both runners
+//! Makes skipped tests, flaky tests and warnings visible under libtest and nextest. Both runners
 //! count the affected tests as passed, and hide their output.
 //!
 //! The lines go directly to the standard error of the runner. If that of nextest is a file or a
@@ -24,32 +24,29 @@ use crate::report::notes;
 const NEXTEST_PROGRESS_LINES: usize = 10;
 
 /// Prints the reason if the test was skipped, or passed only on a retry.
-pub(super) fn print_if_skipped_or_flaky(
-    Rendered {
-        report, earlier, ..
-    }: &Rendered<'_>,
-) {
-    let what = match &report.verdict {
+pub(super) fn print_if_skipped_or_flaky(result: &Rendered<'_>) {
+    let report = result.report;
+    let status = match &report.verdict {
         TestVerdict::Ignored(_) if report.test().is_some() => {
+            let reason = skip_reason(&report.verdict);
             format!(
                 "skipped: {}",
-                skip_reason(&report.verdict)
-                    .as_deref()
-                    .unwrap_or("no reason given")
+                reason.as_deref().unwrap_or("no reason given")
             )
         }
         TestVerdict::Flaky { attempt } => {
-            let pages = earlier
-                .iter()
-                .flat_map(|earlier| &earlier.attempt.bundle.page);
-            let pages: String = pages
-                .map(|page| format!("\n  failed attempt: {}", page.display()))
-                .collect();
-            format!("is flaky: it passed on attempt {attempt}{pages}")
+            let mut text = format!("is flaky: it passed on attempt {attempt}");
+            for earlier in &result.earlier {
+                if let Some(page) = &earlier.attempt.bundle.page {
+                    text.push_str(&format!("\n  failed attempt: {}", page.display()));
+                }
+            }
+            text
         }
         _ => return,
     };
-    let line = format!("[peer] `{}` {what}", report.name);
+
+    let line = format!("[peer] `{}` {status}", report.name);
     stderr::print(&line);
     show_in_nextest(&line);
 }
@@ -81,16 +78,16 @@ pub(crate) fn print_note(name: &str, note: &RunNote) {
 /// Says where the directory of the test `name` is kept, or why it could not be removed.
 pub(crate) fn print_cleanup_result(
     name: &str,
-    cleared: std::io::Result<Option<std::path::PathBuf>>,
+    kept_directory: std::io::Result<Option<std::path::PathBuf>>,
 ) {
-    match cleared {
+    match kept_directory {
         Ok(None) => {}
         Ok(Some(directory)) => print_note(name, &RunNote::DirectoryKept(directory)),
         Err(error) => print_note(name, &RunNote::Problem(error.to_string())),
     }
 }
 
-/// If `note` is a caveat or news of a campaign, repeats it on nextest's own standard error, where
+/// If `note` is a warning or news of a campaign, repeats it on nextest's own standard error, where
 /// the user sees it even if the test passes.
 pub(super) fn repeat_note_in_nextest(name: &str, note: &RunNote) {
     if matches!(note, RunNote::Warning(_) | RunNote::Campaign(_)) {
@@ -99,25 +96,28 @@ pub(super) fn repeat_note_in_nextest(name: &str, note: &RunNote) {
 }
 
 fn show_in_nextest(line: &str) {
-    if let Some(mut stderr) = stderr_of_nextest() {
-        let (before, after) = if stderr.is_terminal() {
-            ("\n", NEXTEST_PROGRESS_LINES)
-        } else {
-            ("", 1)
-        };
-        // Ignore write errors, because the line is also in the captured output.
-        let _ = stderr.write_all(
-            format!(
-                "{before}{}{}",
-                sanitize::escape_workflow_commands(&sanitize::text(line)),
-                "\n".repeat(after)
-            )
-            .as_bytes(),
-        );
-    }
+    let Some(mut stderr) = stderr_of_nextest() else {
+        return;
+    };
+
+    let line = sanitize::text(line);
+    let line = sanitize::escape_workflow_commands(&line);
+    let text = if stderr.is_terminal() {
+        // Add blank lines, so that nextest erases those instead of this line when it redraws.
+        format!("\n{line}{}", "\n".repeat(NEXTEST_PROGRESS_LINES))
+    } else {
+        format!("{line}\n")
+    };
+
+    // Ignore write errors, because the line is also in the captured output.
+    let _ = stderr.write_all(text.as_bytes());
 }
 
 /// The standard error of nextest, if nextest started this process and captures its output.
 fn stderr_of_nextest() -> Option<File> {
-    run_identity::is_nextest(std::os::unix::process::parent_id()).then(os::open_parent_stderr)?
+    let parent_pid = std::os::unix::process::parent_id();
+    if !run_identity::is_nextest(parent_pid) {
+        return None;
+    }
+    os::open_parent_stderr()
 }

@@ -12,11 +12,15 @@ use peer_report::verdict::TestVerdict;
 use crate::event::{RunEvent, RunSummary};
 use crate::report::message::ReporterMessage;
 use crate::report::notes::unit_kind_name;
+use crate::report::settings::{ReportFormat, ReportSettings};
 use crate::report::terminal::Terminal;
 use crate::report::verbosity;
 
 /// How many characters a line of the terse format has. Libtest uses the same.
 const TERSE_COLUMNS: usize = 88;
+
+/// By how many spaces the failed attempts of a flaky test are indented below its name.
+const FLAKY_ATTEMPT_INDENT: usize = 8;
 
 /// Printed at the first interrupt.
 const INTERRUPTED_MESSAGE: &str = "\ninterrupted: stopping the running tests\n";
@@ -28,17 +32,22 @@ pub(crate) struct HumanReporter {
     shows_times: bool,
     test_count: usize,
     terse_characters: usize,
-    /// The name and the report of each failure.
-    failures: Vec<(String, String)>,
+    failures: Vec<RenderedFailure>,
     /// The earlier failures of tests that passed on a retry.
     flaky: Vec<String>,
 }
 
+struct RenderedFailure {
+    name: String,
+    /// The report, which is already safe for a terminal.
+    text: String,
+}
+
 impl HumanReporter {
-    pub(crate) fn new(terse: bool, times: bool) -> Self {
+    pub(crate) fn new(settings: &ReportSettings) -> Self {
         Self {
-            terse,
-            shows_times: times,
+            terse: settings.format == ReportFormat::Terse,
+            shows_times: settings.report_time,
             ..Self::default()
         }
     }
@@ -55,12 +64,8 @@ impl HumanReporter {
                     ));
                 }
             }
-            ReporterMessage::Event(RunEvent::UnitWaiting {
-                name,
-                kind: of,
-                wait,
-            }) => {
-                terminal.print(&format!("{} {name} {wait}\n", unit_kind_name(*of)));
+            ReporterMessage::Event(RunEvent::UnitWaiting { name, kind, wait }) => {
+                terminal.print(&format!("{} {name} {wait}\n", unit_kind_name(*kind)));
             }
             ReporterMessage::Event(RunEvent::Interrupted) => terminal.print(INTERRUPTED_MESSAGE),
             ReporterMessage::Event(RunEvent::RunFinished(summary)) => {
@@ -72,52 +77,59 @@ impl HumanReporter {
                 time,
                 activity,
             } => {
-                let head = format!(
+                let heading = format!(
                     "{} {} has been running for {}s",
                     unit_kind_name(running.kind),
                     running.name,
                     time.as_secs()
                 );
-                terminal.print(&format!("{head}\n{}", activity.text()));
+                terminal.print(&format!("{heading}\n{}", activity.text()));
             }
             ReporterMessage::Result { result, done } => self.print_result(result, *done, terminal),
             ReporterMessage::Exit(_) => self.print_failures("failures so far:", terminal),
         }
     }
 
+    /// Prints the line or the character of a result, and keeps its failures for the summary.
     fn print_result(&mut self, result: &Rendered<'_>, done: usize, terminal: &mut Terminal) {
-        let (report, palette) = (result.report, terminal.palette());
-        let (name, verdict) = (&report.name, &report.verdict);
+        let report = result.report;
+        let name = &report.name;
+        let palette = terminal.palette();
         if self.terse {
-            terminal.print(&self.next_terse_character(verdict, done, palette));
+            terminal.print(&self.next_terse_character(&report.verdict, done, palette));
         } else {
-            let word = palette.verdict(verdict, word(verdict));
-            let round = round(report)
-                .map(|round| format!(" [{round}]"))
-                .unwrap_or_default();
-            let time = if self.shows_times {
-                format!(" <{}>", seconds(result.last.took))
-            } else {
-                String::new()
-            };
-            terminal.print(&format!("test {name} ... {word}{round}{time}\n"));
+            terminal.print(&self.result_line(result, palette));
         }
-        if verdict.fails() {
-            self.failures.push((
-                name.clone(),
-                palette
-                    .sanitize(&verbosity::render_for_terminal(report).failure(palette))
-                    .into_owned(),
-            ));
+
+        if report.verdict.fails() {
+            let text = verbosity::render_for_terminal(report).failure(palette);
+            self.failures.push(RenderedFailure {
+                name: name.clone(),
+                text: palette.sanitize(&text).into_owned(),
+            });
         }
-        if let TestVerdict::Flaky { attempt } = verdict {
-            self.flaky.push(format!(
-                "    {name} (passed on attempt {attempt})\n{}",
-                verbosity::render_for_terminal(report).earlier_text(8)
-            ));
+        if let TestVerdict::Flaky { attempt } = report.verdict {
+            let earlier = verbosity::render_for_terminal(report).earlier_text(FLAKY_ATTEMPT_INDENT);
+            let text = format!("    {name} (passed on attempt {attempt})\n{earlier}");
+            self.flaky.push(text);
         }
     }
 
+    fn result_line(&self, result: &Rendered<'_>, palette: Palette) -> String {
+        let report = result.report;
+        let verdict = palette.verdict(&report.verdict, word(&report.verdict));
+
+        let mut line = format!("test {} ... {verdict}", report.name);
+        if let Some(round) = round(report) {
+            let _ = write!(line, " [{round}]");
+        }
+        if self.shows_times {
+            let _ = write!(line, " <{}>", seconds(result.last.took));
+        }
+        line + "\n"
+    }
+
+    /// Returns the character for `verdict`. At the end of a line, the progress follows it.
     fn next_terse_character(
         &mut self,
         verdict: &TestVerdict,
@@ -130,6 +142,7 @@ impl HumanReporter {
             _ => 'F',
         };
         let mut text = palette.verdict(verdict, character);
+
         self.terse_characters += 1;
         if self.terse_characters.is_multiple_of(TERSE_COLUMNS) {
             let _ = writeln!(text, " {done}/{}", self.test_count);
@@ -139,26 +152,33 @@ impl HumanReporter {
 
     /// Prints each failure report separately, because the reports may be long. Then lists the names
     /// of the failed tests.
-    fn print_failures(&mut self, head: &str, terminal: &mut Terminal) {
+    fn print_failures(&mut self, heading: &str, terminal: &mut Terminal) {
         if self.failures.is_empty() {
             return;
         }
-        terminal.print(&format!("\n{head}\n\n"));
-        for (_, report) in &self.failures {
-            terminal.print_raw(report);
+
+        terminal.print(&format!("\n{heading}\n\n"));
+        for failure in &self.failures {
+            terminal.print_raw(&failure.text);
             terminal.print("\n");
         }
+
         let mut names = "\nfailures:\n".to_owned();
         let mut seen = HashSet::new();
-        for (name, _) in self.failures.iter().filter(|(name, _)| seen.insert(name)) {
-            let _ = writeln!(names, "    {name}");
+        for RenderedFailure { name, .. } in &self.failures {
+            // A repeated test can fail several times.
+            let is_new = seen.insert(name);
+            if is_new {
+                let _ = writeln!(names, "    {name}");
+            }
         }
         terminal.print(&names);
     }
 
     fn print_summary(&mut self, summary: &RunSummary, terminal: &mut Terminal) {
         self.print_failures("failures:", terminal);
-        let (palette, mut text) = (terminal.palette(), String::new());
+
+        let mut text = String::new();
         if !self.flaky.is_empty() {
             text.push_str("\nflaky:\n");
             text.extend(self.flaky.drain(..));
@@ -168,10 +188,11 @@ impl HumanReporter {
             match summary.not_started {
                 0 => {}
                 1 => text.push_str("; 1 test had not started"),
-                tests => drop(write!(text, "; {tests} tests had not started")),
+                tests => text.push_str(&format!("; {tests} tests had not started")),
             }
             text.push('\n');
         }
+
         let RunSummary {
             passed,
             failed,
@@ -180,11 +201,13 @@ impl HumanReporter {
             ..
         } = summary;
         let is_ok = *failed == 0 && !summary.interrupted;
+        let palette = terminal.palette();
         let word = if is_ok {
             palette.good("ok")
         } else {
             palette.bad("FAILED")
         };
+
         let took = summary.took.as_secs_f64();
         let _ = writeln!(
             text,
@@ -203,7 +226,8 @@ mod tests {
     fn the_terse_format_breaks_lines_as_libtest_and_counts_tests() {
         let mut human = HumanReporter {
             test_count: 91,
-            ..HumanReporter::new(true, false)
+            terse: true,
+            ..HumanReporter::default()
         };
         let verdicts = std::iter::repeat_n(TestVerdict::Passed, 87)
             .chain([TestVerdict::Failed, TestVerdict::Passed]);

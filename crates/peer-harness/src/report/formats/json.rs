@@ -25,15 +25,13 @@ pub(crate) fn print(message: &ReporterMessage<'_>, terminal: &mut Terminal) {
                 .with("name", &*running.name)
                 .with("attempt", *attempt)
         }
-        ReporterMessage::Event(RunEvent::UnitWaiting {
-            name,
-            kind: of,
-            wait,
-        }) => Object::event(unit_kind_name(*of), "waiting")
-            .with("name", name.as_str())
-            .with("wait_time", wait.waited.as_secs_f64())
-            .with("slots", wait.wanted)
-            .with("of_slots", wait.total),
+        ReporterMessage::Event(RunEvent::UnitWaiting { name, kind, wait }) => {
+            Object::event(unit_kind_name(*kind), "waiting")
+                .with("name", name.as_str())
+                .with("wait_time", wait.waited.as_secs_f64())
+                .with("slots", wait.wanted)
+                .with("of_slots", wait.total)
+        }
         ReporterMessage::Event(RunEvent::Interrupted) => Object::event("suite", "interrupted"),
         ReporterMessage::Event(RunEvent::Output { name, label, line }) => {
             Object::event("output", "line")
@@ -48,37 +46,26 @@ pub(crate) fn print(message: &ReporterMessage<'_>, terminal: &mut Terminal) {
             running,
             time,
             activity,
-        } => Object::event(unit_kind_name(running.kind), "running")
-            .with("name", running.name.as_str())
-            .with("exec_time", time.as_secs_f64())
-            .with(
-                "nodes",
-                activity
-                    .nodes
-                    .iter()
-                    .map(node_activity_json)
-                    .collect::<Vec<_>>(),
-            )
-            .with_some("barriers", some(&activity.barriers)),
+        } => {
+            let nodes: Vec<_> = activity.nodes.iter().map(node_activity_json).collect();
+            Object::event(unit_kind_name(running.kind), "running")
+                .with("name", running.name.as_str())
+                .with("exec_time", time.as_secs_f64())
+                .with("nodes", nodes)
+                .with_some("barriers", some(&activity.barriers))
+        }
         ReporterMessage::Result { result, .. } => result_json::result(result),
     };
     terminal.print_raw(&object.line());
 }
 
 /// The JSON object for a node of a running test.
-fn node_activity_json(
-    NodeActivity {
-        name,
-        label,
-        state,
-        doing,
-    }: &NodeActivity,
-) -> Object<'_> {
+fn node_activity_json(node: &NodeActivity) -> Object<'_> {
     Object::default()
-        .with("name", name.as_str())
-        .with_some("label", label.as_deref())
-        .with("state", state.as_str())
-        .with("doing", doing.as_str())
+        .with("name", node.name.as_str())
+        .with_some("label", node.label.as_deref())
+        .with("state", node.state.as_str())
+        .with("doing", node.doing.as_str())
 }
 
 pub(super) fn run_finished(summary: &RunSummary) -> Object<'static> {
@@ -98,29 +85,34 @@ pub(super) fn run_finished(summary: &RunSummary) -> Object<'static> {
 /// Lists the tests as libtest does for `--list`: one line for each test, or libtest's discovery
 /// events in the JSON formats.
 pub(crate) fn render_test_list(tests: &[&Test], format: ReportFormat) -> String {
-    if !matches!(format, ReportFormat::Json | ReportFormat::LibtestJson) {
-        return tests
+    match format {
+        ReportFormat::Json | ReportFormat::LibtestJson => render_discovery_events(tests),
+        ReportFormat::Pretty | ReportFormat::Terse => tests
             .iter()
             .map(|test| format!("{}: test\n", test.path()))
-            .collect();
+            .collect(),
     }
-    let ignored = tests.iter().filter(|test| test.ignore.is_some()).count();
-    let discovered = tests.iter().map(|test| {
-        Object::event("test", "discovered")
+}
+
+fn render_discovery_events(tests: &[&Test]) -> String {
+    let mut text = Object::event("suite", "discovery").line();
+
+    for test in tests {
+        let discovered = Object::event("test", "discovered")
             .with("name", test.path())
             .with("ignore", test.ignore.is_some())
             .with("ignore_message", test.ignore.unwrap_or_default())
             .with("source_path", test.place.file)
             .with("start_line", test.place.line)
-            .with("start_col", test.place.column)
-    });
+            .with("start_col", test.place.column);
+        text.push_str(&discovered.line());
+    }
+
+    let ignored = tests.iter().filter(|test| test.ignore.is_some()).count();
     let completed = Object::event("suite", "completed")
         .with("tests", tests.len())
         .with("benchmarks", 0_u32)
         .with("total", tests.len())
         .with("ignored", ignored);
-    let all = std::iter::once(Object::event("suite", "discovery"))
-        .chain(discovered)
-        .chain([completed]);
-    all.map(|object| object.line()).collect()
+    text + &completed.line()
 }

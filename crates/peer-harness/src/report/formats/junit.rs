@@ -23,6 +23,7 @@ use crate::report::terminal::{ReporterStartError, Terminal};
 pub(crate) struct JUnitReporter {
     /// The path as the user gave it, for error messages.
     path: PathBuf,
+    /// The absolute path, which stays valid if a test changes the current directory.
     target: PathBuf,
     /// The open file, if the path is a pipe, a device or a file descriptor. Such a file cannot be
     /// replaced, so it receives only the final report.
@@ -36,43 +37,36 @@ impl JUnitReporter {
     /// Creates the report file, with a placeholder which says that the run has not finished. The
     /// final report replaces the placeholder.
     pub(crate) fn create(path: &Path) -> Result<Self, ReporterStartError> {
-        let cannot = |error| ReporterStartError::File {
+        Self::open(path).map_err(|error| ReporterStartError::File {
             flag: "--junit",
             path: path.to_owned(),
             error,
-        };
-        // The path is made absolute, because a test may change the current directory.
-        let target = fs::canonicalize(path)
-            .or_else(|_| std::path::absolute(path))
-            .map_err(cannot)?;
-        target
-            .parent()
-            .map_or(Ok(()), fs::create_dir_all)
-            .map_err(cannot)?;
-        let mut suite = TestSuite::new(xml_text(&name::from_program_path(
-            &name::own_executable_path(),
-        )));
+        })
+    }
+
+    fn open(path: &Path) -> io::Result<Self> {
+        let target = fs::canonicalize(path).or_else(|_| std::path::absolute(path))?;
+        if let Some(directory) = target.parent() {
+            fs::create_dir_all(directory)?;
+        }
+
+        let suite_name = name::from_program_path(&name::own_executable_path());
+        let mut suite = TestSuite::new(xml_text(&suite_name));
         suite.disabled = None;
         suite.set_time(Duration::ZERO);
-        let is_descriptor = ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc"]
-            .iter()
-            .any(|start| path.starts_with(start));
-        let is_stream = is_descriptor || fs::metadata(path).is_ok_and(|found| !found.is_file());
-        let stream = is_stream
-            .then(|| fs::File::options().append(true).open(path))
-            .transpose()
-            .map_err(cannot)?;
-        let junit = Self {
+
+        let mut junit = Self {
             path: path.to_owned(),
             target,
-            stream,
+            stream: None,
             suite,
             names: HashSet::new(),
         };
-        if !is_stream {
+        if is_stream(path) {
+            junit.stream = Some(fs::File::options().append(true).open(path)?);
+        } else {
             junit
-                .write_unfinished("the test executable crashed, was killed, or is still running")
-                .map_err(cannot)?;
+                .write_unfinished("the test executable crashed, was killed, or is still running")?;
         }
         Ok(junit)
     }
@@ -85,7 +79,10 @@ impl JUnitReporter {
                 self.suite.add_property(("seed", seed.to_string().as_str()));
                 return;
             }
-            ReporterMessage::Result { result, .. } => return self.add_test_case(result),
+            ReporterMessage::Result { result, .. } => {
+                self.add_test_case(result);
+                return;
+            }
             ReporterMessage::Event(RunEvent::RunFinished(summary)) => {
                 self.suite.set_time(summary.took);
                 if summary.interrupted {
@@ -95,89 +92,84 @@ impl JUnitReporter {
                 }
                 self.write(self.suite.clone())
             }
-            ReporterMessage::Exit(why) => self.write_unfinished(why),
+            ReporterMessage::Exit(reason) => self.write_unfinished(reason),
             _ => return,
         };
+
         if let Err(error) = written {
             terminal.report_write_error(&format!("--junit {}", self.path.display()), &error);
         }
     }
 
     fn add_test_case(&mut self, result: &Rendered<'_>) {
-        let report = result.report;
         let name = self.unique_case_name(result);
-        // Jenkins' schema allows properties only on suites. So each property is added to the suite,
-        // with the test's name as a prefix.
-        let mut add = |what: &str, value: &str| {
-            self.suite.add_property(Property::new(
-                xml_text(&format!("{name}: {what}")),
-                xml_text(value),
-            ));
-        };
-        if result.report.attempt > 1 {
-            add("attempt", &result.report.attempt.to_string());
-        }
-        if report.rounds > 1 {
-            add("round", &format!("{} of {}", report.round, report.rounds));
-        }
-        // Omit the node properties for tests that pass, because viewers show a row for each
-        // property.
-        for (node, _) in result
-            .last
-            .nodes
-            .all()
-            .filter(|_| report.verdict != TestVerdict::Passed)
-        {
-            add(&format!("node {}", node.node), &node.options);
-        }
-        for comment in &result.details.comments {
-            add("comment", comment);
-        }
+        self.add_case_properties(&name, result);
+
         let mut case = TestCase::new(xml_text(&name), test_case_status(result));
         case.set_classname(self.suite.name.clone());
         case.set_time(result.last.took);
-        // Jenkins turns an `[[ATTACHMENT|path]]` marker into a link. GitLab does, too, if the path
-        // is relative to the project directory.
-        let project = std::env::var_os("CI_PROJECT_DIR").unwrap_or_default();
-        let attachment = result
-            .last
-            .bundle
-            .page
-            .iter()
-            .map(|page| page.strip_prefix(&project).unwrap_or(page));
-        let attachment = attachment.map(|page| format!("[[ATTACHMENT|{}]]\n", page.display()));
-        let output =
-            attachment.collect::<String>() + result.details.timeline(Palette::Plain).trim_start();
+        let output = test_case_output(result);
         if !output.is_empty() {
             case.set_system_out(xml_text(&output));
         }
         self.suite.add_test_case(case);
     }
 
+    /// Adds the properties of a test case to the suite, with `case_name` as a prefix. Jenkins'
+    /// schema allows properties only on suites.
+    fn add_case_properties(&mut self, case_name: &str, result: &Rendered<'_>) {
+        let mut add = |key: &str, value: &str| {
+            let key = xml_text(&format!("{case_name}: {key}"));
+            self.suite.add_property(Property::new(key, xml_text(value)));
+        };
+
+        let report = result.report;
+        if report.attempt > 1 {
+            add("attempt", &report.attempt.to_string());
+        }
+        if report.rounds > 1 {
+            add("round", &format!("{} of {}", report.round, report.rounds));
+        }
+        // Omit the node properties for tests that pass, because viewers show a row for each
+        // property.
+        if report.verdict != TestVerdict::Passed {
+            for (node, _) in result.last.nodes.all() {
+                add(&format!("node {}", node.node), &node.options);
+            }
+        }
+        for comment in &result.details.comments {
+            add("comment", comment);
+        }
+    }
+
     /// Returns a unique test case name, because CI systems merge test cases with the same name. The
     /// first duplicate becomes `NAME (2)`.
     fn unique_case_name(&mut self, result: &Rendered<'_>) -> String {
         let report = result.report;
-        let round = if report.rounds > 1 {
-            format!(" (round {})", report.round)
+        let base_name = if report.rounds > 1 {
+            format!("{} (round {})", report.name, report.round)
         } else {
-            String::new()
+            report.name.clone()
         };
-        let name = report.name.clone() + &round;
-        let mut names =
-            std::iter::once(name.clone()).chain((2..).map(|number| format!("{name} ({number})")));
-        names
-            .find(|name| self.names.insert(name.clone()))
-            .unwrap_or(name)
+
+        let mut name = base_name.clone();
+        let mut number = 1;
+        while self.names.contains(&name) {
+            number += 1;
+            name = format!("{base_name} ({number})");
+        }
+        self.names.insert(name.clone());
+        name
     }
 
     /// Writes the results so far, and an error that says that the run has not finished.
-    fn write_unfinished(&self, why: &str) -> io::Result<()> {
+    fn write_unfinished(&self, reason: &str) -> io::Result<()> {
         let mut status = TestCaseStatus::non_success(NonSuccessKind::Error);
-        status.set_type("not ended").set_message(xml_text(why));
+        status.set_type("not ended").set_message(xml_text(reason));
         let mut case = TestCase::new("the run has not finished", status);
         case.set_classname(self.suite.name.clone())
             .set_time(Duration::ZERO);
+
         let mut suite = self.suite.clone();
         suite.add_test_case(case);
         self.write(suite)
@@ -191,52 +183,80 @@ impl JUnitReporter {
         if let Some(mut stream) = self.stream.as_ref() {
             return stream.write_all(xml.as_bytes());
         }
-        let mut beside = OsString::from(".");
-        beside.push(self.target.file_name().unwrap_or_default());
-        beside.push(format!(".{}", process::id()));
-        let beside = self.target.with_file_name(beside);
-        let written = fs::write(&beside, xml).and_then(|()| fs::rename(&beside, &self.target));
+
+        let mut temporary_name = OsString::from(".");
+        temporary_name.push(self.target.file_name().unwrap_or_default());
+        temporary_name.push(format!(".{}", process::id()));
+        let temporary = self.target.with_file_name(temporary_name);
+
+        let written =
+            fs::write(&temporary, xml).and_then(|()| fs::rename(&temporary, &self.target));
         if written.is_err() {
             // Ignore a failure to remove the temporary file: the write error is more useful.
-            let _ = fs::remove_file(&beside);
+            let _ = fs::remove_file(&temporary);
         }
         written
     }
 }
 
+/// Whether `path` names a file descriptor, or anything else that is not a regular file.
+fn is_stream(path: &Path) -> bool {
+    let is_descriptor = ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc"]
+        .iter()
+        .any(|prefix| path.starts_with(prefix));
+    is_descriptor || fs::metadata(path).is_ok_and(|metadata| !metadata.is_file())
+}
+
+/// Returns the `system-out` of a test case: a link to its bundle, and its timeline.
+fn test_case_output(result: &Rendered<'_>) -> String {
+    let mut output = String::new();
+    if let Some(page) = &result.last.bundle.page {
+        // Jenkins turns an `[[ATTACHMENT|path]]` marker into a link. GitLab does, too, if the path
+        // is relative to the project directory.
+        let project = std::env::var_os("CI_PROJECT_DIR").unwrap_or_default();
+        let page = page.strip_prefix(&project).unwrap_or(page);
+        output = format!("[[ATTACHMENT|{}]]\n", page.display());
+    }
+    output + result.details.timeline(Palette::Plain).trim_start()
+}
+
+fn skipped_status(verdict: &TestVerdict) -> TestCaseStatus {
+    let type_name = match verdict {
+        TestVerdict::Skipped(_) => "failure elsewhere",
+        _ => "skipped",
+    };
+    let reason = skip_reason(verdict).unwrap_or_else(|| "ignored".to_owned());
+
+    let mut status = TestCaseStatus::skipped();
+    status.set_type(type_name).set_message(xml_text(&reason));
+    status
+}
+
 fn test_case_status(result: &Rendered<'_>) -> TestCaseStatus {
     let verdict = &result.report.verdict;
     if verdict.is_skip() {
-        let mut status = TestCaseStatus::skipped();
-        let by_failure = matches!(verdict, TestVerdict::Skipped(_));
-        let why = skip_reason(verdict).unwrap_or_else(|| "ignored".to_owned());
-        status
-            .set_type(if by_failure {
-                "failure elsewhere"
-            } else {
-                "skipped"
-            })
-            .set_message(xml_text(&why));
-        return status;
+        return skipped_status(verdict);
     }
+
     let mut status = match failure_kind(verdict) {
         None => TestCaseStatus::success(),
-        Some((kind, ty)) => {
+        Some((kind, type_name)) => {
             let description = result.cause_text() + &result.details.facts(Palette::Plain);
             let mut status = TestCaseStatus::non_success(kind);
             status
-                .set_type(ty)
+                .set_type(type_name)
                 .set_message(xml_text(&result.headline))
                 .set_description(xml_text(&description));
             status
         }
     };
+
     for earlier in &result.earlier {
-        let (kind, ty) =
+        let (kind, type_name) =
             failure_kind(&earlier.attempt.verdict()).unwrap_or((NonSuccessKind::Failure, "failed"));
         let mut rerun = TestRerun::new(kind);
         rerun
-            .set_type(ty)
+            .set_type(type_name)
             .set_message(xml_text(&earlier.headline))
             .set_description(xml_text(&earlier.text()));
         status.add_rerun(rerun);

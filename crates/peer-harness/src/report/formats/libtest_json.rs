@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use peer_report::json::object::Object;
 use peer_report::json::result_json;
 use peer_report::render::palette::Palette;
-use peer_report::render::result::skip_reason;
+use peer_report::render::result::{Rendered, skip_reason};
 
 use super::json;
 use crate::event::{RunEvent, RunSummary, UnitKind};
@@ -15,6 +15,7 @@ use crate::report::terminal::Terminal;
 
 #[derive(Default)]
 pub(crate) struct LibtestJsonReporter {
+    /// The tests that have a `started` event and no result yet.
     started: BTreeSet<String>,
     /// The results so far. They are needed for the final event if a test calls `exit`.
     summary: RunSummary,
@@ -22,56 +23,65 @@ pub(crate) struct LibtestJsonReporter {
 
 impl LibtestJsonReporter {
     pub(crate) fn receive(&mut self, message: &ReporterMessage<'_>, terminal: &mut Terminal) {
-        let mut print = |object: Object<'_>| terminal.print_raw(&object.line());
         match message {
             ReporterMessage::Event(RunEvent::RunStarted { tests, seed, .. }) => {
-                print(
-                    Object::event("suite", "started")
-                        .with("test_count", *tests)
-                        .with_some("shuffle_seed", *seed),
-                );
+                let event = Object::event("suite", "started")
+                    .with("test_count", *tests)
+                    .with_some("shuffle_seed", *seed);
+                terminal.print_raw(&event.line());
             }
             ReporterMessage::Event(RunEvent::UnitStarted {
                 running,
                 attempt: 1,
             }) if running.kind == UnitKind::Test => {
                 self.started.insert(running.name.clone());
-                print(test_event("started", &running.name));
+                terminal.print_raw(&test_event("started", &running.name).line());
             }
-            // A failed hook counts as a test.
-            ReporterMessage::Result { result, .. }
-                if result.report.test().is_some() || result.report.verdict.fails() =>
-            {
-                let (name, verdict) = (&result.report.name, &result.report.verdict);
-                self.summary.count(UnitKind::Test, verdict);
-                if !self.started.remove(name) {
-                    print(test_event("started", name));
-                }
-                let report = verdict.fails().then(|| {
-                    Palette::Plain
-                        .sanitize(&result.failure(Palette::Plain))
-                        .into_owned()
-                });
-                let event = test_event(result_json::words(verdict).0, name)
-                    .with("exec_time", result.last.took.as_secs_f64());
-                print(
-                    event
-                        .with_some("stdout", report)
-                        .with_some("message", skip_reason(verdict)),
-                );
-            }
+            ReporterMessage::Result { result, .. } => self.print_result(result, terminal),
             ReporterMessage::Event(RunEvent::RunFinished(summary)) => {
-                print(json::run_finished(summary))
+                terminal.print_raw(&json::run_finished(summary).line());
             }
-            ReporterMessage::Exit(why) => {
-                self.started
-                    .iter()
-                    .for_each(|name| print(test_event("failed", name).with("stdout", *why)));
-                self.summary.failed += self.started.len().max(1);
-                print(json::run_finished(&self.summary));
-            }
+            ReporterMessage::Exit(reason) => self.print_early_exit(reason, terminal),
             _ => {}
         }
+    }
+
+    fn print_result(&mut self, result: &Rendered<'_>, terminal: &mut Terminal) {
+        let name = &result.report.name;
+        let verdict = &result.report.verdict;
+        // A failed hook counts as a test. Any other hook is left out.
+        let is_hook = result.report.test().is_none();
+        if is_hook && !verdict.fails() {
+            return;
+        }
+        self.summary.count(UnitKind::Test, verdict);
+
+        let has_started_event = self.started.remove(name);
+        if !has_started_event {
+            terminal.print_raw(&test_event("started", name).line());
+        }
+
+        let failure_text = verdict.fails().then(|| {
+            let text = result.failure(Palette::Plain);
+            Palette::Plain.sanitize(&text).into_owned()
+        });
+        let (event_name, _verdict_name) = result_json::words(verdict);
+        let event = test_event(event_name, name)
+            .with("exec_time", result.last.took.as_secs_f64())
+            .with_some("stdout", failure_text)
+            .with_some("message", skip_reason(verdict));
+        terminal.print_raw(&event.line());
+    }
+
+    /// Fails the running tests and ends the suite, because the process is exiting.
+    fn print_early_exit(&mut self, reason: &str, terminal: &mut Terminal) {
+        for name in &self.started {
+            terminal.print_raw(&test_event("failed", name).with("stdout", reason).line());
+        }
+
+        // The suite fails even if no test was running.
+        self.summary.failed += self.started.len().max(1);
+        terminal.print_raw(&json::run_finished(&self.summary).line());
     }
 }
 

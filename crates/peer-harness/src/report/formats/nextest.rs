@@ -25,8 +25,8 @@ impl NextestReporter {
                 self.headlines.push(result.headline.clone())
             }
             ReporterMessage::Result { result, .. } => uncaptured::print_if_skipped_or_flaky(result),
-            ReporterMessage::Exit(why) => {
-                self.headlines.push((*why).to_owned());
+            ReporterMessage::Exit(reason) => {
+                self.headlines.push((*reason).to_owned());
                 self.print(terminal);
             }
             ReporterMessage::Event(RunEvent::RunFinished(_)) => self.print(terminal),
@@ -35,8 +35,8 @@ impl NextestReporter {
     }
 
     fn print(&mut self, terminal: &mut Terminal) {
-        self.headlines
-            .drain(..)
-            .for_each(|headline| terminal.print_error(&error_line(&headline)));
+        for headline in self.headlines.drain(..) {
+            terminal.print_error(&error_line(&headline));
+        }
     }
 }

@@ -3,7 +3,6 @@
 use std::fmt::Write;
 use std::sync::Arc;
 
-use peer_report::facts::description::Description;
 use peer_runtime::scope::Scope;
 use peer_runtime::snapshot::PeerSnapshot;
 
@@ -24,36 +23,31 @@ pub(crate) struct NodeActivity {
     pub(crate) doing: String,
 }
 
+impl NodeActivity {
+    fn from_snapshot(peer: &PeerSnapshot) -> Self {
+        let description = peer.description();
+        Self {
+            name: description.node,
+            label: description.id.label,
+            state: description.state,
+            doing: peer.activity_summary(),
+        }
+    }
+}
+
 impl AttemptActivity {
     pub(crate) fn capture(running: &RunningAttempt) -> Self {
-        let of_node = |peer: &PeerSnapshot| {
-            let Description {
-                id, node, state, ..
-            } = peer.description();
-            NodeActivity {
-                name: node,
-                label: id.label,
-                state,
-                doing: peer.activity_summary(),
-            }
-        };
-        let nodes = running
-            .scope
+        let scope = &running.scope;
+        let nodes = scope
             .self_and_enclosing()
             .flat_map(Scope::peer_snapshots)
-            .map(|peer| of_node(&peer))
+            .map(|peer| NodeActivity::from_snapshot(&peer))
             .collect();
-        let (labels, barriers) = (
-            running.scope.labels(),
-            running.scope.barriers().describe_own_waits(),
-        );
-        Self {
-            nodes,
-            barriers: barriers
-                .iter()
-                .map(|barrier| labels.apply(barrier))
-                .collect(),
-        }
+
+        let labels = scope.labels();
+        let waits = scope.barriers().describe_own_waits();
+        let barriers = waits.iter().map(|wait| labels.apply(wait)).collect();
+        Self { nodes, barriers }
     }
 
     /// Renders one line for each barrier and for each node.
@@ -62,6 +56,7 @@ impl AttemptActivity {
         for barrier in &self.barriers {
             let _ = writeln!(text, "  at barrier {barrier}");
         }
+
         for node in &self.nodes {
             let label = node
                 .label

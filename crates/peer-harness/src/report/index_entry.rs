@@ -1,0 +1,114 @@
+//! Lists a result in the index of the run, and in the GitHub job summary.
+
+use peer_base::text::truncate;
+use peer_base::util::setting;
+use peer_report::json::result_json;
+use peer_report::render::palette::Palette;
+use peer_report::render::result::{Rendered, round, skip_reason};
+use peer_report::report::Report;
+
+use crate::bundle::{github_summary, run_index};
+
+/// The maximum length of a headline in a list of failed tests, in bytes.
+const MAX_HEADLINE_BYTES: usize = 1_500;
+
+/// Which of nextest's attempts of a test this process is.
+pub(super) struct NextestAttempt {
+    /// The first attempt has the number 1.
+    pub(super) number: usize,
+    total: usize,
+}
+
+/// Returns `None` unless nextest is configured to retry.
+pub(super) fn nextest_attempt() -> Option<NextestAttempt> {
+    let read_number = |name| setting::read_text(name)?.parse().ok();
+    let number = read_number("NEXTEST_ATTEMPT")?;
+    let total = read_number("NEXTEST_TOTAL_ATTEMPTS")?;
+    (total > 1).then_some(NextestAttempt { number, total })
+}
+
+/// Adds the result to the run's index and to the GitHub job summary. Returns a message for each
+/// write error.
+pub(super) fn add_to_index(result: &Rendered<'_>) -> Vec<String> {
+    let report = result.report;
+    let is_retry =
+        report.attempt > 1 || nextest_attempt().is_some_and(|attempt| attempt.number > 1);
+    let (_libtest_event, verdict_name) = result_json::words(&report.verdict);
+    let verdict = if is_retry && report.verdict.is_ok() {
+        "flaky"
+    } else {
+        verdict_name
+    };
+
+    let headline = short_headline(result);
+    let mut first_fact = String::new();
+    let mut cause_key = String::new();
+    if report.verdict.fails() {
+        first_fact = result.first_fact().unwrap_or_default();
+        cause_key = result.cause_key().unwrap_or_default();
+    }
+
+    append(&run_index::IndexEntry {
+        name: &report.name,
+        verdict,
+        attempt: describe_attempt(report),
+        is_retry,
+        took: result.last.took,
+        headline: &Palette::Plain.sanitize(&headline),
+        first_fact: &Palette::Plain.sanitize(&first_fact),
+        cause_key: &Palette::Plain.sanitize(truncate::prefix(&cause_key, MAX_HEADLINE_BYTES)),
+        page: result.last.bundle.page.as_deref(),
+        campaign_page: result.last.bundle.campaign.as_deref(),
+    })
+}
+
+/// Returns the beginning of a failure's headline, or of the reason for a skip.
+fn short_headline(result: &Rendered<'_>) -> String {
+    let verdict = &result.report.verdict;
+    let headline = if verdict.fails() {
+        result.headline.clone()
+    } else {
+        skip_reason(verdict).unwrap_or_default()
+    };
+
+    if headline.len() > MAX_HEADLINE_BYTES {
+        format!("{} …", truncate::prefix(&headline, MAX_HEADLINE_BYTES))
+    } else {
+        headline
+    }
+}
+
+/// Names the round and the attempt of a result. The text is empty if the test runs only once.
+fn describe_attempt(report: &Report) -> String {
+    let mut parts = Vec::from_iter(round(report));
+    if let Some(test) = report.test()
+        && test.retries > 0
+    {
+        let total = test.retries as usize + 1;
+        parts.push(format!("attempt {} of {total}", report.attempt));
+    }
+    if let Some(NextestAttempt { number, total }) = nextest_attempt() {
+        parts.push(format!("nextest attempt {number} of {total}"));
+    }
+    parts.join(", ")
+}
+
+/// Appends `entry` to the index and to the job summary. Returns a message for each write error.
+fn append(entry: &run_index::IndexEntry<'_>) -> Vec<String> {
+    let mut problems = Vec::new();
+
+    // Report a failure to update the index only if the attempt has a bundle, which the index should
+    // link to. For an attempt without a bundle, the missing row only makes the totals in the index
+    // incomplete.
+    let indexed = run_index::append_entry(entry);
+    if let Err(error) = indexed
+        && entry.page.is_some()
+    {
+        problems.push(format!("cannot add the result to the run's index: {error}"));
+    }
+
+    if let Err(error) = github_summary::append_entry(entry) {
+        problems.push(error.to_string());
+    }
+    problems
+}
