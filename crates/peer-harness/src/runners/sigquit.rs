@@ -9,12 +9,13 @@ use crate::report;
 
 /// Installs the SIGQUIT handler. Without the handler, the signal terminates the process.
 pub(crate) fn install_handler() {
-    static WATCHED: Once = Once::new();
-    WATCHED.call_once(|| {
+    static INSTALLED: Once = Once::new();
+    INSTALLED.call_once(|| {
         let _entered = io_thread::handle().enter();
         let Ok(mut quit) = signal(SignalKind::quit()) else {
             return;
         };
+
         io_thread::spawn(async move {
             while quit.recv().await.is_some() {
                 // Capturing stacks is slow, so do it off the I/O thread. If no thread can be

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use clap::builder::{PathBufValueParser, Resettable, TypedValueParser};
 use clap::error::ErrorKind;
-use clap::{Arg, ArgAction, Command, CommandFactory, FromArgMatches, Parser};
+use clap::{Arg, ArgAction, ArgMatches, Command, CommandFactory, FromArgMatches, Parser};
 use libtest_mimic::{ColorSetting, FormatSetting, Trial};
 use peer_base::util::{name, setting};
 use peer_report::verdict::ShouldPanic;
@@ -72,49 +72,68 @@ impl HarnessArgs {
     /// Parses the arguments after the program name. Returns `None` for `--help`. If a flag is
     /// repeated, its last value is used.
     pub(super) fn read(
-        given: impl IntoIterator<Item = impl Into<OsString>>,
+        args: impl IntoIterator<Item = impl Into<OsString>>,
     ) -> Result<Option<Self>, String> {
-        let given: Vec<OsString> = given.into_iter().map(Into::into).collect();
-        let matches = match command().try_get_matches_from(&given) {
+        let args: Vec<OsString> = args.into_iter().map(Into::into).collect();
+        let matches = match command().try_get_matches_from(&args) {
             Ok(matches) => matches,
             Err(error) if error.kind() == ErrorKind::DisplayHelp => return Ok(None),
             Err(error) => return Err(hints::explain(&error)),
         };
-        refuse_detached_seed(&given)?;
-        let mut read = Self::from_arg_matches(&matches).map_err(|error| hints::explain(&error))?;
-        let with = |filter: &String| libtest_mimic::Arguments {
-            filter: Some(filter.clone()),
-            ..read.libtest.clone()
+        refuse_detached_seed(&args)?;
+
+        let mut parsed =
+            Self::from_arg_matches(&matches).map_err(|error| hints::explain(&error))?;
+        parsed.filters = parsed.arguments_per_filter(&matches);
+        parsed.reports = parsed.report_settings(&matches)?;
+        // Libtest runs the tests if it gets both `--bench` and `--test`.
+        if parsed.libtest.test {
+            parsed.libtest.bench = false;
+        }
+        Ok(Some(parsed))
+    }
+
+    /// Returns the value for the field `filters`.
+    fn arguments_per_filter(&self, matches: &ArgMatches) -> Vec<libtest_mimic::Arguments> {
+        let Some(filters) = matches.get_many::<String>("filter") else {
+            return vec![self.libtest.clone()];
         };
-        read.filters = matches
-            .get_many("filter")
-            .map_or_else(|| vec![read.libtest.clone()], |all| all.map(with).collect());
-        // Read these flags as raw values: the fields of `libtest_mimic` can hold neither our
-        // formats nor a path that is not UTF-8.
-        let raw = |flag| matches.get_raw(flag).and_then(Iterator::last);
-        read.reports = ReportSettings {
-            format: match raw("format") {
-                Some(format) => setting::parse_one_of(&format.to_string_lossy(), FORMATS)
-                    .map_err(|error| error.to_string())?,
-                None if read.libtest.quiet => ReportFormat::Terse,
-                None => ReportFormat::Pretty,
-            },
-            color: read
-                .libtest
-                .color
-                .filter(|color| *color != ColorSetting::Auto)
-                .map(|on| on == ColorSetting::Always),
-            logfile: raw("logfile").map(PathBuf::from),
-            junit: read.junit.clone(),
-            report_time: read.report_time.is_some(),
-            ..ReportSettings::default()
+        filters
+            .map(|filter| libtest_mimic::Arguments {
+                filter: Some(filter.clone()),
+                ..self.libtest.clone()
+            })
+            .collect()
+    }
+
+    fn report_settings(&self, matches: &ArgMatches) -> Result<ReportSettings, String> {
+        // Read `--format` and `--logfile` as raw values: the fields of `libtest_mimic` can hold
+        // neither our formats nor a path that is not UTF-8.
+        let raw_value = |flag| matches.get_raw(flag).and_then(Iterator::last);
+
+        let format = match raw_value("format") {
+            Some(format) => setting::parse_one_of(&format.to_string_lossy(), FORMATS)
+                .map_err(|error| error.to_string())?,
+            None if self.libtest.quiet => ReportFormat::Terse,
+            None => ReportFormat::Pretty,
         };
-        if read.reports.junit.is_some() && !cfg!(feature = "junit") {
+        let color = match self.libtest.color {
+            Some(ColorSetting::Always) => Some(true),
+            Some(ColorSetting::Never) => Some(false),
+            Some(ColorSetting::Auto) | None => None,
+        };
+        if self.junit.is_some() && !cfg!(feature = "junit") {
             return Err(hints::JUNIT_FEATURE_MISSING.to_owned());
         }
-        // Libtest runs the tests if it gets both `--bench` and `--test`.
-        read.libtest.bench &= !read.libtest.test;
-        Ok(Some(read))
+
+        Ok(ReportSettings {
+            format,
+            color,
+            logfile: raw_value("logfile").map(PathBuf::from),
+            junit: self.junit.clone(),
+            report_time: self.report_time.is_some(),
+            ..ReportSettings::default()
+        })
     }
 
     pub(super) fn settings(&self) -> RunSettings {
@@ -136,28 +155,30 @@ impl HarnessArgs {
 
     /// Whether tests with `#[ignore]` run.
     pub(super) fn runs_ignored(&self) -> bool {
-        !self.libtest.is_ignored(&dummy_trial(String::new(), true))
+        let ignored_test = dummy_trial(String::new()).with_ignored_flag(true);
+        !self.libtest.is_ignored(&ignored_test)
     }
 
     /// Whether the filters select this test. With `--bench`, no test is selected. This differs from
     /// `libtest_mimic`, which would report all tests as ignored.
     pub(super) fn selects(&self, test: &Test) -> bool {
-        let trial = dummy_trial(test.path(), test.ignore.is_some());
-        let is_excluded = self.libtest.bench
-            || (self.exclude_should_panic && test.should_panic != ShouldPanic::No);
-        !is_excluded
-            && self
-                .filters
-                .iter()
-                .any(|filter| !filter.is_filtered_out(&trial))
+        let should_panic = test.should_panic != ShouldPanic::No;
+        if self.libtest.bench || (self.exclude_should_panic && should_panic) {
+            return false;
+        }
+
+        let trial = dummy_trial(test.path()).with_ignored_flag(test.ignore.is_some());
+        self.filters
+            .iter()
+            .any(|filter| !filter.is_filtered_out(&trial))
     }
 }
 
 /// Creates a dummy `Trial`, which is used only to apply the filters of `libtest_mimic`. This
 /// harness runs the real test itself, because `libtest_mimic` supports neither test groups nor a
 /// limit on concurrent nodes.
-fn dummy_trial(name: String, is_ignored: bool) -> Trial {
-    Trial::test(name, || Ok(())).with_ignored_flag(is_ignored)
+fn dummy_trial(name: String) -> Trial {
+    Trial::test(name, || Ok(()))
 }
 
 pub(super) fn help() -> String {
@@ -203,16 +224,13 @@ fn adapt_libtest_flag(flag: Arg) -> Arg {
         "color" => flag
             .value_parser(one_of(COLORS))
             .help("Colours: auto (on a terminal), always or never"),
-        "format" => flag
-            .value_name("FORMAT")
-            .value_parser(one_of(FORMATS).map(|_| FormatSetting::default()))
-            .help(
-                FORMATS
-                    .iter()
-                    .map(|(name, _)| *name)
-                    .collect::<Vec<_>>()
-                    .join(", "),
-            ),
+        "format" => {
+            let names: Vec<_> = FORMATS.iter().map(|(name, _)| *name).collect();
+            // This parser only validates the format. `report_settings` reads the raw value.
+            flag.value_name("FORMAT")
+                .value_parser(one_of(FORMATS).map(|_| FormatSetting::default()))
+                .help(names.join(", "))
+        }
         "test" | "show_output" => flag.conflicts_with(Resettable::Reset).hide(true),
         "unstable_flags" => flag.ignore_case(true).hide(true),
         _ => flag,
@@ -234,12 +252,15 @@ fn one_of<T: Copy + Send + Sync>(
 }
 
 /// Rejects `--shuffle SEED` without `=`, because the seed would be parsed as a test filter.
-fn refuse_detached_seed(given: &[OsString]) -> Result<(), String> {
-    let seed = given
+fn refuse_detached_seed(args: &[OsString]) -> Result<(), String> {
+    let detached_seed = args
         .windows(2)
         .filter(|pair| pair[0] == "--shuffle")
         .find_map(|pair| seed(pair[1].to_str()?).ok());
-    let Some(seed) = seed else { return Ok(()) };
+    let Some(seed) = detached_seed else {
+        return Ok(());
+    };
+
     Err(format!(
         "to set the seed, write `--shuffle={seed}`; to use {seed} as a filter of test names, write \
          it before `--shuffle`"
@@ -250,23 +271,24 @@ fn refuse_detached_seed(given: &[OsString]) -> Result<(), String> {
 mod tests {
     use super::*;
 
-    fn arguments(given: &str) -> HarnessArgs {
-        HarnessArgs::read(given.split_whitespace())
+    fn arguments(args: &str) -> HarnessArgs {
+        HarnessArgs::read(args.split_whitespace())
             .expect("they are valid")
             .expect("they do not ask for help")
     }
 
     #[test]
     fn numbers_override_the_environment() {
-        let numbers = |given: &str| {
+        let numbers = |args: &str| {
             let RunSettings {
                 jobs,
                 threads,
                 seed,
                 ..
-            } = arguments(given).settings();
+            } = arguments(args).settings();
             (jobs, threads, seed)
         };
+
         assert_eq!(numbers("--shuffle quick"), (None, None, None));
         assert_eq!(
             numbers("--test-threads=2 -j9 --shuffle=7"),
@@ -281,7 +303,7 @@ mod tests {
 
     #[test]
     fn flags_of_libtest_are_accepted() {
-        let read = arguments(
+        let parsed = arguments(
             "--no-capture --report-time=colored -Z unstable-options --color always --logfile=a -q \
              -q",
         );
@@ -291,12 +313,12 @@ mod tests {
             logfile,
             report_time,
             ..
-        } = &read.reports;
+        } = &parsed.reports;
         assert_eq!(
             (format, color, report_time, logfile),
             (&ReportFormat::Terse, &Some(true), &true, &Some("a".into()))
         );
-        assert!(read.libtest.nocapture && read.libtest.quiet);
+        assert!(parsed.libtest.nocapture && parsed.libtest.quiet);
         assert_eq!(
             arguments("-q --format=JSON --color ALWAYS").reports.format,
             ReportFormat::Json
@@ -304,6 +326,7 @@ mod tests {
         assert!(
             arguments("--test --bench --force-run-in-process --show-output").selects(&Test::PASSES)
         );
+
         let panics = Test {
             should_panic: ShouldPanic::Yes,
             ..Test::PASSES
@@ -320,6 +343,7 @@ mod tests {
         let flags = help
             .split(|c: char| !c.is_ascii_alphabetic() && c != '-')
             .filter(|word| word.starts_with('-'));
+
         for flag in flags.clone() {
             assert!(
                 HarnessArgs::read([flag])
@@ -337,7 +361,7 @@ mod tests {
 
     #[test]
     fn an_unknown_flag_is_reported_with_a_hint() {
-        for (given, part) in [
+        for (args, part) in [
             (
                 "--shufle",
                 "unknown flag `--shufle`\n  tip: a similar flag exists: `--shuffle`",
@@ -361,8 +385,8 @@ mod tests {
             ),
             ("--shuffle --shuffle-seed=7", "cannot be used with"),
         ] {
-            let error = HarnessArgs::read(given.split_whitespace()).expect_err("they are invalid");
-            assert!(error.contains(part), "{given}: {error}");
+            let error = HarnessArgs::read(args.split_whitespace()).expect_err("they are invalid");
+            assert!(error.contains(part), "{args}: {error}");
         }
     }
 }

@@ -35,11 +35,11 @@ pub(super) const JUNIT_FEATURE_MISSING: &str = "--junit needs the feature `junit
 /// Formats a clap error in the same style as the errors for invalid environment variables.
 pub(super) fn explain(error: &clap::Error) -> String {
     let context = |kind| error.get(kind).map(ToString::to_string);
-    let (usage, value) = (
-        context(ContextKind::InvalidArg).unwrap_or_default(),
-        context(ContextKind::InvalidValue),
-    );
+    let value = context(ContextKind::InvalidValue);
+    // The usage is the flag with its placeholder, as in `--jobs <N>` or `--shuffle[=<SEED>]`.
+    let usage = context(ContextKind::InvalidArg).unwrap_or_default();
     let flag = usage.split([' ', '[']).next().unwrap_or_default();
+
     match (error.kind(), value.as_deref(), error.source()) {
         (ErrorKind::UnknownArgument, ..) => {
             unknown_flag_message(flag, context(ContextKind::SuggestedArg))
@@ -50,13 +50,11 @@ pub(super) fn explain(error: &clap::Error) -> String {
         (ErrorKind::ValueValidation, Some(value), Some(valid)) => {
             format!("`{flag}` is `{value}`; set it to {valid}")
         }
-        _ => error
-            .to_string()
-            .split("\n\n")
-            .next()
-            .unwrap_or_default()
-            .trim_start_matches("error: ")
-            .to_owned(),
+        _ => {
+            let text = error.to_string();
+            let first_paragraph = text.split("\n\n").next().unwrap_or_default();
+            first_paragraph.trim_start_matches("error: ").to_owned()
+        }
     }
 }
 

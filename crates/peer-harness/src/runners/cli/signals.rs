@@ -20,23 +20,28 @@ const SECOND_INTERRUPT_STATUS: i32 = 130;
 /// Makes the first signal interrupt the run, and the second one end the process.
 pub(super) fn install_handlers(cancel: &CancelToken) -> io::Result<()> {
     let _entered = io_thread::handle().enter();
-    let (mut interrupt, mut terminate) = (
-        signal(SignalKind::interrupt())?,
-        signal(SignalKind::terminate())?,
-    );
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
+
     let cancel = cancel.clone();
     io_thread::spawn(async move {
-        let mut first: Option<Instant> = None;
+        let mut interrupted_at: Option<Instant> = None;
         loop {
-            tokio::select! {
-                _ = interrupt.recv() => {}
-                _ = terminate.recv() => if first.is_some_and(|first| first.elapsed() < DUPLICATE_SIGNAL_WINDOW) { continue },
+            let is_sigterm = tokio::select! {
+                _ = interrupt.recv() => false,
+                _ = terminate.recv() => true,
+            };
+            let is_duplicate = is_sigterm
+                && interrupted_at.is_some_and(|time| time.elapsed() < DUPLICATE_SIGNAL_WINDOW);
+            if is_duplicate {
+                continue;
             }
+
             if cancel.is_interrupted() {
                 // Exit without cleanup: the keeper kills all descendants of this process.
                 os::exit_now(SECOND_INTERRUPT_STATUS);
             }
-            first = Some(Instant::now());
+            interrupted_at = Some(Instant::now());
             cancel.interrupt();
         }
     });
