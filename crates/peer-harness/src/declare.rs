@@ -17,7 +17,7 @@ mod test;
 pub(crate) use body::{BodyError, BodyErrorContent};
 pub use body::{BodyFuture, outcome, run};
 pub use fixture::Kind;
-pub(crate) use fixture::{FixtureValue, Fixtures};
+pub(crate) use fixture::{Codec, FixtureValue, Fixtures};
 pub use group::{GROUPS, Group, Repeat, Until};
 pub use hook::{HOOKS, Hook, HookFuture, Infallible, Returned, ended};
 pub use inputs::{FromInputs, Inputs, Requirement, Role};

@@ -1,17 +1,20 @@
-//! The *host* of shared servers: a process of a test executable that runs one shared function, or
-//! the hooks of one group, and owns their peers.
+//! A *fixture process* is a process of a test executable that runs one shared function, or the
+//! hooks of one group, and owns their peers.
 //!
 //! No test process lasts for the whole run, so the first one that needs the servers starts its
-//! executable again as the host. That happens under every runner, so that a suite behaves the same
-//! under all of them. The host watches the runner's process, and has its own keeper. The two kinds
-//! of hosts differ in their end: an end hook needs a test that reports its failure, while the
-//! servers of a function stop after the run, without a verdict.
+//! executable again as the fixture process. That happens under every runner, so that a suite
+//! behaves the same under all of them. The fixture process watches the runner's process, and has
+//! its own keeper.
+//!
+//! The two kinds of fixture processes differ in their end: an end hook needs a test that reports
+//! its failure, while the servers of a function stop after the run, without a verdict.
 
 mod evidence;
 mod function;
 mod group;
+mod group_clients;
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixListener;
@@ -28,56 +31,77 @@ use super::run::shared::{used_fixtures, wire};
 use super::{exit_handler, report};
 use crate::context::settings::RunSettings;
 
-/// Never returns if the arguments make this process a host. Runs before `main`.
+/// Never returns if the arguments make this process a fixture process. Runs before `main`.
 pub(crate) fn serve_if_asked(start: &os::BeforeMain, args: &[OsString]) {
-    let [_, flag, subject, own_pid, own_id, pid, id] = args else {
+    let [_, flag, subject, run_pid, run_id, whole_pid, whole_id] = args else {
         return;
     };
-    let run = |pid: &OsString, id: &OsString| {
-        Some(RunIdentity {
-            leader_pid: pid.to_str()?.parse().ok()?,
-            id: id.to_str()?.into(),
-        })
-    };
-    let (true, Some(own), Some(whole)) = (
-        flag == wire::FIXTURE_PROCESS_FLAG,
-        run(own_pid, own_id),
-        run(pid, id),
-    ) else {
+    if flag != wire::FIXTURE_PROCESS_FLAG {
+        return;
+    }
+    let Some(run) = parse_run_identity(run_pid, run_id) else {
         return;
     };
+    let Some(whole_invocation) = parse_run_identity(whole_pid, whole_id) else {
+        return;
+    };
+
     os::close_inherited(start);
     start.run_later_constructors();
     os::ignore_sigpipe();
-    RunIdentity::inherit(own, whole);
+
+    RunIdentity::inherit(run, whole_invocation);
     panic::record_panics(PanicOutput::Capture(scope::capture_panic::<false>));
     failure::set_observer(used_fixtures::settle_test);
     exit_handler::install_for_tests();
+
     let subject = subject.to_string_lossy();
-    let served = serve(&subject)
-        .inspect_err(|error| report::print_problems(&[format!("`{subject}`: {error}")]));
+    let status = match serve(&subject) {
+        Ok(()) => 0,
+        Err(error) => {
+            report::print_problems(&[format!("`{subject}`: {error}")]);
+            1
+        }
+    };
     #[expect(clippy::disallowed_methods, reason = "`main` would run the tests")]
-    std::process::exit(served.is_err().into());
+    std::process::exit(status);
 }
 
+fn parse_run_identity(leader_pid: &OsStr, id: &OsStr) -> Option<RunIdentity> {
+    Some(RunIdentity {
+        leader_pid: leader_pid.to_str()?.parse().ok()?,
+        id: id.to_str()?.into(),
+    })
+}
+
+/// Serves the hook with the path `subject`, or the function with that id. Standard input is the
+/// listening socket.
 fn serve(subject: &str) -> io::Result<()> {
     let listener = UnixListener::from(io::stdin().as_fd().try_clone_to_owned()?);
     // The children of the user's code must not inherit the socket.
     rustix::stdio::dup2_stdin(std::fs::File::open("/dev/null")?)?;
-    let run = ProcessHandle::open(RunIdentity::current().leader_pid)?;
-    let wait_for_run = move || {
-        while ProcessHandle::poll(&[&run], Vec::new(), UNLIMITED).is_ok_and(|ended| !ended[0]) {}
-    };
-    let factor = RunSettings::default()
-        .or_environment()
-        .ok()
-        .and_then(|settings| settings.timetrap_factor)
-        .unwrap_or(1.0);
-    match (Hook::find(subject), SharedFunction::find(subject)) {
-        (Some(init), _) => group::serve(init, factor, listener, wait_for_run),
-        (_, Some(function)) => function::serve(function, factor, listener, wait_for_run),
-        (None, None) => Err(io::Error::other(
+
+    let run_leader = ProcessHandle::open(RunIdentity::current().leader_pid)?;
+    let wait_for_run = move || wait_for_exit(&run_leader);
+    let settings = RunSettings::default().or_environment().unwrap_or_default();
+    let timetrap_factor = settings.timetrap_factor.unwrap_or(1.0);
+
+    if let Some(init) = Hook::find(subject) {
+        group::serve(init, timetrap_factor, listener, wait_for_run)
+    } else if let Some(function) = SharedFunction::find(subject) {
+        function::serve(function, timetrap_factor, listener, wait_for_run)
+    } else {
+        Err(io::Error::other(
             "this executable has no such hook or function",
-        )),
+        ))
+    }
+}
+
+/// Blocks until `process` has exited, or cannot be watched any longer.
+fn wait_for_exit(process: &ProcessHandle) {
+    while let Ok(has_ended) = ProcessHandle::poll(&[process], Vec::new(), UNLIMITED) {
+        if has_ended[0] {
+            return;
+        }
     }
 }

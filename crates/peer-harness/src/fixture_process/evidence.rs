@@ -1,4 +1,4 @@
-//! What a host tells a test about its peers.
+//! What a fixture process tells a test about its peers.
 
 use std::time::{Duration, Instant, SystemTime};
 
@@ -13,37 +13,46 @@ use peer_runtime::verdicts::verdict::IncidentJudgement;
 use crate::outcome::{AttemptOutcome, BodyStatus, FixtureEvidence, IncidentSummary, PeerSnapshots};
 use crate::run::shared::wire::CheckReply;
 
-/// The texts that mark lines of output, each with the test that has claimed it.
-static OUTPUT_CLAIMS: Mutex<Vec<(String, String)>> = Mutex::new(Vec::new());
+static OUTPUT_CLAIMS: Mutex<Vec<OutputClaim>> = Mutex::new(Vec::new());
+
+/// Says that the lines of output which contain `text` are about `test`.
+#[derive(Clone)]
+struct OutputClaim {
+    test: String,
+    text: String,
+}
 
 pub(super) fn claim_output(test: String, text: String) {
-    OUTPUT_CLAIMS.lock().push((text, test));
+    OUTPUT_CLAIMS.lock().push(OutputClaim { test, text });
 }
 
 /// Leaves out the output that only other tests have claimed.
 pub(super) fn filter_for_test(test: &str, evidence: FixtureEvidence) -> FixtureEvidence {
     let claims = OUTPUT_CLAIMS.lock().clone();
     evidence.without_foreign_lines(|line| {
-        let mut owners = claims
+        let mut line_claims = claims
             .iter()
-            .filter(|(text, _)| line.contains(text))
+            .filter(|claim| line.contains(&claim.text))
             .peekable();
-        owners.peek().is_some() && owners.all(|(_, owner)| owner != test)
+        let is_claimed = line_claims.peek().is_some();
+        is_claimed && line_claims.all(|claim| claim.test != test)
     })
 }
 
-/// Converts a time that another process has sent.
+/// Converts a time that another process has sent. A time that is too early for an `Instant` becomes
+/// the start of `scope`.
 pub(super) fn to_instant(scope: &Scope, time: SystemTime) -> Instant {
     Instant::now()
         .checked_sub(time.elapsed().unwrap_or_default())
         .unwrap_or(scope.started_at())
 }
 
+/// Whether the incident is a failure in itself, and not a warning that a policy makes one.
 pub(super) fn is_crash(incident: &JudgedIncident) -> bool {
     incident.verdict == IncidentJudgement::Fails(None)
 }
 
-/// What these incidents mean for a test that `began` at this time.
+/// Turns `incidents` into the failure and the warnings of a test that `began` at this time.
 pub(super) fn build_check_reply(
     scope: &Scope,
     incidents: Vec<JudgedIncident>,
@@ -51,36 +60,42 @@ pub(super) fn build_check_reply(
 ) -> CheckReply {
     let IncidentSummary { problem, warnings } =
         IncidentSummary::from_incidents(incidents, BodyStatus::Passed);
-    CheckReply {
-        failures: Vec::from_iter(problem.map(|it| diagnose(scope, it, began, Duration::ZERO))),
-        warnings,
-    }
+    let failures = match problem {
+        Some(problem) => vec![diagnose(scope, problem, began, Duration::ZERO)],
+        None => Vec::new(),
+    };
+    CheckReply { failures, warnings }
 }
 
-/// Collects the evidence for a test that `began` at this time, and failed `ago`.
+/// Collects the evidence for a test that `began` at this time, and has failed with `problem`.
 pub(super) fn diagnose(
     scope: &Scope,
     problem: Problem,
     began: SystemTime,
-    ago: Duration,
+    time_since_failure: Duration,
 ) -> FixtureEvidence {
-    let (now, age) = (Instant::now(), scope.started_at().elapsed());
-    let took = began.elapsed().unwrap_or_default();
+    let now = Instant::now();
+    let scope_age = scope.started_at().elapsed();
+    let test_duration = began.elapsed().unwrap_or_default();
+
     scope::wait_for_exiting_peers(scope);
     io_thread::handle().block_on(scope.wait_for_pending_crashes());
-    // This process learns of an exit by itself, and may do so after the test has seen its
-    // connection close.
-    let exits = scope
-        .incidents()
-        .linked_exits()
-        .into_iter()
-        .map(|exit| exit.at);
-    let failed_at = exits.chain(now.checked_sub(ago)).max().unwrap_or(now);
+
+    // This process learns of a peer's exit by itself, and may do so after the test has seen its
+    // connection close. So the failure is dated no earlier than the last exit.
+    let exits = scope.incidents().linked_exits();
+    let last_exit_at = exits.iter().map(|exit| exit.at).max();
+    let test_failed_at = now.checked_sub(time_since_failure);
+    let failed_at = last_exit_at.max(test_failed_at).unwrap_or(now);
+
     let peers = PeerSnapshots::capture_for_result(scope, Some(&problem));
-    let mut outcome = AttemptOutcome::new(Some(problem), took, peers);
-    (outcome.attempt.output, outcome.attempt.directory) =
-        (scope.collect_output(&[], false), scope.directory());
+    let mut outcome = AttemptOutcome::new(Some(problem), test_duration, peers);
+    let is_last_collection = false;
+    outcome.attempt.output = scope.collect_output(&[], is_last_collection);
+    outcome.attempt.directory = scope.directory();
     outcome.diagnose(scope, failed_at);
-    timestamps::backdate(&mut outcome.attempt.output, began + took - age);
-    FixtureEvidence::from(outcome.into_attempt()).restrict_to_last(took, age)
+
+    let scope_began = began + test_duration - scope_age;
+    timestamps::backdate(&mut outcome.attempt.output, scope_began);
+    FixtureEvidence::from(outcome.into_attempt()).restrict_to_last(test_duration, scope_age)
 }

@@ -1,4 +1,4 @@
-//! The host of one call of a shared function.
+//! The fixture process of one call of a shared function.
 //!
 //! Each test judges the incidents of the servers when it ends. A crash also fails every later user,
 //! so no retry hides it. After the run, the servers stop by their `shutdown`. The run has its
@@ -13,9 +13,9 @@ use std::time::{Duration, Instant, SystemTime};
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::Deadline;
 use peer_base::util::{io_thread, threads};
-use peer_report::facts::line::Line;
 use peer_runtime::process::client;
 use peer_runtime::scope::{self, Scope, ScopeEndReason};
+use peer_runtime::verdicts::incident::JudgedIncident;
 use peer_runtime::verdicts::verdict::VerdictContext;
 use peer_runtime::verdicts::warning::IncidentPolicy;
 use peer_runtime::{PeerState, hosts, os};
@@ -39,70 +39,93 @@ struct FunctionFixtureProcess {
     scope: Scope,
     /// Its runtime goes on with the tasks that the function has spawned.
     worker: Mutex<GroupScope>,
-    result: OnceLock<(OpenReply, FixtureResources)>,
+    result: OnceLock<FunctionResult>,
     /// Some test has judged each incident before this time.
     checked_until: Mutex<Instant>,
+    /// Whether a test that used the function has failed.
     has_failed_user: AtomicBool,
 }
 
-/// Returns only an error. Otherwise the process exits with the run.
+struct FunctionResult {
+    /// The reply to the first caller.
+    reply: OpenReply,
+    resources: FixtureResources,
+}
+
+/// Serves the callers of `function` until the run ends, stops its servers, and exits the process.
+/// Returns only after an error.
 pub(super) fn serve(
     function: &'static SharedFunction,
-    factor: f64,
+    timetrap_factor: f64,
     listener: UnixListener,
     wait_for_run: impl FnOnce(),
 ) -> io::Result<()> {
     roster::enter_as_fixture_process();
-    let worker = GroupScope::new(
-        &format!("shared::{}", function.name),
-        None,
-        &CancelToken::default(),
-        &[],
-        false,
-    );
-    let host = Arc::new(FunctionFixtureProcess {
-        function,
-        timetrap: run::scale_time_limit(function.timetrap.unwrap_or(run::DEFAULT_TIMETRAP), factor),
-        scope: worker.scope().clone(),
-        checked_until: Mutex::new(worker.scope().started_at()),
-        worker: Mutex::new(worker),
-        result: OnceLock::new(),
-        has_failed_user: AtomicBool::new(false),
-    });
-    let (socket, serving) = (listener.local_addr()?, Arc::clone(&host));
-    threads::spawn("peer-listener", move || {
-        for stream in listener.incoming().flatten() {
-            let host = Arc::clone(&serving);
-            // After either error, the client is gone, or sees its connection close.
-            let _ = threads::spawn("peer-client", move || drop(host.handle_request(&stream)));
-        }
-    })?;
+    let process = Arc::new(FunctionFixtureProcess::new(function, timetrap_factor));
+    let socket = listener.local_addr()?;
+    spawn_listener(listener, Arc::clone(&process))?;
+
     wait_for_run();
     roster::wait_for_turn();
-    // Until the stop, a peer that is down has ended by itself.
-    let has_only_prepared = host.has_only_prepared();
-    host.stop_peers();
 
-    let (ending, ended) = mpsc::channel::<()>();
+    // Check this before the stop. Until then, a peer that is down has ended by itself.
+    let has_only_prepared = process.has_only_prepared();
+    process.stop_peers();
+
+    // The cleanup has a thread of its own, so that the wait for it has a limit. If it hangs, the
+    // keeper still ends all peers.
+    let (done_sender, done) = mpsc::channel::<()>();
     threads::spawn("peer-end", move || {
-        let _ending = ending;
-        host.kill_peers_and_clean_up(has_only_prepared);
+        process.kill_peers_and_clean_up(has_only_prepared);
+        drop(done_sender);
     })?;
-    // The wait ends with that thread. If a cleanup hangs, the keeper still ends all peers.
-    let _ = ended.recv_timeout(roster::CLEANUP_TIMEOUT);
-    // Otherwise a later run removes the socket.
-    let _ = socket.as_pathname().map(std::fs::remove_file);
-    // The exit handler of the harness would judge the stop.
+    let _ = done.recv_timeout(roster::CLEANUP_TIMEOUT);
+
+    if let Some(path) = socket.as_pathname() {
+        // If this fails, a later run removes the socket.
+        let _ = std::fs::remove_file(path);
+    }
+
+    // Bypass the exit handler of the harness, because it would judge the stop.
     hosts::disconnect_all();
     client::end_keeper();
     os::exit_now(0)
 }
 
+/// Starts the thread that accepts clients. Each client gets a thread for its only request.
+fn spawn_listener(listener: UnixListener, process: Arc<FunctionFixtureProcess>) -> io::Result<()> {
+    threads::spawn("peer-listener", move || {
+        for stream in listener.incoming().flatten() {
+            let process = Arc::clone(&process);
+            // After either error, the client is gone, or sees its connection close.
+            let _ = threads::spawn("peer-client", move || {
+                let _ = process.handle_request(&stream);
+            });
+        }
+    })
+}
+
 impl FunctionFixtureProcess {
+    fn new(function: &'static SharedFunction, timetrap_factor: f64) -> Self {
+        let name = format!("shared::{}", function.name);
+        let worker = GroupScope::new(&name, None, &CancelToken::default(), &[], None);
+        let timetrap = function.timetrap.unwrap_or(run::DEFAULT_TIMETRAP);
+        Self {
+            function,
+            timetrap: run::scale_time_limit(timetrap, timetrap_factor),
+            scope: worker.scope().clone(),
+            checked_until: Mutex::new(worker.scope().started_at()),
+            worker: Mutex::new(worker),
+            result: OnceLock::new(),
+            has_failed_user: AtomicBool::new(false),
+        }
+    }
+
     fn handle_request(&self, stream: &UnixStream) -> io::Result<()> {
         match wire::receive(stream)? {
             FixtureRequest::Open { test, arguments } => {
-                wire::send(stream, &self.open(&test.unwrap_or_default(), arguments))
+                let reply = self.open(&test.unwrap_or_default(), arguments);
+                wire::send(stream, &reply)
             }
             FixtureRequest::DrainOutput => {
                 scope::sync_with_peers(&self.scope);
@@ -120,25 +143,23 @@ impl FunctionFixtureProcess {
                 problem,
                 began,
                 ago,
-            } => wire::send(
-                stream,
-                &evidence::filter_for_test(
-                    &test,
-                    evidence::diagnose(&self.scope, problem, began, ago),
-                ),
-            ),
+            } => {
+                let diagnosis = evidence::diagnose(&self.scope, problem, began, ago);
+                wire::send(stream, &evidence::filter_for_test(&test, diagnosis))
+            }
             FixtureRequest::Check { began, policy, .. } => {
                 wire::send(stream, &self.check_incidents(Some(began), policy))
             }
             FixtureRequest::CheckRemaining { policy } => {
                 wire::send(stream, &self.check_incidents(None, policy))
             }
-            FixtureRequest::Output => wire::send(
-                stream,
-                &self
-                    .scope
-                    .collect_newest_output(&[], false, MAX_OUTPUT_LINES),
-            ),
+            FixtureRequest::Output => {
+                let is_last_collection = false;
+                let lines =
+                    self.scope
+                        .collect_newest_output(&[], is_last_collection, MAX_OUTPUT_LINES);
+                wire::send(stream, &lines)
+            }
             FixtureRequest::KeepDirectory => {
                 self.has_failed_user.store(true, Ordering::SeqCst);
                 if !self.has_only_prepared() {
@@ -150,102 +171,118 @@ impl FunctionFixtureProcess {
         }
     }
 
-    /// Runs the function for the first caller. Only that test and its retries get the whole error.
+    /// Returns the result of the function, which runs for the first caller. Only that test and its
+    /// retries get the whole error.
     fn open(&self, test: &str, arguments: EncodedArguments) -> (OpenReply, &FixtureResources) {
-        let first = FIRST_CALLER.get_or_init(|| test.to_owned());
-        let (opened, reach) = self.result.get_or_init(|| {
-            roster::wait_for_ended_runs(self.function);
-            let opened =
-                match self
-                    .worker
-                    .lock()
-                    .run_function(self.function, arguments, self.timetrap)
-                {
-                    Ok(value) => OpenReply::Ready(value, IncidentPolicy::default()),
-                    Err(problem) => OpenReply::Refused(Box::new(problem.into())),
-                };
-            roster::record_function_returned();
-            self.scope.make_directory_disposable();
-            // The panic of a task belongs to no test, so it is printed, as are all later ones.
-            let printed =
-                |line: Line| report::print_note(self.scope.name(), &RunNote::Problem(line.text));
-            self.scope
-                .panics()
-                .take_lines(true)
-                .into_iter()
-                .for_each(printed);
-            (opened, used_fixtures::hand_over_resources(&self.scope))
-        });
-        (
-            opened
-                .failure_for_later_tests(first)
-                .filter(|_| test != first)
-                .unwrap_or_else(|| opened.clone()),
-            reach,
-        )
+        let first_caller = FIRST_CALLER.get_or_init(|| test.to_owned());
+        let result = self.result.get_or_init(|| self.run_function(arguments));
+
+        let reply = match result.reply.failure_for_later_tests(first_caller) {
+            Some(short_failure) if test != first_caller => short_failure,
+            _ => result.reply.clone(),
+        };
+        (reply, &result.resources)
     }
 
-    /// Returns the incidents that no test has judged. A test that `began` at some time also gets
-    /// those since then, and all crashes. Its `policy` applies only to what has happened during
-    /// that test.
+    fn run_function(&self, arguments: EncodedArguments) -> FunctionResult {
+        roster::wait_for_ended_runs(self.function);
+        let result = self
+            .worker
+            .lock()
+            .run_function(self.function, arguments, self.timetrap);
+        let reply = match result {
+            Ok(value) => OpenReply::Ready(value, IncidentPolicy::default()),
+            Err(problem) => OpenReply::Refused(Box::new(problem.into())),
+        };
+        roster::record_function_returned();
+        self.scope.make_directory_disposable();
+
+        // The panic of a task belongs to no test, so it is printed, as are all later ones.
+        let is_last_collection = true;
+        for line in self.scope.panics().take_lines(is_last_collection) {
+            report::print_note(self.scope.name(), &RunNote::Problem(line.text));
+        }
+
+        let resources = used_fixtures::hand_over_resources(&self.scope);
+        FunctionResult { reply, resources }
+    }
+
+    /// Returns the incidents for a test that `began` at some time, or else for an exiting process.
+    ///
+    /// Both get the incidents that no test has judged. A test also gets all incidents since it
+    /// began, and all earlier crashes. Its `policy` applies only to what has happened during it.
     fn check_incidents(&self, began: Option<SystemTime>, policy: IncidentPolicy) -> CheckReply {
-        // The error of the function stands for its incidents.
-        if self
-            .result
-            .get()
-            .is_none_or(|(opened, _)| opened.failure_for_later_tests("").is_some())
-        {
+        let Some(result) = self.result.get() else {
+            return CheckReply::default();
+        };
+        if result.reply.failure().is_some() {
+            // The callers report the error of the function instead of its incidents.
             return CheckReply::default();
         }
+
         let scope = &self.scope;
         io_thread::handle().block_on(async {
             scope.wait_until_peers_idle().await;
             scope.wait_for_pending_crashes().await;
         });
-        let unchecked = std::mem::replace(&mut *self.checked_until.lock(), Instant::now());
-        let judged = |since, policy| {
-            scope
-                .incidents()
-                .judge_since(since, VerdictContext::Test, policy)
+
+        let unchecked_since = std::mem::replace(&mut *self.checked_until.lock(), Instant::now());
+        let policy_start = match began {
+            Some(began) => evidence::to_instant(scope, began),
+            None => unchecked_since,
         };
-        let own = began.map_or(unchecked, |began| evidence::to_instant(scope, began));
-        let earlier = |since| {
-            let (later, mut all) = (
-                judged(own, IncidentPolicy::default()).len(),
-                judged(since, IncidentPolicy::default()),
-            );
-            all.truncate(all.len().saturating_sub(later));
-            all.into_iter()
-        };
-        let crashes =
-            earlier(scope.started_at()).filter(|it| began.is_some() && evidence::is_crash(it));
-        let all = crashes
-            .chain(earlier(unchecked).filter(|it| !evidence::is_crash(it)))
-            .chain(judged(own, policy));
-        evidence::build_check_reply(scope, all.collect(), began.unwrap_or_else(SystemTime::now))
+
+        let mut incidents = Vec::new();
+        if began.is_some() {
+            let earlier = self.judge_between(scope.started_at(), policy_start);
+            incidents.extend(earlier.into_iter().filter(evidence::is_crash));
+        }
+        for unchecked in self.judge_between(unchecked_since, policy_start) {
+            if !evidence::is_crash(&unchecked) {
+                incidents.push(unchecked);
+            }
+        }
+        incidents.extend(self.judge_since(policy_start, policy));
+
+        evidence::build_check_reply(scope, incidents, began.unwrap_or_else(SystemTime::now))
     }
 
-    /// Whether the function has passed, and all its peers have ended as planned. They explain no
-    /// failure of a test.
+    /// Returns the failures and warnings since `start`, oldest first.
+    fn judge_since(&self, start: Instant, policy: IncidentPolicy) -> Vec<JudgedIncident> {
+        self.scope
+            .incidents()
+            .judge_since(start, VerdictContext::Test, policy)
+    }
+
+    /// Returns the failures and warnings from `start` to `end`, under the default policy.
+    fn judge_between(&self, start: Instant, end: Instant) -> Vec<JudgedIncident> {
+        let count_after_end = self.judge_since(end, IncidentPolicy::default()).len();
+        let mut incidents = self.judge_since(start, IncidentPolicy::default());
+        incidents.truncate(incidents.len().saturating_sub(count_after_end));
+        incidents
+    }
+
+    /// Whether the function has passed, and has started peers that have all ended as planned. Such
+    /// peers have only prepared something, so they cannot explain the failure of a test.
     fn has_only_prepared(&self) -> bool {
-        let (peers, is_ready) = (
-            self.scope.peer_snapshots(),
-            matches!(self.result.get(), Some((OpenReply::Ready(..), _))),
-        );
-        is_ready
-            && !peers.is_empty()
-            && peers
-                .iter()
-                .all(|peer| matches!(peer.file_search_info().state, PeerState::Down(_)))
-            && self
-                .scope
-                .incidents()
-                .judge_since(
-                    self.scope.started_at(),
-                    VerdictContext::Test,
-                    IncidentPolicy::default(),
-                )
-                .is_empty()
+        let peers = self.scope.peer_snapshots();
+        let has_passed = self
+            .result
+            .get()
+            .is_some_and(|result| matches!(result.reply, OpenReply::Ready(..)));
+        if !has_passed || peers.is_empty() {
+            return false;
+        }
+
+        let are_all_down = peers
+            .iter()
+            .all(|peer| matches!(peer.file_search_info().state, PeerState::Down(_)));
+        if !are_all_down {
+            return false;
+        }
+
+        let incidents = self.judge_since(self.scope.started_at(), IncidentPolicy::default());
+        incidents.is_empty()
     }
 
     /// Stops all peers by their `shutdown`, in the reverse order of their starts.
@@ -262,30 +299,30 @@ impl FunctionFixtureProcess {
     /// only for a user that has failed.
     fn kill_peers_and_clean_up(&self, has_only_prepared: bool) {
         let has_passed = !self.has_failed_user.load(Ordering::SeqCst);
-        let removes = has_passed || has_only_prepared;
+        let removes_directories = has_passed || has_only_prepared;
         let scopes = [&self.scope, scope::root()];
         io_thread::handle().block_on(async {
             for peer in scopes.into_iter().flat_map(Scope::peer_handles) {
                 // The kill fails if the peer is down.
                 let _ = peer.kill().await;
             }
-            let too_late = Box::pin(std::future::ready(()));
-            Scope::end(
-                &scopes,
-                ScopeEndReason::OwnerEnded {
-                    why: "the run ended",
-                    too_late,
-                },
-            )
-            .await;
+
+            // `too_late` is ready at once, so no peer gets time to stop.
+            let reason = ScopeEndReason::OwnerEnded {
+                why: "the run ended",
+                too_late: Box::pin(std::future::ready(())),
+            };
+            Scope::end(&scopes, reason).await;
         });
+
         for scope in scopes {
-            let cleared = scope.run_cleanups(has_passed).and(scope.clean_up(removes));
-            // The report of a failed user has named the directory.
-            report::print_cleanup_result(
-                scope.name(),
-                cleared.map(|kept| kept.filter(|_| removes)),
-            );
+            let cleanups_result = scope.run_cleanups(has_passed);
+            let directory_result = scope.clean_up(removes_directories);
+            match cleanups_result.and(directory_result) {
+                // The report of the failed user has already named the kept directory.
+                Ok(_) if !removes_directories => {}
+                result => report::print_cleanup_result(scope.name(), result),
+            }
         }
     }
 }

@@ -1,16 +1,20 @@
-//! The host of a group with a `shared` init hook.
+//! The fixture process of a group with a `shared` init hook.
 //!
-//! Nextest's verdict is that of its tests, so a failure of the group must fail one of them. The
-//! host therefore closes the group while its last selected test waits. If the selection is unknown,
-//! any test may be the last one, so the group closes whenever no test is using it, and the next
-//! test starts another host.
+//! Nextest's verdict is that of its tests, so a failure of the group must fail one of them. This
+//! process therefore closes the group while its last selected test waits. If the selection is
+//! unknown, any test may be the last one, so the group closes whenever no test is using it, and the
+//! next test starts another fixture process.
+//!
+//! This file has the main thread. It opens the group, counts the clients by the events of
+//! `group_clients`, and closes the group. It has no reporter, so it passes the results and notes of
+//! the hooks to the clients that leave.
 
 use std::collections::HashSet;
 use std::io;
 use std::os::unix::net::{UnixListener, UnixStream};
+use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender};
-use std::sync::{Arc, OnceLock};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use peer_base::util::{io_thread, threads};
 use peer_report::problem::Problem;
@@ -19,353 +23,237 @@ use peer_runtime::scope::{self, Scope, ScopeEndReason};
 use peer_runtime::verdicts::verdict::VerdictContext;
 use peer_runtime::verdicts::warning::IncidentPolicy;
 
-use super::evidence::{self, diagnose};
+use super::group_clients::{self, ClientKind, GROUP_SCOPE, GroupFixtureEvent};
 use crate::context::selection::TestFilter;
-use crate::declare::{self, Hook};
+use crate::declare::{self, Group, Hook};
 use crate::event::{RunEvent, RunEventReceiver, RunNote, event_channel};
-use crate::outcome::{AttemptOutcome, BodyStatus, FixtureEvidence, IncidentSummary};
+use crate::outcome::{AttemptOutcome, BodyStatus, IncidentSummary};
 use crate::plan::GroupPlan;
 use crate::report;
 use crate::run::shared::wire::{
-    self, CheckReply, CloseReply, CloseRequest, FixtureRequest, OpenReply,
+    self, CloseReply, CloseRequest, FixtureResources, HookFailure, HookWarning, OpenReply,
 };
 use crate::run::shared::{files, used_fixtures};
-use crate::run::{CancelToken, HookRunner, InheritedContext, OpenGroup, ResultRecorder};
+use crate::run::{
+    CancelToken, GroupUsage, HookRunner, InheritedContext, OpenGroup, ResultRecorder,
+};
 
-/// After the end of the run, how long a host waits for the hosts of its nested groups to close.
+/// After the end of the run, how long to wait for the fixture processes of nested groups to close.
 const NESTED_GROUPS_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The scope of the group, once it is open.
-static GROUP_SCOPE: OnceLock<Scope> = OnceLock::new();
-
-enum GroupFixtureEvent {
-    /// A `Close` follows each of these.
-    Connected,
-    Open(Option<String>, Arc<UnixStream>),
-    /// A client leaves. Without a stream, it has been killed.
-    Close {
-        closing: CloseRequest,
-        is_host: bool,
-        stream: Option<Arc<UnixStream>>,
-    },
-    RunEnded,
-}
-
-impl GroupFixtureEvent {
-    fn client_lost(is_host: bool) -> Self {
-        let closing = CloseRequest {
-            tests: Vec::new(),
-            has_failed: true,
-            may_retry: true,
-            is_last: false,
-        };
-        Self::Close {
-            closing,
-            is_host,
-            stream: None,
-        }
-    }
-}
-
+/// Opens the group of the hook `init`, serves its tests, and closes it.
 pub(super) fn serve(
     init: &'static Hook,
-    factor: f64,
+    timetrap_factor: f64,
     listener: UnixListener,
     wait_for_run: impl FnOnce() + Send + 'static,
 ) -> io::Result<()> {
-    let (cancel, (inputs, inbox)) = (CancelToken::default(), mpsc::channel());
-    watch_run(wait_for_run, cancel.clone(), inputs.clone())?;
-    threads::spawn("peer-listener", move || {
-        // The client that has started this host counts from the beginning, so that it is never
-        // overtaken. A send fails only if the host is closing.
-        let _ = inputs.send(GroupFixtureEvent::Connected);
-        for (number, stream) in listener.incoming().flatten().enumerate() {
-            let (own, is_first) = (inputs.clone(), number == 0);
-            if threads::spawn("peer-client", move || {
-                serve_client(&Arc::new(stream), is_first, &own)
-            })
-            .is_err()
-                && is_first
-            {
-                let _ = inputs.send(GroupFixtureEvent::client_lost(false));
-            }
-        }
-    })?;
-    let (suite, (sink, events)) = (GroupPlan::suite(&declare::all_tests()), event_channel());
-    let hooks = HookRunner {
-        cancel: &cancel,
-        sink: &sink,
-        results: &ResultRecorder::new(&sink, 0, false),
-    };
+    let cancel = CancelToken::default();
+    let (event_sender, inbox) = mpsc::channel();
+    watch_run(wait_for_run, cancel.clone(), event_sender.clone())?;
+    group_clients::spawn_listener(listener, event_sender)?;
+
+    let suite = GroupPlan::suite(&declare::all_tests());
     let path = suite.path_to_hook(init);
-    let group = path
-        .last()
-        .ok_or_else(|| io::Error::other("no test needs this hook"))?
-        .group;
-    // An earlier host has served some of the selected tests, which will not come again.
-    let selection = TestFilter::of_nextest(RunIdentity::current().leader_pid)
-        .filter(|_| files::try_mark_first_process(&init.path()));
-    let remaining = selection
-        .map(|it| it.selected_tests_in(group))
-        .unwrap_or_default();
-    let mut host = GroupFixtureProcess {
+    let Some(plan) = path.last() else {
+        return Err(io::Error::other("no test needs this hook"));
+    };
+
+    let (sink, hook_events) = event_channel();
+    let results = ResultRecorder::for_hooks(&sink);
+    let mut process = GroupFixtureProcess {
         init,
-        hooks,
-        events,
+        hooks: HookRunner {
+            cancel: &cancel,
+            sink: &sink,
+            results: &results,
+        },
+        hook_events,
         groups: Vec::new(),
-        remaining_tests: remaining,
+        remaining_tests: expected_tests(init, plan.group),
+        client_count: 0,
+        nested_group_count: 0,
         has_failed: false,
     };
-    let opened = host.open(&path, factor);
-    if !matches!(opened, OpenReply::Ready(..)) {
-        // This host stays to repeat its refusal, and must not keep the groups around it open
+
+    let open_reply = process.open(&path, timetrap_factor);
+    if !matches!(open_reply, OpenReply::Ready(..)) {
+        // This process stays to repeat its refusal, and must not keep the groups around it open
         // meanwhile.
-        host.close();
+        process.close();
     }
-    let last = host.serve_until_unused(opened, &inbox);
-    host.close();
-    host.end_remaining_scopes();
-    let last = last.map(|(stream, closing, closed)| {
-        (
-            stream,
-            host.keep_failures_for_retry(&closing, host.drain_events_into(closed)),
-        )
-    });
-    // A test that comes after this starts another host.
-    let removed = std::fs::remove_file(files::hook_socket(&init.path()));
-    match last {
-        // The send fails if the client has been killed, which fails its test.
-        Some((stream, closed)) => drop(wire::send(&stream, &closed)),
-        None => report::print_events_after_run(&host.events),
-    }
-    removed
+    let last_client = process.serve_until_unused(open_reply, &inbox);
+    process.finish(last_client)
 }
 
-/// Tells the host when the run ends, and interrupts an init hook that is still running then.
+/// Sends `RunEnded` when the run ends, and interrupts an init hook that is still running then.
 fn watch_run(
-    wait: impl FnOnce() + Send + 'static,
+    wait_for_run: impl FnOnce() + Send + 'static,
     cancel: CancelToken,
-    inputs: Sender<GroupFixtureEvent>,
+    events: Sender<GroupFixtureEvent>,
 ) -> io::Result<()> {
     threads::spawn("peer-run", move || {
-        wait();
+        wait_for_run();
         if GROUP_SCOPE.get().is_none() {
             cancel.interrupt();
         }
-        // The send fails if the host is closing already.
-        let _ = inputs.send(GroupFixtureEvent::RunEnded);
+        // The send fails if this process is closing already.
+        let _ = events.send(GroupFixtureEvent::RunEnded);
     })
 }
 
-/// Reads the requests of one client. A send fails only if the host is closing, or if the client has
-/// been killed.
-fn serve_client(stream: &Arc<UnixStream>, is_first: bool, inputs: &Sender<GroupFixtureEvent>) {
-    let test = match (wire::receive(stream), GROUP_SCOPE.get()) {
-        (Ok(FixtureRequest::Open { test, .. }), _) => test,
-        (Ok(FixtureRequest::DrainOutput), Some(scope)) => {
-            scope::sync_with_peers(scope);
-            return drop(wire::send(stream, &()));
-        }
-        _ if is_first => return drop(inputs.send(GroupFixtureEvent::client_lost(false))),
-        _ => return,
+/// Returns the tests of `group` that are certain to come to this process.
+fn expected_tests(init: &Hook, group: &Group) -> HashSet<String> {
+    let Some(selection) = TestFilter::of_nextest(RunIdentity::current().leader_pid) else {
+        return HashSet::new();
     };
-    if !is_first {
-        let _ = inputs.send(GroupFixtureEvent::Connected);
-    }
-    let is_host = test.is_none();
-    let _ = inputs.send(GroupFixtureEvent::Open(test, Arc::clone(stream)));
-    let mut rested = SystemTime::UNIX_EPOCH;
-    let last = loop {
-        match (wire::receive(stream), GROUP_SCOPE.get()) {
-            (Ok(FixtureRequest::ClaimOutput { test, text }), _) => {
-                evidence::claim_output(test, text);
-                let _ = wire::send(stream, &());
-            }
-            (
-                Ok(FixtureRequest::Diagnose {
-                    test,
-                    problem,
-                    began,
-                    ago,
-                }),
-                Some(scope),
-            ) => {
-                let _ = wire::send(
-                    stream,
-                    &evidence::filter_for_test(&test, diagnose(scope, problem, began, ago)),
-                );
-            }
-            (
-                Ok(FixtureRequest::Check {
-                    test,
-                    began,
-                    ended,
-                    policy,
-                }),
-                Some(scope),
-            ) => {
-                // The tests of one process ask one after the other. One wait serves all that had
-                // ended before it.
-                if rested <= ended {
-                    rested = SystemTime::now();
-                    io_thread::handle().block_on(scope.wait_until_peers_idle());
-                }
-                let _ = wire::send(stream, &check_for_crashes(scope, &test, began, policy));
-            }
-            (Ok(FixtureRequest::Close(closing)), _) => {
-                break GroupFixtureEvent::Close {
-                    closing,
-                    is_host,
-                    stream: Some(Arc::clone(stream)),
-                };
-            }
-            _ => break GroupFixtureEvent::client_lost(is_host),
-        }
-    };
-    let _ = inputs.send(last);
-}
 
-/// Checks the peers after a test that `began` at this time. Returns the crashes that fail the test.
-fn check_for_crashes(
-    scope: &Scope,
-    test: &str,
-    began: SystemTime,
-    policy: IncidentPolicy,
-) -> CheckReply {
-    let since = evidence::to_instant(scope, began);
-    io_thread::handle().block_on(scope.wait_for_pending_crashes());
-    scope.add_user(test, since, policy);
-    let mut crashes = scope
-        .incidents()
-        .judge_since(since, VerdictContext::Test, policy);
-    crashes.retain(evidence::is_crash);
-    evidence::build_check_reply(scope, crashes, began)
+    let is_first_process = files::try_mark_first_process(&init.path());
+    if !is_first_process {
+        // An earlier process has served some of the selected tests, which will not come again.
+        return HashSet::new();
+    }
+    selection.selected_tests_in(group)
 }
 
 struct GroupFixtureProcess<'a> {
     init: &'static Hook,
     hooks: HookRunner<'a>,
-    events: RunEventReceiver,
+    /// Receives the results and the notes of `hooks`.
+    hook_events: RunEventReceiver,
     /// The shared groups around this one, and then this one.
     groups: Vec<OpenGroup>,
     /// The tests that are certain to come. It is empty if the selection is unknown.
     remaining_tests: HashSet<String>,
+    client_count: usize,
+    /// How many of the clients are fixture processes of nested groups.
+    nested_group_count: usize,
     has_failed: bool,
 }
 
+/// The client that waits while the group closes, in order to report the result.
+struct LastClient {
+    stream: Arc<UnixStream>,
+    request: CloseRequest,
+    /// The reply so far.
+    reply: CloseReply,
+}
+
 impl GroupFixtureProcess<'_> {
-    /// Opens the last group of `path`.
-    fn open(&mut self, path: &[&GroupPlan], factor: f64) -> OpenReply {
-        let init = self.init;
-        let mut around = InheritedContext::for_suite(factor);
-        for (at, branch) in path.iter().enumerate() {
-            around.enter_group(branch.group, factor);
-            let opened = match branch.is_shared() {
-                false => continue,
-                true if at + 1 < path.len() => self.hooks.open_group(branch, &around, None, None),
-                true => self.hooks.open_in_this_process(branch, &around, None),
+    /// Connects to the enclosing shared groups in `path`, and runs the init hook of its last group.
+    /// Returns the reply for the clients.
+    fn open(&mut self, path: &[&GroupPlan], timetrap_factor: f64) -> OpenReply {
+        let mut inherited = InheritedContext::for_suite(timetrap_factor);
+        for (depth, plan) in path.iter().enumerate() {
+            inherited.enter_group(plan.group, timetrap_factor);
+            if !plan.is_shared() {
+                continue;
+            }
+
+            let is_enclosing = depth + 1 < path.len();
+            let opened = if is_enclosing {
+                self.hooks.open_group(plan, &inherited, None, None)
+            } else {
+                self.hooks.open_in_this_process(plan, &inherited, None)
             };
-            let Ok(open) = opened else {
+            let Ok(group) = opened else {
                 return self.take_refusal();
             };
-            open.provide_to(&mut around);
-            self.groups.push(open);
+            group.provide_to(&mut inherited);
+            self.groups.push(group);
         }
-        let encoded = self.groups.last().zip(init.shared).map(|(open, codec)| {
-            open.scope()
-                .inspect(|scope| drop(GROUP_SCOPE.set((*scope).clone())));
-            (codec().encode)(&open.fixtures)
-        });
-        let policy = GROUP_SCOPE
-            .get()
-            .map_or_else(IncidentPolicy::default, |scope| {
-                scope.incidents().policy().inherited()
-            });
-        encoded
-            .unwrap_or_else(|| Ok(Vec::new()))
-            .map(|bytes| OpenReply::Ready(bytes, policy))
-            .unwrap_or_else(|why| {
-                self.hooks.report_init_problem(
-                    init,
-                    Problem::error(format!("its fixture cannot be encoded: {why}")),
-                );
+        self.publish_group()
+    }
+
+    /// Sets `GROUP_SCOPE` for the threads of the clients. Returns the reply with the fixture.
+    fn publish_group(&mut self) -> OpenReply {
+        let mut encoded = Ok(Vec::new());
+        if let Some(group) = self.groups.last()
+            && let Some(make_codec) = self.init.shared
+        {
+            if let Some(scope) = group.scope() {
+                GROUP_SCOPE.get_or_init(|| scope.clone());
+            }
+            encoded = (make_codec().encode)(&group.fixtures);
+        }
+        let policy = match GROUP_SCOPE.get() {
+            Some(scope) => scope.incidents().policy().inherited(),
+            None => IncidentPolicy::default(),
+        };
+
+        match encoded {
+            Ok(bytes) => OpenReply::Ready(bytes, policy),
+            Err(error) => {
+                let problem = Problem::error(format!("its fixture cannot be encoded: {error}"));
+                self.hooks.report_init_problem(self.init, problem);
                 self.take_refusal()
-            })
-    }
-
-    fn close(&mut self) {
-        while let Some(open) = self.groups.pop() {
-            self.hooks
-                .close_group(open, (Vec::new(), self.has_failed), &|_| None);
+            }
         }
     }
 
+    /// Returns a refusal with the latest failure or skip that the hooks have reported.
     fn take_refusal(&mut self) -> OpenReply {
-        let failure = self.drain_events_into(CloseReply::default()).failures.pop();
-        OpenReply::Refused(Box::new(failure.map_or_else(
-            || AttemptOutcome::default().into_attempt().into(),
-            |it| it.1,
-        )))
+        let mut reported = CloseReply::default();
+        self.drain_events_into(&mut reported);
+
+        let evidence = match reported.failures.pop() {
+            Some(failure) => failure.evidence,
+            None => AttemptOutcome::default().into_attempt().into(),
+        };
+        OpenReply::Refused(Box::new(evidence))
     }
 
-    /// Serves the clients until the group must close. Returns the last client and its reply so far,
-    /// or `None` if the run has ended.
+    /// Serves the clients until the group must close. Returns `None` if the run has ended.
     fn serve_until_unused(
         &mut self,
-        mut opened: OpenReply,
+        mut open_reply: OpenReply,
         inbox: &Receiver<GroupFixtureEvent>,
-    ) -> Option<(Arc<UnixStream>, CloseRequest, CloseReply)> {
-        let reach = GROUP_SCOPE
-            .get()
-            .map(used_fixtures::hand_over_resources)
-            .unwrap_or_default();
-        let (mut clients, mut hosts, mut has_run_ended) = (0_usize, 0_usize, false);
-        while !has_run_ended || hosts > 0 {
-            // A send fails if the client has been killed, which its own thread reports.
-            match inbox
-                .recv_timeout(if has_run_ended {
-                    NESTED_GROUPS_TIMEOUT
-                } else {
-                    Duration::MAX
-                })
-                .ok()?
-            {
-                GroupFixtureEvent::Connected => clients += 1,
-                GroupFixtureEvent::Open(test, stream) => {
-                    hosts += usize::from(test.is_none());
-                    if test
-                        .as_ref()
-                        .is_some_and(|test| !self.remaining_tests.contains(test))
+    ) -> Option<LastClient> {
+        let resources = match GROUP_SCOPE.get() {
+            Some(scope) => used_fixtures::hand_over_resources(scope),
+            None => FixtureResources::default(),
+        };
+
+        let mut has_run_ended = false;
+        while !has_run_ended || self.nested_group_count > 0 {
+            let timeout = if has_run_ended {
+                NESTED_GROUPS_TIMEOUT
+            } else {
+                Duration::MAX
+            };
+
+            // A send fails if the client has been killed, which the client's thread reports.
+            match inbox.recv_timeout(timeout).ok()? {
+                GroupFixtureEvent::Connected => self.client_count += 1,
+                GroupFixtureEvent::Open { test, stream } => {
+                    self.record_open(test.as_deref());
+                    let sent = wire::send(&stream, &(&open_reply, &resources));
+
+                    // Only one client reports a failure in full.
+                    let test = test.unwrap_or_default();
+                    if sent.is_ok()
+                        && let Some(short_failure) = open_reply.failure_for_later_tests(&test)
                     {
-                        self.remaining_tests.clear();
-                    }
-                    if wire::send(&stream, &(&opened, &reach)).is_ok() {
-                        opened = opened
-                            .failure_for_later_tests(&test.unwrap_or_default())
-                            .unwrap_or(opened);
+                        open_reply = short_failure;
                     }
                 }
                 GroupFixtureEvent::Close {
-                    closing,
-                    is_host,
+                    request,
+                    client,
                     stream,
                 } => {
-                    (clients, hosts) = (clients - 1, hosts - usize::from(is_host));
-                    let closed = self.handle_close(&closing, clients == hosts);
-                    let closed = self.keep_failures_for_retry(&closing, closed);
-                    // After a failed init hook, the host stays to refuse the other tests and the
-                    // retries.
-                    let is_needed = clients > 0
-                        || !self.remaining_tests.is_empty()
-                        || matches!(opened, OpenReply::FailedBefore { .. });
-                    match stream {
-                        Some(stream) if closing.is_last || !is_needed => {
-                            return Some((stream, closing, closed));
-                        }
-                        stream => stream
-                            .into_iter()
-                            .for_each(|stream| drop(wire::send(&stream, &closed))),
+                    let mut reply = self.handle_close(&request, client);
+                    self.keep_failures_for_retry(&request, &mut reply);
+
+                    let Some(stream) = stream else { continue };
+                    if request.is_last || !self.is_needed(&open_reply) {
+                        return Some(LastClient {
+                            stream,
+                            request,
+                            reply,
+                        });
                     }
+                    let _ = wire::send(&stream, &reply);
                 }
                 GroupFixtureEvent::RunEnded => has_run_ended = true,
             }
@@ -373,60 +261,111 @@ impl GroupFixtureProcess<'_> {
         None
     }
 
-    /// Returns what a client that leaves must report. Nextest's verdict is that of its tests, so a
-    /// crash must fail one of them. Unless the test `is_alone`, a running test may still allow a
-    /// warning.
-    fn handle_close(
-        &mut self,
-        CloseRequest {
-            tests,
-            has_failed,
-            may_retry,
-            is_last,
-        }: &CloseRequest,
-        is_alone: bool,
-    ) -> CloseReply {
-        self.has_failed |= has_failed;
-        if tests.is_empty() || *is_last {
-            return CloseReply::default();
+    /// Records that a client opens the group for `test`, or else for a nested group.
+    fn record_open(&mut self, test: Option<&str>) {
+        match test {
+            None => self.nested_group_count += 1,
+            Some(test) if self.remaining_tests.contains(test) => {}
+            // This test was not expected, so the selection is unknown after all.
+            Some(_) => self.remaining_tests.clear(),
         }
-        if is_alone {
-            self.groups
-                .last_mut()
-                .into_iter()
-                .for_each(|open| self.hooks.report_incidents(open));
-        }
-        let closed = self.drain_events_into(CloseReply::default());
-        self.has_failed |= !closed.failures.is_empty();
-        // The retry of a test that reports a failure of the fixture does not come here.
-        if !(*has_failed && *may_retry && closed.failures.is_empty()) {
-            self.remaining_tests.retain(|test| !tests.contains(test));
-        }
-        closed
     }
 
-    /// Keeps the failures in `closed` for the retry of the test that is to report them.
-    fn keep_failures_for_retry(
-        &self,
-        closing: &CloseRequest,
-        mut closed: CloseReply,
-    ) -> CloseReply {
-        let has_failure = closed
+    /// Whether this process must stay for present or future clients.
+    fn is_needed(&self, open_reply: &OpenReply) -> bool {
+        // After a failed init hook, the process stays to refuse the other tests and the retries.
+        let has_init_failed = matches!(open_reply, OpenReply::FailedBefore { .. });
+        self.client_count > 0 || !self.remaining_tests.is_empty() || has_init_failed
+    }
+
+    /// Records that a client leaves, and returns what it must report. Nextest's verdict is that of
+    /// its tests, so a crash must fail one of them.
+    fn handle_close(&mut self, request: &CloseRequest, client: ClientKind) -> CloseReply {
+        self.client_count -= 1;
+        if client == ClientKind::NestedGroup {
+            self.nested_group_count -= 1;
+        }
+        self.has_failed |= request.has_failed;
+
+        // A client without tests has no test to fail. The last client gets all results after the
+        // group has closed.
+        let mut reply = CloseReply::default();
+        if request.tests.is_empty() || request.is_last {
+            return reply;
+        }
+
+        // The incidents wait while another test is running, because it may still allow a warning.
+        let has_running_test = self.client_count != self.nested_group_count;
+        if !has_running_test && let Some(group) = self.groups.last_mut() {
+            self.hooks.report_incidents(group);
+        }
+        self.drain_events_into(&mut reply);
+        self.has_failed |= !reply.failures.is_empty();
+
+        // The retry of a test that reports a failure of the fixture repeats that failure from a
+        // file, and does not come to this process.
+        let will_come_again = request.has_failed && request.may_retry && reply.failures.is_empty();
+        if !will_come_again {
+            for test in &request.tests {
+                self.remaining_tests.remove(test);
+            }
+        }
+        reply
+    }
+
+    /// Keeps the failures in `reply` for the retry of the test that is to report them. If that
+    /// fails, adds a warning to `reply`.
+    fn keep_failures_for_retry(&self, request: &CloseRequest, reply: &mut CloseReply) {
+        let has_failure = reply
             .failures
             .iter()
-            .any(|(_, failure)| !failure.is_skip());
-        if let Some(test) = closing
-            .tests
-            .first()
-            .filter(|_| has_failure && closing.may_retry && !closing.is_last)
-            && let Err(error) = files::keep_for_retry(&self.init.path(), test, &closed.failures)
-        {
-            closed.warnings.push((
-                self.init.path(),
-                format!("it has failed, but a retry may hide that: {error}"),
-            ));
+            .any(|failure| !failure.evidence.is_skip());
+        if !has_failure || !request.may_retry || request.is_last {
+            return;
         }
-        closed
+        let Some(test) = request.tests.first() else {
+            return;
+        };
+
+        let hook_path = self.init.path();
+        if let Err(error) = files::keep_for_retry(&hook_path, test, &reply.failures) {
+            let text = format!("it has failed, but a retry may hide that: {error}");
+            reply.warnings.push(HookWarning { hook_path, text });
+        }
+    }
+
+    /// Closes the group, and removes its socket. Sends the results to `last_client`, or prints them
+    /// if there is none.
+    fn finish(&mut self, mut last_client: Option<LastClient>) -> io::Result<()> {
+        self.close();
+        self.end_remaining_scopes();
+        if let Some(client) = &mut last_client {
+            self.drain_events_into(&mut client.reply);
+            self.keep_failures_for_retry(&client.request, &mut client.reply);
+        }
+
+        // A test that comes after this starts another fixture process.
+        let removed = std::fs::remove_file(files::hook_socket(&self.init.path()));
+
+        match last_client {
+            Some(client) => {
+                // The send fails if the client has been killed, which fails its test.
+                let _ = wire::send(&client.stream, &client.reply);
+            }
+            None => report::print_events_after_run(&self.hook_events),
+        }
+        removed
+    }
+
+    /// Closes all open groups, innermost first. The end hook runs without a slot.
+    fn close(&mut self) {
+        while let Some(group) = self.groups.pop() {
+            let usage = GroupUsage {
+                tests: Vec::new(),
+                has_failed: self.has_failed,
+            };
+            self.hooks.close_group(group, usage, &|_| None);
+        }
     }
 
     /// Stops the peers that belong to this process and not to the group, and reports their
@@ -436,39 +375,44 @@ impl GroupFixtureProcess<'_> {
             &Vec::from_iter(&scope::remaining_scopes()),
             ScopeEndReason::RunEnded,
         ));
-        let all = scope::remaining_scopes()
-            .into_iter()
-            .flat_map(|it| it.incidents().settle(VerdictContext::Test, |_| false));
-        let IncidentSummary { problem, warnings } =
-            IncidentSummary::from_incidents(all.collect(), BodyStatus::Passed);
-        warnings.into_iter().for_each(|line| {
+
+        let mut incidents = Vec::new();
+        for scope in scope::remaining_scopes() {
+            incidents.extend(scope.incidents().settle(VerdictContext::Test, |_| false));
+        }
+
+        let summary = IncidentSummary::from_incidents(incidents, BodyStatus::Passed);
+        for warning in summary.warnings {
             self.hooks
                 .sink
-                .send_note(&self.init.path(), RunNote::Warning(line))
-        });
-        problem.map(|problem| self.hooks.report_init_problem(self.init, problem));
+                .send_note(&self.init.path(), RunNote::Warning(warning));
+        }
+        if let Some(problem) = summary.problem {
+            self.hooks.report_init_problem(self.init, problem);
+        }
     }
 
     /// Adds the results and the notes that the hooks have produced since the last call.
-    fn drain_events_into(&self, mut closed: CloseReply) -> CloseReply {
-        while let Ok(Some(event)) = self.events.recv_timeout(Duration::ZERO) {
+    fn drain_events_into(&self, reply: &mut CloseReply) {
+        while let Ok(Some(event)) = self.hook_events.recv_timeout(Duration::ZERO) {
             match event {
                 RunEvent::UnitFinished { mut finished, .. } => {
-                    let remote = finished.report.attempts.pop().map(FixtureEvidence::from);
-                    closed
-                        .failures
-                        .extend(remote.map(|remote| (finished.report.name, remote)));
+                    if let Some(attempt) = finished.report.attempts.pop() {
+                        reply.failures.push(HookFailure {
+                            hook_path: finished.report.name,
+                            evidence: attempt.into(),
+                        });
+                    }
                 }
                 RunEvent::Noted {
-                    name,
+                    name: hook_path,
                     note: RunNote::Warning(text),
-                } => closed.warnings.push((name, text)),
+                } => reply.warnings.push(HookWarning { hook_path, text }),
                 RunEvent::Noted { name, note } => {
-                    closed.notes.push(report::render_note(&name, &note))
+                    reply.notes.push(report::render_note(&name, &note));
                 }
                 _ => {}
             }
         }
-        closed
     }
 }

@@ -1,9 +1,9 @@
 //! The reports of one test under stock libtest and nextest.
 //!
-//! `stock.rs` creates a [`LibtestReporter`] on the test's thread, because libtest captures the output of
-//! that thread. It passes every event of the run to the `LibtestReporter` on the same thread. After the
-//! last event, `RunFinished`, everything has been printed. If the test failed, `stock.rs` then
-//! panics, so that libtest records the failure.
+//! `runners::stock_libtest` creates a [`LibtestReporter`] on the test's thread, because libtest
+//! captures the output of that thread. It passes every event of the run to the reporter on the same
+//! thread. After the last event, `RunFinished`, everything has been printed. If the test failed,
+//! the runner then panics, so that libtest records the failure.
 
 use std::ffi::OsString;
 use std::io::{self, IsTerminal};
@@ -13,16 +13,18 @@ use peer_base::util::setting;
 use peer_base::util::timeouts::debugged_node;
 use peer_report::campaign::State;
 use peer_report::render::palette::Palette;
-use peer_report::render::result::round;
+use peer_report::render::result::{Rendered, round};
+use peer_report::report::{Attempt, Report};
 use peer_report::verdict::ShouldPanic;
 
 use super::campaign::CampaignReporter;
 use super::{stderr, uncaptured, verbosity};
-use crate::context::settings;
+use crate::context::{runner, settings};
 use crate::event::RunEvent;
 use crate::outcome::FinishedUnit;
 use crate::report::notes;
 
+/// Whether the command line of this process has one of these flags.
 fn has_argument(names: &[&str]) -> bool {
     std::env::args_os()
         .skip(1)
@@ -43,9 +45,20 @@ fn palette_of_reports() -> Palette {
     let arguments: Vec<_> = std::env::args_os().skip(1).collect();
     let is_refused = setting::read_text("NO_COLOR").is_some() || refuses_colors(&arguments);
     let has_colors = setting::read_text("TERM").is_some_and(|terminal| terminal != "dumb");
-    Palette::colored_if(
-        io::stdout().is_terminal() && io::stderr().is_terminal() && has_colors && !is_refused,
-    )
+    let is_terminal = io::stdout().is_terminal() && io::stderr().is_terminal();
+    Palette::colored_if(is_terminal && has_colors && !is_refused)
+}
+
+/// Whether libtest itself explains this failure. For a `#[should_panic]` test, it reports a missing
+/// panic, and a panic with an unexpected message.
+fn is_explained_by_libtest(report: &Report) -> bool {
+    let expects_panic = report
+        .test()
+        .is_some_and(|test| test.should_panic != ShouldPanic::No);
+    let problem = report
+        .decisive()
+        .and_then(|attempt| attempt.problem.as_ref());
+    expects_panic && problem.is_none_or(|problem| problem.panic_message().is_some())
 }
 
 /// Where the reports go.
@@ -74,9 +87,17 @@ pub(crate) struct LibtestReporter {
 }
 
 impl LibtestReporter {
-    pub(crate) fn new(under_nextest: bool, destination: ReportDestination) -> Self {
+    /// Creates a reporter for the test that libtest or nextest runs on the calling thread.
+    pub(crate) fn for_current_test() -> Self {
         Self {
-            under_nextest,
+            under_nextest: runner::is_nextest(),
+            ..Self::new(ReportDestination::Captured)
+        }
+    }
+
+    /// Creates a reporter that prints no `Error:` line for nextest.
+    pub(crate) fn new(destination: ReportDestination) -> Self {
+        Self {
             destination,
             ..Self::default()
         }
@@ -95,18 +116,9 @@ impl LibtestReporter {
 
     pub(crate) fn handle_event(&mut self, event: RunEvent) {
         match event {
-            // While a node is being debugged, write directly to standard error, because libtest may
-            // capture `eprintln!`.
-            RunEvent::Output { label, line, .. }
-                if debugged_node().is_some()
-                    || matches!(self.destination, ReportDestination::Text(_)) =>
-            {
-                stderr::print(&notes::render_live_line(label.as_deref(), &line))
+            RunEvent::Output { label, line, .. } => {
+                self.print_live_line(&notes::render_live_line(label.as_deref(), &line));
             }
-            RunEvent::Output { label, line, .. } => self.print(
-                Palette::colored_if(io::stderr().is_terminal()),
-                &notes::render_live_line(label.as_deref(), &line),
-            ),
             RunEvent::OutputDropped { lines } => {
                 stderr::print(&format!("[peer] {}", notes::describe_dropped_lines(lines)))
             }
@@ -117,33 +129,27 @@ impl LibtestReporter {
             )),
             RunEvent::Interrupted => {
                 self.destination = ReportDestination::Uncaptured;
-                self.campaigns
-                    .stop()
-                    .iter()
-                    .for_each(|(name, note)| uncaptured::print_note(name, note));
-                self.campaigns
-                    .release_findings()
-                    .iter()
-                    .for_each(|finished| self.print_result(finished));
+                for (test, note) in self.campaigns.stop() {
+                    uncaptured::print_note(&test, &note);
+                }
+                self.print_findings();
             }
             #[cfg(feature = "harness")]
             RunEvent::Retried(finished) => self.bundles.record_retried(*finished),
             #[cfg(feature = "harness")]
-            RunEvent::FailedWhileShrinking(finished) => uncaptured::print_note(
-                &finished.report.name.clone(),
-                &super::bundle::write_shrinking_failure(*finished),
-            ),
+            RunEvent::FailedWhileShrinking(finished) => {
+                let test = finished.report.name.clone();
+                let note = super::bundle::write_shrinking_failure(*finished);
+                uncaptured::print_note(&test, &note);
+            }
             RunEvent::CampaignUpdated(mut campaign) => {
-                self.campaigns
-                    .update(&mut campaign)
-                    .iter()
-                    .for_each(|it| uncaptured::print_note(&campaign.test, it));
-                // Libtest shows a captured report only at the end, and an interrupt would lose it.
+                for note in self.campaigns.update(&mut campaign) {
+                    uncaptured::print_note(&campaign.test, &note);
+                }
+                // Hold the findings until the campaign ends. Libtest shows a captured report only
+                // at the end anyway, and an interrupt would lose it.
                 if campaign.state != State::Running {
-                    self.campaigns
-                        .release_findings()
-                        .iter()
-                        .for_each(|finished| self.print_result(finished));
+                    self.print_findings();
                 }
             }
             RunEvent::UnitFinished { mut finished, .. } => {
@@ -151,10 +157,9 @@ impl LibtestReporter {
                 self.campaigns.add_campaign_page(&mut finished.report);
                 #[cfg(feature = "harness")]
                 self.bundles.record(&mut finished);
-                self.campaigns
-                    .hold_if_finding(finished)
-                    .iter()
-                    .for_each(|finished| self.print_result(finished));
+                if let Some(finished) = self.campaigns.hold_if_finding(finished) {
+                    self.print_result(&finished);
+                }
             }
             RunEvent::RunFinished(_) if self.under_nextest => {
                 // Print the `Error:` line last, because nextest treats everything after it as part
@@ -167,68 +172,81 @@ impl LibtestReporter {
         }
     }
 
+    fn print_live_line(&mut self, line: &str) {
+        // While a node is being debugged, write directly to standard error, because libtest may
+        // capture `eprintln!`. A line that went into a `Text` would not be live either.
+        if debugged_node().is_some() || matches!(self.destination, ReportDestination::Text(_)) {
+            stderr::print(line);
+        } else {
+            self.print(Palette::colored_if(io::stderr().is_terminal()), line);
+        }
+    }
+
+    fn print_findings(&mut self) {
+        for finished in self.campaigns.release_findings() {
+            self.print_result(&finished);
+        }
+    }
+
     fn print_result(&mut self, finished: &FinishedUnit) {
         let report = &finished.report;
         let fails = report.verdict.fails();
-        if let Some(last) = report.attempts.last().filter(|_| !fails) {
-            last.output
-                .iter()
-                .filter(|line| !line.is_shown)
-                .map(|line| notes::render_live_line(last.labels.of(&line.node), &line.to_string()))
-                .for_each(|line| self.print(Palette::Plain, &line));
+        if !fails && let Some(last) = report.attempts.last() {
+            self.print_unshown_output(last);
         }
+
         let result = verbosity::render_for_terminal(report);
-        for (at, earlier) in result.earlier.iter().enumerate() {
-            self.print(
-                Palette::Plain,
-                &format!(
-                    "{}\ntried again, attempt {} of {}",
-                    earlier.text(),
-                    at + 2,
-                    result.report.attempt
-                ),
+        for (next_attempt, earlier) in (2..).zip(&result.earlier) {
+            let text = format!(
+                "{}\ntried again, attempt {next_attempt} of {}",
+                earlier.text(),
+                report.attempt
             );
+            self.print(Palette::Plain, &text);
         }
+
         uncaptured::print_if_skipped_or_flaky(&result);
-        let problem = report
-            .decisive()
-            .and_then(|attempt| attempt.problem.as_ref());
-        let is_panic = problem.is_some_and(|problem| problem.panic_message().is_some());
-        let expects_panic = report
-            .test()
-            .is_some_and(|test| test.should_panic != ShouldPanic::No);
-        if !fails {
-            return;
+        if fails {
+            self.print_failure(&result);
         }
-        if let Some(round) = round(report) {
+    }
+
+    /// Prints the lines of output that were not shown live.
+    fn print_unshown_output(&mut self, attempt: &Attempt) {
+        for line in attempt.output.iter().filter(|line| !line.is_shown) {
+            let text = notes::render_live_line(attempt.labels.of(&line.node), &line.to_string());
+            self.print(Palette::Plain, &text);
+        }
+    }
+
+    fn print_failure(&mut self, result: &Rendered<'_>) {
+        if let Some(round) = round(result.report) {
             self.print(Palette::Plain, &round);
         }
-        // Libtest itself reports a missing panic, and a panic with an unexpected message.
-        if expects_panic && (is_panic || problem.is_none()) {
-            let page = result
-                .last
-                .bundle
-                .page
-                .iter()
-                .map(|page| format!("its bundle: {}", page.display()));
-            return page.for_each(|page| self.print(Palette::Plain, &page));
+        if is_explained_by_libtest(result.report) {
+            if let Some(page) = &result.last.bundle.page {
+                self.print(Palette::Plain, &format!("its bundle: {}", page.display()));
+            }
+            return;
         }
-        let palette = if matches!(self.destination, ReportDestination::Captured) {
-            palette_of_reports()
-        } else {
-            Palette::Plain
+
+        let palette = match self.destination {
+            ReportDestination::Captured => palette_of_reports(),
+            _ => Palette::Plain,
         };
-        let cause = Palette::Plain.sanitize(&result.cause_text()).into_owned();
-        let separator = if result.last.output.iter().any(|line| line.is_shown) {
+        let follows_live_output = result.last.output.iter().any(|line| line.is_shown);
+        let separator = if follows_live_output {
             notes::REPORT_SEPARATOR
         } else {
             ""
         };
-        self.print(
-            palette,
-            &format!("{separator}{cause}{}", result.details.text(palette)),
-        );
-        self.headline = result.reason_for_nextest().or(self.headline.take());
+        let cause = Palette::Plain.sanitize(&result.cause_text()).into_owned();
+        let details = result.details.text(palette);
+        self.print(palette, &format!("{separator}{cause}{details}"));
+
+        if let Some(reason) = result.reason_for_nextest() {
+            self.headline = Some(reason);
+        }
     }
 
     #[expect(
@@ -242,8 +260,9 @@ impl LibtestReporter {
                 eprintln!("{}", sanitize::escape_workflow_commands(&text))
             }
             ReportDestination::Uncaptured => stderr::print(&text),
-            ReportDestination::Text(all) => {
-                all.extend([&sanitize::escape_workflow_commands(&text), "\n"])
+            ReportDestination::Text(buffer) => {
+                buffer.push_str(&sanitize::escape_workflow_commands(&text));
+                buffer.push('\n');
             }
         }
     }

@@ -1,5 +1,10 @@
-//! Runs one attempt of a test: calls its hooks, boots its nodes, runs its body within the time
-//! limit, and cleans up.
+//! Runs one attempt of a test, in these steps:
+//!
+//! 1. One job calls the `init_per_testcase` hooks, boots the nodes and runs the body, all within
+//!    the test's time limit.
+//! 2. The `end_per_testcase` hooks run, and the fixtures are dropped. The peers are still running.
+//! 3. The scope ends. Its incidents, or those of shared servers, may still fail the test.
+//! 4. The evidence is collected. The directory is removed unless the test has failed.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -10,20 +15,18 @@ use peer_report::problem::Problem;
 use peer_report::report::Blocked;
 use peer_report::verdict::ShouldPanic;
 use peer_runtime::scope::{LiveOutputSink, Scope, ScopeConclusion};
-use peer_runtime::verdicts::warning::IncidentPolicy;
 
 use super::booting::BootingNodes;
 use super::cancel::CancelToken;
 use super::group_scope::{drop_fixtures_job, hook_job};
+use super::inherited::InheritedContext;
 use super::nemesis::TrialParams;
-use super::shared::wire::CheckReply;
-use super::shared::{FixtureClient, used_fixtures};
-use super::worker::{JobPurpose, OwnNetwork, ScopeWorker, WorkerJob};
+use super::shared::used_fixtures;
+use super::worker::{OwnNetwork, ScopeWorker};
+use super::worker_thread::{JobPurpose, WorkerJob};
 use crate::context::concurrent::RunningTestGuard;
 use crate::context::runner;
-use crate::declare::{
-    Body, FixtureValue, Fixtures, Group, Hook, Inputs, Test, TestStatus, synchronous,
-};
+use crate::declare::{Body, FixtureValue, Fixtures, Inputs, Test, TestStatus, synchronous};
 use crate::event::RunNote;
 use crate::everywhere;
 use crate::outcome::{
@@ -31,310 +34,235 @@ use crate::outcome::{
     move_panic_into_problem,
 };
 
-/// What a test inherits from its groups.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct InheritedContext {
-    /// The fixtures of the suite and the groups.
-    pub(super) fixtures: Fixtures,
-    /// The enclosing groups that have an `init_per_testcase` or `end_per_testcase` hook, outermost
-    /// first.
-    pub(super) testcase_hooks: Vec<TestcaseHooks>,
-    /// The time limit of the test. It also covers the test's init hooks.
-    pub(super) timetrap: Duration,
-    /// The scopes of the suite and the groups. The test may use their peers.
-    pub(super) outer_scopes: Vec<Scope>,
-    /// The hosts of the shared fixtures.
-    pub(super) fixture_clients: Vec<Arc<FixtureClient>>,
-    /// Whether the test must create its own network. This is the case if an enclosing group has the
-    /// argument `network`, but no group scope has created that network. Only a group with an init
-    /// hook or an end hook has a scope.
-    pub(super) needs_network: bool,
-    /// What the groups have decided about warnings.
-    pub(super) policy: IncidentPolicy,
-}
-
-/// The time limit of a test without a `timetrap` of its own.
-pub(crate) const DEFAULT_TIMETRAP: Duration = Duration::from_secs(60);
-
-impl InheritedContext {
-    /// The surroundings of the suite. `factor` multiplies all time limits.
-    pub(crate) fn for_suite(factor: f64) -> Self {
-        Self {
-            timetrap: scale_time_limit(DEFAULT_TIMETRAP, factor),
-            ..Self::default()
-        }
-    }
-
-    /// Applies the arguments of `group`.
-    pub(crate) fn enter_group(&mut self, group: &Group, factor: f64) {
-        self.timetrap = group
-            .timetrap
-            .map_or(self.timetrap, |limit| scale_time_limit(limit, factor));
-        self.needs_network |= group.network;
-        self.policy = self.policy.merge(group.policy());
-    }
-}
-
-/// Multiplies a time limit.
-pub(crate) fn scale_time_limit(limit: Duration, factor: f64) -> Duration {
-    let scaled = Duration::try_from_secs_f64(limit.as_secs_f64() * factor);
-    scaled
-        .ok()
-        .filter(|_| limit != Duration::MAX)
-        .unwrap_or(Duration::MAX)
-}
-
-/// The hooks that a group runs around each test.
-#[derive(Clone, Debug)]
-pub(super) struct TestcaseHooks {
-    pub(super) init: Option<&'static Hook>,
-    pub(super) end: Option<&'static Hook>,
-    /// The fixtures of the group and of the groups around it.
-    pub(super) fixtures: Fixtures,
-    /// The time limit for each `end_per_testcase` hook.
-    pub(super) limit: Duration,
-}
-
-/// The fixtures that the `init_per_testcase` hooks returned. There is one entry for each `TestcaseHooks`
-/// that has been initialized successfully. The whole list becomes `None` when the harness stops
-/// waiting for the test.
+/// The fixtures that the `init_per_testcase` hooks returned. There is one entry for each
+/// `TestcaseHooks` that has been initialized successfully. The whole list becomes `None` when the
+/// harness stops waiting for the test.
 type TestcaseFixtures = Arc<Mutex<Option<Vec<Option<FixtureValue>>>>>;
 
 /// Returns `fixtures` together with the fixtures that the `init_per_testcase` hooks returned.
-fn with_testcase_fixtures(fixtures: &Fixtures, passed: &[Option<FixtureValue>]) -> Fixtures {
-    fixtures.extended_with(passed.iter().flatten().cloned())
+fn with_testcase_fixtures(fixtures: &Fixtures, init_results: &[Option<FixtureValue>]) -> Fixtures {
+    fixtures.extended_with(init_results.iter().flatten().cloned())
 }
 
-/// Runs `test` once. If `show` is set, it receives the peers' output.
+/// Runs `test` once. If `live_output` is set, it receives the peers' output.
 pub(super) fn run(
     test: &'static Test,
-    around: &InheritedContext,
-    show: Option<LiveOutputSink>,
+    inherited: &InheritedContext,
+    live_output: Option<LiveOutputSink>,
     cancel: &CancelToken,
-    TrialParams {
-        seed,
-        on_start,
-        notes,
-    }: TrialParams<'_>,
+    params: TrialParams<'_>,
 ) -> AttemptOutcome {
-    let note = |note| notes.borrow_mut().push(note);
-    let network = (test.network || around.needs_network).then_some(OwnNetwork { seed });
-    let runtime = test.runtime_spec(
-        around
-            .testcase_hooks
-            .iter()
-            .any(|level| level.init.is_some()),
-    );
+    let add_note = |note| params.notes.borrow_mut().push(note);
+
+    let needs_network = test.network || inherited.needs_network;
     let mut worker = ScopeWorker::new(
         &test.path(),
-        runtime,
-        show,
+        test.runtime_spec(inherited.has_init_per_testcase()),
+        live_output,
         cancel,
-        &around.outer_scopes,
-        network,
+        &inherited.outer_scopes,
+        needs_network.then_some(OwnNetwork { seed: params.seed }),
     );
     worker.should_panic = test.should_panic != ShouldPanic::No;
     let scope = worker.scope().clone();
-    let _present = RunningTestGuard::for_scope(&scope);
-    scope
-        .incidents()
-        .add_policy(around.policy.merge(test.policy()));
-    around
-        .fixture_clients
-        .iter()
-        .for_each(|host| used_fixtures::add(&scope, Arc::clone(host)));
-    scope.set_test_options(test.disk_and_clock_options());
-    on_start(&scope);
-    let since = Instant::now();
-    let (passing, mut passed) = (
-        TestcaseFixtures::new(Mutex::new(Some(Vec::new()))),
-        Vec::new(),
+    let _running_test = RunningTestGuard::for_scope(&scope);
+    configure_scope(&scope, test, inherited);
+    (params.on_start)(&scope);
+
+    let body = run_body(test, inherited, &mut worker);
+
+    // Nextest prints the live output of a failed test. The output during the teardown is needed
+    // only in the bundle.
+    scope.set_muted(body.failed_at.is_some() && runner::is_nextest());
+    let mut teardown = AttemptTeardown {
+        test,
+        inherited,
+        worker,
+        outcome: body.outcome,
+        failed_at: body.failed_at,
+        abandoned: Vec::new(),
+    };
+
+    // Copy the files of a failure before the end hooks can change them. The second call is for a
+    // test that fails only during the teardown.
+    teardown.keep_files_of_failure();
+    teardown.run_end_hooks(&body.init_results);
+    teardown.drop_fixtures(body.init_results);
+    teardown.keep_files_of_failure();
+
+    let conclusion = teardown.end_scope();
+    let mut shared_incidents = used_fixtures::check_incidents(&scope);
+    let failed_at = teardown.failed_at;
+    let mut outcome = teardown.join(timeouts::now());
+
+    apply_incidents(
+        test,
+        &mut outcome,
+        conclusion,
+        shared_incidents.warnings,
+        add_note,
     );
-    let job = body_job(test, around, &passing, &scope);
-    // An init hook that returns after its time limit has not passed.
-    let close_inits = || passed = passing.lock().take().unwrap_or_default();
-    let mut problem = worker
-        .run_then(around.timetrap, JobPurpose::TestBody, job, close_inits)
-        .err();
-    let failed_at = problem
-        .as_ref()
-        .filter(|_| !test.should_panic.accepts(problem.as_ref()))
-        .map(|problem| problem.at());
+    // The failure of a shared server replaces a pass or a skip, but not the test's own failure.
+    if classify_end(test, &outcome) == BodyStatus::Failed {
+        shared_incidents.failures.clear();
+    }
+    if let Some(failure) = shared_incidents.failures.first()
+        && let Some(problem) = failure.problem()
+    {
+        outcome.attempt.problem = Some(problem);
+    }
+
+    let status = classify_end(test, &outcome);
+    collect_evidence(&mut outcome, &scope, status, shared_incidents.failures);
+    if let Some(failed_at) = failed_at {
+        diagnose_failure(&mut outcome, &scope, failed_at);
+    }
+    outcome.attempt.comments.splice(0..0, scope.take_comments());
+
+    // Do not report an ineffective `skip` call if the test was abandoned. The call might still have
+    // taken effect if the test had continued.
+    let problem = outcome.attempt.problem.as_ref();
+    if status == BodyStatus::Failed && !problem.is_some_and(Problem::is_abandoned) {
+        outcome.attempt.lost_skip = body.lost_skip;
+    }
+
+    clean_up_scope(&mut outcome, &scope, status, add_note);
+    outcome
+}
+
+fn configure_scope(scope: &Scope, test: &Test, inherited: &InheritedContext) {
+    let policy = inherited.policy.merge(test.policy());
+    scope.incidents().add_policy(policy);
+    for client in &inherited.fixture_clients {
+        used_fixtures::add(scope, Arc::clone(client));
+    }
+    scope.set_test_options(test.disk_and_clock_options());
+}
+
+/// The state of an attempt when its body has ended or was abandoned.
+struct BodyEnd {
+    outcome: AttemptOutcome,
+    /// When the body ended with a problem other than an expected panic.
+    failed_at: Option<Instant>,
+    /// The final contents of the [`TestcaseFixtures`].
+    init_results: Vec<Option<FixtureValue>>,
+    /// The reason of a call of `skip` that did not end the test.
+    lost_skip: Option<String>,
+}
+
+/// Runs the job of [`body_job`] on `worker`, within the test's time limit.
+fn run_body(
+    test: &'static Test,
+    inherited: &InheritedContext,
+    worker: &mut ScopeWorker,
+) -> BodyEnd {
+    let started_at = Instant::now();
+    let testcase_fixtures = TestcaseFixtures::new(Mutex::new(Some(Vec::new())));
+    let job = body_job(test, inherited, &testcase_fixtures, worker.scope());
+
+    let mut init_results = Vec::new();
+    let result = worker.run_then(inherited.timetrap, JobPurpose::TestBody, job, || {
+        // Take the list at once, because an init hook that returns after its time limit has not
+        // passed.
+        init_results = testcase_fixtures.lock().take().unwrap_or_default();
+    });
+    let mut problem = result.err();
+    let failed_at = match &problem {
+        Some(problem) if !test.should_panic.accepts(Some(problem)) => Some(problem.at()),
+        _ => None,
+    };
+
     // Take the recorded skip now, because the end hooks may also call `skip`.
-    let lost_skip = scope
-        .panics()
-        .take_skip_reason()
-        .filter(|_| !problem.as_ref().is_some_and(Problem::is_skip));
-    let took = since.elapsed();
-    if let Some(TestcaseHooks {
-        init: Some(init), ..
-    }) = around.testcase_hooks.get(passed.len())
+    let skip_reason = worker.scope().panics().take_skip_reason();
+    let has_skipped = problem.as_ref().is_some_and(Problem::is_skip);
+    let lost_skip = if has_skipped { None } else { skip_reason };
+    let took = started_at.elapsed();
+
+    // If an init hook has no result, the problem happened in that hook.
+    if let Some(unfinished) = inherited.testcase_hooks.get(init_results.len())
+        && let Some(init) = unfinished.init
     {
         problem = problem.map(|problem| problem.in_init(init.path()));
     }
+
     let mut outcome = AttemptOutcome::new(problem, took, worker.take_peers());
-    outcome.attempt.labels = scope.labels();
-    // Nextest prints the live output of a failed test. Only the bundle needs that of the teardown.
-    scope.set_muted(failed_at.is_some() && runner::is_nextest());
-    let mut teardown = AttemptTeardown {
-        test,
-        inherited: around,
-        worker,
+    outcome.attempt.labels = worker.scope().labels();
+    BodyEnd {
         outcome,
         failed_at,
-        abandoned: Vec::new(),
-    };
-    teardown.keep_files_of_failure();
-    teardown.run_end_hooks(&passed);
-    teardown.drop_fixtures(passed);
-    teardown.keep_files_of_failure();
-    let why = if teardown.outcome.attempt.problem.is_some() {
-        "the test failed"
-    } else {
-        "the test ended"
-    };
-    let conclusion = teardown
-        .worker
-        .conclude(why, classify_end(test, &teardown.outcome));
-    let CheckReply {
-        failures: mut of_hosts,
-        warnings,
-    } = used_fixtures::check_incidents(&scope);
-    let failed_at = teardown.failed_at;
-    let mut outcome = teardown.join(timeouts::now());
-    apply_incidents(test, &mut outcome, conclusion, warnings, note);
-    of_hosts.retain(|_| classify_end(test, &outcome) != BodyStatus::Failed);
-    outcome.attempt.problem = of_hosts
-        .first()
-        .and_then(FixtureEvidence::problem)
-        .or(outcome.attempt.problem);
-    let passes = test.should_panic.accepts(outcome.attempt.problem.as_ref());
-    let has_report = !passes && !outcome.attempt.is_skip();
-    outcome
-        .attempt
-        .problem
-        .iter_mut()
-        .for_each(|problem| move_panic_into_problem(problem, &scope, has_report));
-    if has_report {
-        outcome.collect_bundle_files(&scope);
-        outcome.add_tracing_comments();
-        if let (Some(Problem::TimedOut(_)), Some(progress)) =
-            (&outcome.attempt.problem, scope.progress().finish())
-        {
-            let hint = "the `timetrap` must cover its `budget`, its `check_timeout` and shrinking; \
-                        a check that blocks its thread cannot time out, and needs \
-                        `spawn_blocking`";
-            outcome.attempt.comments.push(format!(
-                "an exploration was still running ({progress}); {hint}"
-            ));
-        }
+        init_results,
+        lost_skip,
     }
-    // Include the output of the groups' peers only if the test failed.
-    outcome.attempt.output = scope.collect_output(
-        if passes {
-            &[]
-        } else {
-            scope.enclosing_scopes()
-        },
-        true,
-    );
-    outcome.attempt.drop_repeated_output();
-    of_hosts
-        .into_iter()
-        .for_each(|crash| crash.add_to(&mut outcome.attempt));
-    if let Some(at) = failed_at {
-        peer_runtime::scope::wait_for_exiting_peers(&scope);
-        outcome.diagnose(&scope, at);
-        outcome.add_shared_output(&scope);
-        used_fixtures::add_evidence(&scope, &mut outcome.attempt, at);
-        outcome.add_node_facts(&scope);
-    }
-    outcome.attempt.comments.splice(0..0, scope.take_comments());
-    // Do not report an ineffective `skip` call if the test was abandoned. The call might still have
-    // taken effect if the test had continued.
-    let may_have_skipped = outcome
-        .attempt
-        .problem
-        .as_ref()
-        .is_some_and(Problem::is_abandoned);
-    outcome.attempt.lost_skip = lost_skip.filter(|_| has_report && !may_have_skipped);
-    outcome.attempt.directory = match scope.clean_up_unless_needed(!has_report) {
-        Ok(Some(directory)) if !has_report => {
-            note(RunNote::DirectoryKept(directory));
-            None
-        }
-        Ok(directory) => directory,
-        Err(error) => {
-            note(RunNote::Problem(error.to_string()));
-            None
-        }
-    };
-    if !has_report {
-        scope.record_stale_handles();
-        let blocked = outcome.attempt.blocked.iter().cloned();
-        blocked.for_each(|blocked| note(RunNote::Blocked(blocked)));
-    }
-    scope.forget_peers();
-    outcome
 }
 
 /// Creates the job that runs the test's init hooks, boots its nodes and runs its body.
 fn body_job(
     test: &'static Test,
-    around: &InheritedContext,
-    passed: &TestcaseFixtures,
+    inherited: &InheritedContext,
+    testcase_fixtures: &TestcaseFixtures,
     scope: &Scope,
 ) -> WorkerJob {
-    let (passed, scope) = (Arc::clone(passed), scope.clone());
-    let (levels, fixtures) = (around.testcase_hooks.clone(), around.fixtures.clone());
+    let testcase_fixtures = Arc::clone(testcase_fixtures);
+    let scope = scope.clone();
+    let testcase_hooks = inherited.testcase_hooks.clone();
+    let group_fixtures = inherited.fixtures.clone();
+
     // If there are no init hooks, start booting the nodes now, while the test's thread is still
     // starting.
-    let early = levels
-        .iter()
-        .all(|level| level.init.is_none())
-        .then(|| BootingNodes::begin(test, &scope));
+    let early_boot = if inherited.has_init_per_testcase() {
+        None
+    } else {
+        Some(BootingNodes::begin(test, &scope))
+    };
+
     Box::new(move || {
         Box::pin(async move {
-            let visible = |fixtures| {
-                with_testcase_fixtures(fixtures, passed.lock().as_deref().unwrap_or_default())
+            let with_results_so_far = |fixtures| {
+                let init_results = testcase_fixtures.lock();
+                with_testcase_fixtures(fixtures, init_results.as_deref().unwrap_or_default())
             };
-            for TestcaseHooks { init, fixtures, .. } in &levels {
-                let value = match init {
-                    Some(init) => (init.run)(&Inputs {
-                        fixtures: visible(fixtures),
+
+            for hooks in &testcase_hooks {
+                let mut fixture = None;
+                if let Some(init) = hooks.init {
+                    let inputs = Inputs {
+                        fixtures: with_results_so_far(&hooks.fixtures),
                         ..Inputs::default()
-                    })
-                    .await
-                    .map_err(UnresolvedProblem::Error)?,
-                    None => None,
-                };
-                // If the harness has abandoned the attempt, `passed` holds `None`. The early return
-                // then drops the fixture here, on the thread that created it.
-                let mut passed = passed.lock();
-                let Some(passed) = passed.as_mut() else {
-                    return Ok(None);
-                };
-                passed.push(value);
+                    };
+                    fixture = (init.run)(&inputs)
+                        .await
+                        .map_err(UnresolvedProblem::Error)?;
+                }
+
+                match testcase_fixtures.lock().as_mut() {
+                    Some(init_results) => init_results.push(fixture),
+                    // The harness has abandoned the attempt. Returning drops the fixture here, on
+                    // the thread that created it.
+                    None => return Ok(None),
+                }
             }
-            let fixtures = visible(&fixtures);
-            let booting = early.unwrap_or_else(|| BootingNodes::begin(test, &scope));
+
+            let fixtures = with_results_so_far(&group_fixtures);
+            let booting = early_boot.unwrap_or_else(|| BootingNodes::begin(test, &scope));
             let nodes = booting.finish().await?;
+
             match test.body {
-                Body::Here(body) => body(&Inputs {
-                    nodes: Some(nodes),
-                    fixtures,
-                    ..Inputs::default()
-                })
-                .await
-                .map_err(UnresolvedProblem::Error),
+                Body::Here(body) => {
+                    let inputs = Inputs {
+                        nodes: Some(nodes),
+                        fixtures,
+                        ..Inputs::default()
+                    };
+                    body(&inputs).await.map_err(UnresolvedProblem::Error)?;
+                }
                 Body::Scenario(body) => synchronous(|| body.run())
                     .await
-                    .map_err(UnresolvedProblem::Error),
+                    .map_err(UnresolvedProblem::Error)?,
                 Body::Everywhere(_) => everywhere::run(test, &nodes)
                     .await
-                    .map_err(UnresolvedProblem::Problem),
+                    .map_err(UnresolvedProblem::Problem)?,
             }
-            .map(|()| None)
+            Ok(None)
         })
     })
 }
@@ -348,37 +276,36 @@ struct AttemptTeardown<'a> {
     outcome: AttemptOutcome,
     /// When the body failed, or else when an end hook failed.
     failed_at: Option<Instant>,
-    /// The abandoned hooks that may still block a thread, each with its worker.
-    abandoned: Vec<(String, ScopeWorker)>,
+    abandoned: Vec<AbandonedHook>,
+}
+
+/// A hook that was abandoned, and may still block the thread of its worker.
+struct AbandonedHook {
+    path: String,
+    worker: ScopeWorker,
 }
 
 impl AttemptTeardown<'_> {
     /// Runs the `end_per_testcase` hooks, innermost first, for each group whose `init_per_testcase`
     /// has passed. A failing end hook fails a test that had passed.
-    fn run_end_hooks(&mut self, passed: &[Option<FixtureValue>]) {
-        let around = self.inherited;
-        for last in (0..passed.len()).rev() {
-            let TestcaseHooks {
-                end: Some(end),
-                fixtures,
-                limit,
-                ..
-            } = &around.testcase_hooks[last]
-            else {
+    fn run_end_hooks(&mut self, init_results: &[Option<FixtureValue>]) {
+        for depth in (0..init_results.len()).rev() {
+            let hooks = &self.inherited.testcase_hooks[depth];
+            let Some(end) = hooks.end else {
                 continue;
             };
+
             // First give an abandoned body time to drop the values that it owns.
             self.worker.wait_until_idle();
-            let status = Some(test_status(
-                self.test,
-                self.outcome.attempt.problem.as_ref(),
-            ));
+
+            let status = test_status(self.test, self.outcome.attempt.problem.as_ref());
             let inputs = Inputs {
-                status,
-                fixtures: with_testcase_fixtures(fixtures, &passed[..=last]),
+                status: Some(status),
+                fixtures: with_testcase_fixtures(&hooks.fixtures, &init_results[..=depth]),
                 ..Inputs::default()
             };
-            if let Err(problem) = self.run_on_new_worker(end.path(), *limit, hook_job(end, inputs))
+            let result = self.run_on_new_worker(end.path(), hooks.limit, hook_job(end, inputs));
+            if let Err(problem) = result
                 && !problem.is_skip()
             {
                 self.record_hook_failure(end.path(), problem);
@@ -388,28 +315,23 @@ impl AttemptTeardown<'_> {
 
     /// Drops the fixtures that the `init_per_testcase` hooks returned. If a drop fails, the test
     /// fails even if it had passed.
-    fn drop_fixtures(&mut self, passed: Vec<Option<FixtureValue>>) {
-        let around = self.inherited;
-        let last = passed
-            .iter()
-            .rposition(Option::is_some)
-            .map(|last| &around.testcase_hooks[last]);
-        let Some(TestcaseHooks {
-            init: Some(init),
-            limit,
-            ..
-        }) = last
-        else {
+    fn drop_fixtures(&mut self, init_results: Vec<Option<FixtureValue>>) {
+        // All drops run under the name and the time limit of the innermost hook with a fixture.
+        let Some(depth) = init_results.iter().rposition(Option::is_some) else {
             return;
         };
+        let hooks = &self.inherited.testcase_hooks[depth];
+        let Some(init) = hooks.init else {
+            return;
+        };
+
         self.worker.wait_until_idle();
-        if let Err(problem) = self.run_on_new_worker(
-            init.path(),
-            *limit,
-            drop_fixtures_job(Fixtures::default().extended_with(passed.into_iter().flatten())),
-        ) && (!matches!(problem, Problem::NotRun(_)) || self.passes())
-        {
-            self.record_hook_failure(init.path(), Problem::Drop(Box::new(problem)));
+        let fixtures = Fixtures::default().extended_with(init_results.into_iter().flatten());
+        match self.run_on_new_worker(init.path(), hooks.limit, drop_fixtures_job(fixtures)) {
+            Ok(()) => {}
+            // A drop that could not even start is reported only for a test that would pass.
+            Err(Problem::NotRun(_)) if !self.passes() => {}
+            Err(problem) => self.record_hook_failure(init.path(), Problem::Drop(Box::new(problem))),
         }
     }
 
@@ -421,16 +343,17 @@ impl AttemptTeardown<'_> {
         limit: Duration,
         job: WorkerJob,
     ) -> Result<(), Problem> {
-        let mut beside = self.worker.new_sibling(&hook);
-        let result = beside.run(limit, JobPurpose::Cleanup, job);
+        let mut worker = self.worker.new_sibling(&hook);
+        let result = worker.run(limit, JobPurpose::Cleanup, job);
+
         if result.is_err() && self.passes() {
             // The test had passed, so its report will be about this hook's failure. Replace the
             // snapshot of the peers from the end of the test body with the snapshot from the end of
             // the hook.
-            self.outcome.peers = beside.take_peers();
+            self.outcome.peers = worker.take_peers();
         }
         if result.as_ref().is_err_and(Problem::is_abandoned) {
-            self.abandoned.push((hook, beside));
+            self.abandoned.push(AbandonedHook { path: hook, worker });
         }
         result.map(drop)
     }
@@ -443,6 +366,7 @@ impl AttemptTeardown<'_> {
         }
     }
 
+    /// Whether the test has passed so far. A skipped test has not.
     fn passes(&self) -> bool {
         self.test
             .should_panic
@@ -461,52 +385,52 @@ impl AttemptTeardown<'_> {
                 problem: Box::new(problem),
             });
         } else {
-            move_panic_into_problem(&mut problem, self.worker.scope(), true);
+            let is_reported = true;
+            move_panic_into_problem(&mut problem, self.worker.scope(), is_reported);
             self.outcome.attempt.later.push((hook, problem));
         }
     }
 
-    /// Waits for the threads of the test and of any abandoned hooks to exit. `since` is the time at
-    /// which the scope ended.
-    fn join(self, since: Instant) -> AttemptOutcome {
-        let Self {
-            test,
-            mut worker,
-            mut outcome,
-            abandoned,
-            ..
-        } = self;
-        outcome.attempt.blocked.extend(
-            worker
-                .join(since)
-                .map(|after| Blocked { hook: None, after }),
-        );
-        // A crash that happened just before the scope ended also fails the test.
-        if outcome
-            .attempt
-            .problem
-            .as_ref()
-            .is_none_or(Problem::is_skip)
-            || test.should_panic.accepts(outcome.attempt.problem.as_ref())
-        {
-            outcome.attempt.problem = worker
-                .take_crash()
-                .map(Problem::Crashed)
-                .or(outcome.attempt.problem);
+    /// Stops the peers, and returns the incidents of the scope.
+    fn end_scope(&self) -> ScopeConclusion {
+        let reason = if self.outcome.attempt.problem.is_some() {
+            "the test failed"
+        } else {
+            "the test ended"
+        };
+        let status = classify_end(self.test, &self.outcome);
+        self.worker.conclude(reason, status)
+    }
+
+    /// Waits for the threads of the test and of any abandoned hooks to exit. The returned outcome
+    /// lists the threads that stay blocked.
+    fn join(mut self, scope_ended_at: Instant) -> AttemptOutcome {
+        let mut outcome = self.outcome;
+        if let Some(after) = self.worker.join(scope_ended_at) {
+            outcome.attempt.blocked.push(Blocked { hook: None, after });
         }
-        for (hook, mut worker) in abandoned {
-            outcome
-                .attempt
-                .blocked
-                .extend(worker.join(since).map(|after| Blocked {
-                    hook: Some(hook),
+
+        // A crash that happened just before the scope ended also fails the test.
+        let problem = outcome.attempt.problem.as_ref();
+        let can_replace_problem =
+            problem.is_none_or(Problem::is_skip) || self.test.should_panic.accepts(problem);
+        if can_replace_problem && let Some(report) = self.worker.take_crash() {
+            outcome.attempt.problem = Some(Problem::Crashed(report));
+        }
+
+        for AbandonedHook { path, mut worker } in self.abandoned {
+            if let Some(after) = worker.join(scope_ended_at) {
+                outcome.attempt.blocked.push(Blocked {
+                    hook: Some(path),
                     after,
-                }));
+                });
+            }
         }
         outcome
     }
 }
 
+/// Returns whether the test has passed, skipped or failed, by its problem so far.
 fn classify_end(test: &Test, outcome: &AttemptOutcome) -> BodyStatus {
     match &outcome.attempt.problem {
         problem if test.should_panic.accepts(problem.as_ref()) => BodyStatus::Passed,
@@ -515,45 +439,120 @@ fn classify_end(test: &Test, outcome: &AttemptOutcome) -> BodyStatus {
     }
 }
 
-/// Lets the incidents of the test's scope replace a pass or a skip, and reports its warnings and
-/// those `of_hosts`.
+/// Lets the incidents of the test's scope replace a pass or a skip. Reports the warnings of that
+/// scope, and the `shared_warnings` about the shared servers.
 fn apply_incidents(
     test: &Test,
     outcome: &mut AttemptOutcome,
     conclusion: ScopeConclusion,
-    of_hosts: Vec<String>,
-    note: impl Fn(RunNote),
+    shared_warnings: Vec<String>,
+    add_note: impl Fn(RunNote),
 ) {
     if let Some(error) = conclusion.lost_network {
-        let consequence = outcome
-            .attempt
-            .problem
-            .replace(Problem::NotRun(error.to_string()));
-        outcome
-            .attempt
-            .comments
-            .extend(consequence.map(|problem| problem.to_string()));
+        if let Some(consequence) = &outcome.attempt.problem {
+            outcome.attempt.comments.push(consequence.to_string());
+        }
+        outcome.attempt.problem = Some(Problem::NotRun(error.to_string()));
     }
-    let ended = classify_end(test, outcome);
-    let IncidentSummary { problem, warnings } =
-        IncidentSummary::from_incidents(conclusion.incidents, ended);
-    let warnings = [warnings, of_hosts].concat();
-    if ended != BodyStatus::Failed {
-        warnings
-            .iter()
-            .for_each(|line| note(RunNote::Warning(line.clone())));
+
+    let status = classify_end(test, outcome);
+    let summary = IncidentSummary::from_incidents(conclusion.incidents, status);
+    if let Some(problem) = summary.problem {
+        outcome.attempt.problem = Some(problem);
     }
-    outcome.attempt.problem = problem.or(outcome.attempt.problem.take());
-    // Also add the lines as comments, because JSON and JUnit reports contain comments but not
-    // notes.
-    outcome.attempt.comments.extend(warnings);
-    outcome
-        .attempt
-        .comments
-        .extend(IncidentSummary::group_warnings(
-            conclusion.group_incidents,
-            ended,
-        ));
+
+    for warning in summary.warnings.into_iter().chain(shared_warnings) {
+        if status != BodyStatus::Failed {
+            add_note(RunNote::Warning(warning.clone()));
+        }
+        // Also add a comment, because JSON and JUnit reports contain comments but not notes.
+        outcome.attempt.comments.push(warning);
+    }
+
+    let group_warnings = IncidentSummary::group_warnings(conclusion.group_incidents, status);
+    outcome.attempt.comments.extend(group_warnings);
+}
+
+/// Adds the output and the failures of shared servers to `outcome`. A failed attempt also gets its
+/// backtrace and the files for its bundle.
+fn collect_evidence(
+    outcome: &mut AttemptOutcome,
+    scope: &Scope,
+    status: BodyStatus,
+    shared_failures: Vec<FixtureEvidence>,
+) {
+    let has_report = status == BodyStatus::Failed;
+    if let Some(problem) = &mut outcome.attempt.problem {
+        move_panic_into_problem(problem, scope, has_report);
+    }
+    if has_report {
+        outcome.collect_bundle_files(scope);
+        outcome.add_tracing_comments();
+        add_exploration_hint(outcome, scope);
+    }
+
+    // Include the output of the groups' peers only if the test did not pass.
+    let group_scopes = if status == BodyStatus::Passed {
+        &[]
+    } else {
+        scope.enclosing_scopes()
+    };
+    let is_last_collection = true;
+    outcome.attempt.output = scope.collect_output(group_scopes, is_last_collection);
+    outcome.attempt.drop_repeated_output();
+
+    for failure in shared_failures {
+        failure.add_to(&mut outcome.attempt);
+    }
+}
+
+/// Adds a hint if the test timed out during an exploration of crash states.
+fn add_exploration_hint(outcome: &mut AttemptOutcome, scope: &Scope) {
+    let Some(progress) = scope.progress().finish() else {
+        return;
+    };
+    if matches!(outcome.attempt.problem, Some(Problem::TimedOut(_))) {
+        let hint = "the `timetrap` must cover its `budget`, its `check_timeout` and shrinking; \
+                    a check that blocks its thread cannot time out, and needs `spawn_blocking`";
+        let comment = format!("an exploration was still running ({progress}); {hint}");
+        outcome.attempt.comments.push(comment);
+    }
+}
+
+/// Adds what the test's own peers and its shared servers did around `failed_at`.
+fn diagnose_failure(outcome: &mut AttemptOutcome, scope: &Scope, failed_at: Instant) {
+    peer_runtime::scope::wait_for_exiting_peers(scope);
+    outcome.diagnose(scope, failed_at);
+    outcome.add_shared_output(scope);
+    used_fixtures::add_evidence(scope, &mut outcome.attempt, failed_at);
+    outcome.add_node_facts(scope);
+}
+
+/// Releases the directory and the peers of an ended scope. The report of a failed attempt mentions
+/// a kept directory and blocked threads. Any other attempt has no report, and gets notes instead.
+fn clean_up_scope(
+    outcome: &mut AttemptOutcome,
+    scope: &Scope,
+    status: BodyStatus,
+    add_note: impl Fn(RunNote),
+) {
+    let has_failed = status == BodyStatus::Failed;
+
+    outcome.attempt.directory = None;
+    match scope.clean_up_unless_needed(!has_failed) {
+        Ok(None) => {}
+        Ok(Some(directory)) if has_failed => outcome.attempt.directory = Some(directory),
+        Ok(Some(directory)) => add_note(RunNote::DirectoryKept(directory)),
+        Err(error) => add_note(RunNote::Problem(error.to_string())),
+    }
+
+    if !has_failed {
+        scope.record_stale_handles();
+        for blocked in &outcome.attempt.blocked {
+            add_note(RunNote::Blocked(blocked.clone()));
+        }
+    }
+    scope.forget_peers();
 }
 
 /// The `TestStatus` that is passed to the `end_per_testcase` hooks.

@@ -5,6 +5,7 @@ use std::task::{Context, Waker};
 
 use peer_report::problem::Problem;
 use peer_runtime::control::peer::Peer;
+use peer_runtime::options::StartOptions;
 use peer_runtime::scope::{Nodes, Scope, ct_peer_labelled};
 use peer_runtime::state::handle::{AfterRestart, PeerHandle};
 
@@ -25,13 +26,15 @@ impl BootingNodes {
     /// Starts booting the test's nodes in `scope`. This works before the test has a thread or a
     /// runtime.
     pub(super) fn begin(test: &'static Test, scope: &Scope) -> Self {
+        let boots = if test.member_options.is_none() {
+            Some(start_all(test, scope))
+        } else {
+            None
+        };
         Self {
             test,
             scope: scope.clone(),
-            boots: test
-                .member_options
-                .is_none()
-                .then(|| start_all(test, scope)),
+            boots,
         }
     }
 
@@ -43,62 +46,68 @@ impl BootingNodes {
         let nodes = concurrent_boot::wait_for_all(boots, BootErrorOrder::ByRank)
             .await
             .map_err(problem_from_boot_error)?;
+
         if let Some(each) = self.test.each {
             for (rank, node) in nodes.iter().enumerate() {
                 each(node.clone(), rank)
                     .await
                     .map_err(UnresolvedProblem::Error)?;
-                node.handle.set_after_restart(restart_callback(
-                    each,
-                    Arc::downgrade(&node.handle),
-                    rank,
-                ));
+                let callback = restart_callback(each, Arc::downgrade(&node.handle), rank);
+                node.handle.set_after_restart(callback);
             }
         }
         Ok(Nodes::new(nodes))
     }
 }
 
+/// Starts the boot of each node of `test`, without waiting for it.
 fn start_all(test: &Test, scope: &Scope) -> Result<Vec<BootProgress>, Problem> {
     let _entered = scope.enter();
-    let common = test
+    let base_options = test
         .disk_and_clock_options()
         .connection(test.connection)
         .own_dir(test.own_dirs);
-    let common = (test.options)(common);
-    let start = |member: &Member| {
-        let mut options = member.add_ports_and_endpoint(common.clone());
-        if let Some(configure) = test.member_options {
-            options = configure(options, member)
-                .map_err(|failure| problem_from_body_error(BodyError::from_error(failure)))?;
-        }
-        let label = Some(test.node_label(member.rank()));
-        if !test.versions.is_empty() {
-            options = options.release(test.versions[member.rank() % test.versions.len()]);
-        }
-        let mut boot =
-            BootProgress::Pending(ct_peer_labelled(&test.qualified_path(), options, label));
-        // The first poll starts the boot. The method `nodes` later polls the boot to completion.
-        boot.advance(&mut Context::from_waker(Waker::noop()));
-        Ok(boot)
-    };
-    Member::reserve_all(test.nodes as usize, test.ports, scope)
-        .map_err(problem_from_boot_error)?
+    let common_options = (test.options)(base_options);
+
+    let members = Member::reserve_all(test.nodes as usize, test.ports, scope)
+        .map_err(problem_from_boot_error)?;
+    members
         .iter()
-        .map(start)
+        .map(|member| start_member(test, member, &common_options))
         .collect()
+}
+
+fn start_member(
+    test: &Test,
+    member: &Member,
+    common_options: &StartOptions,
+) -> Result<BootProgress, Problem> {
+    let mut options = member.add_ports_and_endpoint(common_options.clone());
+    if let Some(configure) = test.member_options {
+        options = configure(options, member)
+            .map_err(|failure| problem_from_body_error(BodyError::from_error(failure)))?;
+    }
+    if !test.versions.is_empty() {
+        options = options.release(test.versions[member.rank() % test.versions.len()]);
+    }
+
+    let label = Some(test.node_label(member.rank()));
+    let mut boot = BootProgress::Pending(ct_peer_labelled(&test.qualified_path(), options, label));
+    // The first poll starts the boot. `BootingNodes::finish` later polls it to completion.
+    boot.advance(&mut Context::from_waker(Waker::noop()));
+    Ok(boot)
 }
 
 /// Returns the callback that runs `each` after the node restarts. The node owns the callback, so
 /// the callback holds only a weak reference to the node.
 fn restart_callback(each: EachNodeFn, node: Weak<PeerHandle>, rank: usize) -> AfterRestart {
     Box::new(move || {
-        let prepared = node
+        let each_future = node
             .upgrade()
             .map(|node| each(Peer::from_handle(node), rank));
         Box::pin(async move {
-            match prepared {
-                Some(prepared) => prepared
+            match each_future {
+                Some(each_future) => each_future
                     .await
                     .map_err(|error| problem_from_body_error(error).to_string()),
                 None => Ok(()),

@@ -54,9 +54,12 @@ impl CancelToken {
     /// Interrupts the run. Must be called only once.
     pub(crate) fn interrupt(&self) {
         client::report_interrupt();
+
         let callbacks = self.0.callbacks.lock();
         self.0.interrupted_at.send_replace(Some(timeouts::now()));
-        callbacks.iter().for_each(|(_, callback)| callback());
+        for (_, callback) in callbacks.iter() {
+            callback();
+        }
     }
 
     pub(crate) fn is_interrupted(&self) -> bool {
@@ -67,14 +70,14 @@ impl CancelToken {
     /// The limit is half of the remaining grace period. This leaves time for the cleanup of the
     /// enclosing groups.
     pub(super) fn cleanup_limit(&self) -> Option<Duration> {
-        let at = (*self.0.interrupted_at.borrow())?;
-        Some(timeouts::interrupt_grace(at))
+        let interrupted_at = (*self.0.interrupted_at.borrow())?;
+        Some(timeouts::interrupt_grace(interrupted_at))
     }
 
     /// Waits until the run is interrupted, and then until the time limit for cleanup has passed.
     pub(super) async fn grace_expired(&self) {
-        let mut at = self.0.interrupted_at.subscribe();
-        if at.wait_for(Option::is_some).await.is_ok() {
+        let mut interrupted_at = self.0.interrupted_at.subscribe();
+        if interrupted_at.wait_for(Option::is_some).await.is_ok() {
             Deadline::after(self.cleanup_limit().unwrap_or_default())
                 .wait()
                 .await;
@@ -87,12 +90,15 @@ impl CancelToken {
         callback: impl Fn() + Send + Sync + 'static,
     ) -> InterruptSubscription {
         let id = self.0.next_id.fetch_add(1, Ordering::Relaxed);
+
+        // `interrupt` holds the same lock, so the callback is called exactly once for an interrupt.
         let mut callbacks = self.0.callbacks.lock();
         if self.is_interrupted() {
             callback();
         }
         callbacks.push((id, Box::new(callback)));
         drop(callbacks);
+
         InterruptSubscription {
             state: Arc::clone(&self.0),
             id,

@@ -14,10 +14,11 @@ use peer_runtime::verdicts::warning::Warning;
 use super::cancel::CancelToken;
 use super::nemesis;
 use super::shared::used_fixtures;
-use super::worker::{JobPurpose, OwnNetwork, ScopeWorker, WorkerJob};
+use super::worker::{OwnNetwork, ScopeWorker};
+use super::worker_thread::{JobPurpose, WorkerJob};
 use crate::declare::{
-    Encoded, EncodedArguments, Fixtures, Flavor, Hook, Inputs, Moment, RuntimeSpec, SharedFunction,
-    synchronous,
+    Encoded, EncodedArguments, FixtureValue, Fixtures, Flavor, Hook, Inputs, Moment, RuntimeSpec,
+    SharedFunction, synchronous,
 };
 use crate::event::{EventSink, RunNote};
 use crate::outcome::{
@@ -39,23 +40,17 @@ pub(crate) struct GroupScope {
 impl GroupScope {
     pub(crate) fn new(
         name: &str,
-        show: Option<LiveOutputSink>,
+        live_output: Option<LiveOutputSink>,
         cancel: &CancelToken,
-        outer: &[Scope],
-        needs_network: bool,
+        outer_scopes: &[Scope],
+        network: Option<OwnNetwork>,
     ) -> Self {
         let spec = RuntimeSpec {
             flavor: Flavor::MultiThread,
             worker_threads: None,
         };
-        let worker = ScopeWorker::new(
-            name,
-            spec,
-            show,
-            cancel,
-            outer,
-            needs_network.then_some(OwnNetwork { seed: None }),
-        );
+        let worker = ScopeWorker::new(name, spec, live_output, cancel, outer_scopes, network);
+
         // Several tests may share the group's nodes, so only nodes take part in the group's
         // barriers.
         worker.scope().barriers().restrict_to_nodes();
@@ -82,21 +77,20 @@ impl GroupScope {
         fixtures: &Fixtures,
         limit: Duration,
     ) -> Result<Fixtures, Box<AttemptOutcome>> {
-        let since = Instant::now();
+        let started_at = Instant::now();
         let inputs = Inputs {
             fixtures: fixtures.clone(),
             ..Inputs::default()
         };
-        let is_end = matches!(hook.moment, Moment::EndPerSuite | Moment::EndPerGroup);
-        let purpose = if is_end {
-            JobPurpose::Cleanup
-        } else {
-            JobPurpose::Init
+        let purpose = match hook.moment {
+            Moment::EndPerSuite | Moment::EndPerGroup => JobPurpose::Cleanup,
+            _ => JobPurpose::Init,
         };
-        let result = self.worker.run(limit, purpose, hook_job(hook, inputs));
-        result
-            .map(|value| fixtures.extended_with(value))
-            .map_err(|problem| self.failed_outcome(problem, since.elapsed()))
+
+        match self.worker.run(limit, purpose, hook_job(hook, inputs)) {
+            Ok(fixture) => Ok(fixtures.extended_with(fixture)),
+            Err(problem) => Err(self.failed_outcome(problem, started_at.elapsed())),
+        }
     }
 
     /// Runs a shared function in place of an init hook. Returns its encoded result, or a skip, or
@@ -107,31 +101,25 @@ impl GroupScope {
         arguments: EncodedArguments,
         limit: Duration,
     ) -> Result<Vec<u8>, Problem> {
+        // A job can only return a fixture, so the encoded result is wrapped as one.
         let job: WorkerJob = Box::new(|| {
-            Box::pin(async { Ok(Some(Arc::new((function.run)(arguments).await) as _)) })
+            Box::pin(async {
+                let encoded: Encoded = (function.run)(arguments).await;
+                Ok(Some(Arc::new(encoded) as FixtureValue))
+            })
         });
-        let mut problem = match self.worker.run(limit, JobPurpose::Init, job) {
-            Ok(value) => {
-                let result = value.and_then(|it| it.downcast_ref::<Encoded>().cloned());
-                return result
-                    .expect("the job returns this type")
-                    .map_err(Problem::error);
+
+        match self.worker.run(limit, JobPurpose::Init, job) {
+            Ok(fixture) => fixture
+                .and_then(|fixture| fixture.downcast_ref::<Encoded>().cloned())
+                .expect("the job returns this type")
+                .map_err(Problem::error),
+            Err(mut problem) => {
+                let is_reported = false;
+                move_panic_into_problem(&mut problem, self.scope(), is_reported);
+                Err(problem_for_callers(function, problem))
             }
-            Err(problem) => problem,
-        };
-        move_panic_into_problem(&mut problem, self.scope(), false);
-        Err(Problem::error(match (&problem, problem.location()) {
-            (Problem::Skipped(_), _) => return Err(problem),
-            (Problem::TimedOut(_), _) => {
-                format!(
-                    "{problem}\nif it needs more time, write `#[peer::shared(timetrap = \"10m\")]` \
-                     at {}",
-                    function.place
-                )
-            }
-            (_, Some(location)) => format!("{problem}\nat {location}"),
-            (_, None) => problem.to_string(),
-        }))
+        }
     }
 
     /// Drops the fixtures on the thread that ran the hooks. Leaks the fixtures if a hook is still
@@ -145,13 +133,14 @@ impl GroupScope {
             std::mem::forget(fixtures);
             return Ok(());
         }
-        let since = Instant::now();
-        let result = self
-            .worker
-            .run(limit, JobPurpose::Cleanup, drop_fixtures_job(fixtures));
-        result.map(drop).map_err(|problem| {
-            self.failed_outcome(Problem::Drop(Box::new(problem)), since.elapsed())
-        })
+
+        let started_at = Instant::now();
+        let job = drop_fixtures_job(fixtures);
+        if let Err(problem) = self.worker.run(limit, JobPurpose::Cleanup, job) {
+            let problem = Problem::Drop(Box::new(problem));
+            return Err(self.failed_outcome(problem, started_at.elapsed()));
+        }
+        Ok(())
     }
 
     /// Returns a failure if a linked peer went down while the group's init hook was not running.
@@ -161,52 +150,67 @@ impl GroupScope {
     }
 
     /// Returns a failure for the incidents so far, while the group goes on. Sends the warnings to
-    /// `sink`. Each incident is reported once.
+    /// `sink` under the name `hook_path`. Each incident is reported once.
     pub(super) fn judge_incidents(
         &mut self,
-        (sink, owner): (&EventSink, &str),
+        sink: &EventSink,
+        hook_path: &str,
     ) -> Option<Box<AttemptOutcome>> {
-        let scope = self.scope().clone();
+        let scope = self.scope();
         io_thread::handle().block_on(scope.wait_for_pending_crashes());
-        // The end hook may still withdraw a warning about a check.
-        let incidents = scope.incidents().settle(VerdictContext::Test, |it| {
-            it.warning_kind().is_some_and(Warning::is_about_pass)
+
+        // Leave the warnings about checks for later, because the end hook may still withdraw them.
+        let incidents = scope.incidents().settle(VerdictContext::Test, |incident| {
+            incident.warning_kind().is_some_and(Warning::is_about_pass)
         });
-        let IncidentSummary { problem, warnings } =
-            IncidentSummary::from_incidents(incidents, BodyStatus::Passed);
-        warnings
-            .into_iter()
-            .for_each(|line| sink.send_note(owner, RunNote::Warning(line)));
-        let outcome = || AttemptOutcome::new(None, Duration::ZERO, PeerSnapshots::capture(&scope));
-        self.take_crash()
-            .or_else(|| Some(self.collect_evidence(outcome(), problem?)))
+        let summary = IncidentSummary::from_incidents(incidents, BodyStatus::Passed);
+        for warning in summary.warnings {
+            sink.send_note(hook_path, RunNote::Warning(warning));
+        }
+
+        if let Some(crash) = self.take_crash() {
+            return Some(crash);
+        }
+        let problem = summary.problem?;
+        Some(self.collect_evidence(self.outcome_with_current_peers(), problem))
     }
 
+    /// Returns an outcome that has nothing but a new snapshot of the peers.
+    fn outcome_with_current_peers(&self) -> AttemptOutcome {
+        AttemptOutcome::new(None, Duration::ZERO, PeerSnapshots::capture(self.scope()))
+    }
+
+    /// Returns the outcome for `problem`, with the worker's latest snapshot of the peers.
     fn failed_outcome(&mut self, problem: Problem, took: Duration) -> Box<AttemptOutcome> {
         let peers = self.worker.take_peers();
         self.collect_evidence(AttemptOutcome::new(None, took, peers), problem)
     }
 
+    /// Completes `outcome` with `problem`, and with all evidence that its report needs.
     fn collect_evidence(
         &mut self,
         mut outcome: AttemptOutcome,
         mut problem: Problem,
     ) -> Box<AttemptOutcome> {
-        let (scope, failed_at) = (self.scope().clone(), problem.at());
-        move_panic_into_problem(&mut problem, &scope, true);
+        let scope = self.scope().clone();
+        let failed_at = problem.at();
+        let is_reported = true;
+        move_panic_into_problem(&mut problem, &scope, is_reported);
+
         outcome.attempt.directory = if problem.is_skip() {
             None
         } else {
             scope.directory()
         };
         self.has_reported_directory |= outcome.attempt.directory.is_some();
-        (outcome.attempt.output, outcome.attempt.problem) = (
-            scope.collect_output(scope.enclosing_scopes(), false),
-            Some(problem),
-        );
+
+        let is_last_collection = false;
+        outcome.attempt.output = scope.collect_output(scope.enclosing_scopes(), is_last_collection);
+        outcome.attempt.problem = Some(problem);
         outcome.collect_bundle_files(&scope);
         outcome.attempt.comments.splice(0..0, scope.take_comments());
         outcome.add_tracing_comments();
+
         outcome.diagnose(&scope, failed_at);
         outcome.add_shared_output(&scope);
         used_fixtures::add_evidence(&scope, &mut outcome.attempt, failed_at);
@@ -215,72 +219,99 @@ impl GroupScope {
         Box::new(outcome)
     }
 
-    /// Stops the group's peers, and sends the warnings to `sink` under the name `owner`. Returns a
-    /// failure if an incident fails the group. `ended` says how its init hook has ended.
+    /// Stops the group's peers, and sends the warnings to `sink` under the name `hook_path`.
+    /// Returns a failure if an incident fails the group. `init_status` says how the group's init
+    /// hook has ended.
     pub(super) fn conclude(
         &mut self,
-        ended: BodyStatus,
-        (sink, owner): (&EventSink, &str),
+        init_status: BodyStatus,
+        sink: &EventSink,
+        hook_path: &str,
     ) -> Option<Box<AttemptOutcome>> {
-        let scope = self.scope().clone();
+        let scope = self.scope();
         io_thread::handle().block_on(scope.wait_for_pending_crashes());
+
         // Keep the evidence of a failure that is known already, before the stop changes it.
-        let early = (ended != BodyStatus::Failed && scope.incidents().has_failure()).then(|| {
-            let mut outcome =
-                AttemptOutcome::new(None, Duration::ZERO, PeerSnapshots::capture(&scope));
-            outcome.collect_bundle_files(&scope);
-            outcome
-        });
-        // The tests themselves report the loss of the network switch.
-        let IncidentSummary { problem, warnings } = IncidentSummary::from_incidents(
-            self.worker.conclude(GROUP_FINISHED_REASON, ended).incidents,
-            ended,
-        );
-        warnings
-            .into_iter()
-            .for_each(|line| sink.send_note(owner, RunNote::Warning(line)));
-        let outcome = || AttemptOutcome::new(None, Duration::ZERO, PeerSnapshots::capture(&scope));
-        problem.map(|problem| self.collect_evidence(early.unwrap_or_else(outcome), problem))
+        let mut outcome_before_stop = None;
+        if init_status != BodyStatus::Failed && scope.incidents().has_failure() {
+            let mut outcome = self.outcome_with_current_peers();
+            outcome.collect_bundle_files(scope);
+            outcome_before_stop = Some(outcome);
+        }
+
+        // Only the incidents count here. The tests themselves report a lost network switch.
+        let incidents = self
+            .worker
+            .conclude(GROUP_FINISHED_REASON, init_status)
+            .incidents;
+        let summary = IncidentSummary::from_incidents(incidents, init_status);
+        for warning in summary.warnings {
+            sink.send_note(hook_path, RunNote::Warning(warning));
+        }
+
+        let problem = summary.problem?;
+        let outcome = outcome_before_stop.unwrap_or_else(|| self.outcome_with_current_peers());
+        Some(self.collect_evidence(outcome, problem))
     }
 
     /// Releases what the group owns, after [`conclude`](Self::conclude). Keeps the group's
-    /// directory unless `passed` is true.
+    /// directory if its `status` is `Failed`.
     ///
-    /// `failed` is the outcome of a failed hook, if there is one. If the hooks' thread is still
-    /// blocked, this is recorded in `failed`, or in a note if `failed` is `None`. Notes are sent to
-    /// `sink` under the name `owner`.
+    /// If the hooks' thread is still blocked, this is recorded in `failed_hook`, or else in a note.
+    /// Notes are sent to `sink` under the name `hook_path`.
     pub(super) fn end(
         mut self,
-        passed: bool,
-        failed: Option<&mut AttemptOutcome>,
-        (sink, owner): (&EventSink, &str),
+        status: BodyStatus,
+        failed_hook: Option<&mut AttemptOutcome>,
+        sink: &EventSink,
+        hook_path: &str,
     ) {
-        let scope = self.scope().clone();
-        let blocked = self
-            .worker
-            .join(timeouts::now())
-            .map(|after| Blocked { hook: None, after });
-        match (failed, blocked) {
-            (Some(failed), blocked) => failed.attempt.blocked.extend(blocked),
-            (None, Some(blocked)) => sink.send_note(owner, RunNote::Blocked(blocked)),
-            (None, None) => {}
+        let has_failed = status == BodyStatus::Failed;
+        let send_note = |note| sink.send_note(hook_path, note);
+
+        if let Some(after) = self.worker.join(timeouts::now()) {
+            let blocked = Blocked { hook: None, after };
+            match failed_hook {
+                Some(outcome) => outcome.attempt.blocked.push(blocked),
+                None => send_note(RunNote::Blocked(blocked)),
+            }
         }
-        // If the group did not pass, report the panics in its background tasks here, because no
-        // test reports them.
-        let panics = scope
-            .collect_output(&[], true)
-            .into_iter()
-            .filter(|line| line.node.is_empty() && !line.is_shown && !passed);
-        panics.for_each(|line| sink.send_note(owner, RunNote::Problem(line.text)));
-        match scope.clean_up_unless_needed(passed) {
+
+        // If the group has failed, report the panics in its background tasks here, because no test
+        // reports them. Their lines belong to no node.
+        let scope = self.scope();
+        let is_last_collection = true;
+        for line in scope.collect_output(&[], is_last_collection) {
+            if has_failed && line.node.is_empty() && !line.is_shown {
+                send_note(RunNote::Problem(line.text));
+            }
+        }
+
+        match scope.clean_up_unless_needed(!has_failed) {
             Ok(Some(directory)) if !self.has_reported_directory => {
-                sink.send_note(owner, RunNote::DirectoryKept(directory))
+                send_note(RunNote::DirectoryKept(directory))
             }
             Ok(_) => {}
-            Err(error) => sink.send_note(owner, RunNote::Problem(error.to_string())),
+            Err(error) => send_note(RunNote::Problem(error.to_string())),
         }
         scope.forget_peers();
     }
+}
+
+/// Converts the problem of a shared function into an error text. A skip stays a skip.
+fn problem_for_callers(function: &SharedFunction, problem: Problem) -> Problem {
+    let text = match &problem {
+        Problem::Skipped(_) => return problem,
+        Problem::TimedOut(_) => format!(
+            "{problem}\nif it needs more time, write `#[peer::shared(timetrap = \"10m\")]` at {}",
+            function.place
+        ),
+        _ => match problem.location() {
+            Some(location) => format!("{problem}\nat {location}"),
+            None => problem.to_string(),
+        },
+    };
+    Problem::error(text)
 }
 
 /// A job that runs a hook.

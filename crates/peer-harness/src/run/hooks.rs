@@ -1,7 +1,8 @@
 //! Opens a group by running its init hook, and closes it by running its end hook.
 //!
-//! This is the only place that does so. It serves the scheduler, stock libtest and the host of a
-//! shared fixture.
+//! This is the only place that does so. It serves the scheduler, stock libtest and fixture
+//! processes. The hooks of a group with a `shared` init hook run in such a fixture process. Every
+//! other process opens that group by connecting to the fixture process, and closes it by leaving.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,18 +15,17 @@ use peer_runtime::process::run_identity::RunIdentity;
 use peer_runtime::scope::{LiveOutputSink, Scope};
 use peer_runtime::verdicts::warning::IncidentPolicy;
 
-use super::attempt::InheritedContext;
 use super::cancel::CancelToken;
 use super::group_scope::GroupScope;
+use super::inherited::InheritedContext;
 use super::permits::SlotPermit;
 use super::results::ResultRecorder;
-use super::shared::wire::{
-    CloseReply, CloseRequest, FixtureAddress, FixtureRequest, HookFailures, OpenReply,
-};
+use super::shared::wire::{CloseRequest, FixtureAddress, FixtureRequest, HookFailure, OpenReply};
 use super::shared::{FixtureClient, files};
 use super::tally::RoundTally;
+use super::worker::OwnNetwork;
 use crate::context::runner;
-use crate::declare::{FixtureValue, Fixtures, Hook};
+use crate::declare::{Codec, FixtureValue, Fixtures, Hook};
 use crate::event::{EventSink, RunNote, UnitKind, running};
 use crate::outcome::{AttemptOutcome, BodyStatus};
 use crate::plan::GroupPlan;
@@ -47,6 +47,7 @@ pub(crate) struct OpenGroup {
     /// The path of the hook under which the group is reported.
     pub(crate) reporting_hook: String,
     end_hook: Option<&'static Hook>,
+    /// The time limit for the end hook, and for dropping the fixtures.
     limit: Duration,
     /// The inherited fixtures, and that of the init hook.
     pub(crate) fixtures: Fixtures,
@@ -56,7 +57,7 @@ pub(crate) struct OpenGroup {
 /// Where the hooks of a group run.
 enum HookProcess {
     Current(Box<GroupScope>),
-    /// With the policy that the tests inherit from the init hook.
+    /// In a fixture process. The tests inherit the policy from the init hook.
     Fixture(Arc<FixtureClient>, IncidentPolicy),
 }
 
@@ -68,19 +69,46 @@ pub(crate) struct GroupNotOpened {
     pub(super) has_failed: bool,
 }
 
+/// How a process has used a group that it is closing.
+pub(crate) struct GroupUsage {
+    /// The paths of the tests that a fixture process need not wait for any longer.
+    pub(crate) tests: Vec<String>,
+    /// Whether anything in the group has failed.
+    pub(crate) has_failed: bool,
+}
+
+/// A failure or a skip that happened while a group was closing.
+struct ClosingProblem {
+    hook_path: String,
+    outcome: Box<AttemptOutcome>,
+}
+
+impl ClosingProblem {
+    fn new(hook_path: &str, outcome: Box<AttemptOutcome>) -> Self {
+        Self {
+            hook_path: hook_path.to_owned(),
+            outcome,
+        }
+    }
+}
+
 impl OpenGroup {
     /// Gives the fixtures and the peers of this group to what is inside it.
-    pub(crate) fn provide_to(&self, around: &mut InheritedContext) {
-        (around.fixtures, around.needs_network) = (self.fixtures.clone(), false);
+    pub(crate) fn provide_to(&self, inherited: &mut InheritedContext) {
+        inherited.fixtures = self.fixtures.clone();
+        // If a network was needed, the scope of this group has created it.
+        inherited.needs_network = false;
+
         match &self.hook_process {
-            HookProcess::Current(scope) => around.outer_scopes.push(scope.scope().clone()),
+            HookProcess::Current(scope) => inherited.outer_scopes.push(scope.scope().clone()),
             HookProcess::Fixture(client, policy) => {
-                around.fixture_clients.push(Arc::clone(client));
-                around.policy = around.policy.merge(*policy);
+                inherited.fixture_clients.push(Arc::clone(client));
+                inherited.policy = inherited.policy.merge(*policy);
             }
         }
     }
 
+    /// Returns the group's scope, or `None` if its hooks run in another process.
     pub(crate) fn scope(&self) -> Option<&Scope> {
         if let HookProcess::Current(scope) = &self.hook_process {
             Some(scope.scope())
@@ -102,94 +130,118 @@ impl OpenGroup {
 
 impl HookRunner<'_> {
     /// Opens a group that has an init hook or an end hook. `test` is the first test that needs it,
-    /// or `None` in the host of a nested group.
+    /// or `None` in the fixture process of a nested group.
     pub(crate) fn open_group(
         &self,
-        branch: &GroupPlan,
-        around: &InheritedContext,
-        show: Option<LiveOutputSink>,
+        plan: &GroupPlan,
+        inherited: &InheritedContext,
+        live_output: Option<LiveOutputSink>,
         test: Option<String>,
     ) -> Result<OpenGroup, GroupNotOpened> {
-        match branch.init.and_then(|init| Some((init, init.shared?()))) {
-            Some((init, codec)) => {
-                let _registered = running::register(&init.path());
-                if runner::is_process_per_test() && !RunIdentity::current().outlives_this_process()
-                {
-                    let text = "nextest is not an ancestor of this process, so each test runs this \
-                                shared hook itself";
-                    self.sink
-                        .send_note(&init.path(), RunNote::Warning(text.to_owned()));
-                }
-                if let Some(refusal) = self.repeat_kept_failures(init, test.as_deref()) {
-                    return Err(refusal);
-                }
-                let address = FixtureAddress {
-                    name: init.path(),
-                    socket: files::hook_socket(&init.path()),
-                    is_hook: true,
-                };
-                let request = FixtureRequest::Open {
-                    test: test.clone(),
-                    arguments: Vec::new(),
-                };
-                let (client, opened) =
-                    FixtureClient::open(address, &init.path(), &request, self.cancel)
-                        .map_err(|why| self.report_init_problem(init, why))?;
-                // The earlier attempt may have been killed while its host was closing.
-                if let Some(refusal) = self.repeat_kept_failures(init, test.as_deref()) {
-                    self.leave_fixture_process(&client, &init.path(), Vec::from_iter(test), true);
-                    return Err(refusal);
-                }
-                let failed = match opened {
-                    OpenReply::Ready(bytes, policy) => match (codec.decode)(&bytes) {
-                        Ok(value) => {
-                            SHARED_FIXTURE_COPIES.lock().extend(value.clone());
-                            let (fixtures, home) = (
-                                around.fixtures.extended_with(value),
-                                HookProcess::Fixture(Arc::new(client), policy),
-                            );
-                            return Ok(OpenGroup {
-                                reporting_hook: init.path(),
-                                end_hook: None,
-                                limit: around.timetrap,
-                                fixtures,
-                                hook_process: home,
-                            });
-                        }
-                        Err(why) => self.report_init_problem(
-                            init,
-                            Problem::error(format!("its fixture cannot be decoded: {why}")),
-                        ),
-                    },
-                    OpenReply::Refused(remote) => {
-                        self.report_init_outcome(&init.path(), remote.into_outcome())
-                    }
-                    OpenReply::FailedBefore { test, .. } => {
-                        self.report_earlier_failure(init, &test)
-                    }
-                };
-                self.leave_fixture_process(
-                    &client,
-                    &init.path(),
-                    Vec::from_iter(test),
-                    failed.has_failed,
-                );
-                Err(failed)
-            }
-            None => self.open_in_this_process(branch, around, show),
+        if let Some(init) = plan.init
+            && let Some(make_codec) = init.shared
+        {
+            self.open_in_fixture_process(init, make_codec(), inherited, test)
+        } else {
+            self.open_in_this_process(plan, inherited, live_output)
         }
     }
 
-    /// Repeats the failures of a shared fixture that have failed an earlier attempt of `test` under
-    /// nextest.
-    fn repeat_kept_failures(&self, init: &Hook, test: Option<&str>) -> Option<GroupNotOpened> {
-        let failures = files::kept_failures(&init.path(), test?)?;
+    /// Connects to the fixture process of the shared hook `init`, and gets a copy of its fixture.
+    fn open_in_fixture_process(
+        &self,
+        init: &Hook,
+        codec: Codec,
+        inherited: &InheritedContext,
+        test: Option<String>,
+    ) -> Result<OpenGroup, GroupNotOpened> {
+        let hook_path = init.path();
+        let _registered = running::register(&hook_path);
+        if runner::is_process_per_test() && !RunIdentity::current().outlives_this_process() {
+            let text = "nextest is not an ancestor of this process, so each test runs this shared \
+                        hook itself";
+            self.sink
+                .send_note(&hook_path, RunNote::Warning(text.to_owned()));
+        }
+        self.repeat_kept_failures(init, test.as_deref())?;
+
+        let address = FixtureAddress {
+            name: hook_path.clone(),
+            socket: files::hook_socket(&hook_path),
+            is_hook: true,
+        };
+        let request = FixtureRequest::Open {
+            test: test.clone(),
+            arguments: Vec::new(),
+        };
+        let (client, reply) = FixtureClient::open(address, &hook_path, &request, self.cancel)
+            .map_err(|problem| self.report_init_problem(init, problem))?;
+
+        // Look for kept failures again, because the earlier attempt may have been killed while its
+        // fixture process was closing.
+        let received = self
+            .repeat_kept_failures(init, test.as_deref())
+            .and_then(|()| self.decode_open_reply(init, codec, reply));
+        let (fixture, policy) = match received {
+            Ok(received) => received,
+            Err(refusal) => {
+                let usage = GroupUsage {
+                    tests: Vec::from_iter(test),
+                    has_failed: refusal.has_failed,
+                };
+                self.leave_fixture_process(&client, &hook_path, usage);
+                return Err(refusal);
+            }
+        };
+
+        if let Some(fixture) = &fixture {
+            SHARED_FIXTURE_COPIES.lock().push(Arc::clone(fixture));
+        }
+        Ok(OpenGroup {
+            reporting_hook: hook_path,
+            end_hook: None,
+            limit: inherited.timetrap,
+            fixtures: inherited.fixtures.extended_with(fixture),
+            hook_process: HookProcess::Fixture(Arc::new(client), policy),
+        })
+    }
+
+    /// Returns the fixture and the policy in `reply`, or reports why the group did not open.
+    fn decode_open_reply(
+        &self,
+        init: &Hook,
+        codec: Codec,
+        reply: OpenReply,
+    ) -> Result<(Option<FixtureValue>, IncidentPolicy), GroupNotOpened> {
+        match reply {
+            OpenReply::Ready(bytes, policy) => match (codec.decode)(&bytes) {
+                Ok(fixture) => Ok((fixture, policy)),
+                Err(error) => {
+                    let problem = Problem::error(format!("its fixture cannot be decoded: {error}"));
+                    Err(self.report_init_problem(init, problem))
+                }
+            },
+            OpenReply::Refused(evidence) => {
+                Err(self.report_init_outcome(&init.path(), evidence.into_outcome()))
+            }
+            OpenReply::FailedBefore { test, .. } => Err(self.report_earlier_failure(init, &test)),
+        }
+    }
+
+    /// If the shared hook `init` has failed an earlier attempt of `test` under nextest, reports
+    /// those failures again and returns an error.
+    fn repeat_kept_failures(&self, init: &Hook, test: Option<&str>) -> Result<(), GroupNotOpened> {
+        let Some(failures) = test.and_then(|test| files::kept_failures(&init.path(), test)) else {
+            return Ok(());
+        };
+
         let text =
             "this shared fixture has failed in an earlier attempt, and a retry does not undo that";
         self.sink
             .send_note(&init.path(), RunNote::Problem(text.to_owned()));
-        Some(GroupNotOpened {
-            verdict: self.report_fixture_failures(failures),
+        let verdict = self.report_fixture_failures(failures);
+        Err(GroupNotOpened {
+            verdict,
             has_failed: true,
         })
     }
@@ -197,237 +249,243 @@ impl HookRunner<'_> {
     /// Runs the init hook in this process.
     pub(crate) fn open_in_this_process(
         &self,
-        branch: &GroupPlan,
-        around: &InheritedContext,
-        show: Option<LiveOutputSink>,
+        plan: &GroupPlan,
+        inherited: &InheritedContext,
+        live_output: Option<LiveOutputSink>,
     ) -> Result<OpenGroup, GroupNotOpened> {
-        let owner = branch.reporting_hook().map(Hook::path).unwrap_or_default();
-        let name = if branch.name().is_empty() {
-            "suite"
-        } else {
-            branch.name()
+        let reporting_hook = plan.reporting_hook().map(Hook::path).unwrap_or_default();
+        let name = match plan.name() {
+            "" => "suite",
+            name => name,
         };
+        let network = inherited.needs_network.then_some(OwnNetwork { seed: None });
         let mut scope = GroupScope::new(
             name,
-            show,
+            live_output,
             self.cancel,
-            &around.outer_scopes,
-            around.needs_network,
+            &inherited.outer_scopes,
+            network,
         );
-        scope.scope().incidents().add_policy(around.policy);
-        let initialized = branch
-            .init
-            .map(|init| self.run_hook(init, &mut scope, &around.fixtures, around.timetrap));
-        let failed = match initialized.unwrap_or_else(|| Ok(around.fixtures.clone())) {
-            Ok(fixtures) => {
-                let home = HookProcess::Current(Box::new(scope));
-                return Ok(OpenGroup {
-                    reporting_hook: owner,
-                    end_hook: branch.end,
-                    limit: around.timetrap,
-                    fixtures,
-                    hook_process: home,
-                });
+        scope.scope().incidents().add_policy(inherited.policy);
+
+        let init_result = match plan.init {
+            Some(init) => self.run_hook(init, &mut scope, &inherited.fixtures, inherited.timetrap),
+            None => Ok(inherited.fixtures.clone()),
+        };
+
+        match init_result {
+            Ok(fixtures) => Ok(OpenGroup {
+                reporting_hook,
+                end_hook: plan.end,
+                limit: inherited.timetrap,
+                fixtures,
+                hook_process: HookProcess::Current(Box::new(scope)),
+            }),
+            Err(outcome) => Err(self.end_unopened_group(scope, &reporting_hook, outcome)),
+        }
+    }
+
+    /// Ends the scope of a group whose init hook has failed or skipped, and reports the hook. A
+    /// crash or another incident replaces a skip.
+    fn end_unopened_group(
+        &self,
+        mut scope: GroupScope,
+        hook_path: &str,
+        init_outcome: Box<AttemptOutcome>,
+    ) -> GroupNotOpened {
+        let status_of = |outcome: &AttemptOutcome| {
+            if outcome.attempt.is_skip() {
+                BodyStatus::CutShort
+            } else {
+                BodyStatus::Failed
             }
-            Err(failed) => failed,
         };
-        let ended = if failed.attempt.is_skip() {
-            BodyStatus::CutShort
-        } else {
-            BodyStatus::Failed
-        };
-        let incident = scope.conclude(ended, (self.sink, &owner));
-        let crash = if ended == BodyStatus::CutShort {
+
+        let incident = scope.conclude(status_of(&init_outcome), self.sink, hook_path);
+        let crash = if init_outcome.attempt.is_skip() {
             scope.take_crash()
         } else {
             None
         };
-        let mut failed = crash.or(incident).unwrap_or(failed);
+        let mut outcome = crash.or(incident).unwrap_or(init_outcome);
+
         // End the scope first, so that the hook's report can mention a thread that is still
         // blocked.
-        scope.end(
-            failed.attempt.is_skip(),
-            Some(&mut failed),
-            (self.sink, &owner),
-        );
-        Err(self.report_init_outcome(&owner, *failed))
+        let status = status_of(&outcome);
+        scope.end(status, Some(&mut outcome), self.sink, hook_path);
+        self.report_init_outcome(hook_path, *outcome)
     }
 
     /// Reports in one line that `init` has failed for an earlier test.
     pub(super) fn report_earlier_failure(&self, init: &Hook, test: &str) -> GroupNotOpened {
-        self.report_init_problem(
-            init,
-            Problem::error(format!(
-                "it has failed earlier in this run; see the report of `{test}`"
-            )),
-        )
+        let text = format!("it has failed earlier in this run; see the report of `{test}`");
+        self.report_init_problem(init, Problem::error(text))
     }
 
+    /// Reports `problem` as the result of `init`, without any evidence.
     pub(crate) fn report_init_problem(&self, init: &Hook, problem: Problem) -> GroupNotOpened {
-        self.report_init_outcome(
-            &init.path(),
-            AttemptOutcome::new(Some(problem), Duration::ZERO, Default::default()),
-        )
+        let outcome = AttemptOutcome::new(Some(problem), Duration::ZERO, Default::default());
+        self.report_init_outcome(&init.path(), outcome)
     }
 
-    fn report_init_outcome(&self, owner: &str, failed: AttemptOutcome) -> GroupNotOpened {
-        let has_failed = !failed.attempt.is_skip();
-        let is_interrupted = matches!(failed.attempt.problem, Some(Problem::Interrupted));
+    fn report_init_outcome(&self, hook_path: &str, outcome: AttemptOutcome) -> GroupNotOpened {
+        let has_failed = !outcome.attempt.is_skip();
+        let is_interrupted = matches!(outcome.attempt.problem, Some(Problem::Interrupted));
+        let verdict = self.results.report_hook_failed(hook_path, outcome);
         GroupNotOpened {
-            verdict: Some(self.results.report_hook_failed(owner, failed))
-                .filter(|_| !is_interrupted),
+            verdict: if is_interrupted { None } else { Some(verdict) },
             has_failed,
         }
     }
 
-    /// Reports that a peer with `PeerDown::Crash` went down. Returns the verdict on the remaining
-    /// tests.
-    pub(super) fn report_crash(&self, open: &mut OpenGroup) -> Option<TestVerdict> {
-        let HookProcess::Current(scope) = &mut open.hook_process else {
+    /// If a peer with `PeerDown::Crash` went down, reports that and returns the verdict on the
+    /// remaining tests.
+    pub(super) fn report_crash(&self, group: &mut OpenGroup) -> Option<TestVerdict> {
+        let HookProcess::Current(scope) = &mut group.hook_process else {
             return None;
         };
-        Some(
-            self.results
-                .report_hook_failed(&open.reporting_hook, *scope.take_crash()?),
-        )
+        let crash = scope.take_crash()?;
+        let verdict = self
+            .results
+            .report_hook_failed(&group.reporting_hook, *crash);
+        Some(verdict)
     }
 
     /// Reports the incidents of a group that stays open.
-    pub(crate) fn report_incidents(&self, open: &mut OpenGroup) {
-        if let HookProcess::Current(scope) = &mut open.hook_process
-            && let Some(failed) = scope.judge_incidents((self.sink, &open.reporting_hook))
-        {
+    pub(crate) fn report_incidents(&self, group: &mut OpenGroup) {
+        let HookProcess::Current(scope) = &mut group.hook_process else {
+            return;
+        };
+        if let Some(failure) = scope.judge_incidents(self.sink, &group.reporting_hook) {
             self.results
-                .report_hook_failed(&open.reporting_hook, *failed);
+                .report_hook_failed(&group.reporting_hook, *failure);
         }
     }
 
-    /// Closes a group after `tests` have run in it. `slot` waits until the end hook with the given
+    /// Closes a group: runs its end hook, drops its fixtures and stops its peers. Reports and
+    /// counts the failures of these steps. `acquire_slot` waits until the end hook with the given
     /// path may run.
     pub(crate) fn close_group(
         &self,
-        mut open: OpenGroup,
-        (tests, has_failed): (Vec<String>, bool),
-        slot: &dyn Fn(&str) -> Option<SlotPermit>,
+        mut group: OpenGroup,
+        usage: GroupUsage,
+        acquire_slot: &dyn Fn(&str) -> Option<SlotPermit>,
     ) -> RoundTally {
-        let crashes = usize::from(self.report_crash(&mut open).is_some());
-        let OpenGroup {
-            reporting_hook: owner,
-            end_hook: end,
-            limit,
-            fixtures,
-            hook_process: home,
-        } = open;
-        let mut scope = match home {
+        let mut tally = RoundTally::default();
+        let verdict_after_crash = self.report_crash(&mut group);
+        if verdict_after_crash.is_some() {
+            tally.failed += 1;
+        }
+
+        let hook_path = &group.reporting_hook;
+        let mut scope = match group.hook_process {
             HookProcess::Current(scope) => scope,
             HookProcess::Fixture(client, _) => {
-                return RoundTally {
-                    failed: self.leave_fixture_process(&client, &owner, tests, has_failed),
-                    ..RoundTally::default()
-                };
+                tally.failed += self.leave_fixture_process(&client, hook_path, usage);
+                return tally;
             }
         };
-        let mut failures = Vec::new();
-        if let Some(end) = end {
+
+        let mut problems = Vec::new();
+        if let Some(end) = group.end_hook {
             // An end hook runs even after an interrupt. In that case it runs without a slot.
-            let _permit = slot(&end.path());
-            failures.extend(
-                self.run_hook(end, &mut scope, &fixtures, limit)
-                    .err()
-                    .map(|failed| (end.path(), failed)),
-            );
+            let _permit = acquire_slot(&end.path());
+            if let Err(outcome) = self.run_hook(end, &mut scope, &group.fixtures, group.limit) {
+                problems.push(ClosingProblem::new(&end.path(), outcome));
+            }
         }
-        let registered = running::register(&owner);
-        let dropped = scope.drop_fixtures(fixtures, limit);
+
+        let registered = running::register(hook_path);
+        if let Err(outcome) = scope.drop_fixtures(group.fixtures, group.limit) {
+            problems.push(ClosingProblem::new(hook_path, outcome));
+        }
         drop(registered);
-        failures.extend(dropped.err().map(|failed| (owner.clone(), failed)));
-        failures.extend(
-            scope
-                .conclude(BodyStatus::Passed, (self.sink, &owner))
-                .map(|failed| (owner.clone(), failed)),
-        );
+
+        if let Some(outcome) = scope.conclude(BodyStatus::Passed, self.sink, hook_path) {
+            problems.push(ClosingProblem::new(hook_path, outcome));
+        }
         // Put the crash at the front of the list. If the hooks' thread is still blocked,
-        // `scope.end` records that in the last failure of the list, and the blocked thread should
+        // `scope.end` records that in the last problem of the list, and the blocked thread should
         // not be attributed to the crash.
-        failures.splice(0..0, scope.take_crash().map(|crash| (owner.clone(), crash)));
-        let failed = crashes
-            + failures
-                .iter()
-                .filter(|(_, failed)| !failed.attempt.is_skip())
-                .count();
-        let stop = scope.crash_flag().load(Ordering::Relaxed);
-        let last = failures.last_mut().map(|(_, failed)| &mut **failed);
-        scope.end(!has_failed && failed == 0, last, (self.sink, &owner));
-        for (name, failed) in failures {
-            self.results.report_hook_failed(&name, *failed);
+        if let Some(outcome) = scope.take_crash() {
+            problems.insert(0, ClosingProblem::new(hook_path, outcome));
         }
-        RoundTally {
-            failed,
-            stops_rounds: stop,
-            passed: 0,
+
+        tally.failed += problems
+            .iter()
+            .filter(|problem| !problem.outcome.attempt.is_skip())
+            .count();
+        tally.stops_rounds = scope.crash_flag().load(Ordering::Relaxed);
+
+        let status = if usage.has_failed || tally.failed > 0 {
+            BodyStatus::Failed
+        } else {
+            BodyStatus::Passed
+        };
+        let last_outcome = problems.last_mut().map(|problem| &mut *problem.outcome);
+        scope.end(status, last_outcome, self.sink, hook_path);
+
+        for ClosingProblem { hook_path, outcome } in problems {
+            self.results.report_hook_failed(&hook_path, *outcome);
         }
+        tally
     }
 
-    /// Leaves a shared fixture, and reports what its host has found. Returns the number of
+    /// Leaves a shared group, and reports what its fixture process has found. Returns the number of
     /// failures.
     fn leave_fixture_process(
         &self,
         client: &FixtureClient,
-        owner: &str,
-        tests: Vec<String>,
-        has_failed: bool,
+        hook_path: &str,
+        usage: GroupUsage,
     ) -> usize {
-        let (is_last, may_retry) = (
-            !RunIdentity::current().outlives_this_process(),
-            runner::may_retry(),
-        );
-        let CloseReply {
-            failures,
-            warnings,
-            notes,
-        } = match client.close(CloseRequest {
-            tests,
-            has_failed,
-            may_retry,
-            is_last,
-        }) {
-            Ok(closed) => closed,
-            Err(lost) => {
-                self.results.report_hook_failed(
-                    owner,
-                    AttemptOutcome::new(Some(lost), Duration::ZERO, Default::default()),
-                );
+        let request = CloseRequest {
+            tests: usage.tests,
+            has_failed: usage.has_failed,
+            may_retry: runner::may_retry(),
+            is_last: !RunIdentity::current().outlives_this_process(),
+        };
+        let reply = match client.close(request) {
+            Ok(reply) => reply,
+            Err(problem) => {
+                let outcome =
+                    AttemptOutcome::new(Some(problem), Duration::ZERO, Default::default());
+                self.results.report_hook_failed(hook_path, outcome);
                 return 1;
             }
         };
-        warnings
-            .into_iter()
-            .for_each(|(name, text)| self.sink.send_note(&name, RunNote::Warning(text)));
-        notes
-            .into_iter()
-            .for_each(|text| self.sink.send_note("", RunNote::Problem(text)));
-        let count = failures
+
+        for warning in reply.warnings {
+            self.sink
+                .send_note(&warning.hook_path, RunNote::Warning(warning.text));
+        }
+        for text in reply.notes {
+            self.sink.send_note("", RunNote::Problem(text));
+        }
+
+        let failure_count = reply
+            .failures
             .iter()
-            .filter(|(_, failed)| !failed.is_skip())
+            .filter(|failure| !failure.evidence.is_skip())
             .count();
-        if count > 0 && !has_failed && runner::is_process_per_test() {
+        if failure_count > 0 && !usage.has_failed && runner::is_process_per_test() {
             let text = "this test has passed; it fails because of the shared hook, for which \
                         nextest has no result";
             self.sink.send_note("", RunNote::Problem(text.to_owned()));
         }
-        self.report_fixture_failures(failures);
-        count
+        self.report_fixture_failures(reply.failures);
+        failure_count
     }
 
-    /// Reports the failures of a host. Returns the verdict on the tests that they keep from
-    /// running.
-    fn report_fixture_failures(&self, failures: HookFailures) -> Option<TestVerdict> {
-        failures.into_iter().fold(None, |_, (name, failed)| {
-            Some(
-                self.results
-                    .report_hook_failed(&name, failed.into_outcome()),
-            )
-        })
+    /// Reports the failures of a fixture process. Returns the verdict on the tests that the last of
+    /// them keeps from running.
+    fn report_fixture_failures(&self, failures: Vec<HookFailure>) -> Option<TestVerdict> {
+        let mut verdict = None;
+        for failure in failures {
+            let outcome = failure.evidence.into_outcome();
+            verdict = Some(self.results.report_hook_failed(&failure.hook_path, outcome));
+        }
+        verdict
     }
 
     /// Runs a hook. On success, returns the inherited fixtures plus the hook's own fixture.
@@ -440,10 +498,12 @@ impl HookRunner<'_> {
     ) -> Result<Fixtures, Box<AttemptOutcome>> {
         let path = hook.path();
         let _registered = running::register(&path);
+        let attempt = 1;
         self.results
-            .report_started(&path, UnitKind::Hook, scope.scope(), 1);
-        scope
-            .run_hook(hook, fixtures, limit)
-            .inspect(|_| self.results.report_hook_passed(&path))
+            .report_started(&path, UnitKind::Hook, scope.scope(), attempt);
+
+        let extended_fixtures = scope.run_hook(hook, fixtures, limit)?;
+        self.results.report_hook_passed(&path);
+        Ok(extended_fixtures)
     }
 }

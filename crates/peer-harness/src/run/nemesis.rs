@@ -53,7 +53,8 @@ pub struct TrialParams<'a> {
     pub notes: &'a RefCell<Vec<RunNote>>,
 }
 
-/// A test that holds the slots for its first round.
+/// What `peer-faults` needs to run the campaign of a test. The test already holds the slots for its
+/// first round.
 pub struct CampaignContext<'a> {
     pub attempt_context: AttemptContext<'a>,
     pub time_limit: Duration,
@@ -81,7 +82,8 @@ impl AttemptContext<'_> {
         self.sink.send_note(&self.test.path(), note);
     }
 
-    /// Writes the bundle of a failed run that is no attempt, and prints its cause.
+    /// Has the reporter write the bundle and print the cause of a run that failed in another way
+    /// while a schedule was shrunk. Such a run does not count as an attempt of the test.
     pub fn report_shrinking_failure(&self, outcome: AttemptOutcome, verdict: TestVerdict) {
         let finished = FinishedUnit::new(
             &self.test.path(),
@@ -103,30 +105,33 @@ impl CampaignContext<'_> {
     }
 }
 
+/// Adds the histories and the fault schedule of `scope`, if the executable links `peer-faults`.
 pub(crate) fn add_evidence(outcome: &mut AttemptOutcome, scope: &Scope) {
-    PEER_TRIALS
-        .iter()
-        .for_each(|trials| (trials.add_evidence)(outcome, scope));
+    for trials in PEER_TRIALS {
+        (trials.add_evidence)(outcome, scope);
+    }
 }
 
-pub(crate) fn run_attempt(attempting: &AttemptContext<'_>, round: u32) -> AttemptOutcome {
+/// Runs one attempt of a test, through `peer-faults` if the executable links it.
+pub(crate) fn run_attempt(context: &AttemptContext<'_>, round: u32) -> AttemptOutcome {
     if let Some(trials) = PEER_TRIALS.first() {
-        return (trials.attempt)(attempting, round);
+        return (trials.attempt)(context, round);
     }
+
     let notes = RefCell::default();
-    let outcome = (attempting.run)(TrialParams {
+    let outcome = (context.run)(TrialParams {
         seed: None,
-        on_start: attempting.announce,
+        on_start: context.announce,
         notes: &notes,
     });
-    notes
-        .take()
-        .into_iter()
-        .for_each(|note| attempting.send_note(note));
+    for note in notes.take() {
+        context.send_note(note);
+    }
     outcome
 }
 
 /// Returns `None` if no test of this executable can have a nemesis.
-pub(crate) fn run_campaign(campaigning: &CampaignContext<'_>) -> Option<CampaignOutcome> {
-    Some((PEER_TRIALS.first()?.campaign)(campaigning))
+pub(crate) fn run_campaign(context: &CampaignContext<'_>) -> Option<CampaignOutcome> {
+    let trials = PEER_TRIALS.first()?;
+    Some((trials.campaign)(context))
 }

@@ -41,6 +41,7 @@ struct SlotQueue {
 pub(crate) struct SlotPermit {
     limiter: SlotLimiter,
     slots: u32,
+    /// The slots from the pool that all runs of the user share.
     _user_slots: Option<slots::HeldSlots>,
 }
 
@@ -49,25 +50,24 @@ impl SlotLimiter {
     /// no more slots, and the returned subscription wakes all waiting threads.
     pub(super) fn for_run(capacity: u32, cancel: &CancelToken) -> (Self, InterruptSubscription) {
         let limiter = Self::new(capacity, cancel, None);
-        let shared = Arc::clone(&limiter.0);
+        let state = Arc::clone(&limiter.0);
         let subscription = cancel.subscribe(move || {
             // Acquire the lock before notifying. Another thread may have checked for an interrupt
             // just before the interrupt came. Once the lock is free, that thread is waiting on the
             // condition variable, and cannot miss the notification.
-            drop(shared.queue.lock());
-            shared.changed.notify_all();
+            drop(state.queue.lock());
+            state.changed.notify_all();
             slots::cancel_all();
         });
         (limiter, subscription)
     }
 
     fn new(capacity: u32, cancel: &CancelToken, reservation: Option<SlotPermit>) -> Self {
-        let (queue, changed, cancel) = (Mutex::default(), Condvar::new(), cancel.clone());
         Self(Arc::new(LimiterState {
             capacity,
-            queue,
-            changed,
-            cancel,
+            queue: Mutex::default(),
+            changed: Condvar::new(),
+            cancel: cancel.clone(),
             reservation,
         }))
     }
@@ -79,54 +79,65 @@ impl SlotLimiter {
         weight: u32,
         on_wait: &mut dyn FnMut(&SlotWait),
     ) -> Option<SlotPermit> {
-        let LimiterState {
-            capacity,
-            queue,
-            changed,
-            cancel,
-            reservation,
-        } = &*self.0;
-        let slots = weight.clamp(1, *capacity);
-        let mut queue = queue.lock();
-        let ticket = queue.requested;
-        queue.requested += 1;
-        while !cancel.is_interrupted() && (queue.granted < ticket || queue.used + slots > *capacity)
-        {
-            queue = changed.wait(queue);
-        }
-        if cancel.is_interrupted() {
-            return None;
-        }
-        queue.used += slots;
-        queue.granted += 1;
-        drop(queue);
-        changed.notify_all();
-        let mut permit = SlotPermit {
-            limiter: self.clone(),
-            slots,
-            _user_slots: None,
-        };
-        if reservation.is_none() {
+        let mut permit = self.acquire_local(weight)?;
+        // A group's reservation already includes the slots of the shared pool.
+        if self.0.reservation.is_none() {
             permit._user_slots = Some(slots::acquire(weight, on_wait)?);
         }
         Some(permit)
     }
 
-    /// Returns how many tests of this weight can run at once.
-    pub(super) fn max_parallel_tests(&self, weight: u32) -> u32 {
-        (self.0.capacity.min(slots::init_budget(None, 1)) / weight.max(1)).max(1)
+    /// Waits for slots from this limiter's own pool. Returns `None` once the run is interrupted.
+    fn acquire_local(&self, weight: u32) -> Option<SlotPermit> {
+        let state = &self.0;
+        let slots = weight.clamp(1, state.capacity);
+
+        let mut queue = state.queue.lock();
+        let ticket = queue.requested;
+        queue.requested += 1;
+
+        loop {
+            if state.cancel.is_interrupted() {
+                return None;
+            }
+            let is_next = queue.granted >= ticket;
+            if is_next && queue.used + slots <= state.capacity {
+                break;
+            }
+            queue = state.changed.wait(queue);
+        }
+
+        queue.used += slots;
+        queue.granted += 1;
+        drop(queue);
+        // The next request may fit, too.
+        state.changed.notify_all();
+
+        Some(SlotPermit {
+            limiter: self.clone(),
+            slots,
+            _user_slots: None,
+        })
     }
 
-    /// Reserves slots for a group and its contents. `all` is the total number, and the group itself
-    /// uses `weight` of them. Returns a limiter that grants the remaining slots to the nested tests
-    /// and groups.
+    /// Returns how many tests of this weight can run at once.
+    pub(super) fn max_parallel_tests(&self, weight: u32) -> u32 {
+        // The runner has already set the budget, so this call only reads it.
+        let shared_budget = slots::init_budget(None, 1);
+        let available = self.0.capacity.min(shared_budget);
+        (available / weight.max(1)).max(1)
+    }
+
+    /// Reserves `total` slots for a group and its contents. The group itself uses `weight` of them.
+    /// Returns a limiter that grants the remaining slots to the nested tests and groups, or `None`
+    /// once the run is interrupted.
     pub(super) fn reserve(
         &self,
         weight: u32,
-        all: u32,
+        total: u32,
         on_wait: &mut dyn FnMut(&SlotWait),
     ) -> Option<Self> {
-        let permit = self.acquire(all, on_wait)?;
+        let permit = self.acquire(total, on_wait)?;
         // Leave at least one slot. Even if slots are scarce, the nested tests can then run one
         // after the other.
         let capacity = permit.slots.saturating_sub(weight).max(1);

@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 use peer_base::util::mutex::Mutex;
 use peer_report::problem::Problem;
 
-use super::hooks::{GroupNotOpened, HookRunner, OpenGroup};
+use super::hooks::{GroupNotOpened, GroupUsage, HookRunner, OpenGroup};
 use crate::context::selection::TestFilter;
 use crate::declare::Group;
 use crate::plan::GroupPlan;
@@ -28,62 +28,76 @@ pub(super) struct PersistentGroup {
 #[derive(Default)]
 struct PersistentGroupState {
     open: Option<OpenGroup>,
-    /// Why the group did not open, and the test that has reported it.
-    refusal: Option<(GroupNotOpened, String)>,
+    refusal: Option<Refusal>,
+    /// How many tests are running in the group.
     users: usize,
     /// The selected tests that have not run yet.
     remaining_tests: HashSet<String>,
     has_failed: bool,
 }
 
+/// Why a group did not open.
+struct Refusal {
+    reason: GroupNotOpened,
+    /// The test that tried to open the group, and has reported the init hook.
+    first_test: String,
+}
+
 impl PersistentGroup {
     pub(super) fn get_or_create(group: &'static Group) -> Arc<Self> {
-        let mut all = PERSISTENT_GROUPS.lock();
-        if let Some(known) = all.iter().find(|it| it.group.module == group.module) {
+        let mut groups = PERSISTENT_GROUPS.lock();
+        if let Some(known) = groups
+            .iter()
+            .find(|known| known.group.module == group.module)
+        {
             return Arc::clone(known);
         }
+
         let new = Arc::new(Self {
             group,
             opening: Mutex::new(()),
             state: Mutex::default(),
         });
-        all.push(Arc::clone(&new));
+        groups.push(Arc::clone(&new));
         new
     }
 
-    /// Lets `test` use the group, which `open` opens if necessary. Passes the open group to `take`.
+    /// Makes `test` a user of the group until [`leave`](Self::leave). Calls `open_group` if the
+    /// group is not open yet, and passes the open group to `on_open`.
     pub(super) fn enter(
         &self,
-        (branch, test): (&GroupPlan, &str),
+        plan: &GroupPlan,
+        test: &str,
         hooks: HookRunner<'_>,
-        open: impl FnOnce() -> Result<OpenGroup, GroupNotOpened>,
-        take: impl FnOnce(&OpenGroup),
+        open_group: impl FnOnce() -> Result<OpenGroup, GroupNotOpened>,
+        on_open: impl FnOnce(&OpenGroup),
     ) -> Result<(), GroupNotOpened> {
         let _opening = self.opening.lock();
         let mut state = self.state.lock();
-        match (&state.refusal, &state.open, branch.reporting_hook()) {
-            (Some((refusal, first)), _, Some(init)) if refusal.has_failed => {
-                return Err(hooks.report_earlier_failure(init, first));
-            }
-            (Some((refusal, _)), ..) => return Err(refusal.clone()),
-            (None, Some(open), Some(init)) if open.crash_flag().load(Ordering::Relaxed) => {
-                let why = "a node with `PeerDown::Crash` went down earlier in this run; its report \
-                           follows at the exit";
-                return Err(hooks.report_init_problem(init, Problem::error(why)));
-            }
-            (None, Some(_), _) => {}
-            (None, None, _) => {
-                drop(state);
-                let opened = open();
-                state = self.state.lock();
-                state.remaining_tests = TestFilter::of_this_process().selected_tests_in(self.group);
-                state.open = Some(opened.inspect_err(|refusal| {
-                    state.refusal = Some((refusal.clone(), test.to_owned()))
-                })?);
+        state.check_usable(plan, hooks)?;
+
+        if state.open.is_none() {
+            drop(state);
+            let result = open_group();
+            state = self.state.lock();
+
+            state.remaining_tests = TestFilter::of_this_process().selected_tests_in(self.group);
+            match result {
+                Ok(group) => state.open = Some(group),
+                Err(reason) => {
+                    state.refusal = Some(Refusal {
+                        reason: reason.clone(),
+                        first_test: test.to_owned(),
+                    });
+                    return Err(reason);
+                }
             }
         }
+
         state.users += 1;
-        state.open.as_ref().inspect(|open| take(open));
+        if let Some(group) = &state.open {
+            on_open(group);
+        }
         Ok(())
     }
 
@@ -92,6 +106,31 @@ impl PersistentGroup {
         state.users -= 1;
         state.has_failed |= has_failed;
         state.remaining_tests.remove(test);
+    }
+}
+
+impl PersistentGroupState {
+    /// Fails if the group did not open for an earlier test, or if one of its nodes has crashed
+    /// since. A failure is also reported for the calling test.
+    fn check_usable(&self, plan: &GroupPlan, hooks: HookRunner<'_>) -> Result<(), GroupNotOpened> {
+        if let Some(refusal) = &self.refusal {
+            if refusal.reason.has_failed
+                && let Some(hook) = plan.reporting_hook()
+            {
+                return Err(hooks.report_earlier_failure(hook, &refusal.first_test));
+            }
+            return Err(refusal.reason.clone());
+        }
+
+        if let Some(group) = &self.open
+            && let Some(hook) = plan.reporting_hook()
+            && group.crash_flag().load(Ordering::Relaxed)
+        {
+            let text = "a node with `PeerDown::Crash` went down earlier in this run; its report \
+                        follows at the exit";
+            return Err(hooks.report_init_problem(hook, Problem::error(text)));
+        }
+        Ok(())
     }
 }
 
@@ -104,31 +143,36 @@ pub(crate) enum GroupsToClose {
     All,
 }
 
-/// Removes the groups that are due. Each comes before the groups around it, with whether one of its
-/// tests has failed.
-pub(crate) fn take_groups_to_close(due: GroupsToClose) -> Vec<(OpenGroup, bool)> {
-    let mut taken: Vec<(&Group, OpenGroup, bool)> = Vec::new();
-    for lasting in PERSISTENT_GROUPS.lock().iter() {
-        let mut state = lasting.state.lock();
-        let is_due = || match due {
-            GroupsToClose::Finished => {
-                taken
-                    .iter()
-                    .any(|(outer, ..)| outer.contains(lasting.group.module))
-                    || state.remaining_tests.is_empty()
-            }
+/// Takes the open groups that the caller must close. Each comes before the groups around it.
+pub(crate) fn take_groups_to_close(selection: GroupsToClose) -> Vec<(OpenGroup, GroupUsage)> {
+    let mut to_close = Vec::new();
+    let mut closing_groups: Vec<&Group> = Vec::new();
+
+    for persistent in PERSISTENT_GROUPS.lock().iter() {
+        let mut state = persistent.state.lock();
+        let is_in_closing_group = closing_groups
+            .iter()
+            .any(|outer| outer.contains(persistent.group.module));
+        let is_due = match selection {
+            GroupsToClose::Finished => is_in_closing_group || state.remaining_tests.is_empty(),
             GroupsToClose::All => true,
         };
-        if state.open.is_some() && state.users == 0 && is_due() {
-            let PersistentGroupState {
-                open, has_failed, ..
-            } = std::mem::take(&mut *state);
-            taken.extend(open.map(|open| (lasting.group, open, has_failed)));
+        if !is_due || state.users > 0 {
+            continue;
         }
+        let Some(open_group) = state.open.take() else {
+            continue;
+        };
+
+        let usage = GroupUsage {
+            tests: Vec::new(),
+            has_failed: state.has_failed,
+        };
+        *state = PersistentGroupState::default();
+        to_close.push((open_group, usage));
+        closing_groups.push(persistent.group);
     }
-    taken
-        .into_iter()
-        .rev()
-        .map(|(_, open, has_failed)| (open, has_failed))
-        .collect()
+
+    to_close.reverse();
+    to_close
 }

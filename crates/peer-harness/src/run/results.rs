@@ -8,37 +8,48 @@ use peer_report::problem::Problem;
 use peer_report::verdict::{SkippedBy, TestVerdict};
 use peer_runtime::scope::Scope;
 
+use super::options::RunOptions;
 use crate::declare::Test;
 use crate::event::{EventSink, RunEvent, RunSummary, UnitKind, running};
 use crate::outcome::{AttemptOutcome, FinishedUnit, PeerSnapshots, ReportSubject};
 
 pub(crate) struct ResultRecorder<'a> {
     sink: &'a EventSink,
+    /// Whether results keep the output of tests that pass.
     keeps_output: bool,
-    /// The summary so far, and the tests that have a result.
-    counted: Mutex<(RunSummary, HashSet<String>)>,
+    counts: Mutex<ResultCounts>,
+}
+
+#[derive(Default)]
+struct ResultCounts {
+    summary: RunSummary,
+    /// The paths of the tests that have a result.
+    finished_tests: HashSet<String>,
 }
 
 impl<'a> ResultRecorder<'a> {
-    pub(crate) fn new(sink: &'a EventSink, filtered: usize, keeps_output: bool) -> Self {
-        let summary = RunSummary {
-            filtered,
-            ..RunSummary::default()
-        };
+    pub(super) fn for_run(sink: &'a EventSink, options: &RunOptions) -> Self {
+        let mut counts = ResultCounts::default();
+        counts.summary.filtered = options.filtered_out;
         Self {
             sink,
-            keeps_output,
-            counted: Mutex::new((summary, HashSet::new())),
+            keeps_output: options.keeps_output,
+            counts: Mutex::new(counts),
         }
+    }
+
+    /// Creates a recorder for hooks that run without a scheduler.
+    pub(crate) fn for_hooks(sink: &'a EventSink) -> Self {
+        Self::for_run(sink, &RunOptions::default())
     }
 
     /// Whether a test has a result.
     pub(super) fn has_result(&self, test: &Test) -> bool {
-        self.counted.lock().1.contains(&test.path())
+        self.counts.lock().finished_tests.contains(&test.path())
     }
 
     pub(super) fn has_failure(&self) -> bool {
-        self.counted.lock().0.failed > 0
+        self.counts.lock().summary.failed > 0
     }
 
     /// Returns the summary of the run. `tests` is the number of tests in the run.
@@ -48,9 +59,12 @@ impl<'a> ResultRecorder<'a> {
         interrupted: bool,
         took: Duration,
     ) -> RunSummary {
-        let (summary, with_result) = self.counted.into_inner();
+        let ResultCounts {
+            summary,
+            finished_tests,
+        } = self.counts.into_inner();
         let not_started = if interrupted {
-            tests.saturating_sub(with_result.len())
+            tests.saturating_sub(finished_tests.len())
         } else {
             0
         };
@@ -77,9 +91,9 @@ impl<'a> ResultRecorder<'a> {
 
     /// Reports a hook that did not pass. Returns the verdict for the tests that depend on the hook
     /// and therefore cannot run.
-    pub(super) fn report_hook_failed(&self, path: &str, failed: AttemptOutcome) -> TestVerdict {
-        let verdict = failed.attempt.verdict();
-        let because = match &verdict {
+    pub(super) fn report_hook_failed(&self, path: &str, outcome: AttemptOutcome) -> TestVerdict {
+        let verdict = outcome.attempt.verdict();
+        let verdict_of_tests = match &verdict {
             TestVerdict::Ignored(_) => verdict.clone(),
             _ => TestVerdict::Skipped(SkippedBy::Init(path.to_owned())),
         };
@@ -87,66 +101,71 @@ impl<'a> ResultRecorder<'a> {
             path,
             ReportSubject::Hook,
             verdict,
-            vec![failed],
+            vec![outcome],
         ));
-        because
+        verdict_of_tests
     }
 
     /// If an `init_per_testcase` hook failed, reports the hook's failure as a separate result, and
-    /// moves all of the attempt's evidence to that result.
+    /// moves all of the attempt's evidence to that result. Returns what is left for the test.
     ///
-    /// `failed` says whether the test failed on an earlier attempt. If so, the earlier failure
-    /// determines the verdict, and this attempt counts as skipped.
+    /// `verdict` is that of all attempts. If it is a failure, the test failed on an earlier
+    /// attempt, and this attempt counts as skipped.
     pub(super) fn split_off_init_failure(
         &self,
         mut outcome: AttemptOutcome,
-        failed: bool,
+        verdict: &TestVerdict,
     ) -> AttemptOutcome {
-        let is_of_init =
-            |problem: &mut Problem| matches!(problem, Problem::Init { .. }) && !problem.is_skip();
-        let Some(Problem::Init { hook, problem }) = outcome.attempt.problem.take_if(is_of_init)
-        else {
+        let init_failure = outcome
+            .attempt
+            .problem
+            .take_if(|problem| matches!(problem, Problem::Init { .. }) && !problem.is_skip());
+        let Some(Problem::Init { hook, problem }) = init_failure else {
             return outcome;
         };
-        let (took, skipped) = (
-            outcome.attempt.took,
-            failed.then(|| Problem::Skipped(format!("`{hook}` failed"))),
-        );
+
+        let took = outcome.attempt.took;
         outcome.attempt.problem = Some(*problem);
         self.report_hook_failed(&hook, outcome);
-        AttemptOutcome::new(skipped, took, PeerSnapshots::default())
+
+        let skip = verdict
+            .fails()
+            .then(|| Problem::Skipped(format!("`{hook}` failed")));
+        AttemptOutcome::new(skip, took, PeerSnapshots::default())
     }
 
     /// Reports that a test was skipped.
-    pub(super) fn report_skipped(&self, test: &'static Test, why: &TestVerdict) -> TestVerdict {
+    pub(super) fn report_skipped(&self, test: &'static Test, verdict: &TestVerdict) {
         self.report_finished(FinishedUnit::new(
             &test.path(),
             ReportSubject::Test(test),
-            why.clone(),
+            verdict.clone(),
             Vec::new(),
         ));
-        why.clone()
     }
 
     /// Counts and reports a result.
     pub(super) fn report_finished(&self, mut finished: FinishedUnit) {
         let report = &mut finished.report;
-        if !report.verdict.fails() && !self.keeps_output {
-            // Discard only the last attempt's output. Earlier attempts failed, so they keep theirs.
-            report
-                .attempts
-                .last_mut()
-                .into_iter()
-                .for_each(|last| last.output.clear());
+        // Discard only the last attempt's output. Earlier attempts failed, so they keep theirs.
+        if !report.verdict.fails()
+            && !self.keeps_output
+            && let Some(last) = report.attempts.last_mut()
+        {
+            last.output.clear();
         }
-        let (summary, with_result) = &mut *self.counted.lock();
-        summary.count(UnitKind::from_report(report), &report.verdict);
-        if report.test().is_some() {
-            with_result.insert(report.name.clone());
+
+        let kind = UnitKind::from_report(report);
+        let mut counts = self.counts.lock();
+        counts.summary.count(kind, &report.verdict);
+        if kind == UnitKind::Test {
+            counts.finished_tests.insert(report.name.clone());
         }
+
+        // The lock is still held, so `done` never decreases from one event to the next.
         self.sink.send(RunEvent::UnitFinished {
             finished: Box::new(finished),
-            done: with_result.len(),
+            done: counts.finished_tests.len(),
         });
     }
 }

@@ -19,59 +19,55 @@ pub(super) struct RetryOutcome {
     pub(super) last: AttemptOutcome,
 }
 
-/// Calls `attempt` with the attempt number until the test passes, no retries are left, or
-/// `is_pointless` returns true. `retried` receives each failed attempt that will be retried.
+/// Calls `run_attempt` with the attempt number until the test passes, no retries are left, or
+/// `should_stop` returns true. `on_retry` receives each failed attempt that will be retried.
 pub(super) fn run(
     test: &Test,
-    is_pointless: impl Fn() -> bool,
-    retried: impl Fn(AttemptOutcome),
-    mut attempt: impl FnMut(u32) -> AttemptOutcome,
+    should_stop: impl Fn() -> bool,
+    on_retry: impl Fn(AttemptOutcome),
+    mut run_attempt: impl FnMut(u32) -> AttemptOutcome,
 ) -> RetryOutcome {
-    let mut attempts: Vec<AttemptOutcome> = Vec::new();
-    for number in 1.. {
-        let last = attempt(number);
-        if number <= test.retries
-            && !is_pointless()
-            && may_pass_on_retry(test, last.attempt.problem.as_ref())
-        {
-            let Attempt {
-                problem,
-                evidence,
-                output,
-                directory,
-                blocked,
-                ..
-            } = &last.attempt;
-            attempts.push(AttemptOutcome::from(Attempt {
-                problem: problem.clone(),
-                evidence: evidence.clone(),
-                labels: last.labels(),
-                output: output[output.len().saturating_sub(KEPT_OUTPUT_LINES)..].to_vec(),
-                directory: directory.clone(),
-                blocked: blocked.clone(),
-                ..Attempt::default()
-            }));
-            retried(last);
-            continue;
-        }
-        let failed_before = attempts.last().map(|outcome| outcome.attempt.verdict());
-        let verdict = match (
-            TestVerdict::of_attempt(test.should_panic, last.attempt.problem.as_ref()),
-            failed_before,
-        ) {
-            (TestVerdict::Passed, Some(_)) => TestVerdict::Flaky { attempt: number },
-            // If an earlier attempt failed, keep that failure even if the last attempt was skipped
-            // or its init hook failed.
-            (verdict, Some(failed)) if verdict.is_skip() => failed,
-            (verdict, _) => verdict,
-        };
-        return RetryOutcome {
-            verdict,
-            earlier_attempts: attempts,
-            last,
-        };
+    let mut earlier_attempts = Vec::new();
+    let mut number = 1;
+    let mut last = run_attempt(number);
+    while number <= test.retries
+        && !should_stop()
+        && may_pass_on_retry(test, last.attempt.problem.as_ref())
+    {
+        earlier_attempts.push(abridge(&last));
+        on_retry(last);
+        number += 1;
+        last = run_attempt(number);
     }
-    unreachable!("the loop returns after the last retry")
+
+    let last_verdict = TestVerdict::of_attempt(test.should_panic, last.attempt.problem.as_ref());
+    let verdict = match earlier_attempts.last() {
+        Some(_) if last_verdict == TestVerdict::Passed => TestVerdict::Flaky { attempt: number },
+        // If an earlier attempt failed, keep that failure even if the last attempt was skipped or
+        // its init hook failed.
+        Some(earlier) if last_verdict.is_skip() => earlier.attempt.verdict(),
+        _ => last_verdict,
+    };
+    RetryOutcome {
+        verdict,
+        earlier_attempts,
+        last,
+    }
+}
+
+/// Copies the parts of a retried attempt that stay in the test's final report.
+fn abridge(outcome: &AttemptOutcome) -> AttemptOutcome {
+    let attempt = &outcome.attempt;
+    let first_kept_line = attempt.output.len().saturating_sub(KEPT_OUTPUT_LINES);
+    AttemptOutcome::from(Attempt {
+        problem: attempt.problem.clone(),
+        evidence: attempt.evidence.clone(),
+        labels: outcome.labels(),
+        output: attempt.output[first_kept_line..].to_vec(),
+        directory: attempt.directory.clone(),
+        blocked: attempt.blocked.clone(),
+        ..Attempt::default()
+    })
 }
 
 /// Whether a failed attempt is worth retrying. A failed init hook is retried only if the machine
@@ -81,6 +77,7 @@ fn may_pass_on_retry(test: &Test, problem: Option<&Problem>) -> bool {
         problem if test.should_panic.accepts(problem) => false,
         Some(problem @ Problem::Init { .. }) => problem.is_infrastructure(),
         Some(problem) => TestVerdict::of(problem).fails(),
+        // The test was expected to panic, but did not.
         None => true,
     }
 }
@@ -89,19 +86,21 @@ fn may_pass_on_retry(test: &Test, problem: Option<&Problem>) -> bool {
 mod tests {
     use super::*;
 
-    fn verdict(faults: [Option<Problem>; 2]) -> TestVerdict {
+    /// Returns the verdict on a test with one retry, whose attempts end with these problems.
+    fn verdict(problems: [Option<Problem>; 2]) -> TestVerdict {
         let test = Test {
             retries: 1,
             ..Test::PASSES
         };
-        let mut faults = faults.into_iter();
+        let mut problems = problems.into_iter();
         let attempt = |_| {
             Attempt {
-                problem: faults.next().flatten(),
+                problem: problems.next().flatten(),
                 ..Attempt::default()
             }
             .into()
         };
+
         run(&test, || false, drop, attempt).verdict
     }
 
@@ -122,6 +121,7 @@ mod tests {
             verdict([Some(init(Problem::NotRun("no thread".to_owned()))), skip()]),
             TestVerdict::Infrastructure
         );
+
         let not_run = Some(init(failed()));
         assert_eq!(verdict([Some(failed()), not_run]), TestVerdict::Failed);
         assert_eq!(

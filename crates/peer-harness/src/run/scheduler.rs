@@ -11,28 +11,25 @@ use std::thread;
 use std::time::Instant;
 
 use peer_base::util::mutex::Mutex;
-use peer_report::problem::Problem;
-use peer_report::render::result::Rendered;
-use peer_report::report::OF_CAMPAIGN;
 use peer_report::verdict::{SkippedBy, TestVerdict};
 use peer_runtime::resources::slots::{self, SlotWait};
-use peer_runtime::scope::{self, LiveOutputSink, Scope};
+use peer_runtime::scope;
 
-use super::attempt::{self, InheritedContext, TestcaseHooks};
 use super::cancel::CancelToken;
-use super::hooks::{GroupNotOpened, HookRunner, OpenGroup};
-use super::nemesis::{self, AttemptContext, CampaignContext, CampaignOutcome, TrialParams};
+use super::hooks::{GroupNotOpened, GroupUsage, HookRunner, OpenGroup};
+use super::inherited::{InheritedContext, scale_time_limit};
 use super::options::RunOptions;
 use super::permits::{SlotLimiter, SlotPermit};
 use super::persistent_groups::PersistentGroup;
 use super::results::ResultRecorder;
-use super::retry::{self, RetryOutcome};
 use super::tally::RoundTally;
-use crate::context::runner;
+use super::test_rounds::{Round, ScheduledTest};
 use crate::declare::Test;
 use crate::event::{EventSink, RunEvent, RunNote, RunSummary, UnitKind, running};
-use crate::outcome::{AttemptOutcome, FinishedUnit, ReportSubject};
 use crate::plan::{GroupPlan, PlanItem, shuffle, slots_for_group, slots_for_test};
+
+/// How many slots the init hook or the end hook of a group occupies while it runs.
+const SLOTS_PER_HOOK: u32 = 1;
 
 /// Runs all tests in `plan`, and sends the events to `sink`. The last event contains the summary.
 pub(crate) fn run(
@@ -41,51 +38,28 @@ pub(crate) fn run(
     cancel: &CancelToken,
     sink: &EventSink,
 ) -> RunSummary {
-    let started = Instant::now();
+    let started_at = Instant::now();
     let tests = plan.tests();
-    let is_shuffled = options.shuffle
-        || plan.any_group(&|GroupPlan { group, .. }| {
-            group.shuffle && (options.is_seed_explicit || group.seed.is_none())
-        });
-    if is_shuffled {
+    let uses_seed = uses_run_seed(plan, &options);
+    if uses_seed {
         peer_base::util::variables::mark_used("PEER_SEED");
     }
-    let seed = is_shuffled.then_some(options.seed);
     sink.send(RunEvent::RunStarted {
         tests: tests.len(),
-        seed,
+        seed: uses_seed.then_some(options.seed),
         slots: options.slots,
     });
-    // Subscribe before the limiter does, so that the interrupt is reported before any of its
-    // consequences.
-    let reported = {
-        let sink = sink.clone();
-        cancel.subscribe(move || sink.send(RunEvent::Interrupted))
-    };
-    let (limiter, limited) = SlotLimiter::for_run(options.slots, cancel);
-    let results = ResultRecorder::new(sink, options.filtered_out, options.keeps_output);
-    let surroundings = InheritedContext::for_suite(options.timetrap_factor);
+
     let scheduler = Scheduler {
+        results: ResultRecorder::for_run(sink, &options),
         options,
         cancel,
         sink,
-        results,
     };
-    // The settings of `peer::main!` also apply to the peers that belong to no running test.
-    scope::root().incidents().add_policy(plan.group.policy());
-    scheduler.run_group(
-        plan,
-        &SchedulingContext {
-            inherited: surroundings,
-            limiter,
-            round: None,
-            group_crash_flags: Vec::new(),
-        },
-    );
-    // Unsubscribe. If an interrupt is being reported right now, this waits until that is done.
-    drop((limited, reported));
-    let interrupted = cancel.is_interrupted();
-    if interrupted {
+    scheduler.run_suite(plan);
+
+    let is_interrupted = cancel.is_interrupted();
+    if is_interrupted {
         // Ignored tests get a result even after an interrupt.
         for test in &tests {
             if scheduler.is_ignored(test) && !scheduler.results.has_result(test) {
@@ -95,14 +69,23 @@ pub(crate) fn run(
             }
         }
     }
+
     let summary = scheduler
         .results
-        .into_summary(tests.len(), interrupted, started.elapsed());
+        .into_summary(tests.len(), is_interrupted, started_at.elapsed());
     if let Some(problem) = slots::take_problem() {
         sink.send_note("", RunNote::Problem(problem));
     }
     sink.send(RunEvent::RunFinished(summary.clone()));
     summary
+}
+
+/// Whether anything is shuffled with the seed of the run, rather than with a group's own seed.
+fn uses_run_seed(plan: &GroupPlan, options: &RunOptions) -> bool {
+    options.shuffle
+        || plan.any_group(&|GroupPlan { group, .. }| {
+            group.shuffle && (options.is_seed_explicit || group.seed.is_none())
+        })
 }
 
 struct Scheduler<'a> {
@@ -117,19 +100,29 @@ struct Scheduler<'a> {
 struct SchedulingContext {
     inherited: InheritedContext,
     limiter: SlotLimiter,
-    /// The current round and the number of rounds of the innermost repeated group.
-    round: Option<(u32, u32)>,
-    /// One entry for each enclosing group that has a scope. The string is the path of the hook
-    /// under which the group is reported. The flag is set when one of the group's linked peers goes
-    /// down.
-    group_crash_flags: Vec<(String, Arc<AtomicBool>)>,
+    /// The current round of the innermost repeated group.
+    round: Option<Round>,
+    /// Whether the innermost group is a sequence.
+    is_sequence: bool,
+    /// One entry for each enclosing group that has a scope.
+    group_crash_flags: Vec<GroupCrashFlag>,
+}
+
+#[derive(Clone)]
+struct GroupCrashFlag {
+    /// The path of the hook under which the group is reported.
+    hook_path: String,
+    /// This is set when one of the group's linked peers goes down.
+    has_crashed: Arc<AtomicBool>,
 }
 
 impl SchedulingContext {
-    fn enter_group(&mut self, open: &OpenGroup) {
-        open.provide_to(&mut self.inherited);
-        self.group_crash_flags
-            .push((open.reporting_hook.clone(), open.crash_flag()));
+    fn enter_group(&mut self, group: &OpenGroup) {
+        group.provide_to(&mut self.inherited);
+        self.group_crash_flags.push(GroupCrashFlag {
+            hook_path: group.reporting_hook.clone(),
+            has_crashed: group.crash_flag(),
+        });
     }
 
     /// If a linked peer of an enclosing group went down, returns the verdict with which the
@@ -138,8 +131,9 @@ impl SchedulingContext {
         let crashed = self
             .group_crash_flags
             .iter()
-            .find(|(_, crashed)| crashed.load(Ordering::Relaxed));
-        crashed.map(|(init, _)| TestVerdict::Skipped(SkippedBy::Init(init.clone())))
+            .find(|group| group.has_crashed.load(Ordering::Relaxed))?;
+        let hook_path = crashed.hook_path.clone();
+        Some(TestVerdict::Skipped(SkippedBy::Init(hook_path)))
     }
 }
 
@@ -162,17 +156,8 @@ impl Scheduler<'_> {
     }
 
     /// Whether any test of a group would run. If none would, the group's hooks do not run either.
-    fn has_work(&self, branch: &GroupPlan) -> bool {
-        branch
-            .tests()
-            .into_iter()
-            .any(|test| !self.is_ignored(test))
-    }
-
-    fn output_callback(&self, name: &str) -> Option<LiveOutputSink> {
-        self.options
-            .has_live_output
-            .then(|| self.sink.output_callback(name))
+    fn has_work(&self, plan: &GroupPlan) -> bool {
+        plan.tests().into_iter().any(|test| !self.is_ignored(test))
     }
 
     /// Returns a callback that reports a long wait for slots that other runs hold.
@@ -186,36 +171,79 @@ impl Scheduler<'_> {
         }
     }
 
+    /// Waits until a hook may run. Returns `None` once the run is interrupted.
+    fn acquire_for_hook(&self, hook_path: &str, limiter: &SlotLimiter) -> Option<SlotPermit> {
+        limiter.acquire(SLOTS_PER_HOOK, &mut self.on_wait(hook_path, UnitKind::Hook))
+    }
+
+    /// Waits until a test may run. Returns `None` once the run is interrupted.
+    fn acquire_for_test(&self, test: &Test, limiter: &SlotLimiter) -> Option<SlotPermit> {
+        let slots = slots_for_test(test);
+        limiter.acquire(slots, &mut self.on_wait(&test.path(), UnitKind::Test))
+    }
+
+    /// Runs the outermost group, and reports an interrupt that comes meanwhile.
+    fn run_suite(&self, plan: &GroupPlan) {
+        // Subscribe before the limiter does, so that the interrupt is reported before any of its
+        // consequences.
+        let sink = self.sink.clone();
+        let report_subscription = self
+            .cancel
+            .subscribe(move || sink.send(RunEvent::Interrupted));
+        let (limiter, limiter_subscription) = SlotLimiter::for_run(self.options.slots, self.cancel);
+
+        // The settings of `peer::main!` also apply to the peers that belong to no running test.
+        scope::root().incidents().add_policy(plan.group.policy());
+
+        let context = SchedulingContext {
+            inherited: InheritedContext::for_suite(self.options.timetrap_factor),
+            limiter,
+            round: None,
+            is_sequence: false,
+            group_crash_flags: Vec::new(),
+        };
+        self.run_group(plan, &context);
+
+        // If an interrupt is being reported right now, unsubscribing waits until that is done.
+        drop(limiter_subscription);
+        drop(report_subscription);
+    }
+
     /// Runs all rounds of a group, or of the suite.
-    fn run_group(&self, branch: &GroupPlan, context: &SchedulingContext) -> RoundTally {
-        if !self.has_work(branch) {
-            return self.skip_all(branch, &TestVerdict::Passed);
+    fn run_group(&self, plan: &GroupPlan, context: &SchedulingContext) -> RoundTally {
+        if !self.has_work(plan) {
+            // All tests are ignored, so none of them gets this verdict.
+            return self.skip_all(plan, &TestVerdict::Passed);
         }
-        let (group, mut context, mut total) =
-            (branch.group, context.clone(), RoundTally::default());
+
+        let mut context = context.clone();
+        context.is_sequence = plan.group.sequence;
         context
             .inherited
-            .enter_group(group, self.options.timetrap_factor);
-        for round in 1..=group.repeat.rounds {
-            if group.repeat.rounds > 1 {
-                context.round = Some((round, group.repeat.rounds));
+            .enter_group(plan.group, self.options.timetrap_factor);
+
+        let repeat = plan.group.repeat;
+        let mut total = RoundTally::default();
+        for round in 1..=repeat.rounds {
+            if repeat.rounds > 1 {
+                context.round = Some(Round {
+                    number: round,
+                    total: repeat.rounds,
+                });
             }
-            // `None` means that the run was interrupted or `--fail-fast` has stopped it, so no
-            // further round starts.
-            let Some(limiter) = self.reserve_slots(branch, &context.limiter) else {
+            let Some(limiter) = self.reserve_slots(plan, &context.limiter) else {
                 break;
             };
-            let tally = self.run_round_with_hooks(
-                branch,
-                &SchedulingContext {
-                    limiter,
-                    ..context.clone()
-                },
-                round,
-            );
+
+            let round_context = SchedulingContext {
+                limiter,
+                ..context.clone()
+            };
+            let tally = self.run_round_with_hooks(plan, &round_context, round);
             total.add(tally);
-            let met = group.repeat.until.is_some_and(|until| tally.meets(until));
-            if tally.stops_rounds || met || context.verdict_after_crash().is_some() {
+
+            let meets_until = repeat.until.is_some_and(|until| tally.meets(until));
+            if tally.stops_rounds || meets_until || context.verdict_after_crash().is_some() {
                 break;
             }
         }
@@ -223,115 +251,140 @@ impl Scheduler<'_> {
     }
 
     /// If the group has a `weight`, reserves the slots for the group and everything nested in it.
-    /// Returns the limiter for the group's contents.
-    fn reserve_slots(&self, branch: &GroupPlan, limiter: &SlotLimiter) -> Option<SlotLimiter> {
+    /// Returns the limiter for the group's contents, or `None` if an interrupt or `--fail-fast` has
+    /// stopped the run.
+    fn reserve_slots(&self, plan: &GroupPlan, limiter: &SlotLimiter) -> Option<SlotLimiter> {
         if self.cancel.is_interrupted() || self.has_failed_fast() {
             return None;
         }
-        let (Some(weight), Some(init)) = (branch.group.weight, branch.init) else {
-            return Some(limiter.clone());
-        };
-        let all = slots_for_group(branch, self.options.runs_ignored, self.options.slots);
-        limiter.reserve(weight, all, &mut self.on_wait(&init.path(), UnitKind::Hook))
+
+        if let Some(weight) = plan.group.weight
+            && let Some(init) = plan.init
+        {
+            let total = slots_for_group(plan, self.options.runs_ignored, self.options.slots);
+            let hook_path = init.path();
+            limiter.reserve(weight, total, &mut self.on_wait(&hook_path, UnitKind::Hook))
+        } else {
+            Some(limiter.clone())
+        }
     }
 
     /// Runs one round of a group, including its init hook and its end hook. Both hooks use the same
     /// scope.
     fn run_round_with_hooks(
         &self,
-        branch: &GroupPlan,
+        plan: &GroupPlan,
         context: &SchedulingContext,
         round: u32,
     ) -> RoundTally {
-        let Some(owner) = branch.reporting_hook() else {
-            return self.run_round(branch, context, None, round);
+        let Some(hook) = plan.reporting_hook() else {
+            return self.run_round(plan, context, None, round);
         };
-        let tests: Vec<_> = branch.tests().into_iter().map(Test::path).collect();
-        let (first, mut inside) = (tests.first().cloned().unwrap_or_default(), context.clone());
-        let open = || self.open_group(branch, context, (&owner.path(), &first));
+
+        let tests: Vec<_> = plan.tests().into_iter().map(Test::path).collect();
+        let first_test = tests.first().map_or("", String::as_str);
+        let open_group = || self.open_group(plan, context, &hook.path(), first_test);
         if self.options.persistent_group_sink.is_some() {
-            let lasting = PersistentGroup::get_or_create(branch.group);
-            if let Err(refusal) =
-                lasting.enter((branch, &first), self.hook_runner(), open, |open| {
-                    inside.enter_group(open)
-                })
-            {
-                return self.skip_unopened_group(branch, refusal);
-            }
-            let tally = self.run_round(branch, &inside, None, round);
-            // The hooks' thread must be the one that drops the fixtures.
-            drop(inside);
-            lasting.leave(&first, tally.failed > 0);
-            return tally;
+            return self.run_in_persistent_group(plan, context, round, first_test, open_group);
         }
-        let mut open = match open() {
-            Ok(open) => open,
-            Err(refusal) => return self.skip_unopened_group(branch, refusal),
+
+        let mut group = match open_group() {
+            Ok(group) => group,
+            Err(refusal) => return self.skip_unopened_group(plan, refusal),
         };
-        inside.enter_group(&open);
-        let tally = self.run_round(branch, &inside, Some(&mut open), round);
-        drop(inside);
-        let slot = |path: &str| {
-            context
-                .limiter
-                .acquire(1, &mut self.on_wait(path, UnitKind::Hook))
+
+        let mut inner_context = context.clone();
+        inner_context.enter_group(&group);
+        let mut tally = self.run_round(plan, &inner_context, Some(&mut group), round);
+        // The context refers to the fixtures, and the hooks' thread must be the last to drop them.
+        drop(inner_context);
+
+        let usage = GroupUsage {
+            tests,
+            has_failed: tally.failed > 0,
         };
-        let closed = self
-            .hook_runner()
-            .close_group(open, (tests, tally.failed > 0), &slot);
-        RoundTally {
-            failed: tally.failed + closed.failed,
-            stops_rounds: closed.stops_rounds,
-            ..tally
-        }
+        let acquire_slot = |hook_path: &str| self.acquire_for_hook(hook_path, &context.limiter);
+        let closing_tally = self.hook_runner().close_group(group, usage, &acquire_slot);
+        tally.failed += closing_tally.failed;
+        tally.stops_rounds = closing_tally.stops_rounds;
+        tally
     }
 
-    /// Waits for a slot, and opens the group of the hook `owner` for `test`.
+    /// Runs `test`, the only test of `plan`, in a group that stays open for later tests. Calls
+    /// `open_group` unless an earlier test has opened the group.
+    fn run_in_persistent_group(
+        &self,
+        plan: &GroupPlan,
+        context: &SchedulingContext,
+        round: u32,
+        test: &str,
+        open_group: impl FnOnce() -> Result<OpenGroup, GroupNotOpened>,
+    ) -> RoundTally {
+        let mut inner_context = context.clone();
+        let persistent = PersistentGroup::get_or_create(plan.group);
+        let entered = persistent.enter(plan, test, self.hook_runner(), open_group, |group| {
+            inner_context.enter_group(group);
+        });
+        if let Err(refusal) = entered {
+            return self.skip_unopened_group(plan, refusal);
+        }
+
+        let tally = self.run_round(plan, &inner_context, None, round);
+        // The context refers to the fixtures, and the hooks' thread must be the last to drop them.
+        drop(inner_context);
+
+        let has_failed = tally.failed > 0;
+        persistent.leave(test, has_failed);
+        tally
+    }
+
+    /// Opens the group that is reported under `hook_path`. An init hook first waits for a slot.
     fn open_group(
         &self,
-        branch: &GroupPlan,
+        plan: &GroupPlan,
         context: &SchedulingContext,
-        (owner, test): (&str, &str),
+        hook_path: &str,
+        first_test: &str,
     ) -> Result<OpenGroup, GroupNotOpened> {
-        let permit = branch.init.and_then(|_| {
-            context
-                .limiter
-                .acquire(1, &mut self.on_wait(owner, UnitKind::Hook))
-        });
+        let needs_slot = plan.init.is_some();
+        let permit = if needs_slot {
+            self.acquire_for_hook(hook_path, &context.limiter)
+        } else {
+            None
+        };
+        let is_interrupted = needs_slot && permit.is_none();
+
         // A peer may have crashed during the wait for slots.
         let verdict = context.verdict_after_crash();
-        if verdict.is_some() || branch.init.is_some() && permit.is_none() {
+        if verdict.is_some() || is_interrupted {
             return Err(GroupNotOpened {
                 verdict,
                 has_failed: false,
             });
         }
-        let show = self.options.has_live_output.then(|| {
-            self.options
-                .persistent_group_sink
-                .as_ref()
-                .unwrap_or(self.sink)
-                .output_callback(owner)
-        });
-        self.hook_runner()
-            .open_group(branch, &context.inherited, show, Some(test.to_owned()))
+
+        let options = &self.options;
+        let output_sink = options.persistent_group_sink.as_ref().unwrap_or(self.sink);
+        let live_output = options
+            .has_live_output
+            .then(|| output_sink.output_callback(hook_path));
+        self.hook_runner().open_group(
+            plan,
+            &context.inherited,
+            live_output,
+            Some(first_test.to_owned()),
+        )
     }
 
     /// Reports the tests of a group that did not open.
-    fn skip_unopened_group(
-        &self,
-        branch: &GroupPlan,
-        GroupNotOpened {
-            verdict,
-            has_failed,
-        }: GroupNotOpened,
-    ) -> RoundTally {
-        let tally = verdict
-            .map(|why| self.skip_all(branch, &why))
-            .unwrap_or_default();
+    fn skip_unopened_group(&self, plan: &GroupPlan, refusal: GroupNotOpened) -> RoundTally {
+        let tally = match &refusal.verdict {
+            Some(verdict) => self.skip_all(plan, verdict),
+            None => RoundTally::default(),
+        };
         RoundTally {
             stops_rounds: true,
-            failed: usize::from(has_failed),
+            failed: if refusal.has_failed { 1 } else { 0 },
             ..tally
         }
     }
@@ -340,98 +393,113 @@ impl Scheduler<'_> {
     /// runs when its turn comes.
     fn run_round(
         &self,
-        branch: &GroupPlan,
+        plan: &GroupPlan,
         context: &SchedulingContext,
-        mut open: Option<&mut OpenGroup>,
+        mut open_group: Option<&mut OpenGroup>,
         round: u32,
     ) -> RoundTally {
         let mut context = context.clone();
-        if branch.init_case.is_some() || branch.end_case.is_some() {
-            let InheritedContext {
-                testcase_hooks: levels,
-                fixtures,
-                timetrap: limit,
-                ..
-            } = &mut context.inherited;
-            let (init, end, fixtures) = (branch.init_case, branch.end_case, fixtures.clone());
-            levels.push(TestcaseHooks {
-                init,
-                end,
-                fixtures,
-                limit: *limit,
-            });
-        }
-        let (context, is_sequence) = (&context, branch.group.sequence);
-        let tally = &Mutex::new(RoundTally::default());
+        context.inherited.add_testcase_hooks(plan);
+        let tally = Mutex::new(RoundTally::default());
+
         thread::scope(|threads| {
             // If set, the remaining items are skipped with this verdict. It is set when an item of
             // a sequence fails, or when a peer that an init hook started has crashed.
-            let mut broken: Option<TestVerdict> = None;
-            for item in self.ordered_items(branch, round) {
+            let mut skip_verdict: Option<TestVerdict> = None;
+
+            for item in self.ordered_items(plan, round) {
                 let permit = match item {
-                    PlanItem::Test(test) if broken.is_none() && !self.is_ignored(test) => {
-                        context.limiter.acquire(
-                            slots_for_test(test),
-                            &mut self.on_wait(&test.path(), UnitKind::Test),
-                        )
+                    PlanItem::Test(test) if skip_verdict.is_none() && !self.is_ignored(test) => {
+                        self.acquire_for_test(test, &context.limiter)
                     }
                     _ => None,
                 };
                 // A peer may have crashed during the wait for slots.
-                broken =
-                    broken.or_else(|| self.check_for_crash(context, open.as_deref_mut(), tally));
-                let failed = match (item, &broken, permit.filter(|_| !self.has_failed_fast())) {
-                    (PlanItem::Test(test), _, _) if self.is_ignored(test) => {
-                        tally
-                            .lock()
-                            .count(&self.results.report_skipped(test, &ignored_verdict(test)));
-                        None
-                    }
-                    (PlanItem::Test(test), Some(why), _) => {
-                        tally.lock().count(&self.results.report_skipped(test, why));
-                        None
-                    }
-                    (PlanItem::Test(test), None, Some(permit)) => {
-                        // Run the test on this thread if the following items would have to wait for
-                        // it anyway.
-                        let is_inline = is_sequence
-                            || permit.holds_all_slots() && self.options.campaign_duration.is_none();
-                        // The closure is cloned so that it can still run on this thread if spawning
-                        // fails. The `Arc` lets both copies own the permit.
-                        let permit = Arc::new(permit);
-                        let run = move || {
-                            let verdict = self.run_test(test, context, (permit, is_sequence));
-                            let mut tally = tally.lock();
-                            tally.count(&verdict);
-                            // A test that was skipped because its init hook failed counts as a
-                            // failure.
-                            tally.failed += usize::from(matches!(verdict, TestVerdict::Skipped(_)));
-                            verdict
-                        };
-                        let spawned = !is_inline
-                            && thread::Builder::new()
-                                .spawn_scoped(threads, run.clone())
-                                .is_ok();
-                        (!spawned && run().fails()).then(|| test.path())
-                    }
-                    // Start no test, because the run was interrupted or `--fail-fast` has stopped
-                    // it.
-                    (PlanItem::Test(_), None, None) => None,
-                    (PlanItem::Group(inner), ..) => {
-                        let nested = match &broken {
-                            Some(why) => self.skip_all(inner, why),
-                            None => self.run_group(inner, context),
-                        };
-                        tally.lock().count_group(nested);
-                        (nested.failed > 0).then(|| inner.name().to_owned())
-                    }
-                };
-                let failed = failed.filter(|_| is_sequence && !self.cancel.is_interrupted());
-                broken = broken
-                    .or_else(|| failed.map(|name| TestVerdict::Skipped(SkippedBy::Sequence(name))));
+                if skip_verdict.is_none() {
+                    skip_verdict =
+                        self.check_for_crash(&context, open_group.as_deref_mut(), &tally);
+                }
+                if let Some(verdict) = &skip_verdict {
+                    self.skip_item(item, verdict, &tally);
+                    continue;
+                }
+
+                let has_failed = self.start_item(item, permit, &context, &tally, threads);
+                if has_failed && context.is_sequence && !self.cancel.is_interrupted() {
+                    skip_verdict = Some(TestVerdict::Skipped(SkippedBy::Sequence(item.path())));
+                }
             }
         });
-        *tally.lock()
+        tally.into_inner()
+    }
+
+    /// Runs a nested group, or starts a test with the slots of `permit`. The result is counted in
+    /// `tally`. Returns true if the item has ended on this thread and has failed.
+    fn start_item<'scope>(
+        &'scope self,
+        item: &PlanItem,
+        permit: Option<SlotPermit>,
+        context: &'scope SchedulingContext,
+        tally: &'scope Mutex<RoundTally>,
+        threads: &'scope thread::Scope<'scope, '_>,
+    ) -> bool {
+        match item {
+            PlanItem::Group(nested) => {
+                let nested_tally = self.run_group(nested, context);
+                tally.lock().count_group(nested_tally);
+                nested_tally.failed > 0
+            }
+            PlanItem::Test(test) if self.is_ignored(test) => {
+                self.skip_item(item, &ignored_verdict(test), tally);
+                false
+            }
+            PlanItem::Test(test) => match permit {
+                Some(permit) if !self.has_failed_fast() => {
+                    let verdict = self.start_test(test, permit, context, tally, threads);
+                    verdict.is_some_and(|verdict| verdict.fails())
+                }
+                // Start no test, because an interrupt or `--fail-fast` has stopped the run.
+                _ => false,
+            },
+        }
+    }
+
+    /// Starts a test, whose result is counted in `tally`. Returns the verdict if the test has run
+    /// on this thread, or `None` if it runs on a new one.
+    fn start_test<'scope>(
+        &'scope self,
+        test: &'static Test,
+        permit: SlotPermit,
+        context: &'scope SchedulingContext,
+        tally: &'scope Mutex<RoundTally>,
+        threads: &'scope thread::Scope<'scope, '_>,
+    ) -> Option<TestVerdict> {
+        // Run the test on this thread if the following items would have to wait for it anyway. A
+        // campaign gives its slots back between its rounds.
+        let keeps_all_slots = permit.holds_all_slots() && self.options.campaign_duration.is_none();
+        let runs_inline = context.is_sequence || keeps_all_slots;
+
+        // The closure is cloned so that it can still run on this thread if spawning fails. The
+        // `Arc` lets both copies own the permit.
+        let permit = Arc::new(permit);
+        let run_and_count = move || {
+            let verdict = self.run_test(test, context, permit);
+            let mut tally = tally.lock();
+            tally.count(&verdict);
+            // A test that was skipped because its init hook failed counts as a failure.
+            if matches!(verdict, TestVerdict::Skipped(_)) {
+                tally.failed += 1;
+            }
+            verdict
+        };
+
+        if !runs_inline {
+            let spawned = thread::Builder::new().spawn_scoped(threads, run_and_count.clone());
+            if spawned.is_ok() {
+                return None;
+            }
+        }
+        Some(run_and_count())
     }
 
     /// If a linked peer of this group or of an enclosing group went down, returns the verdict with
@@ -439,40 +507,61 @@ impl Scheduler<'_> {
     fn check_for_crash(
         &self,
         context: &SchedulingContext,
-        open: Option<&mut OpenGroup>,
+        open_group: Option<&mut OpenGroup>,
         tally: &Mutex<RoundTally>,
     ) -> Option<TestVerdict> {
-        let own = open.and_then(|open| self.hook_runner().report_crash(open));
-        own.inspect(|_| tally.lock().failed += 1)
-            .or_else(|| context.verdict_after_crash())
+        if let Some(group) = open_group {
+            let verdict = self.hook_runner().report_crash(group);
+            if verdict.is_some() {
+                tally.lock().failed += 1;
+                return verdict;
+            }
+        }
+        context.verdict_after_crash()
     }
 
     /// Reports that everything in a group was skipped.
-    fn skip_all(&self, branch: &GroupPlan, why: &TestVerdict) -> RoundTally {
+    fn skip_all(&self, plan: &GroupPlan, verdict: &TestVerdict) -> RoundTally {
         let mut tally = RoundTally::default();
-        for test in branch.tests() {
-            let verdict = if self.is_ignored(test) {
-                ignored_verdict(test)
-            } else {
-                why.clone()
-            };
-            tally.count(&self.results.report_skipped(test, &verdict));
+        for test in plan.tests() {
+            self.skip_test(test, verdict, &mut tally);
         }
         tally
     }
 
-    fn ordered_items<'a>(&self, branch: &'a GroupPlan, round: u32) -> Vec<&'a PlanItem> {
-        let mut items: Vec<&PlanItem> = branch.items.iter().collect();
-        let group = branch.group;
+    /// Reports that a test or a nested group was skipped, and counts it in `tally`.
+    fn skip_item(&self, item: &PlanItem, verdict: &TestVerdict, tally: &Mutex<RoundTally>) {
+        match item {
+            PlanItem::Test(test) => self.skip_test(test, verdict, &mut tally.lock()),
+            PlanItem::Group(nested) => {
+                let nested_tally = self.skip_all(nested, verdict);
+                tally.lock().count_group(nested_tally);
+            }
+        }
+    }
+
+    /// Reports and counts a test that does not run. It gets `verdict` unless it is ignored.
+    fn skip_test(&self, test: &'static Test, verdict: &TestVerdict, tally: &mut RoundTally) {
+        let verdict = if self.is_ignored(test) {
+            &ignored_verdict(test)
+        } else {
+            verdict
+        };
+        self.results.report_skipped(test, verdict);
+        tally.count(verdict);
+    }
+
+    fn ordered_items<'a>(&self, plan: &'a GroupPlan, round: u32) -> Vec<&'a PlanItem> {
+        let mut items: Vec<&PlanItem> = plan.items.iter().collect();
+        let group = plan.group;
+
         // `--shuffle` does not reorder a sequence, because its tests depend on their order.
-        if self.options.shuffle && !group.sequence || group.shuffle {
-            let own = group.seed.filter(|_| !self.options.is_seed_explicit);
-            shuffle(
-                &mut items,
-                own.unwrap_or(self.options.seed),
-                branch.name(),
-                round,
-            );
+        if group.shuffle || (self.options.shuffle && !group.sequence) {
+            let seed = match group.seed {
+                Some(seed) if !self.options.is_seed_explicit => seed,
+                _ => self.options.seed,
+            };
+            shuffle(&mut items, seed, plan.name(), round);
         }
         items
     }
@@ -483,160 +572,37 @@ impl Scheduler<'_> {
         &self,
         test: &'static Test,
         context: &SchedulingContext,
-        (permit, is_sequence): (Arc<SlotPermit>, bool),
+        permit: Arc<SlotPermit>,
     ) -> TestVerdict {
-        let (name, permit) = (test.path(), Mutex::new(Some(permit)));
-        let _registered = running::register(&name);
-        let mut around = context.inherited.clone();
-        around.timetrap = test.timetrap.map_or(around.timetrap, |limit| {
-            attempt::scale_time_limit(limit, self.options.timetrap_factor)
-        });
-        let is_pointless = || {
+        let path = test.path();
+        let permit = Mutex::new(Some(permit));
+        let _registered = running::register(&path);
+
+        let mut inherited = context.inherited.clone();
+        if let Some(limit) = test.timetrap {
+            inherited.timetrap = scale_time_limit(limit, self.options.timetrap_factor);
+        }
+        let should_stop = || {
             context.verdict_after_crash().is_some()
                 || self.cancel.is_interrupted()
                 || self.has_failed_fast()
         };
-        let run = |run: TrialParams<'_>| {
-            // A run that is not announced, such as a round of a campaign, still shows its nodes on
-            // SIGQUIT.
-            let on_start = |scope: &Scope| {
-                (
-                    running::set_attempt(&name, UnitKind::Test, scope),
-                    (run.on_start)(scope),
-                )
-                    .1
-            };
-            // Nextest keeps all output until the test ends, and a campaign may have thousands of
-            // further runs.
-            let is_hidden = self.options.campaign_duration.is_some()
-                && run.seed.is_some()
-                && runner::is_nextest();
-            attempt::run(
-                test,
-                &around,
-                self.output_callback(&name).filter(|_| !is_hidden),
-                self.cancel,
-                TrialParams {
-                    on_start: &on_start,
-                    ..run
-                },
-            )
-        };
-        let mut total = TestVerdict::Passed;
-        for own_round in 1..=test.repeat.rounds {
-            let (round, rounds) = match (test.repeat.rounds, context.round) {
-                (1, Some(of_group)) => of_group,
-                (rounds, _) => (own_round, rounds),
-            };
-            let retried = |outcome: AttemptOutcome| {
-                let verdict = outcome.attempt.verdict();
-                let finished =
-                    FinishedUnit::new(&name, ReportSubject::Test(test), verdict, vec![outcome]);
-                self.sink.send(RunEvent::Retried(Box::new(
-                    finished.with_round(round, rounds),
-                )));
-            };
-            let before = context.round.map_or(0, |(round, _)| {
-                (round - 1).saturating_mul(test.repeat.rounds)
-            });
-            let (overall_round, mut of_campaign) = (before.saturating_add(own_round), None);
-            let RetryOutcome {
-                verdict,
-                earlier_attempts: mut attempts,
-                last,
-            } = retry::run(test, is_pointless, retried, |number| {
-                let announce = &|scope: &Scope| {
-                    self.results
-                        .report_started(&name, UnitKind::Test, scope, number)
-                };
-                let (sink, timetrap) = (self.sink, around.timetrap);
-                let attempting = AttemptContext {
-                    test,
-                    sink,
-                    timetrap,
-                    should_stop: &is_pointless,
-                    announce,
-                    run: &run,
-                };
-                // A retry gets the campaign if the attempts before it have failed without reaching
-                // their nemesis.
-                match (overall_round == 1)
-                    .then(|| {
-                        self.run_campaign(attempting, &context.limiter, (&permit, is_sequence))
-                    })
-                    .flatten()
-                {
-                    Some(CampaignOutcome::Campaign(verdict)) => {
-                        of_campaign = Some(verdict);
-                        AttemptOutcome::default()
-                    }
-                    Some(CampaignOutcome::Ordinary(outcome)) => *outcome,
-                    None => nemesis::run_attempt(&attempting, overall_round),
-                }
-            });
-            if let Some(verdict) = of_campaign {
-                return verdict;
-            }
-            let init_failed = matches!(last.attempt.problem, Some(Problem::Init { .. }));
-            attempts.push(self.results.split_off_init_failure(last, verdict.fails()));
-            let mut tally = RoundTally::default();
-            tally.count(&verdict);
-            let finished =
-                FinishedUnit::new(&name, ReportSubject::Test(test), verdict.clone(), attempts);
-            self.results
-                .report_finished(finished.with_round(round, rounds));
-            if !total.fails() {
-                total = verdict;
-            }
-            if init_failed
-                || test.repeat.until.is_some_and(|until| tally.meets(until))
-                || is_pointless()
-            {
-                break;
-            }
-        }
-        total
-    }
 
-    /// Offers the test a campaign, if the run asks for one.
-    fn run_campaign(
-        &self,
-        attempting: AttemptContext<'_>,
-        limiter: &SlotLimiter,
-        (permit, is_sequence): (&Mutex<Option<Arc<SlotPermit>>>, bool),
-    ) -> Option<CampaignOutcome> {
-        let test = attempting.test;
-        nemesis::run_campaign(&CampaignContext {
-            attempt_context: attempting,
-            time_limit: self.options.campaign_duration?,
-            max_parallel_rounds: if is_sequence {
-                1
-            } else {
-                limiter.max_parallel_tests(slots_for_test(test))
-            },
-            release_first_slots: &|| drop(permit.lock().take()),
-            acquire_slots: &|| {
-                Some(Box::new(
-                    limiter.acquire(slots_for_test(test), &mut |_| {})?,
-                ))
-            },
-            report: &|outcome, verdict, round| {
-                let finished = FinishedUnit::new(
-                    &test.path(),
-                    ReportSubject::Test(test),
-                    verdict,
-                    vec![outcome],
-                );
-                let finished = if let Some(round) = round {
-                    finished.with_round(round, OF_CAMPAIGN)
-                } else {
-                    finished
-                };
-                let headline = Rendered::of(&finished.report).headline;
-                self.results.report_finished(finished);
-                headline
-            },
-        })
+        let scheduled = ScheduledTest {
+            test,
+            path: &path,
+            inherited: &inherited,
+            group_round: context.round,
+            is_in_sequence: context.is_sequence,
+            permit: &permit,
+            limiter: &context.limiter,
+            should_stop: &should_stop,
+            options: &self.options,
+            cancel: self.cancel,
+            sink: self.sink,
+            results: &self.results,
+        };
+        scheduled.run()
     }
 }
 

@@ -1,5 +1,5 @@
-//! The test's side of shared servers. Their *host* is a process that runs a shared function, or the
-//! hooks of one group, once for the whole run.
+//! The test's side of shared servers. They belong to a *fixture process*, which runs a shared
+//! function, or the hooks of one group, once for the whole run.
 
 mod client;
 pub(crate) mod files;

@@ -17,13 +17,19 @@ pub(crate) struct RoundTally {
 
 impl RoundTally {
     pub(super) fn count(&mut self, verdict: &TestVerdict) {
-        self.passed += usize::from(verdict.is_ok());
-        self.failed += usize::from(verdict.fails());
+        if verdict.is_ok() {
+            self.passed += 1;
+        } else if verdict.fails() {
+            self.failed += 1;
+        }
     }
 
     pub(super) fn count_group(&mut self, group: Self) {
-        self.passed += usize::from(group.failed == 0 && group.passed > 0);
-        self.failed += usize::from(group.failed > 0);
+        if group.failed > 0 {
+            self.failed += 1;
+        } else if group.passed > 0 {
+            self.passed += 1;
+        }
     }
 
     pub(super) fn add(&mut self, round: Self) {

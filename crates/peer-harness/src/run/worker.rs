@@ -1,31 +1,28 @@
 //! A worker is a thread with a tokio runtime and a scope. It runs tests and hooks as jobs with a
 //! time limit. The harness can abandon a job, which means that it stops waiting for the job.
+//!
+//! This file has the waiting side, and `worker_thread` has the thread. Results, crashes of linked
+//! peers and the interrupt all arrive as events on one channel. Jobs are numbered, so that the late
+//! result of an abandoned job is not taken for the result of the next job.
 
-use std::any::Any;
-use std::future::Future;
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use peer_base::diag::location::Location;
 use peer_base::diag::trace::UserTrace;
 use peer_base::util::timeouts::{self, Deadline, MIN_INTERRUPT_GRACE, WAIT_LOCATION_TIMEOUT};
 use peer_base::util::{setting, threads};
 use peer_inspect::OwnThread;
-use peer_node::diag::panic::{self, SkipPayload};
 use peer_report::facts::place::Place;
-use peer_report::problem::{ErrorProblem, PanicProblem, Problem};
-use peer_runtime::scope::{self, LiveOutputSink, Scope, ScopeConclusion, ScopeEndReason};
-use peer_runtime::verdicts::observation::PollingCode;
+use peer_report::problem::Problem;
+use peer_runtime::scope::{LiveOutputSink, Scope, ScopeConclusion, ScopeEndReason};
 use tokio::sync::Notify;
 
 use super::cancel::{CancelToken, InterruptSubscription};
-use crate::await_point;
-use crate::declare::{FixtureValue, Flavor, RuntimeSpec, block_on_body};
-use crate::outcome::{BodyStatus, PeerSnapshots, UnresolvedProblem};
+use super::worker_thread::{self, JobPurpose, JobResult, QueuedJob, WorkerEvent, WorkerJob};
+use crate::declare::{Flavor, RuntimeSpec};
+use crate::outcome::{BodyStatus, PeerSnapshots};
 
 /// How long to wait for an abandoned test to drop the values that it owns. A test is abandoned if
 /// it exceeds its timetrap, for example. After this time, its end hooks run anyway.
@@ -42,60 +39,13 @@ const MIN_LIMIT_EXTENSION: Duration = Duration::from_millis(100);
 /// The environment variable that turns skips into failures.
 const FAIL_ON_SKIP: &str = "PEER_FAIL_ON_SKIP";
 
-/// The result of a job.
-pub(super) type JobResult = Result<Option<FixtureValue>, Problem>;
-/// A job for a worker: a closure that is called on the worker's thread to create the future to run.
-pub(super) type WorkerJob = Box<
-    dyn FnOnce() -> Pin<Box<dyn Future<Output = Result<Option<FixtureValue>, UnresolvedProblem>>>>
-        + Send,
->;
-
 /// Asks for a network that belongs to the worker's scope.
-pub(super) struct OwnNetwork {
+pub(crate) struct OwnNetwork {
     /// Overrides `PEER_SEED`.
     pub(super) seed: Option<u64>,
 }
 
-/// What a job is for.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum JobPurpose {
-    /// A normal job. It is abandoned on an interrupt, or when a linked peer crashes.
-    Init,
-    /// Like [`Init`](Self::Work), but it is the worker's last job.
-    TestBody,
-    /// A cleanup job. It keeps running when a peer crashes. After an interrupt, it gets a share of
-    /// the grace period.
-    Cleanup,
-}
-
-/// The events for the thread that owns the `ScopeWorker` and waits for its jobs.
-enum WorkerEvent {
-    Crashed(String),
-    /// The job with this number has failed. The worker thread now inspects the nodes, and then
-    /// sends `JobDone`.
-    JobFailed(u64),
-    /// The job with this number has ended.
-    JobDone(u64, JobResult, Box<PeerSnapshots>),
-    Interrupted,
-    /// The worker thread has dropped its runtime and is exiting.
-    ThreadExited,
-    /// The source location at which the latest job is waiting.
-    AwaitLocation(await_point::AwaitPoint),
-}
-
-struct QueuedJob {
-    number: u64,
-    job: WorkerJob,
-    stop: Arc<Notify>,
-    /// A notification asks the job to report the source location at which it is waiting.
-    location_request: Arc<Notify>,
-    is_last: bool,
-    /// Whether the job is an init hook, whose peers are used after it has returned.
-    is_init: bool,
-    poller: PollingCode,
-    should_panic: bool,
-}
-
+/// Owns a worker thread: sends jobs to it, and waits for them.
 pub(super) struct ScopeWorker {
     scope: Scope,
     job_sender: Option<mpsc::Sender<QueuedJob>>,
@@ -112,9 +62,10 @@ pub(super) struct ScopeWorker {
     has_thread_exited: bool,
     /// Whether the latest job was abandoned and has not ended yet.
     is_busy: bool,
-    /// The deadline for [`settle`](Self::settle). It is set by the first call of that method after
-    /// a job was abandoned.
+    /// The deadline for [`wait_until_idle`](Self::wait_until_idle). It is set by the first call of
+    /// that method after a job was abandoned.
     idle_deadline: Option<Deadline>,
+    /// The number of the latest job.
     job_number: u64,
     /// Whether the test expects a panic. If so, no stacks are captured after a panic.
     pub(super) should_panic: bool,
@@ -126,36 +77,42 @@ pub(super) struct ScopeWorker {
 }
 
 impl ScopeWorker {
-    /// Creates a worker with a new scope that is nested in the `outer` scopes of its groups. `show`
-    /// receives the output live. Without `show`, the scope stores the output.
+    /// Creates a worker with a new scope that is nested in the `outer_scopes` of its groups.
+    /// Without `live_output`, the scope stores the output.
     pub(super) fn new(
         name: &str,
         spec: RuntimeSpec,
-        show: Option<LiveOutputSink>,
+        live_output: Option<LiveOutputSink>,
         cancel: &CancelToken,
-        outer: &[Scope],
+        outer_scopes: &[Scope],
         network: Option<OwnNetwork>,
     ) -> Self {
         let (events, inbox) = mpsc::channel();
         let has_crashed = Arc::new(AtomicBool::new(false));
-        let listener = {
-            let (events, has_crashed) = (events.clone(), Arc::clone(&has_crashed));
+        let on_crash = {
+            let events = events.clone();
+            let has_crashed = Arc::clone(&has_crashed);
             move |report| {
                 has_crashed.store(true, Ordering::Relaxed);
-                let _ = events.send(WorkerEvent::Crashed(report)); // The worker may have ended.
+                // The worker may have ended.
+                let _ = events.send(WorkerEvent::Crashed(report));
             }
         };
-        let scope = Scope::for_test(name.to_owned(), show, Arc::new(listener), outer.to_vec());
+
+        let scope = Scope::for_test(
+            name.to_owned(),
+            live_output,
+            Arc::new(on_crash),
+            outer_scopes.to_vec(),
+        );
         if let Some(OwnNetwork { seed }) = network {
-            threads::block_on(
-                scope
-                    .network()
-                    .start_required(scope.network_loss_callback(), seed),
-            );
+            let on_loss = scope.network_loss_callback();
+            threads::block_on(scope.network().start_required(on_loss, seed));
         }
+
         Self {
             has_crashed,
-            ..Self::spawn_in_scope(name, spec, scope, (events, inbox), cancel)
+            ..Self::spawn_in_scope(name, spec, scope, events, inbox, cancel)
         }
     }
 
@@ -166,55 +123,56 @@ impl ScopeWorker {
             flavor: Flavor::CurrentThread,
             worker_threads: None,
         };
-        Self::spawn_in_scope(
-            name,
-            spec,
-            self.scope.clone(),
-            mpsc::channel(),
-            &self.cancel,
-        )
+        let (events, inbox) = mpsc::channel();
+        Self::spawn_in_scope(name, spec, self.scope.clone(), events, inbox, &self.cancel)
     }
 
+    /// Starts the worker thread. `events` and `inbox` are the two ends of one channel. If the
+    /// thread cannot be started, each job fails with that error.
     fn spawn_in_scope(
         name: &str,
         spec: RuntimeSpec,
         scope: Scope,
-        (events, inbox): (mpsc::Sender<WorkerEvent>, mpsc::Receiver<WorkerEvent>),
+        events: mpsc::Sender<WorkerEvent>,
+        inbox: mpsc::Receiver<WorkerEvent>,
         cancel: &CancelToken,
     ) -> Self {
-        let (tasks, queue) = mpsc::channel();
         let subscription = {
             let events = events.clone();
-            // The worker may have ended.
-            cancel.subscribe(move || drop(events.send(WorkerEvent::Interrupted)))
+            cancel.subscribe(move || {
+                // The worker may have ended.
+                let _ = events.send(WorkerEvent::Interrupted);
+            })
         };
+
+        let (job_sender, jobs) = mpsc::channel();
         let thread = Arc::<OnceLock<OwnThread>>::default();
-        let body = {
-            let (scope, thread) = (scope.clone(), Arc::clone(&thread));
-            move || {
+        let spawned = {
+            let scope = scope.clone();
+            let thread = Arc::clone(&thread);
+            threads::spawn(name, move || {
                 thread.get_or_init(OwnThread::current);
-                run_jobs(spec, &scope, queue, &events);
-            }
+                worker_thread::run_jobs(spec, &scope, jobs, &events);
+            })
         };
-        let missing = threads::spawn(name, body)
-            .err()
-            .map(|error| error.to_string());
+        let spawn_error = spawned.err().map(|error| error.to_string());
+
         Self {
             scope,
-            job_sender: Some(tasks),
+            job_sender: Some(job_sender),
             inbox,
             stop: Arc::new(Notify::new()),
             location_request: Arc::default(),
             thread,
             crash: None,
             has_crashed: Arc::default(),
-            has_thread_exited: missing.is_some(),
+            has_thread_exited: spawn_error.is_some(),
             is_busy: false,
             idle_deadline: None,
             job_number: 0,
             should_panic: false,
             peers: PeerSnapshots::default(),
-            spawn_error: missing,
+            spawn_error,
             cancel: cancel.clone(),
             _subscription: subscription,
         }
@@ -241,7 +199,7 @@ impl ScopeWorker {
 
     /// Like [`run`](Self::run), and calls `on_end` as soon as the job has ended or is abandoned. An
     /// abandoned job keeps running while its peers are inspected, which can take seconds. `on_end`
-    /// is not called for a refused job.
+    /// is not called if an earlier crash or interrupt keeps the job from starting.
     pub(super) fn run_then(
         &mut self,
         limit: Duration,
@@ -249,7 +207,8 @@ impl ScopeWorker {
         job: WorkerJob,
         on_end: impl FnOnce(),
     ) -> JobResult {
-        if purpose != JobPurpose::Cleanup {
+        let is_cleanup = purpose == JobPurpose::Cleanup;
+        if !is_cleanup {
             if let Some(report) = self.take_crash() {
                 return Err(Problem::Crashed(report));
             }
@@ -257,92 +216,102 @@ impl ScopeWorker {
                 return Err(Problem::Interrupted);
             }
         }
-        self.stop = Arc::new(Notify::new());
-        self.job_number += 1;
-        let _watch = PeerSnapshots::watch_connections(&self.scope);
+
+        let _connection_watch = PeerSnapshots::watch_connections(&self.scope);
         // A peer's error that a cleanup job receives does not count as an observation by the test,
         // so it cannot excuse a crash.
-        let _cleanup =
-            (purpose == JobPurpose::Cleanup).then(|| self.scope.error_consumers().begin());
-        let (stop, look, is_last) = (
-            Arc::clone(&self.stop),
-            Arc::clone(&self.location_request),
-            purpose == JobPurpose::TestBody,
-        );
-        let poller = if purpose == JobPurpose::Cleanup {
-            PollingCode::Unknown
+        let _cleanup_guard = if is_cleanup {
+            Some(self.scope.error_consumers().begin())
         } else {
-            PollingCode::Body
+            None
         };
-        let is_init = purpose == JobPurpose::Init;
-        let task = QueuedJob {
-            number: self.job_number,
-            job,
-            stop,
-            location_request: look,
-            is_init,
-            is_last,
-            poller,
-            should_panic: self.should_panic,
-        };
-        let ended = match self.job_sender.as_ref().map(|tasks| tasks.send(task)) {
-            Some(Ok(())) => self.wait_for_job(limit, purpose),
-            unsent => {
-                // A job may own fixtures: dropping a user's value here could block or panic, so it
-                // is leaked.
-                std::mem::forget(unsent);
-                Err(self.thread_ended_problem())
+
+        let waited = self
+            .queue_job(purpose, job)
+            .and_then(|()| self.wait_for_job(limit, purpose));
+        on_end();
+        self.is_busy = waited.is_err() && !self.has_thread_exited;
+        self.idle_deadline = None;
+
+        let result = match waited {
+            Ok((result, peers)) => {
+                self.peers = peers;
+                result
+            }
+            Err(problem) => {
+                // Take the snapshot before stopping the job. The stop drops the job's pending
+                // calls, which would then be missing from the snapshot.
+                self.peers = self.inspect_abandoned_job(&problem);
+                Err(problem)
             }
         };
-        on_end();
-        (self.is_busy, self.idle_deadline) = (ended.is_err() && !self.has_thread_exited, None);
-        // If the job was abandoned, take the snapshot of the peers now. Stopping the job drops its
-        // pending calls, which would then be missing from the snapshot.
-        let (result, peers) = ended.unwrap_or_else(|problem| {
-            let place = if peer_inspect::CAN_INSPECT && problem.is_timeout() {
-                self.locate_job().as_ref().map(Place::of)
-            } else {
-                None
-            };
-            let peers = PeerSnapshots::capture_for_result(&self.scope, Some(&problem));
-            (
-                Err(problem),
-                PeerSnapshots {
-                    test_location: place,
-                    ..peers
-                },
-            )
-        });
-        self.peers = peers;
         if result.is_err() {
             self.stop.notify_one();
         }
-        match result {
-            // A skip in a cleanup job is allowed, because it does not prevent any test from
-            // running.
-            Err(Problem::Skipped(why))
-                if purpose != JobPurpose::Cleanup && setting::is_on(FAIL_ON_SKIP) =>
-            {
-                self.scope.panics().take_skip_reason();
-                Err(Problem::error(format!(
-                    "{FAIL_ON_SKIP} forbids this skip: {why}"
-                )))
-            }
-            result => result,
+
+        // A skip in a cleanup job is allowed, because it does not prevent any test from running.
+        if let Err(Problem::Skipped(reason)) = &result
+            && !is_cleanup
+            && setting::is_on(FAIL_ON_SKIP)
+        {
+            self.scope.panics().take_skip_reason();
+            return Err(Problem::error(format!(
+                "{FAIL_ON_SKIP} forbids this skip: {reason}"
+            )));
+        }
+        result
+    }
+
+    /// Sends `job` to the worker thread, which makes it the latest job.
+    fn queue_job(&mut self, purpose: JobPurpose, job: WorkerJob) -> Result<(), Problem> {
+        self.stop = Arc::new(Notify::new());
+        self.job_number += 1;
+        let queued = QueuedJob {
+            number: self.job_number,
+            job,
+            purpose,
+            stop: Arc::clone(&self.stop),
+            location_request: Arc::clone(&self.location_request),
+            should_panic: self.should_panic,
+        };
+
+        let Some(job_sender) = &self.job_sender else {
+            return Err(self.thread_ended_problem());
+        };
+        if let Err(unsent) = job_sender.send(queued) {
+            // A job may own fixtures. Dropping a user's value here could block or panic, so the job
+            // is leaked.
+            std::mem::forget(unsent);
+            return Err(self.thread_ended_problem());
+        }
+        Ok(())
+    }
+
+    /// Takes a snapshot of the peers. After a timeout, it also says where the job is stuck.
+    fn inspect_abandoned_job(&mut self, problem: &Problem) -> PeerSnapshots {
+        let test_location = if peer_inspect::CAN_INSPECT && problem.is_timeout() {
+            self.locate_job().as_ref().map(Place::of)
+        } else {
+            None
+        };
+        PeerSnapshots {
+            test_location,
+            ..PeerSnapshots::capture_for_result(&self.scope, Some(problem))
         }
     }
 
     /// Returns the current source location of the latest job, whether it is blocking its thread or
     /// waiting in a future.
     fn locate_job(&mut self) -> Option<UserTrace> {
-        if let Some(place) = self.thread.get().and_then(|thread| thread.trace()) {
-            return Some(place);
+        if let Some(location) = self.thread.get().and_then(|thread| thread.trace()) {
+            return Some(location);
         }
+
         self.location_request.notify_one();
         let deadline = Deadline::after(WAIT_LOCATION_TIMEOUT);
         while let Ok(event) = self.next_event(deadline) {
             match event {
-                WorkerEvent::AwaitLocation(place) => return place.trace(),
+                WorkerEvent::AwaitLocation(location) => return location.trace(),
                 event => self.record_event(event),
             }
         }
@@ -356,48 +325,56 @@ impl ScopeWorker {
         purpose: JobPurpose,
     ) -> Result<(JobResult, PeerSnapshots), Problem> {
         let mut deadline = Deadline::after_unless_debugging(limit);
-        let mut expired = Problem::TimedOut(limit);
-        let (mut is_ending, mut granted) = (false, self.scope.excluded_time().total());
+        // This is set once the grace period of an interrupt has replaced `limit`.
+        let mut grace_period = None;
+        // The scope excludes some of its time from time limits. This part of that time came before
+        // the job, or has already extended the deadline.
+        let mut credited_time = self.scope.excluded_time().total();
+        let mut has_failed = false;
+
         loop {
-            if is_ending {
-                // The job has already failed, and the worker thread is inspecting the nodes. Remove
-                // the deadline: the inspection has its own time limits, and its duration must not
-                // count against the job.
+            if has_failed {
+                // The worker thread is inspecting the nodes. Remove the deadline: the inspection
+                // has its own time limits, and its duration must not count against the job.
                 deadline = Deadline::at(None);
-            } else if let Some(grace) = self
-                .cancel
-                .cleanup_limit()
-                .filter(|grace| *grace < deadline.remaining())
-                && matches!(expired, Problem::TimedOut(_))
+            } else if let Some(grace) = self.cancel.cleanup_limit()
+                && grace < deadline.remaining()
+                && grace_period.is_none()
             {
-                (deadline, expired) = (Deadline::after(grace), Problem::GraceExpired(grace));
+                deadline = Deadline::after(grace);
+                grace_period = Some(grace);
             }
-            match self.next_event(deadline) {
-                Ok(WorkerEvent::JobFailed(number)) => is_ending |= number == self.job_number,
-                Ok(WorkerEvent::Crashed(report))
-                    if purpose != JobPurpose::Cleanup && !is_ending =>
-                {
-                    return Err(Problem::Crashed(report));
+
+            let Ok(event) = self.next_event(deadline) else {
+                if let Some(grace) = grace_period {
+                    return Err(Problem::GraceExpired(grace));
                 }
-                Ok(WorkerEvent::JobDone(number, result, peers)) if number == self.job_number => {
+
+                let excluded_time = self.scope.excluded_time().total();
+                if excluded_time <= credited_time {
+                    return Err(Problem::TimedOut(limit));
+                }
+                let extension = (excluded_time - credited_time).max(MIN_LIMIT_EXTENSION);
+                credited_time += extension;
+                deadline = Deadline::after(extension);
+                continue;
+            };
+
+            let may_abandon = purpose != JobPurpose::Cleanup && !has_failed;
+            match event {
+                WorkerEvent::JobFailed(number) if number == self.job_number => has_failed = true,
+                WorkerEvent::JobDone(number, result, peers) if number == self.job_number => {
                     return Ok((result, *peers));
                 }
-                Ok(WorkerEvent::Interrupted) if purpose != JobPurpose::Cleanup && !is_ending => {
-                    return Err(Problem::Interrupted);
+                WorkerEvent::Crashed(report) if may_abandon => {
+                    return Err(Problem::Crashed(report));
                 }
-                Ok(WorkerEvent::ThreadExited) => {
-                    self.record_event(WorkerEvent::ThreadExited);
+                WorkerEvent::Interrupted if may_abandon => return Err(Problem::Interrupted),
+                WorkerEvent::ThreadExited => {
+                    self.record_event(event);
                     return Err(self.thread_ended_problem());
                 }
-                Ok(event) => self.record_event(event),
-                Err(_) => {
-                    let owed = self.scope.excluded_time().total().saturating_sub(granted);
-                    if owed.is_zero() || !matches!(expired, Problem::TimedOut(_)) {
-                        return Err(expired);
-                    }
-                    granted += owed.max(MIN_LIMIT_EXTENSION);
-                    deadline = Deadline::after(owed.max(MIN_LIMIT_EXTENSION));
-                }
+                event => self.record_event(event),
             }
         }
     }
@@ -422,12 +399,22 @@ impl ScopeWorker {
         )
     }
 
+    /// Updates the state from an event that the caller was not waiting for.
     fn record_event(&mut self, event: WorkerEvent) {
         match event {
-            WorkerEvent::Crashed(report) => drop(self.crash.get_or_insert(report)),
-            WorkerEvent::ThreadExited => (self.has_thread_exited, self.is_busy) = (true, false),
+            WorkerEvent::Crashed(report) => {
+                if self.crash.is_none() {
+                    self.crash = Some(report);
+                }
+            }
+            WorkerEvent::ThreadExited => {
+                self.has_thread_exited = true;
+                self.is_busy = false;
+            }
             WorkerEvent::JobDone(number, result, _) => {
-                self.is_busy &= number != self.job_number;
+                if number == self.job_number {
+                    self.is_busy = false;
+                }
                 // The result may hold the fixture of an abandoned init hook. Leak it, because
                 // dropping a user's value here could block or panic.
                 std::mem::forget(result);
@@ -464,6 +451,7 @@ impl ScopeWorker {
         while let Ok(event) = self.inbox.try_recv() {
             self.record_event(event);
         }
+
         let report = self.crash.take()?;
         self.peers = PeerSnapshots::capture(&self.scope);
         Some(report)
@@ -471,172 +459,41 @@ impl ScopeWorker {
 
     /// Ends the scope, and stops its peers according to their policies. After an interrupt, peers
     /// that are still running at the end of the grace period are killed.
-    pub(super) fn conclude(&self, why: &str, ended: BodyStatus) -> ScopeConclusion {
-        self.scope.end_and_judge(
-            ScopeEndReason::OwnerEnded {
-                why,
-                too_late: Box::pin(self.cancel.grace_expired()),
-            },
-            ended.verdict_context(),
-        )
+    pub(super) fn conclude(&self, why: &str, status: BodyStatus) -> ScopeConclusion {
+        let reason = ScopeEndReason::OwnerEnded {
+            why,
+            too_late: Box::pin(self.cancel.grace_expired()),
+        };
+        self.scope.end_and_judge(reason, status.verdict_context())
     }
 
-    /// Waits a limited time for the worker thread to exit. The limit is counted from `since`, the
-    /// time at which the scope ended. Returns the limit if the thread is still blocked.
-    pub(super) fn join(&mut self, since: Instant) -> Option<Duration> {
+    /// Waits a limited time for the worker thread to exit. The limit is counted from
+    /// `scope_ended_at`. Returns the limit if the thread is still blocked.
+    pub(super) fn join(&mut self, scope_ended_at: Instant) -> Option<Duration> {
         self.stop.notify_one();
         self.job_sender = None;
-        let mut limit = match self.cancel.is_interrupted() {
-            true => MIN_INTERRUPT_GRACE,
-            false if self.is_busy => BUSY_THREAD_EXIT_TIMEOUT,
-            false => THREAD_EXIT_TIMEOUT,
+
+        let mut limit = if self.cancel.is_interrupted() {
+            MIN_INTERRUPT_GRACE
+        } else if self.is_busy {
+            BUSY_THREAD_EXIT_TIMEOUT
+        } else {
+            THREAD_EXIT_TIMEOUT
         };
-        while !self.has_thread_exited
-            && let Ok(event) = self.next_event(Deadline::at(since.checked_add(limit)))
-        {
+
+        while !self.has_thread_exited {
+            let deadline = Deadline::at(scope_ended_at.checked_add(limit));
+            let Ok(event) = self.next_event(deadline) else {
+                return Some(limit);
+            };
             if matches!(event, WorkerEvent::Interrupted) {
-                limit = limit.min(
-                    timeouts::round_down_to_tenths(timeouts::now() - since) + MIN_INTERRUPT_GRACE,
-                );
+                let waited = timeouts::round_down_to_tenths(timeouts::now() - scope_ended_at);
+                limit = limit.min(waited + MIN_INTERRUPT_GRACE);
             }
             self.record_event(event);
         }
-        (!self.has_thread_exited).then_some(limit)
+        None
     }
-}
-
-/// Runs on the worker's thread: builds the runtime, and runs one task after the other.
-fn run_jobs(
-    spec: RuntimeSpec,
-    scope: &Scope,
-    tasks: mpsc::Receiver<QueuedJob>,
-    events: &mpsc::Sender<WorkerEvent>,
-) {
-    scope.enter_permanently();
-    let _release = WorkerExitGuard(events);
-    // `queue` is declared after `_release`, so it is dropped before `_release` reports the thread's
-    // exit. This guarantees that sending a task fails after that report.
-    let queue = tasks;
-    let own = scope.clone();
-    // Redirect this thread to the test's network before building the runtime, so that the runtime's
-    // threads inherit the redirection.
-    let redirected = scope
-        .network()
-        .redirect_thread()
-        .map_err(std::io::Error::other);
-    match redirected.and_then(|()| spec.build(move || own.enter_permanently())) {
-        Ok(runtime) => {
-            while let Ok(QueuedJob {
-                number,
-                job,
-                stop,
-                location_request: look,
-                is_init,
-                is_last,
-                poller,
-                should_panic,
-            }) = queue.recv()
-            {
-                let mut stopped = false;
-                let result = catch_unwind(AssertUnwindSafe(|| {
-                    block_on_body(&runtime, async {
-                        // The worker may have gone.
-                        let say = |place| drop(events.send(WorkerEvent::AwaitLocation(place)));
-                        tokio::select! {
-                            result = poller.run(await_point::run_with_await_queries(job(), &look, say)) => result,
-                            () = stop.notified() => {
-                                stopped = true;
-                                Ok(None)
-                            }
-                        }
-                    })
-                }));
-                match result {
-                    Ok(Ok(_)) if is_init => scope.skip_teardown(),
-                    _ => scope.end_teardown(),
-                }
-                let result =
-                    result.unwrap_or_else(|payload| Err(problem_from_panic(payload).into()));
-                let outline = result
-                    .as_ref()
-                    .err()
-                    .map(UnresolvedProblem::preliminary_problem);
-                if let Some(Problem::Returned(ErrorProblem { location: None, .. })) = &outline {
-                    // Read the peers' pending output, and wait briefly for peers that are exiting.
-                    // For an error from the test's own code, `failure::met` has already done this,
-                    // but not for an error that the harness itself created.
-                    scope::sync_with_peers(scope);
-                }
-                let problem = outline
-                    .as_ref()
-                    .filter(|problem| !(should_panic && problem.panic_message().is_some()));
-                // Sending fails, here and below, only if the `ScopeWorker` has been dropped.
-                if problem.is_some() {
-                    let _ = events.send(WorkerEvent::JobFailed(number));
-                }
-                let peers = Box::new(PeerSnapshots::capture_for_result(scope, problem));
-                let _ = events.send(WorkerEvent::JobDone(
-                    number,
-                    result.map_err(UnresolvedProblem::into_problem),
-                    peers,
-                ));
-                // A current-thread runtime runs tasks only during a job. After the last job, it can
-                // therefore be dropped without waiting for the scope to end. If the job was
-                // stopped, keep the runtime until the scope has ended.
-                if is_last && !stopped && spec.flavor == Flavor::CurrentThread {
-                    break;
-                }
-            }
-            drop(runtime);
-        }
-        Err(error) => {
-            if let Ok(QueuedJob { number, job, .. }) = queue.recv() {
-                // Drop the job, because its fixtures may hold resources that the next attempt
-                // needs. For example, building the runtime may have failed for lack of file
-                // descriptors.
-                drop(job);
-                let _ = events.send(WorkerEvent::JobDone(
-                    number,
-                    Err(Problem::NotRun(error.to_string())),
-                    Box::default(),
-                ));
-            }
-        }
-    }
-}
-
-/// A guard that reports the exit of the worker thread, even if tokio panics because it cannot start
-/// threads.
-struct WorkerExitGuard<'a>(&'a mpsc::Sender<WorkerEvent>);
-
-impl Drop for WorkerExitGuard<'_> {
-    fn drop(&mut self) {
-        let _ = self.0.send(WorkerEvent::ThreadExited); // Fails if the worker has given up.
-    }
-}
-
-/// Converts a caught panic into a problem. Must run on the thread that panicked.
-pub(super) fn problem_from_panic(payload: Box<dyn Any + Send>) -> Problem {
-    let payload = match payload.downcast::<SkipPayload>() {
-        Ok(skip) => return Problem::Skipped(skip.0),
-        Err(payload) => payload,
-    };
-    let message = panic::message(&*payload);
-    if !payload.is::<&str>() && !payload.is::<String>() {
-        // The payload has a user's type. Dropping it could panic again where no test can be blamed,
-        // so it is leaked.
-        std::mem::forget(payload);
-    }
-    let number = scope::existing_scope().and_then(|scope| scope.panics().find_by_message(&message));
-    let (at, location) = panic::mark_caught_and_locate(&message).unzip();
-    let location = location.as_deref().and_then(Location::parse);
-    Problem::Panicked(PanicProblem {
-        message,
-        at,
-        location,
-        number,
-        backtrace: None,
-    })
 }
 
 #[cfg(test)]
@@ -658,19 +515,15 @@ mod tests {
             worker_threads: None,
         };
         let mut worker = ScopeWorker::new("ended", spec, None, &CancelToken::default(), &[], None);
-        assert!(
-            worker
-                .run(
-                    Duration::MAX,
-                    JobPurpose::TestBody,
-                    Box::new(|| Box::pin(async { Ok(None) }))
-                )
-                .is_ok()
-        );
+
+        let body: WorkerJob = Box::new(|| Box::pin(async { Ok(None) }));
+        let result = worker.run(Duration::MAX, JobPurpose::TestBody, body);
+        assert!(result.is_ok());
         while !worker.has_thread_exited {
             let event = worker.inbox.recv().expect("its thread ends");
             worker.record_event(event);
         }
+
         let fixture = Panics;
         let job: WorkerJob = Box::new(|| {
             Box::pin(async {

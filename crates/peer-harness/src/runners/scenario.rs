@@ -1,6 +1,7 @@
 //! Runs a scenario for another test runner.
 
 use std::fmt::Debug;
+use std::panic::Location;
 use std::time::Duration;
 
 use peer_node::protocol::registry::SourceLocation;
@@ -71,39 +72,49 @@ pub fn scenario<E: Debug + 'static>(
     timetrap: Duration,
     body: impl FnOnce() -> Result<(), E> + Send + 'static,
 ) -> ScenarioResult {
-    let caller = std::panic::Location::caller();
-    let (line, column) = (caller.line(), caller.column());
-    // The harness takes declarations that last as long as the process.
-    let test: &'static Test = Box::leak(Box::new(Test {
+    let body = ScenarioBody::new(move || declare::outcome(body()));
+    let test = declare_test(name, timetrap, body, Location::caller());
+    single_test::install_handlers();
+    let _not_plain = plain_test::AnnotatedTestGuard::new();
+
+    let mut reporter = LibtestReporter::new(ReportDestination::Text(String::new()));
+    let failure = match single_test::run(&GroupPlan::without_hooks(test), None, &mut reporter) {
+        Ok(Some(result)) if result.verdict.is_ok() => return ScenarioResult::Passed,
+        Ok(Some(result)) if result.verdict.is_skip() => {
+            return ScenarioResult::Skipped(skip_reason(&result.verdict).unwrap_or_default());
+        }
+        Ok(_) => match reporter.destination {
+            ReportDestination::Text(report) => report,
+            // After an interrupt, the reporter prints to standard error instead.
+            _ => "the run was interrupted".to_owned(),
+        },
+        Err(error) => format!("peer: {error}"),
+    };
+
+    exit_handler::record_test_failure();
+    ScenarioResult::Failed(failure)
+}
+
+/// Declares a scenario as a synchronous test. The declaration is leaked, because the harness takes
+/// only declarations that last as long as the process.
+fn declare_test(
+    name: &str,
+    timetrap: Duration,
+    body: ScenarioBody,
+    caller: &'static Location<'static>,
+) -> &'static Test {
+    let test = Test {
         name: name.to_owned().leak(),
         place: SourceLocation {
             file: caller.file(),
-            line,
-            column,
-            written: (line, column),
+            line: caller.line(),
+            column: caller.column(),
+            written: (caller.line(), caller.column()),
         },
         timetrap: Some(timetrap),
         is_synchronous: true,
-        body: Body::Scenario(Box::leak(Box::new(ScenarioBody::new(move || {
-            declare::outcome(body())
-        })))),
+        body: Body::Scenario(Box::leak(Box::new(body))),
         ..Test::DEFAULT
-    }));
-    single_test::install_handlers();
-    let _not_plain = plain_test::AnnotatedTestGuard::new();
-    let mut reporter = LibtestReporter::new(false, ReportDestination::Text(String::new()));
-    let verdict = match (
-        single_test::run(&GroupPlan::without_hooks(test), None, &mut reporter),
-        reporter.destination,
-    ) {
-        (Ok(Some(deciding)), _) if deciding.verdict.is_ok() => return ScenarioResult::Passed,
-        (Ok(Some(deciding)), _) if deciding.verdict.is_skip() => {
-            return ScenarioResult::Skipped(skip_reason(&deciding.verdict).unwrap_or_default());
-        }
-        (Ok(_), ReportDestination::Text(report)) => report,
-        (Ok(_), _) => "the run was interrupted".to_owned(),
-        (Err(why), _) => format!("peer: {why}"),
     };
-    exit_handler::record_test_failure();
-    ScenarioResult::Failed(verdict)
+    Box::leak(Box::new(test))
 }

@@ -10,7 +10,7 @@ use peer_runtime::hosts::placement;
 use peer_runtime::resources::slots;
 
 use crate::context::settings::RunSettings;
-use crate::event::{EventSink, RunEvent, event_channel};
+use crate::event::{EventSink, RunEvent, RunEventReceiver, event_channel};
 use crate::plan::GroupPlan;
 use crate::report::LibtestReporter;
 use crate::run::{self, RunOptions};
@@ -23,12 +23,15 @@ pub(crate) enum NotRunError {
     #[error("{}", .0.join("\npeer: "))]
     Invalid(Vec<String>),
     #[error(
-        "this test is in a group that {what}, which stock libtest does not support.\n\
+        "this test is in a group that {property}, which stock libtest does not support.\n\
          End the target's root file with `peer::main!();`, and add these lines to Cargo.toml:\n\n\
          [[test]]\nname = \"{target}\"\nharness = false\n\n\
          Move plain `#[test]` functions to another file: this target will not run them.\n"
     )]
-    NeedsMain { what: &'static str, target: String },
+    NeedsMain {
+        property: &'static str,
+        target: String,
+    },
     #[error("cannot start a thread for the test: {0}")]
     Thread(std::io::Error),
     #[error(
@@ -37,11 +40,11 @@ pub(crate) enum NotRunError {
     NodeDown { hook: String },
 }
 
-/// Runs the only test of `plan` with its hooks. If `lasting` is set, its groups stay open for later
-/// tests.
+/// Runs the only test of `plan` with its hooks. With a `persistent_group_sink`, its groups stay
+/// open for later tests. Returns `None` if neither the test nor a hook has a result.
 pub(crate) fn run(
     plan: &GroupPlan,
-    lasting: Option<EventSink>,
+    persistent_group_sink: Option<EventSink>,
     reporter: &mut LibtestReporter,
 ) -> Result<Option<DecisiveResult>, NotRunError> {
     // The runner controls the number of threads and the order, so preset these settings instead of
@@ -53,6 +56,7 @@ pub(crate) fn run(
     };
     let settings = settings.or_environment().map_err(NotRunError::Invalid)?;
     slots::init_budget(settings.jobs, placement::machine_count());
+
     let options = RunOptions {
         slots: u32::MAX,
         has_live_output: reporter.is_live(),
@@ -61,11 +65,15 @@ pub(crate) fn run(
         runs_ignored: true,
         timetrap_factor: settings.timetrap_factor.unwrap_or(1.0),
         campaign_duration: settings.campaign_duration,
-        persistent_group_sink: lasting,
+        persistent_group_sink,
         ..RunOptions::default()
     };
+
     termination::defer_during(|cancel| {
-        run_and_report(|sink| _ = run::run(plan, options, cancel, sink), reporter)
+        let run_plan = |sink: &EventSink| {
+            run::run(plan, options, cancel, sink);
+        };
+        run_and_report(run_plan, reporter)
     })
 }
 
@@ -84,35 +92,52 @@ pub(crate) fn run_and_report(
 ) -> Result<Option<DecisiveResult>, NotRunError> {
     let (sink, events) = event_channel();
     thread::scope(|threads| {
-        let mut deciding: Option<DecisiveResult> = None;
-        let run = move || run(&sink);
         let scheduler = thread::Builder::new()
             .name("scheduler".to_owned())
-            .spawn_scoped(threads, run);
-        let scheduler = scheduler.map_err(NotRunError::Thread)?;
+            .spawn_scoped(threads, move || run(&sink))
+            .map_err(NotRunError::Thread)?;
+
         // Print the reports on this thread, because libtest captures this thread's output.
-        while let Ok(event) = events.recv_timeout(Duration::MAX) {
-            let Some(event) = event else { continue };
-            // Stop at `RunFinished` instead of waiting for the channel to close. A thread that the
-            // run has abandoned still holds a sender, which keeps the channel open.
-            let is_last = matches!(event, RunEvent::RunFinished(_));
-            if let RunEvent::UnitFinished { finished, .. } = &event {
-                deciding =
-                    DecisiveResult::choose(deciding, DecisiveResult::from_report(&finished.report));
-            }
-            reporter.handle_event(event);
-            if is_last {
-                break;
-            }
-        }
+        let decisive = report_events(&events, reporter);
+
         match scheduler.join() {
-            Ok(()) => Ok(deciding),
+            Ok(()) => Ok(decisive),
             Err(panic) => resume_unwind(panic),
         }
     })
 }
 
-/// The parts of a result that the runner needs.
+/// Passes all events of a run to `reporter`. Returns the result that decides the verdict.
+fn report_events(
+    events: &RunEventReceiver,
+    reporter: &mut LibtestReporter,
+) -> Option<DecisiveResult> {
+    let mut decisive = None;
+    while let Ok(event) = events.recv_timeout(Duration::MAX) {
+        let Some(event) = event else { continue };
+        if let RunEvent::UnitFinished { finished, .. } = &event {
+            let result = DecisiveResult::from_report(&finished.report);
+            if decisive
+                .as_ref()
+                .is_none_or(|earlier| result.replaces(earlier))
+            {
+                decisive = Some(result);
+            }
+        }
+
+        // Stop at `RunFinished` instead of waiting for the channel to close. A thread that the run
+        // has abandoned still holds a sender, which keeps the channel open.
+        let is_last = matches!(event, RunEvent::RunFinished(_));
+        reporter.handle_event(event);
+        if is_last {
+            break;
+        }
+    }
+    decisive
+}
+
+/// The parts of a result that the runner needs. Rounds and hooks can give one test several results,
+/// of which only one decides its verdict.
 pub(crate) struct DecisiveResult {
     pub(crate) verdict: TestVerdict,
     is_test: bool,
@@ -125,27 +150,26 @@ impl DecisiveResult {
         let problem = report
             .decisive()
             .and_then(|attempt| attempt.problem.as_ref());
+        // Only a panic of the test itself is passed on for libtest's `#[should_panic]` check, not a
+        // panic of a hook.
+        let panic_message = match problem {
+            Some(problem) if is_test => problem.panic_message().map(str::to_owned),
+            _ => None,
+        };
+
         Self {
             verdict: report.verdict.clone(),
             is_test,
-            // Only a panic of the test itself is passed on for libtest's `#[should_panic]` check,
-            // not a panic of a hook.
-            panic_message: problem
-                .filter(|_| is_test)
-                .and_then(|problem| problem.panic_message())
-                .map(str::to_owned),
+            panic_message,
         }
     }
 
-    /// Chooses which of two results decides the verdict. The latest failure wins. If nothing
-    /// failed, the latest run of the test that was not skipped wins.
-    fn choose(before: Option<Self>, new: Self) -> Option<Self> {
-        match before {
-            Some(before) if before.verdict.fails() && !new.verdict.fails() => Some(before),
-            Some(before) if !new.is_test && !new.verdict.fails() || new.verdict.is_skip() => {
-                Some(before)
-            }
-            _ => Some(new),
+    /// Whether this result decides the verdict instead of an `earlier` one. The latest failure
+    /// wins. If nothing failed, the latest run of the test that was not skipped wins.
+    fn replaces(&self, earlier: &Self) -> bool {
+        if self.verdict.fails() {
+            return true;
         }
+        !earlier.verdict.fails() && self.is_test && !self.verdict.is_skip()
     }
 }

@@ -39,55 +39,66 @@ pub fn run_test(module: &str, name: &str) {
     };
     single_test::install_handlers();
     let _not_plain = plain_test::AnnotatedTestGuard::new();
+
     let plan = GroupPlan::suite(&[test]);
-    let lasts = !runner::is_process_per_test()
-        && plan.any_group(&|branch| branch.reporting_hook().is_some());
-    if lasts {
-        static WATCHED: Once = Once::new();
-        WATCHED.call_once(|| {
-            exit_handler::close_groups_with(|| close_groups(GroupsToClose::All));
-            termination::on_termination(|| close_groups(GroupsToClose::All));
-        });
+    let has_group_hooks = plan.any_group(&|plan| plan.reporting_hook().is_some());
+    let keeps_groups_open = has_group_hooks && !runner::is_process_per_test();
+    if keeps_groups_open {
+        close_groups_when_process_ends();
     }
-    let mut reporter = LibtestReporter::new(runner::is_nextest(), ReportDestination::Captured);
-    let deciding = check_runnable(&plan).and_then(|()| {
-        single_test::run(&plan, lasts.then(report::live_sink).cloned(), &mut reporter)
+
+    let mut reporter = LibtestReporter::for_current_test();
+    let result = check_runnable(&plan).and_then(|()| {
+        let persistent_group_sink = keeps_groups_open.then(|| report::live_sink().clone());
+        single_test::run(&plan, persistent_group_sink, &mut reporter)
     });
-    if lasts {
+
+    if keeps_groups_open {
         close_groups(GroupsToClose::Finished);
     }
-    pass_verdict_to_libtest(test, deciding);
+    pass_verdict_to_libtest(test, result);
+}
+
+fn close_groups_when_process_ends() {
+    static REGISTERED: Once = Once::new();
+    REGISTERED.call_once(|| {
+        exit_handler::close_groups_with(|| close_groups(GroupsToClose::All));
+        termination::on_termination(|| close_groups(GroupsToClose::All));
+    });
 }
 
 /// Runs the end hooks of groups. Their failures belong to no test, so they fail the run.
-fn close_groups(due: GroupsToClose) {
+fn close_groups(selection: GroupsToClose) {
     // A group must not close while another thread still closes a group inside it.
     static TURN: Mutex<()> = Mutex::new(());
     let _turn = TURN.lock();
-    let groups = run::take_groups_to_close(due);
+    let groups = run::take_groups_to_close(selection);
     if groups.is_empty() {
         return;
     }
+
     let close = |sink: &EventSink| {
         let hooks = HookRunner {
             cancel: &termination::CANCEL,
             sink,
-            results: &ResultRecorder::new(sink, 0, false),
+            results: &ResultRecorder::for_hooks(sink),
         };
-        for (open, has_failed) in groups {
-            hooks.close_group(open, (Vec::new(), has_failed), &|_| None);
+        for (group, usage) in groups {
+            // The end hooks run without a slot.
+            hooks.close_group(group, usage, &|_| None);
         }
         sink.send(RunEvent::RunFinished(RunSummary::default()));
     };
-    let why = match single_test::run_and_report(
-        close,
-        &mut LibtestReporter::new(false, ReportDestination::Uncaptured),
-    ) {
-        Ok(deciding) if !deciding.as_ref().is_some_and(|it| it.verdict.fails()) => return,
-        Ok(_) => "a group has failed, as reported above, so the run fails".to_owned(),
-        Err(why) => why.to_string(),
+    let mut reporter = LibtestReporter::new(ReportDestination::Uncaptured);
+    let problem = match single_test::run_and_report(close, &mut reporter) {
+        Ok(Some(result)) if result.verdict.fails() => {
+            "a group has failed, as reported above, so the run fails".to_owned()
+        }
+        Ok(_) => return,
+        Err(error) => error.to_string(),
     };
-    report::print_problems(&[why]);
+
+    report::print_problems(&[problem]);
     exit_handler::fail_run();
 }
 
@@ -96,16 +107,17 @@ fn check_runnable(plan: &GroupPlan) -> Result<(), NotRunError> {
     if !DECLARATION_ERRORS.is_empty() {
         return Err(NotRunError::Invalid(DECLARATION_ERRORS.clone()));
     }
-    let needs_main = |what| NotRunError::NeedsMain {
-        what,
+
+    let needs_main = |property| NotRunError::NeedsMain {
+        property,
         target: name::from_program_path(&name::own_executable_path()),
     };
-    if plan.any_group(&|branch| branch.group.repeat != Repeat::ONCE) {
+    if plan.any_group(&|plan| plan.group.repeat != Repeat::ONCE) {
         // A repeated group runs all its tests together in each round, but libtest runs the tests
         // one by one.
         return Err(needs_main("is repeated"));
     }
-    if plan.any_group(&|branch| branch.group.sequence) && !runner::is_process_per_test() {
+    if plan.any_group(&|plan| plan.group.sequence) && !runner::is_process_per_test() {
         return Err(needs_main("is a `sequence`"));
     }
     Ok(())
@@ -114,45 +126,53 @@ fn check_runnable(plan: &GroupPlan) -> Result<(), NotRunError> {
 /// Passes the verdict to libtest, by either returning or panicking. The reports have already been
 /// printed.
 #[track_caller]
-fn pass_verdict_to_libtest(test: &Test, deciding: Result<Option<DecisiveResult>, NotRunError>) {
-    let expected = match test.should_panic {
-        ShouldPanic::No => None,
-        ShouldPanic::Yes => Some("skipped"),
-        ShouldPanic::With(expected) => Some(expected),
-    };
-    let deciding = deciding.and_then(|deciding| match deciding.as_ref().map(|it| &it.verdict) {
-        Some(TestVerdict::Skipped(SkippedBy::Init(hook))) => {
-            Err(NotRunError::NodeDown { hook: hook.clone() })
-        }
-        _ => Ok(deciding),
-    });
-    match (deciding, expected) {
-        (Err(why), None) => panic!("peer: {why}"),
-        // A panic could make libtest pass this `#[should_panic]` test, so fail it by returning.
-        (Err(why), Some(_)) => report::print_problems(&[why.to_string()]),
-        // The test was skipped, or was repeated zero times. Libtest cannot report a skip, so make
-        // this `#[should_panic]` test pass by raising the expected panic.
-        (Ok(deciding), Some(expected))
-            if deciding
-                .as_ref()
-                .is_none_or(|deciding| deciding.verdict.is_skip()) =>
-        {
-            resume_unwind(Box::new(expected))
-        }
-        // Libtest compares the message with the expected one. It fails a test that does not panic.
-        (
-            Ok(Some(DecisiveResult {
-                panic_message: Some(message),
-                ..
-            })),
-            Some(expected),
-        ) => resume_unwind(Box::new(mask_unexpected_panic(message, expected))),
-        (Ok(_), Some(_)) => {}
-        (Ok(Some(deciding)), None) if deciding.verdict.fails() => {
+fn pass_verdict_to_libtest(test: &Test, mut result: Result<Option<DecisiveResult>, NotRunError>) {
+    // A failed hook has a result of its own, which would be the decisive one. So this skip comes
+    // from the crash of a group's node.
+    if let Ok(Some(decisive)) = &result
+        && let TestVerdict::Skipped(SkippedBy::Init(hook)) = &decisive.verdict
+    {
+        result = Err(NotRunError::NodeDown { hook: hook.clone() });
+    }
+
+    match test.should_panic {
+        ShouldPanic::No => end_ordinary_test(result),
+        // Libtest accepts any message here, so this one serves for a skip.
+        ShouldPanic::Yes => end_should_panic_test(result, "skipped"),
+        ShouldPanic::With(expected) => end_should_panic_test(result, expected),
+    }
+}
+
+/// Panics if the test has failed or did not run.
+#[track_caller]
+fn end_ordinary_test(result: Result<Option<DecisiveResult>, NotRunError>) {
+    match result {
+        Err(error) => panic!("peer: {error}"),
+        Ok(Some(decisive)) if decisive.verdict.fails() => {
             exit_handler::record_test_failure();
             resume_unwind(Box::new("the test failed, as reported above"))
         }
-        (Ok(_), None) => {}
+        Ok(_) => {}
+    }
+}
+
+/// Ends a test that libtest passes only if it panics with the `expected` text.
+fn end_should_panic_test(
+    result: Result<Option<DecisiveResult>, NotRunError>,
+    expected: &'static str,
+) {
+    match result {
+        // A panic could make libtest pass the test, so fail it by returning.
+        Err(error) => report::print_problems(&[error.to_string()]),
+        // Libtest compares the message with the expected one. It fails a test that does not panic.
+        Ok(Some(decisive)) if !decisive.verdict.is_skip() => {
+            if let Some(message) = decisive.panic_message {
+                resume_unwind(Box::new(mask_unexpected_panic(message, expected)));
+            }
+        }
+        // The test was skipped, or was repeated zero times. Libtest cannot report a skip, so make
+        // the test pass by raising the expected panic.
+        Ok(_) => resume_unwind(Box::new(expected)),
     }
 }
 
@@ -162,8 +182,11 @@ fn mask_unexpected_panic(message: String, expected: &str) -> String {
     if message.contains(expected) {
         return message;
     }
-    match secrets::mask(&message) {
-        masked if masked.contains(expected) => String::new(),
-        masked => masked.into_owned(),
+
+    let masked = secrets::mask(&message);
+    if masked.contains(expected) {
+        // The mask itself has produced the expected text, which must not make the test pass.
+        return String::new();
     }
+    masked.into_owned()
 }

@@ -1,4 +1,8 @@
-//! A connection to a host. The first process that needs a host starts it.
+//! A connection to a fixture process. The first process that needs a fixture process starts it.
+//!
+//! The starter binds the socket under a file lock, connects to it, and passes the listener to the
+//! new process as its standard input. So only one fixture process starts, and clients can connect
+//! before it is ready.
 
 use std::fs::File;
 use std::io;
@@ -29,71 +33,75 @@ use super::{files, roster};
 use crate::outcome::FixtureEvidence;
 use crate::run::cancel::CancelToken;
 
-/// How long a host may take to inspect its peers.
+/// How long a fixture process may take to inspect its peers.
 const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a failing test waits until a host has read the output of its peers.
+/// How long a failing test waits until a fixture process has read the output of its peers.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(crate) struct FixtureClient {
     pub(super) address: FixtureAddress,
     pub(super) resources: FixtureResources,
-    /// Only the host of a hook needs to know who is connected.
+    /// The lasting connection to the fixture process of a hook, which needs to know who is using
+    /// it. The client of a function connects anew for each request.
     stream: Option<Mutex<UnixStream>>,
-    /// The host, if this process has started it.
+    /// The fixture process, if this process has started it.
     child: Mutex<Option<Child>>,
 }
 
 impl FixtureClient {
-    /// Waits until the host has run its hook or function, for which it enforces the time limit. If
-    /// there is no host, this starts one for `subject`.
+    /// Waits until the fixture process has run its hook or function, for which it enforces the time
+    /// limit. If there is no such process, this starts one for `subject`, which is the path of the
+    /// hook or the id of the function.
     pub(crate) fn open(
         address: FixtureAddress,
         subject: &str,
         request: &FixtureRequest,
         cancel: &CancelToken,
     ) -> Result<(Self, OpenReply), Problem> {
+        let not_started = |error| {
+            let name = &address.name;
+            Problem::NotRun(format!("the process for `{name}` did not start: {error}"))
+        };
+
         loop {
-            let not_run = |error| {
-                Problem::NotRun(format!(
-                    "the process for `{}` did not start: {error}",
-                    address.name
-                ))
-            };
-            client::end_with_runner().map_err(not_run)?;
-            let unconnected = Self::unconnected(address.clone());
+            client::end_with_runner().map_err(not_started)?;
+            let mut client = Self::unconnected(address.clone());
             let (stream, child) =
                 connect_or_spawn(&address, subject).map_err(|error| match error.kind() {
-                    io::ErrorKind::ConnectionRefused => unconnected.process_lost_problem(),
-                    _ => not_run(error),
+                    io::ErrorKind::ConnectionRefused => client.process_lost_problem(),
+                    _ => not_started(error),
                 })?;
-            let (copy, is_new) = (stream.try_clone().map_err(not_run)?, child.is_some());
-            // The shutdown fails if the host has exited.
-            let _interrupts = cancel.subscribe(move || drop(copy.shutdown(Shutdown::Both)));
-            let client = Self {
-                stream: Some(Mutex::new(stream)),
-                child: Mutex::new(child),
-                ..unconnected
-            };
+            let has_spawned = child.is_some();
+
+            // An interrupt ends the wait for the reply.
+            let stream_copy = stream.try_clone().map_err(not_started)?;
+            let _subscription = cancel.subscribe(move || {
+                // The shutdown fails if the fixture process has exited.
+                let _ = stream_copy.shutdown(Shutdown::Both);
+            });
+
+            client.stream = Some(Mutex::new(stream));
+            client.child = Mutex::new(child);
             match client.send_request(request, None) {
-                Ok((opened, reach)) => {
-                    return Ok((
-                        Self {
-                            resources: reach,
-                            stream: client.stream.filter(|_| address.is_hook),
-                            ..client
-                        },
-                        opened,
-                    ));
+                Ok((reply, resources)) => {
+                    client.resources = resources;
+                    if !address.is_hook {
+                        client.stream = None;
+                    }
+                    return Ok((client, reply));
                 }
                 Err(_) if cancel.is_interrupted() => return Err(Problem::Interrupted),
-                Err(_) if is_new || !address.is_hook => return Err(client.process_lost_problem()),
-                // That host was just ending, so start another one.
+                Err(_) if has_spawned || !address.is_hook => {
+                    return Err(client.process_lost_problem());
+                }
+                // The hook's fixture process was just ending, so start another one.
                 Err(_) => {}
             }
         }
     }
 
+    /// Creates a client that connects anew for each request, and starts no fixture process.
     pub(super) fn unconnected(address: FixtureAddress) -> Self {
         Self {
             address,
@@ -103,25 +111,26 @@ impl FixtureClient {
         }
     }
 
-    /// Waits until the host has read what its peers have printed so far.
+    /// Waits until the fixture process has read what its peers have printed so far.
     pub(super) fn drain_output(&self) {
-        // The check of the test reports the loss of the host.
-        let _ = UnixStream::connect(&self.address.socket).and_then(|it| {
-            round_trip::<()>(&it, &FixtureRequest::DrainOutput, Some(DRAIN_TIMEOUT))
-        });
+        // Errors are ignored, because the check after the test reports a lost fixture process.
+        if let Ok(stream) = UnixStream::connect(&self.address.socket) {
+            let _ = round_trip::<()>(&stream, &FixtureRequest::DrainOutput, Some(DRAIN_TIMEOUT));
+        }
     }
 
-    /// Adds what the host's peers did to a test that has failed at `failed_at`.
+    /// Adds what the peers of the fixture process did to a test that has failed at `failed_at`.
     pub(super) fn add_evidence(&self, attempt: &mut Attempt, test: &Scope, failed_at: Instant) {
-        let problem = match attempt
-            .problem
-            .as_ref()
-            .filter(|problem| problem.may_have_cause())
-            .map(Problem::innermost)
-        {
-            None => return,
-            Some(Problem::Rank(failure)) => Problem::error(&failure.message),
-            Some(problem) => problem.clone(),
+        let Some(problem) = &attempt.problem else {
+            return;
+        };
+        if !problem.may_have_cause() {
+            return;
+        }
+
+        let problem = match problem.innermost() {
+            Problem::Rank(failure) => Problem::error(&failure.message),
+            problem => problem.clone(),
         };
         let request = FixtureRequest::Diagnose {
             test: test.name().to_owned(),
@@ -129,54 +138,64 @@ impl FixtureClient {
             began: SystemTime::now() - test.started_at().elapsed(),
             ago: failed_at.elapsed(),
         };
-        match self.send_request::<FixtureEvidence>(&request, Some(DIAGNOSIS_TIMEOUT)) {
-            Ok(remote) => remote.add_to(attempt),
-            Err(_) => attempt
+
+        match self.query::<FixtureEvidence>(&request) {
+            Some(evidence) => evidence.add_to(attempt),
+            None => attempt
                 .comments
                 .push(self.process_lost_problem().to_string()),
         }
     }
 
-    pub(crate) fn close(&self, closing: CloseRequest) -> Result<CloseReply, Problem> {
-        let is_last = closing.is_last;
-        let closed: CloseReply = self
-            .send_request(&FixtureRequest::Close(closing), None)
+    /// Leaves the fixture process of a hook. If this is its last client and has started it, this
+    /// also waits for its exit.
+    pub(crate) fn close(&self, request: CloseRequest) -> Result<CloseReply, Problem> {
+        let is_last = request.is_last;
+        let reply: CloseReply = self
+            .send_request(&FixtureRequest::Close(request), None)
             .map_err(|_| self.process_lost_problem())?;
-        // The wait fails if a test has reaped the host.
-        match self
-            .child
-            .lock()
-            .as_mut()
-            .filter(|_| is_last)
-            .map(Child::wait)
-        {
-            Some(Ok(status)) if !status.success() && closed.failures.is_empty() => {
-                Err(Problem::error(format!(
+
+        if is_last && let Some(child) = self.child.lock().as_mut() {
+            // The wait fails if a test has reaped the fixture process.
+            let exit_status = child.wait();
+            if let Ok(status) = exit_status
+                && !status.success()
+                && reply.failures.is_empty()
+            {
+                return Err(Problem::error(format!(
                     "the process of the shared fixture has failed ({status})"
-                )))
+                )));
             }
-            _ => Ok(closed),
         }
+        Ok(reply)
     }
 
-    /// Sends a request to check the host's peers.
+    /// Asks the fixture process for the incidents of its peers. The loss of that process may itself
+    /// be a failure.
     pub(super) fn check(&self, request: &FixtureRequest) -> CheckReply {
-        // The loss of a hook's host is reported when the client closes. The servers of a killed run
-        // end before its tests.
-        let has_run = || {
-            self.address.socket.exists()
-                || processes::ProcessTableEntry::read(RunIdentity::whole_invocation().leader_pid)
-                    .is_some()
-        };
-        let lost =
-            || (!self.address.is_hook && has_run()).then(|| self.process_lost_problem().into());
-        self.query(request).unwrap_or_else(|| CheckReply {
-            failures: Vec::from_iter(lost()),
-            ..CheckReply::default()
-        })
+        if let Some(reply) = self.query(request) {
+            return reply;
+        }
+
+        // The loss of a hook's process is reported when the client closes. The servers of a killed
+        // run end before its tests do, which is no failure.
+        let mut reply = CheckReply::default();
+        if !self.address.is_hook && !self.has_ended_with_run() {
+            reply.failures.push(self.process_lost_problem().into());
+        }
+        reply
     }
 
-    /// Returns `None` if the host is lost.
+    /// Whether both the socket of the fixture process and the leader of the run are gone.
+    fn has_ended_with_run(&self) -> bool {
+        if self.address.socket.exists() {
+            return false;
+        }
+        let leader_pid = RunIdentity::whole_invocation().leader_pid;
+        processes::ProcessTableEntry::read(leader_pid).is_none()
+    }
+
+    /// Sends `request`, and returns the reply. Returns `None` if the fixture process is lost.
     pub(super) fn query<T: DeserializeOwned>(&self, request: &FixtureRequest) -> Option<T> {
         self.send_request(request, Some(DIAGNOSIS_TIMEOUT)).ok()
     }
@@ -193,17 +212,13 @@ impl FixtureClient {
     }
 
     fn process_lost_problem(&self) -> Problem {
-        let status = self
-            .child
-            .lock()
-            .as_mut()
-            .and_then(|child| child.try_wait().ok()?);
-        let (name, status) = (
-            &self.address.name,
-            status
-                .map(|status| format!(" ({status})"))
-                .unwrap_or_default(),
-        );
+        let exit_status = self.child.lock().as_mut().map(Child::try_wait);
+        let status = match exit_status {
+            Some(Ok(Some(status))) => format!(" ({status})"),
+            _ => String::new(),
+        };
+
+        let name = &self.address.name;
         Problem::error(format!(
             "the process that runs the shared servers of `{name}` has ended or does not \
              answer{status}"
@@ -211,60 +226,74 @@ impl FixtureClient {
     }
 }
 
+/// Sends `request`, and waits at most `limit` for the reply.
 fn round_trip<T: DeserializeOwned>(
     stream: &UnixStream,
     request: &FixtureRequest,
     limit: Option<Duration>,
 ) -> io::Result<T> {
-    let sent = stream
+    let reply = stream
         .set_read_timeout(limit)
-        .and_then(|()| wire::send(stream, request));
-    // A late reply must not pass for that of the next request.
-    sent.and_then(|()| wire::receive(stream))
-        .inspect_err(|_| drop(stream.shutdown(Shutdown::Both)))
+        .and_then(|()| wire::send(stream, request))
+        .and_then(|()| wire::receive(stream));
+    if reply.is_err() {
+        // A late reply must not be taken for the reply to the next request.
+        let _ = stream.shutdown(Shutdown::Both);
+    }
+    reply
 }
 
-/// Connects to the host, and starts it if there is none. The socket of a host that has died refuses
-/// the connection.
+/// Connects to the fixture process. If there is none, starts it and also returns the child. The
+/// socket of a fixture process that has died refuses the connection.
 fn connect_or_spawn(
-    FixtureAddress {
-        socket, is_hook, ..
-    }: &FixtureAddress,
+    address: &FixtureAddress,
     subject: &str,
 ) -> io::Result<(UnixStream, Option<Child>)> {
     let directory = user_dir::path_for_sockets();
     user_dir::create_or_open(&directory)?;
-    if !is_hook {
+    if !address.is_hook {
         roster::enter_as_caller();
     }
-    if let Ok(stream) = UnixStream::connect(socket) {
+    if let Ok(stream) = UnixStream::connect(&address.socket) {
         return Ok((stream, None));
     }
-    // The hooks of a test file end with its executable, if that runs all its tests.
-    let run = if *is_hook {
+
+    // The hooks of a test file end with its executable, if that runs all its tests. A function
+    // serves all executables of the invocation.
+    let run = if address.is_hook {
         RunIdentity::current()
     } else {
         RunIdentity::whole_invocation()
     };
+
     let lock = File::create(directory.join("fixtures"))?;
     rustix::io::retry_on_intr(|| flock(&lock, FlockOperation::LockExclusive))?;
-    let connected = UnixStream::connect(socket)
-        .map(|stream| (stream, None))
-        .or_else(|error| {
-            if error.kind() != io::ErrorKind::NotFound {
-                return Err(error);
-            }
+    // Another process may have started the fixture process before this one got the lock.
+    let connected = match UnixStream::connect(&address.socket) {
+        Ok(stream) => Ok((stream, None)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
             files::remove_stale(&directory);
-            let listener = UnixListener::bind(socket)?;
-            Ok((
-                UnixStream::connect(socket)?,
-                Some(spawn_fixture_process(subject, run, listener)?),
-            ))
-        });
+            bind_and_spawn(address, subject, run).map(|(stream, child)| (stream, Some(child)))
+        }
+        Err(error) => Err(error),
+    };
+
     // Closing the file would not release the lock while a forked child has a copy of the
     // descriptor.
     flock(&lock, FlockOperation::Unlock)?;
     connected
+}
+
+/// Creates the socket, connects to it, and starts the fixture process that listens on it.
+fn bind_and_spawn(
+    address: &FixtureAddress,
+    subject: &str,
+    run: &RunIdentity,
+) -> io::Result<(UnixStream, Child)> {
+    let listener = UnixListener::bind(&address.socket)?;
+    let stream = UnixStream::connect(&address.socket)?;
+    let child = spawn_fixture_process(subject, run, listener)?;
+    Ok((stream, child))
 }
 
 fn spawn_fixture_process(
@@ -272,27 +301,32 @@ fn spawn_fixture_process(
     run: &RunIdentity,
     listener: UnixListener,
 ) -> io::Result<Child> {
-    // Nextest reports a test as leaky if its output stays open.
-    let output = || match run.outlives_this_process() {
-        true => Ok(os::open_stderr_of(run.leader_pid).map_or_else(Stdio::null, Stdio::from)),
-        false => io::stderr().as_fd().try_clone_to_owned().map(Stdio::from),
-    };
     let mut command = Command::new(processes::own_executable());
     command
         .arg0(name::own_executable_path())
         .args([wire::FIXTURE_PROCESS_FLAG, subject]);
-    command.args(
-        [run, RunIdentity::whole_invocation()]
-            .into_iter()
-            .flat_map(|run| [run.leader_pid.to_string(), run.id.clone()]),
-    );
-    // Nextest kills the process group of a test that times out.
+    for identity in [run, RunIdentity::whole_invocation()] {
+        command.arg(identity.leader_pid.to_string());
+        command.arg(&identity.id);
+    }
+
+    // Leave the test's process group, because nextest kills that group if the test times out.
+    command.process_group(0);
+
     command
-        .process_group(0)
-        .envs(loader::library_path_variable());
-    command
+        .envs(loader::library_path_variable())
         .stdin(OwnedFd::from(listener))
-        .stdout(output()?)
-        .stderr(output()?)
+        .stdout(stderr_of_run(run)?)
+        .stderr(stderr_of_run(run)?)
         .spawn()
+}
+
+/// Opens the standard error of the process that leads `run`. A fixture process must not inherit the
+/// output of a test that it outlives, because nextest would report that test as leaky.
+fn stderr_of_run(run: &RunIdentity) -> io::Result<Stdio> {
+    if run.outlives_this_process() {
+        Ok(os::open_stderr_of(run.leader_pid).map_or_else(Stdio::null, Stdio::from))
+    } else {
+        io::stderr().as_fd().try_clone_to_owned().map(Stdio::from)
+    }
 }

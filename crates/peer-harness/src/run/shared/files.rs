@@ -1,4 +1,5 @@
-//! The files through which the processes of a run find a host, and remember its failures.
+//! The files through which the processes of a run find a fixture process, and remember its
+//! failures.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::os::unix::net::UnixStream;
@@ -9,7 +10,7 @@ use peer_base::util::name;
 use peer_runtime::process::run_identity::RunIdentity;
 use peer_runtime::resources::user_dir;
 
-use super::wire::{self, HookFailures};
+use super::wire::{self, HookFailure};
 use crate::context::runner;
 use crate::declare::{EncodedArguments, SharedFunction};
 
@@ -20,32 +21,31 @@ fn path_in_run(run: &RunIdentity, key: impl Hash) -> PathBuf {
     user_dir::path_for_sockets().join(run.file_name(PREFIX, key))
 }
 
-fn hook_file(init: &str, test: Option<&str>) -> PathBuf {
-    path_in_run(
-        RunIdentity::current(),
-        (
-            runner::stress_iteration(),
-            name::own_executable_path(),
-            init,
-            test,
-        ),
-    )
+/// The path of the hook's socket, or with a `test`, of the failures that are kept for its retry.
+fn hook_file(hook_path: &str, test: Option<&str>) -> PathBuf {
+    let key = (
+        runner::stress_iteration(),
+        name::own_executable_path(),
+        hook_path,
+        test,
+    );
+    path_in_run(RunIdentity::current(), key)
 }
 
-/// The socket of the host that runs `function` with these arguments.
+/// The socket of the fixture process that runs `function` with these arguments.
 pub(crate) fn function_socket(function: &SharedFunction, arguments: &EncodedArguments) -> PathBuf {
     let mut name = RunIdentity::whole_invocation().file_name(PREFIX, (function.id(), arguments));
-    // The path of a socket has no room for a longer name.
-    let ending = socket_suffix(function);
-    name.replace_range(name.len() - ending.len().., &ending);
+    // The suffix overwrites the end of the name, because a socket's path has no room for more.
+    let suffix = socket_suffix(function);
+    name.replace_range(name.len() - suffix.len().., &suffix);
     user_dir::path_for_sockets().join(name)
 }
 
-/// The sockets that ended runs have left for `function`. Their hosts may still be stopping.
+/// The sockets that ended runs have left for `function`. Their processes may still be stopping.
 pub(super) fn sockets_of_ended_runs(function: &SharedFunction) -> Vec<PathBuf> {
-    let ending = socket_suffix(function);
+    let suffix = socket_suffix(function);
     RunIdentity::stale_files(&user_dir::path_for_sockets(), PREFIX)
-        .filter(|path| path.to_string_lossy().ends_with(&ending))
+        .filter(|path| path.to_string_lossy().ends_with(&suffix))
         .collect()
 }
 
@@ -56,49 +56,55 @@ fn socket_suffix(function: &SharedFunction) -> String {
     format!("{:04x}", hasher.finish() & 0xffff)
 }
 
-/// The file that lists the hosts of this run's shared functions, and their callers.
+/// The file that lists the fixture processes of this run's shared functions, and their callers.
 pub(super) fn roster_path() -> PathBuf {
     path_in_run(RunIdentity::whole_invocation(), "roster")
 }
 
-/// The socket of the host that runs the hook `init` for this run.
-pub(crate) fn hook_socket(init: &str) -> PathBuf {
-    hook_file(init, None)
+/// The socket of the fixture process that runs this init hook for this run.
+pub(crate) fn hook_socket(hook_path: &str) -> PathBuf {
+    hook_file(hook_path, None)
 }
 
-/// Records that the hook `init` has a host. Returns whether that is its first one in this run.
-pub(crate) fn try_mark_first_process(init: &str) -> bool {
-    fs::File::create_new(hook_socket(init).with_extension("opened")).is_ok()
+/// Records that this init hook has a fixture process. Returns whether that is its first one in
+/// this run.
+pub(crate) fn try_mark_first_process(hook_path: &str) -> bool {
+    fs::File::create_new(hook_socket(hook_path).with_extension("opened")).is_ok()
 }
 
 /// Keeps the failures that `test` reports for a fixture. Its retry would otherwise pass, and the
 /// run with it.
-pub(crate) fn keep_for_retry(init: &str, test: &str, failures: &HookFailures) -> io::Result<()> {
-    fs::write(hook_file(init, Some(test)), wire::encode(failures)?)
+pub(crate) fn keep_for_retry(
+    hook_path: &str,
+    test: &str,
+    failures: &[HookFailure],
+) -> io::Result<()> {
+    fs::write(hook_file(hook_path, Some(test)), wire::encode(&failures)?)
 }
 
 /// Returns the failures that an earlier attempt of `test` has kept.
-pub(crate) fn kept_failures(init: &str, test: &str) -> Option<HookFailures> {
-    let path = hook_file(init, Some(test));
+pub(crate) fn kept_failures(hook_path: &str, test: &str) -> Option<Vec<HookFailure>> {
+    let path = hook_file(hook_path, Some(test));
     let bytes = fs::read(&path).ok()?;
     if !runner::may_retry() {
-        // Otherwise a later run removes the file.
+        // No further attempt needs the file. If it stays, a later run removes it.
         let _ = fs::remove_file(path);
     }
     wire::decode(&bytes).ok()
 }
 
-/// Removes the files of runs that have ended. Until then, the socket of a killed host tells the
-/// run's tests of the loss.
+/// Removes the files of runs that have ended. Until then, the socket of a killed fixture process
+/// tells the run's tests of the loss.
 pub(super) fn remove_stale(directory: &Path) {
     for path in RunIdentity::stale_files(directory, PREFIX) {
         // For a regular file, the error of `connect` differs between Linux and macOS.
-        if path.is_file()
-            || UnixStream::connect(&path)
-                .is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
-        {
+        if path.is_file() || has_no_listener(&path) {
             // A file that cannot be removed does no harm.
             let _ = fs::remove_file(path);
         }
     }
+}
+
+fn has_no_listener(socket: &Path) -> bool {
+    UnixStream::connect(socket).is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
 }

@@ -1,19 +1,21 @@
-//! The order in which the hosts of shared functions end after a run.
+//! The order in which the fixture processes of shared functions end after a run.
 //!
 //! A function can depend on every function that has returned before it, through a call or through
 //! its arguments. So the processes of a run end in this order:
 //!
-//! 1. The test processes and the hosts of hooks that have called a function.
-//! 2. The hosts whose functions are still running.
-//! 3. The other hosts, in the reverse order in which their functions have returned.
+//! 1. The test processes and the fixture processes of hooks that have called a function.
+//! 2. The fixture processes whose functions are still running.
+//! 3. The other fixture processes, in the reverse order in which their functions have returned.
 //!
 //! No process is left to direct that. So each one appends its stages to a file of the run, the
-//! *roster*, and each host waits for the exits of the processes that end before it.
+//! *roster*, and each fixture process waits for the exits of the processes that end before it. A
+//! line of the roster has the pid and the start time of a process, and the number of its stage.
 
 use std::collections::HashSet;
 use std::fs::{self, File};
-use std::io::{Read, Seek, Write};
+use std::io::{self, Read, Seek, Write};
 use std::os::unix::net::UnixStream;
+use std::path::Path;
 use std::sync::Once;
 use std::time::Duration;
 
@@ -25,13 +27,13 @@ use peer_runtime::os::processes::ProcessTableEntry;
 use super::files;
 use crate::declare::SharedFunction;
 
-/// How long all servers of a host may take to stop, whatever their `shutdown` allows.
+/// How long all servers of a fixture process may take to stop, whatever their `shutdown` allows.
 pub(crate) const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long a host may take to clean up after that stop.
+/// How long a fixture process may take to clean up after that stop.
 pub(crate) const CLEANUP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long a host waits for each step that precedes its own.
+/// How long a fixture process waits for each step that precedes its own.
 const STEP_TIMEOUT: Duration = STOP_TIMEOUT.saturating_add(CLEANUP_TIMEOUT);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -43,63 +45,77 @@ enum RosterStage {
 
 struct RosterEntry {
     pid: u32,
-    started: u64,
+    /// Tells the process apart from a later one with the same pid.
+    start_time: u64,
     stage: RosterStage,
 }
 
-/// A host keeps the roster open, because any process may remove it once the run has ended.
+/// A fixture process keeps the roster open, because any process may remove the file once the run
+/// has ended.
 static ROSTER_FILE: Mutex<Option<File>> = Mutex::new(None);
 
-/// A process enters the roster once. So a host does not become a caller by a nested call.
+/// A process enters the roster once. So a nested call does not make a fixture process a caller.
 static ENTERED: Once = Once::new();
 
 pub(super) fn enter_as_caller() {
-    ENTERED.call_once(|| drop(enter(RosterStage::Caller)));
+    ENTERED.call_once(|| {
+        // A caller never reads the roster, so it closes the file at once.
+        enter(RosterStage::Caller);
+    });
 }
 
 pub(crate) fn enter_as_fixture_process() {
     ENTERED.call_once(|| *ROSTER_FILE.lock() = enter(RosterStage::Running));
 }
 
-/// Waits until the hosts that ran `function` for ended runs have exited. Their servers may have a
-/// port, a name or a directory that the new ones need.
+/// Waits until the fixture processes that ran `function` for ended runs have exited. Their servers
+/// may have a port, a name or a directory that the new ones need.
 pub(crate) fn wait_for_ended_runs(function: &SharedFunction) {
     let deadline = Deadline::after(STOP_TIMEOUT);
     for socket in files::sockets_of_ended_runs(function) {
-        // Without a request, a host keeps the connection until its exit. After an error, that host
-        // is gone or the time is up.
-        let _ = UnixStream::connect(socket).and_then(|mut stream| {
-            stream.set_read_timeout(Some(deadline.remaining()))?;
-            stream.read_to_end(&mut Vec::new())
-        });
+        // After an error, that process is gone or the time is up.
+        let _ = wait_for_exit_of_listener(&socket, deadline);
     }
 }
 
-/// Call it before any caller gets the result.
+fn wait_for_exit_of_listener(socket: &Path, deadline: Deadline) -> io::Result<()> {
+    // Without a request, a fixture process keeps the connection open until it exits.
+    let mut stream = UnixStream::connect(socket)?;
+    stream.set_read_timeout(Some(deadline.remaining()))?;
+    stream.read_to_end(&mut Vec::new())?;
+    Ok(())
+}
+
+/// Records that the function of this process has returned. This must happen before any caller gets
+/// the result, so that the entry comes before those of the functions that depend on it.
 pub(crate) fn record_function_returned() {
     if let Some(file) = &*ROSTER_FILE.lock() {
         append(file, RosterStage::Returned);
     }
 }
 
-/// Waits until no process is left that may need the servers of this host.
+/// Waits until no process is left that may need the servers of this fixture process.
 pub(crate) fn wait_for_turn() {
     wait_for_exits(&at_stage(&read_entries(), RosterStage::Caller));
-    // Another host may have removed the file.
+    // Another fixture process may have removed the file.
     let _ = fs::remove_file(files::roster_path());
 
     let entries = read_entries();
     let returned = at_stage(&entries, RosterStage::Returned);
-    let Some(own) = returned.iter().position(|entry| entry.is_own()) else {
+    let Some(own_position) = returned.iter().position(|entry| entry.is_own()) else {
+        // The function of this process is still running, so only the callers end before it.
         return;
     };
+
     wait_for_exits(&at_stage(&entries, RosterStage::Running));
-    for later in &returned[..own] {
+    // The entries are newest first, so these functions have returned after that of this process.
+    for later in &returned[..own_position] {
         wait_for_exits(&[later]);
     }
 }
 
-/// Returns the open roster. Without it, all servers still stop, but in any order.
+/// Adds this process to the roster, and returns the open file. If the file cannot be opened, all
+/// servers still stop, but in any order.
 fn enter(stage: RosterStage) -> Option<File> {
     let file = File::options()
         .create(true)
@@ -112,11 +128,15 @@ fn enter(stage: RosterStage) -> Option<File> {
 }
 
 fn append(mut file: &File, stage: RosterStage) {
-    let Some(own) = ProcessTableEntry::read(std::process::id()) else {
+    let Some(process) = ProcessTableEntry::read(std::process::id()) else {
         return;
     };
+
     // A single write keeps the lines of different processes apart.
-    let line = format!("{} {} {}\n", own.pid, own.start_time, stage as usize);
+    let line = format!(
+        "{} {} {}\n",
+        process.pid, process.start_time, stage as usize
+    );
     // After an error, only the order of the stops is lost.
     let _ = file.write_all(line.as_bytes());
 }
@@ -125,30 +145,39 @@ fn append(mut file: &File, stage: RosterStage) {
 fn read_entries() -> Vec<RosterEntry> {
     let mut text = String::new();
     if let Some(file) = &mut *ROSTER_FILE.lock() {
-        // After an error, this host waits for no process.
+        // After an error, this fixture process waits for no process.
         let _ = file.rewind().and_then(|()| file.read_to_string(&mut text));
     }
 
-    let mut known = HashSet::new();
-    text.lines()
-        .rev()
-        .filter_map(RosterEntry::parse)
-        .filter(|entry| known.insert((entry.pid, entry.started)))
-        .collect()
+    let mut seen_processes = HashSet::new();
+    let mut entries = Vec::new();
+    for entry in text.lines().rev().filter_map(RosterEntry::parse) {
+        let is_newest = seen_processes.insert((entry.pid, entry.start_time));
+        if is_newest {
+            entries.push(entry);
+        }
+    }
+    entries
 }
 
 fn at_stage(entries: &[RosterEntry], stage: RosterStage) -> Vec<&RosterEntry> {
-    entries.iter().filter(|it| it.stage == stage).collect()
+    entries
+        .iter()
+        .filter(|entry| entry.stage == stage)
+        .collect()
 }
 
-fn wait_for_exits(step: &[&RosterEntry]) {
+/// Waits until the processes of `entries` have exited, for at most `STEP_TIMEOUT` in total.
+fn wait_for_exits(entries: &[&RosterEntry]) {
     let deadline = Deadline::after(STEP_TIMEOUT);
-    for process in step.iter().filter_map(|entry| entry.open_process()) {
-        let is_running = || {
-            ProcessHandle::poll(&[&process], Vec::new(), deadline.remaining())
-                .is_ok_and(|ended| !ended[0])
-        };
-        while is_running() && !deadline.remaining().is_zero() {}
+    for process in entries.iter().filter_map(|entry| entry.open_process()) {
+        loop {
+            let polled = ProcessHandle::poll(&[&process], Vec::new(), deadline.remaining());
+            let is_running = polled.is_ok_and(|has_ended| !has_ended[0]);
+            if !is_running || deadline.remaining().is_zero() {
+                break;
+            }
+        }
     }
 }
 
@@ -159,11 +188,15 @@ impl RosterEntry {
             RosterStage::Running,
             RosterStage::Returned,
         ];
+
         let mut words = line.split(' ');
+        let pid = words.next()?.parse().ok()?;
+        let start_time = words.next()?.parse().ok()?;
+        let stage_number: usize = words.next()?.parse().ok()?;
         Some(Self {
-            pid: words.next()?.parse().ok()?,
-            started: words.next()?.parse().ok()?,
-            stage: *stages.get(words.next()?.parse::<usize>().ok()?)?,
+            pid,
+            start_time,
+            stage: *stages.get(stage_number)?,
         })
     }
 
@@ -174,7 +207,7 @@ impl RosterEntry {
     /// Returns `None` if the process has ended.
     fn open_process(&self) -> Option<ProcessHandle> {
         let handle = ProcessHandle::open(self.pid).ok()?;
-        let now = ProcessTableEntry::read(self.pid)?;
-        (now.start_time == self.started && !now.has_ended()).then_some(handle)
+        let process = ProcessTableEntry::read(self.pid)?;
+        (process.start_time == self.start_time && !process.has_ended()).then_some(handle)
     }
 }

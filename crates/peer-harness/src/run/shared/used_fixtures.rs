@@ -1,5 +1,5 @@
-//! Which hosts each scope uses. Their incidents count for its verdict, and their evidence is in its
-//! report.
+//! Which fixture processes each scope uses. Their incidents count for its verdict, and their
+//! evidence is in its report.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::context::selection::TestFilter;
 
 type FixtureClients = BTreeMap<FixtureAddress, Arc<FixtureClient>>;
 
-/// By the id of the scope, until it is cleared.
+/// The clients of each scope, by the scope's id. The cleanup of a scope removes its entry.
 static CLIENTS_BY_SCOPE: Mutex<BTreeMap<u64, FixtureClients>> = Mutex::new(BTreeMap::new());
 
 /// The functions that this process has used.
@@ -26,70 +26,72 @@ static USED_FUNCTIONS: Mutex<FixtureClients> = Mutex::new(BTreeMap::new());
 /// call them.
 static UNCHECKED_FUNCTIONS: Mutex<FixtureClients> = Mutex::new(BTreeMap::new());
 
-/// Makes `scope` a user of a host, and of the functions that this host has called.
+/// Makes `scope` a user of a fixture process, and of the functions which that process has called.
 pub(crate) fn add(scope: &Scope, client: Arc<FixtureClient>) {
-    let id = scope.id();
-    if CLIENTS_BY_SCOPE
+    let scope_id = scope.id();
+    let is_known = CLIENTS_BY_SCOPE
         .lock()
-        .get(&id)
-        .is_some_and(|known| known.contains_key(&client.address))
-    {
+        .get(&scope_id)
+        .is_some_and(|known| known.contains_key(&client.address));
+    if is_known {
         return;
     }
+
+    let resources = &client.resources;
     scope.add_shared_servers(SharedServers {
-        directories: client.resources.directories.iter().cloned().collect(),
-        processes: client
-            .resources
+        directories: resources.directories.iter().cloned().collect(),
+        processes: resources
             .processes
             .iter()
             .map(|(name, pid)| (name.clone(), (*pid, Instant::now())))
             .collect(),
         output_claims: Vec::new(),
     });
-    let inner = client
-        .resources
-        .functions
-        .iter()
-        .map(|address| Arc::new(FixtureClient::unconnected(address.clone())));
-    let mut new: FixtureClients = inner
-        .chain([Arc::clone(&client)])
-        .map(|it| (it.address.clone(), it))
-        .collect();
+
+    let mut clients = FixtureClients::new();
+    for address in &resources.functions {
+        let called_function = FixtureClient::unconnected(address.clone());
+        clients.insert(address.clone(), Arc::new(called_function));
+    }
+    clients.insert(client.address.clone(), client);
     CLIENTS_BY_SCOPE
         .lock()
-        .entry(id)
+        .entry(scope_id)
         .or_default()
-        .extend(new.clone());
-    new.retain(|address, _| !address.is_hook);
-    USED_FUNCTIONS.lock().extend(new.clone());
-    UNCHECKED_FUNCTIONS.lock().extend(new.clone());
+        .extend(clients.clone());
+
+    let mut functions = clients;
+    functions.retain(|address, _| !address.is_hook);
+    USED_FUNCTIONS.lock().extend(functions.clone());
+    UNCHECKED_FUNCTIONS.lock().extend(functions.clone());
+
     scope.at_end(move |has_passed| {
-        CLIENTS_BY_SCOPE.lock().remove(&id);
+        CLIENTS_BY_SCOPE.lock().remove(&scope_id);
         if !has_passed {
-            keep_directories(&new);
+            keep_directories(&functions);
         }
     });
 }
 
 fn keep_directories(functions: &FixtureClients) {
-    functions
-        .values()
-        .for_each(|client| _ = client.query::<()>(&FixtureRequest::KeepDirectory));
+    for client in functions.values() {
+        client.query::<()>(&FixtureRequest::KeepDirectory);
+    }
 }
 
 /// Keeps the directories of all functions that this failing process has used. The failure of a
-/// plain test may not have shown before.
+/// plain test may not have been known when its scope ended.
 pub(crate) fn keep_all_directories() {
-    let all = USED_FUNCTIONS.lock().clone();
-    keep_directories(&all);
+    let functions = USED_FUNCTIONS.lock().clone();
+    keep_directories(&functions);
 }
 
-/// The hosts that `scope` and its groups use.
+/// The clients of the fixture processes that `scope` and its groups use.
 fn clients_of(scope: &Scope) -> FixtureClients {
-    let all = CLIENTS_BY_SCOPE.lock();
+    let clients_by_scope = CLIENTS_BY_SCOPE.lock();
     scope
         .self_and_enclosing()
-        .filter_map(|scope| all.get(&scope.id()))
+        .filter_map(|scope| clients_by_scope.get(&scope.id()))
         .flat_map(FixtureClients::clone)
         .collect()
 }
@@ -97,53 +99,59 @@ fn clients_of(scope: &Scope) -> FixtureClients {
 /// Leaves the servers of functions out of the report of `scope`. The exit of the process still
 /// checks them.
 pub(crate) fn forget_functions(scope: &Scope) {
-    CLIENTS_BY_SCOPE
-        .lock()
-        .entry(scope.id())
-        .and_modify(|used| used.retain(|address, _| address.is_hook));
+    if let Some(clients) = CLIENTS_BY_SCOPE.lock().get_mut(&scope.id()) {
+        clients.retain(|address, _| address.is_hook);
+    }
 }
 
+/// Records that the lines of shared servers which contain `text` are about the test of `scope`.
 pub(crate) fn claim_output(scope: &Scope, text: String) {
     scope.add_shared_servers(SharedServers {
         output_claims: vec![text.clone()],
         ..SharedServers::default()
     });
+
     let request = FixtureRequest::ClaimOutput {
         test: scope.name().to_owned(),
         text,
     };
-    clients_of(scope)
-        .values()
-        .for_each(|client| _ = client.query::<()>(&request));
+    for client in clients_of(scope).values() {
+        client.query::<()>(&request);
+    }
 }
 
+/// Whether `scope` or one of its groups uses a fixture process.
 pub(crate) fn has_any(scope: &Scope) -> bool {
     !clients_of(scope).is_empty()
 }
 
-/// In a host whose hook or function has run in `scope`: leaves the functions that it has called to
-/// its own users.
+/// Returns what the users of this fixture process can reach, after its hook or function has run in
+/// `scope`. Those users also take over the checks of the functions that this process has called.
 pub(crate) fn hand_over_resources(scope: &Scope) -> FixtureResources {
     UNCHECKED_FUNCTIONS.lock().clear();
-    let SharedServers {
+    let used_servers = scope.shared_servers();
+
+    let mut processes = Vec::new();
+    for peer in scope.peer_snapshots() {
+        if let Some(pid) = peer.local_pid() {
+            processes.push((peer.name().to_owned(), pid));
+        }
+    }
+    for (name, (pid, _)) in used_servers.processes {
+        processes.push((name, pid));
+    }
+
+    let mut directories = Vec::from_iter(scope.directory());
+    directories.extend(used_servers.directories);
+
+    FixtureResources {
         directories,
         processes,
-        ..
-    } = scope.shared_servers();
-    let own = scope
-        .peer_snapshots()
-        .into_iter()
-        .filter_map(|peer| Some((peer.name().to_owned(), peer.local_pid()?)));
-    FixtureResources {
-        directories: scope.directory().into_iter().chain(directories).collect(),
-        processes: own
-            .chain(processes.into_iter().map(|(name, (pid, _))| (name, pid)))
-            .collect(),
         functions: USED_FUNCTIONS.lock().keys().cloned().collect(),
     }
 }
 
-/// Like `scope::settle_test`, and also for the shared servers of the test.
+/// Catches up with the peers of the calling thread's failing test, and with its shared servers.
 pub(crate) fn settle_test() {
     scope::sync_failing_test();
     if let Some(scope) = scope::existing_scope() {
@@ -151,7 +159,7 @@ pub(crate) fn settle_test() {
     }
 }
 
-/// Waits until the hosts that `scope` uses have read what their servers have printed so far.
+/// Waits until the fixture processes that `scope` uses have read their servers' output so far.
 pub(crate) fn drain_output(scope: &Scope) {
     for (_, client) in clients_of(scope) {
         client.drain_output();
@@ -160,26 +168,23 @@ pub(crate) fn drain_output(scope: &Scope) {
 
 /// Returns the incidents of the shared servers, as the test that has ended in `scope` judges them.
 pub(crate) fn check_incidents(scope: &Scope) -> CheckReply {
-    let (test, ended, policy) = (
-        scope.name().to_owned(),
-        SystemTime::now(),
-        scope.incidents().policy(),
-    );
+    let ended = SystemTime::now();
     let request = FixtureRequest::Check {
-        test,
+        test: scope.name().to_owned(),
         began: ended - scope.started_at().elapsed(),
         ended,
-        policy,
+        policy: scope.incidents().policy(),
     };
+
     let used = clients_of(scope);
     if TestFilter::of_this_process().is_one_test() && scope.enclosing_scopes().is_empty() {
-        // No test or hook follows in this process, so a later incident is one of another process's
-        // test.
+        // No test or hook follows in this process, so a later incident belongs to a test of another
+        // process. The exit of this process must not report it.
         UNCHECKED_FUNCTIONS
             .lock()
             .retain(|address, _| !used.contains_key(address));
     }
-    merge_replies(used.values().map(|client| client.check(&request)))
+    check_all(&used, &request)
 }
 
 /// At the exit of this process, returns the incidents of its shared functions that no test has
@@ -189,32 +194,36 @@ pub(crate) fn check_remaining_incidents() -> CheckReply {
         policy: scope::root().incidents().policy(),
     };
     let unchecked = std::mem::take(&mut *UNCHECKED_FUNCTIONS.lock());
-    merge_replies(unchecked.values().map(|client| client.check(&request)))
+    check_all(&unchecked, &request)
 }
 
-fn merge_replies(all: impl Iterator<Item = CheckReply>) -> CheckReply {
-    let (failures, warnings): (Vec<_>, Vec<_>) = all.map(|it| (it.failures, it.warnings)).unzip();
-    CheckReply {
-        failures: failures.concat(),
-        warnings: warnings.concat(),
+/// Sends `request` to the fixture process of each client, and merges the replies.
+fn check_all(clients: &FixtureClients, request: &FixtureRequest) -> CheckReply {
+    let mut merged = CheckReply::default();
+    for client in clients.values() {
+        let reply = client.check(request);
+        merged.failures.extend(reply.failures);
+        merged.warnings.extend(reply.warnings);
     }
+    merged
 }
 
 /// Adds what the shared servers did to the attempt that has failed in `scope`.
 pub(crate) fn add_evidence(scope: &Scope, attempt: &mut Attempt, failed_at: Instant) {
-    clients_of(scope)
-        .values()
-        .for_each(|client| client.add_evidence(attempt, scope, failed_at));
+    for client in clients_of(scope).values() {
+        client.add_evidence(attempt, scope, failed_at);
+    }
 }
 
 /// The name and the last output of each shared function that this process has used.
 pub(crate) fn function_outputs() -> Vec<(String, Vec<Line>)> {
-    let output = |(address, client): (FixtureAddress, Arc<FixtureClient>)| {
-        let lines = client
-            .query::<Vec<Line>>(&FixtureRequest::Output)
-            .filter(|lines| !lines.is_empty())?;
-        Some((format!("the shared function `{}`", address.name), lines))
-    };
-    let all = USED_FUNCTIONS.lock().clone();
-    all.into_iter().filter_map(output).collect()
+    let functions = USED_FUNCTIONS.lock().clone();
+    let mut outputs = Vec::new();
+    for (address, client) in functions {
+        let lines: Vec<Line> = client.query(&FixtureRequest::Output).unwrap_or_default();
+        if !lines.is_empty() {
+            outputs.push((format!("the shared function `{}`", address.name), lines));
+        }
+    }
+    outputs
 }

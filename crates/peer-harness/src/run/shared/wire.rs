@@ -1,5 +1,8 @@
-//! The messages between a test process and the host of a shared hook or function. Both come from
-//! one build.
+//! The messages between a test process and the fixture process of a shared hook or function. Both
+//! come from one build.
+//!
+//! The client sends a [`FixtureRequest`] over a Unix socket, and waits for its reply. Each message
+//! is a little-endian `u64` with its length, followed by its postcard encoding.
 //!
 //! Each side prints text of the other, so each message also has the secrets that its sender knows.
 
@@ -18,11 +21,11 @@ use serde::{Deserialize, Serialize};
 use crate::declare::EncodedArguments;
 use crate::outcome::FixtureEvidence;
 
-/// The first argument of a host. The hook or function follows it, and the pid and id of its own and
-/// of the whole run.
+/// The first argument of a fixture process. The next one names the hook or function. Then come the
+/// leader's pid and the id of the run that it serves, and the same two for the whole invocation.
 pub(crate) const FIXTURE_PROCESS_FLAG: &str = "--peer-fixture";
 
-/// Where a host listens.
+/// Where a fixture process listens.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct FixtureAddress {
     /// The name of the hook or the function.
@@ -34,17 +37,18 @@ pub(crate) struct FixtureAddress {
 /// The client of a hook keeps its connection. That of a function connects for each request.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum FixtureRequest {
-    /// The first request. `test` is `None` if the client is the host of a nested group. The reply
-    /// is [`OpenReply`] with [`FixtureResources`].
+    /// The first request. `test` is `None` if the client is the fixture process of a nested group.
+    /// The reply is [`OpenReply`] with [`FixtureResources`].
     Open {
         test: Option<String>,
         arguments: EncodedArguments,
     },
-    /// A test is failing, so the host reads what its peers have printed. It is the only request on
-    /// its connection, so that it waits for no other one. The reply is `()`.
+    /// A test is failing, so the fixture process reads what its peers have printed. This request
+    /// has a connection of its own, so that it waits for no other one. The reply is `()`.
     DrainOutput,
-    /// A test has failed `ago`. The reply is a [`FixtureEvidence`]. The time at which the test `began` is
-    /// absolute, so that a delay of the request does not hide its first events.
+    /// A test has failed, and the duration `ago` has passed since. The time at which the test
+    /// `began` is absolute, so that a delay of the request does not hide its first events. The
+    /// reply is a [`FixtureEvidence`].
     Diagnose {
         test: String,
         problem: Problem,
@@ -60,18 +64,18 @@ pub(crate) enum FixtureRequest {
         ended: SystemTime,
         policy: IncidentPolicy,
     },
-    /// Of a function: a process that has called it is exiting. The reply is [`CheckReply`], with what
-    /// no test has seen.
+    /// Only for a function: a process that has called it is exiting. The reply is a
+    /// [`CheckReply`] with the incidents that no test has judged.
     CheckRemaining { policy: IncidentPolicy },
-    /// Of a function: the reply has the last lines of its peers.
+    /// Only for a function: the reply has the last lines of its peers.
     Output,
-    /// Of a function: a user has failed, so the directory stays. The reply is `()`.
+    /// Only for a function: a user has failed, so the directory stays. The reply is `()`.
     KeepDirectory,
-    /// Of a hook: the last request. The reply is [`CloseReply`].
+    /// Only for a hook: the last request. The reply is [`CloseReply`].
     Close(CloseRequest),
 }
 
-/// What the users of a host can reach through it.
+/// What the users of a fixture process can reach through it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct FixtureResources {
     pub(crate) directories: Vec<PathBuf>,
@@ -90,6 +94,7 @@ pub(crate) struct CheckReply {
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct CloseRequest {
+    /// The tests that the client has run in the group.
     pub(crate) tests: Vec<String>,
     pub(crate) has_failed: bool,
     /// Whether these tests will come again if they have failed.
@@ -109,43 +114,60 @@ pub(crate) enum OpenReply {
 }
 
 impl OpenReply {
-    /// If this is a failure, returns what the other tests get after `test` has got it.
+    /// If this reply is a full failure, returns the short form that refers other tests to the
+    /// report of `test`. Returns `None` for any other reply, including a skip.
     pub(crate) fn failure_for_later_tests(&self, test: &str) -> Option<Self> {
-        let Self::Refused(remote) = self else {
-            return None;
-        };
-        let headline = remote
-            .problem()
-            .filter(|it| !it.is_skip())?
-            .to_string()
-            .lines()
-            .take(1)
-            .collect();
+        let text = self.failure()?.to_string();
+        let headline = text.lines().next().unwrap_or_default();
         Some(Self::FailedBefore {
             test: test.to_owned(),
-            headline,
+            headline: headline.to_owned(),
         })
+    }
+
+    /// Returns the problem of a `Refused` reply, unless it is a skip.
+    pub(crate) fn failure(&self) -> Option<Problem> {
+        let Self::Refused(evidence) = self else {
+            return None;
+        };
+        evidence.problem().filter(|problem| !problem.is_skip())
     }
 }
 
-/// Failures of hooks, each with the path of its hook.
-pub(crate) type HookFailures = Vec<(String, FixtureEvidence)>;
+/// The result of a hook that has failed or skipped.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct HookFailure {
+    pub(crate) hook_path: String,
+    pub(crate) evidence: FixtureEvidence,
+}
 
+#[derive(Serialize, Deserialize)]
+pub(crate) struct HookWarning {
+    pub(crate) hook_path: String,
+    pub(crate) text: String,
+}
+
+/// What a client that leaves a group must report.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct CloseReply {
-    pub(crate) failures: HookFailures,
-    pub(crate) warnings: Vec<(String, String)>,
+    pub(crate) failures: Vec<HookFailure>,
+    pub(crate) warnings: Vec<HookWarning>,
+    /// All other notes, as rendered lines.
     pub(crate) notes: Vec<String>,
 }
 
 pub(crate) fn send(mut stream: &UnixStream, message: &impl Serialize) -> io::Result<()> {
     let bytes = encode(message)?;
-    stream.write_all(&[&(bytes.len() as u64).to_le_bytes()[..], &bytes].concat())
+    let length = (bytes.len() as u64).to_le_bytes();
+    let frame = [length.as_slice(), &bytes].concat();
+    stream.write_all(&frame)
 }
 
 pub(crate) fn receive<T: DeserializeOwned>(mut stream: &UnixStream) -> io::Result<T> {
-    let (mut length, mut bytes) = ([0; 8], Vec::new());
+    let mut length = [0; size_of::<u64>()];
     stream.read_exact(&mut length)?;
+
+    let mut bytes = Vec::new();
     stream
         .take(u64::from_le_bytes(length))
         .read_to_end(&mut bytes)?;
@@ -159,11 +181,11 @@ pub(super) fn encode(message: &impl Serialize) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Also adds the secrets of the sender to those of this process.
+/// Decodes a message, and adds the secrets of the sender to those of this process.
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
-    let (known, message): (Vec<Secret>, T) =
+    let (sender_secrets, message): (Vec<Secret>, T) =
         codec::from_postcard(bytes).map_err(io::Error::other)?;
-    secrets::add(known);
+    secrets::add(sender_secrets);
     Ok(message)
 }
 
@@ -173,7 +195,7 @@ mod tests {
 
     #[test]
     fn a_problem_keeps_its_variant() {
-        let (client, host) = UnixStream::pair().unwrap();
+        let (client, server) = UnixStream::pair().unwrap();
         for problem in [
             Problem::error("no"),
             Problem::Skipped("no".into()),
@@ -181,7 +203,7 @@ mod tests {
         ] {
             send(&client, &problem).unwrap();
             assert_eq!(
-                format!("{:?}", receive::<Problem>(&host).unwrap()),
+                format!("{:?}", receive::<Problem>(&server).unwrap()),
                 format!("{problem:?}")
             );
         }
