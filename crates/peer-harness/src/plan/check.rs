@@ -13,7 +13,7 @@ use crate::declare::{GROUPS, HOOKS, Hook, Kind, Rank, Requirement, TestStatus};
 pub(crate) fn declaration_errors(suite: &GroupPlan) -> Vec<String> {
     let mut problems = Vec::new();
     check_hook_placement(&mut problems);
-    check_branch(suite, &[], &[], &mut problems);
+    check_group(suite, &[], &[], &mut problems);
     check_networks(suite, &mut problems);
     check_shared(suite, &ProcessLocal::default(), &mut problems);
     problems
@@ -153,7 +153,7 @@ fn check_hook_placement(problems: &mut Vec<String>) {
 
 /// Checks the weight and the fixture parameters of a group, recursively. `outer_fixtures` lists the
 /// fixtures of the enclosing groups, and `outer_per_test` those of their `init_per_testcase` hooks.
-fn check_branch(
+fn check_group(
     plan: &GroupPlan,
     outer_fixtures: &[Kind],
     outer_per_test: &[Kind],
@@ -180,7 +180,7 @@ fn check_branch(
                 &test_fixtures,
                 problems,
             ),
-            PlanItem::Group(nested) => check_branch(nested, &group_fixtures, &per_test, problems),
+            PlanItem::Group(nested) => check_group(nested, &group_fixtures, &per_test, problems),
         }
     }
 }

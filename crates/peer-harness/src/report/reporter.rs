@@ -204,7 +204,7 @@ impl RunReporter {
     }
 
     /// Writes the bundle of a result, and reports it. The finding of a campaign is reported later,
-    /// by `send_findings`. `done` tests of the run have a result by now.
+    /// by `report_findings`. `done` tests of the run have a result by now.
     fn report_result(&mut self, mut finished: Box<FinishedUnit>, done: usize) {
         finished.add_rerun_command();
         self.campaigns.add_campaign_page(&mut finished.report);
@@ -236,7 +236,7 @@ impl RunReporter {
         for note in self.campaigns.update(&mut campaign) {
             self.print_note(&campaign.test, &note);
         }
-        self.send_findings();
+        self.report_findings();
 
         if has_ended {
             let event = RunEvent::CampaignUpdated(campaign);
@@ -248,11 +248,11 @@ impl RunReporter {
         for (test, note) in self.campaigns.stop() {
             self.print_note(&test, &note);
         }
-        self.send_findings();
+        self.report_findings();
     }
 
     /// Reports the findings of campaigns whose schedules are no longer being shrunk.
-    fn send_findings(&mut self) {
+    fn report_findings(&mut self) {
         for finished in self.campaigns.release_findings() {
             self.dispatch(&ReporterMessage::Result {
                 result: &Rendered::of(&finished.report),
