@@ -1,7 +1,7 @@
 //! The macros of the `peer` crate. Read their public documentation in `peer`, which re-exports
 //! them.
 //!
-//! On valid input, a macro emits the item, one entry in a link-time table, and one call into
+//! On valid input, an attribute emits the item, its entries in link-time tables, and a call into
 //! `peer::__private`. On invalid input, it emits the unchanged item and all errors, each pointing
 //! to the offending token. The generated code contains types and constants that make the compiler
 //! do the remaining checks.

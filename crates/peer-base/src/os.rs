@@ -1,9 +1,10 @@
 //! The operating-system boundary: the only unsafe code of this crate, and the only code that uses
 //! more than POSIX.
 //!
-//! `linux` and `portable` are two back ends with the same functions, and `build.rs` selects one of
-//! them. Both build on the modules `unix`, `processes`, `procfs` and `image`. Only `processes` and
-//! `image` contain macOS-specific files.
+//! `linux` and `portable` are two back ends, and `build.rs` selects one of them. They have the same
+//! functions, except for those that only the Linux code of other crates calls. Both build on the
+//! modules `unix`, `processes`, `procfs` and `image`. Only `processes` and `image` contain
+//! macOS-specific files.
 //!
 //! Linux can run the whole portable back end, except the files named `macos.rs`, here, in
 //! `peer-keeper` and in `peer-runtime`. Those call libSystem directly, so that they link without

@@ -33,8 +33,11 @@ impl Wakeups {
         connection: BorrowedFd<'_>,
         copy: fn(BorrowedFd<'_>) -> io::Result<OwnedFd>,
     ) -> io::Result<Self> {
-        let epoll = copy(epoll::create(CreateFlags::CLOEXEC)?.as_fd())?;
+        // The original stays open meanwhile, so that no copy takes the lowest free number.
+        let original_epoll = epoll::create(CreateFlags::CLOEXEC)?;
+        let epoll = copy(original_epoll.as_fd())?;
         let connection = copy(connection)?;
+        drop(original_epoll);
         let counter = copy(eventfd(1, EventfdFlags::CLOEXEC)?.as_fd())?;
 
         epoll::add(&epoll, &counter, EVENT, EventFlags::IN | EventFlags::ET)?;
