@@ -93,12 +93,20 @@ pub fn without_cookies(text: &str) -> String {
     }
 
     let mut expected = Expected::OrdinaryWord;
-    let mut words = Vec::new();
-    for word in text.split(' ') {
-        match expected {
-            Expected::OrdinaryWord => words.push(word),
-            Expected::NodeOrCookie | Expected::Cookie => words.push(".."),
+    let mut masked = String::new();
+    for piece in text.split_inclusive(char::is_whitespace) {
+        let word = piece.trim_end();
+        let separator = &piece[word.len()..];
+        if word.is_empty() {
+            masked.push_str(separator);
+            continue;
         }
+
+        match expected {
+            Expected::OrdinaryWord => masked.push_str(word),
+            Expected::NodeOrCookie | Expected::Cookie => masked.push_str(".."),
+        }
+        masked.push_str(separator);
 
         expected = if word.contains("-setcookie") {
             Expected::NodeOrCookie
@@ -108,7 +116,7 @@ pub fn without_cookies(text: &str) -> String {
             Expected::OrdinaryWord
         };
     }
-    words.join(" ")
+    masked
 }
 
 /// Escapes control characters. The result is borrowed if `text` has none.
@@ -169,8 +177,20 @@ fn split_color(text: &str) -> Option<(&str, &str)> {
 
 #[cfg(test)]
 mod tests {
-    use super::{colored, text as plain};
+    use super::{colored, text as plain, without_cookies};
     use std::borrow::Cow;
+
+    #[test]
+    fn a_cookie_is_hidden_after_any_white_space() {
+        for (command, expected) in [
+            ("erl -setcookie abc -s app", "erl -setcookie .. -s app"),
+            ("-setcookie  abc", "-setcookie  .."),
+            ("-setcookie\tabc\n-s app", "-setcookie\t..\n-s app"),
+            ("-setcookie a@b \n abc x", "-setcookie .. \n .. x"),
+        ] {
+            assert_eq!(without_cookies(command), expected);
+        }
+    }
 
     #[test]
     fn harmless_text_is_unchanged() {
