@@ -9,10 +9,11 @@ use peer_report::facts::clock_fault::ClockFault;
 
 use super::disk::FaultFuture;
 
-/// How time passes.
+/// A request to let time pass on a clock.
 #[derive(Clone, Copy, Debug)]
 pub struct ClockSkip {
     pub duration: Duration,
+    /// Whether the time passes in steps, as with `run_for`, instead of at once, as with `skip`.
     pub is_stepped: bool,
 }
 
@@ -26,13 +27,13 @@ pub trait ClockDevice: Any + Send + Sync {
     /// Adds a fault. Errors name the `operation`.
     fn inject(&self, operation: &str, fault: ClockFault) -> Result<(), Error>;
 
-    fn check_skip(&self, passage: ClockSkip) -> Result<(), Error>;
+    fn check_skip(&self, skip: ClockSkip) -> Result<(), Error>;
 
-    /// Lets time pass on `all` clocks at once. This clock is one of them.
+    /// Lets time pass on all `clocks` at once. This clock is one of them.
     fn skip(
         &self,
-        all: Vec<Arc<dyn ClockDevice>>,
-        passage: ClockSkip,
+        clocks: Vec<Arc<dyn ClockDevice>>,
+        skip: ClockSkip,
     ) -> FaultFuture<'static, Result<(), Error>>;
 
     fn heal(&self) -> Result<(), Error>;

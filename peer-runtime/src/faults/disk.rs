@@ -31,7 +31,7 @@ pub trait DiskDevice: Any + Send + Sync {
     /// A flag that is set while the disk holds back or delays syncs.
     fn stall_flag(&self) -> Arc<AtomicBool>;
 
-    fn apply_command(&self, change: DiskCommand) -> FaultFuture<'_, io::Result<()>>;
+    fn apply_command(&self, command: DiskCommand) -> FaultFuture<'_, io::Result<()>>;
 
     /// Waits until a sync is held back, and returns its path. Also completes that sync if
     /// `completes` is set.

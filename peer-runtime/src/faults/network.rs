@@ -21,10 +21,11 @@ pub struct ScopeNetwork(Mutex<Option<Result<Arc<dyn ScopeNetworkSession>, Error>
 impl ScopeNetwork {
     /// Creates the state for a nested scope, which shares the network of the `outer` scope.
     pub(crate) fn nested_in(outer: Option<&Self>) -> Self {
-        let outer = outer.and_then(|outer| outer.0.lock().clone());
-        Self(Mutex::new(outer.map(|session| {
-            session.map(|session| session.nested_session())
-        })))
+        let Some(outer_session) = outer.and_then(|outer| outer.0.lock().clone()) else {
+            return Self::default();
+        };
+        let nested_session = outer_session.map(|session| session.nested_session());
+        Self(Mutex::new(Some(nested_session)))
     }
 
     /// Starts a separate network for this scope. If the start fails, every later use of the network
@@ -38,8 +39,9 @@ impl ScopeNetwork {
     /// unchanged.
     pub async fn create(&self, on_lost: OnSwitchLost) -> Result<(), Error> {
         let session = start_network(on_lost, None).await?;
-        let mut own = self.0.lock();
-        let ready = match *own {
+
+        let mut current = self.0.lock();
+        let redirected = match *current {
             None => session.redirect_thread(),
             Some(_) => Err(Error::new(
                 ErrorKind::BadOption,
@@ -48,8 +50,12 @@ impl ScopeNetwork {
             )
             .hint("use `Net::current()`")),
         };
-        ready.inspect_err(|_| session.end())?;
-        *own = Some(Ok(session));
+        if let Err(error) = redirected {
+            session.end();
+            return Err(error);
+        }
+
+        *current = Some(Ok(session));
         Ok(())
     }
 
@@ -60,8 +66,10 @@ impl ScopeNetwork {
     /// Makes test networks reachable from this thread, and from the threads and processes that this
     /// thread starts. Does nothing if the scope has no network.
     pub fn redirect_thread(&self) -> Result<(), Error> {
-        self.session()?
-            .map_or(Ok(()), |session| session.redirect_thread())
+        match self.session()? {
+            Some(session) => session.redirect_thread(),
+            None => Ok(()),
+        }
     }
 
     pub fn reserve_endpoint(&self) -> Result<Option<Endpoint>, Error> {
@@ -76,16 +84,22 @@ impl ScopeNetwork {
         options: &mut StartOptions,
         label: Option<&Arc<str>>,
     ) -> Result<(), Error> {
-        match (options.network, self.session()?) {
-            (Some(None), _) | (None, None) => {}
-            (Some(Some(_)), _) => verify_member_options(options)?,
-            (None, Some(session)) => {
-                verify_member_options(options)?;
-                options.network = Some(Some(session.reserve_endpoint()?));
+        let session = self.session()?;
+        match options.network {
+            // The peer has opted out with `network: None`.
+            Some(None) => {}
+            Some(Some(_endpoint)) => verify_member_options(options)?,
+            None => {
+                if let Some(session) = session {
+                    verify_member_options(options)?;
+                    options.network = Some(Some(session.reserve_endpoint()?));
+                }
             }
         }
-        if let (Some(session), Some(endpoint), Some(label)) =
-            (self.session()?, options.endpoint(), label)
+
+        if let Some(session) = self.session()?
+            && let Some(endpoint) = options.endpoint()
+            && let Some(label) = label
         {
             session.label_endpoint(endpoint, label);
         }
@@ -105,7 +119,8 @@ impl ScopeNetwork {
 
     /// Returns the seed of the network's random packet losses.
     pub fn seed(&self) -> Option<u64> {
-        Some(self.session().ok()??.seed())
+        let session = self.session().ok().flatten()?;
+        Some(session.seed())
     }
 
     /// Heals the scope's network faults, so that its peers can shut down cleanly.
@@ -124,19 +139,18 @@ impl ScopeNetwork {
 
 /// Refuses the options that a peer in a network cannot have.
 fn verify_member_options(options: &StartOptions) -> Result<(), Error> {
-    let elsewhere = "a peer in a `network` must run on this machine";
-    if let Some(host) = options
-        .on
-        .as_ref()
-        .filter(|host| host.launcher != Launcher::Here)
+    let not_local = "a peer in a `network` must run on this machine";
+    if let Some(host) = &options.on
+        && host.launcher != Launcher::Here
     {
-        return Err(Error::option("on", host, elsewhere).hint(OUTSIDE_NETWORK_HINT));
+        return Err(Error::option("on", host, not_local).hint(OUTSIDE_NETWORK_HINT));
     }
     for (option, command) in [("exec", &options.exec), ("program", &options.program)] {
         if let Some(launcher) = command.as_ref().and_then(Exec::launcher) {
-            return Err(Error::option(option, launcher, elsewhere).hint(OUTSIDE_NETWORK_HINT));
+            return Err(Error::option(option, launcher, not_local).hint(OUTSIDE_NETWORK_HINT));
         }
     }
+
     if options.connection != Connection::StandardIo {
         let problem = "a peer in a `network` must be controlled over standard I/O, which network \
                        faults do not affect";
@@ -145,6 +159,7 @@ fn verify_member_options(options: &StartOptions) -> Result<(), Error> {
                 .hint("remove this option"),
         );
     }
+
     if options.env.iter().any(|(name, _)| name == ip::VARIABLE) {
         return Err(
             Error::option("env", ip::VARIABLE, "the `network` sets the address")

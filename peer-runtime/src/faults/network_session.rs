@@ -47,7 +47,8 @@ pub trait ScopeNetworkSession: Any + Send + Sync {
 pub struct NetworkReport {
     /// Warnings that cast doubt on the result, even if the test passed.
     pub doubts: Vec<WarningMessage>,
-    /// The network's seed and the frame counts for each pair of hosts. Set only if the test failed.
+    /// The network's seed and the frame counts for each pair of network members. Set only if the
+    /// test failed.
     pub traffic: Option<String>,
     /// The names and contents of files to add to the bundle. Empty unless the test failed.
     pub files: Vec<(&'static str, Vec<u8>)>,

@@ -93,21 +93,17 @@ pub(crate) fn create_disk(
     options: &ResolvedOptions,
     owner: Arc<dyn PeerOwner>,
 ) -> Result<Arc<dyn DiskDevice>, Error> {
-    let missing = || {
-        Error::option(
-            "disk",
-            true,
-            "it needs the feature `faults` of `peer`, and Linux with the GNU C library",
-        )
+    let Some(provider) = linked_provider() else {
+        let problem = "it needs the feature `faults` of `peer`, and Linux with the GNU C library";
+        return Err(Error::option("disk", true, problem));
     };
-    let disk = DiskOptions {
+
+    let disk_options = DiskOptions {
         directory: options.current_dir.clone().unwrap_or_default(),
         fillable: options.given.fillable,
         incremental_syncs: options.given.incremental_syncs,
     };
-    linked_provider()
-        .ok_or_else(missing)?
-        .create_disk(peer, &disk, owner)
+    provider.create_disk(peer, &disk_options, owner)
 }
 
 pub(crate) fn create_clock(
@@ -115,24 +111,21 @@ pub(crate) fn create_clock(
     options: &ResolvedOptions,
     owner: Arc<dyn PeerOwner>,
 ) -> Result<Arc<dyn ClockDevice>, Error> {
-    let missing = || Error::option("clock", true, "it needs the feature `faults` of `peer`");
-    let clock = linked_provider()
-        .ok_or_else(missing)?
-        .create_clock(peer, owner)?;
+    let Some(provider) = linked_provider() else {
+        let problem = "it needs the feature `faults` of `peer`";
+        return Err(Error::option("clock", true, problem));
+    };
+    let clock = provider.create_clock(peer, owner)?;
+
     if let Some(time) = options.given.clock_at {
-        let ahead = time.duration_since(clock.now());
-        let jump = ahead.map_or_else(
-            |behind| ClockFault::SetBack(behind.duration()),
-            ClockFault::Advance,
-        );
-        let refused = |_| {
-            Error::option(
-                "clock_at",
-                format_clock_at(time),
-                "a clock shows only the years 1970 to 2199",
-            )
+        let jump = match time.duration_since(clock.now()) {
+            Ok(ahead) => ClockFault::Advance(ahead),
+            Err(behind) => ClockFault::SetBack(behind.duration()),
         };
-        clock.inject("clock_at", jump).map_err(refused)?;
+        clock.inject("clock_at", jump).map_err(|_| {
+            let problem = "a clock shows only the years 1970 to 2199";
+            Error::option("clock_at", format_clock_at(time), problem)
+        })?;
     }
     Ok(clock)
 }
@@ -143,8 +136,11 @@ pub(crate) async fn intercept(
     clock: Option<&dyn ClockDevice>,
     request: &mut SpawnRequest,
 ) -> Result<Option<InterceptionAttached>, Error> {
-    match linked_provider().filter(|_| disk.is_some() || clock.is_some()) {
-        Some(faults) => faults.intercept(disk, clock, request).await.map(Some),
+    if disk.is_none() && clock.is_none() {
+        return Ok(None);
+    }
+    match linked_provider() {
+        Some(provider) => provider.intercept(disk, clock, request).await.map(Some),
         None => Ok(None),
     }
 }
@@ -153,18 +149,15 @@ pub(super) async fn start_network(
     on_lost: OnSwitchLost,
     seed: Option<u64>,
 ) -> Result<Arc<dyn ScopeNetworkSession>, Error> {
-    let missing = || {
-        Error::new(
+    let Some(provider) = linked_provider() else {
+        let error = Error::new(
             ErrorKind::NotAvailable,
             "creating a network",
             "`network` needs a feature",
-        )
-        .hint("add `features = [\"faults\"]` to the dependency `peer`")
+        );
+        return Err(error.hint("add `features = [\"faults\"]` to the dependency `peer`"));
     };
-    linked_provider()
-        .ok_or_else(missing)?
-        .start_network(on_lost, seed)
-        .await
+    provider.start_network(on_lost, seed).await
 }
 
 /// If the peer has a network endpoint, modifies `request` so that the process starts in that
@@ -173,14 +166,13 @@ pub(crate) async fn enter_network(
     options: &ResolvedOptions,
     request: &mut SpawnRequest,
 ) -> Result<(), Error> {
-    match options.endpoint().zip(linked_provider()) {
-        Some((endpoint, faults)) => {
-            faults
-                .enter_network(endpoint, options.given.name.clone(), request)
-                .await
-        }
-        None => Ok(()),
+    if let Some(endpoint) = options.endpoint()
+        && let Some(provider) = linked_provider()
+    {
+        let name = options.given.name.clone();
+        provider.enter_network(endpoint, name, request).await?;
     }
+    Ok(())
 }
 
 /// Connects to `to` from the given endpoint, or from this machine if there is none. Call it on the
@@ -190,7 +182,7 @@ pub(crate) async fn connect_from(
     to: SocketAddr,
 ) -> io::Result<TcpStream> {
     match endpoint.zip(linked_provider()) {
-        Some((endpoint, faults)) => faults.connect(endpoint, to).await,
+        Some((endpoint, provider)) => provider.connect(endpoint, to).await,
         None => TcpStream::connect(to).await,
     }
 }
