@@ -1,7 +1,7 @@
 //! Finds the reports of crashes, panics and exceptions in the output of a process, while that
 //! output arrives.
 //!
-//! `formats` has the table of the first lines of such reports, and `reader` follows a report over
+//! `formats` has the table of the first lines of such reports, and `scanner` follows a report over
 //! its lines.
 
 mod formats;
@@ -17,9 +17,12 @@ pub(crate) use scanner::{CrashScanEvent, CrashScanner};
 
 /// Whether `line` is the first line of a report.
 pub(crate) fn begins_report(line: &str) -> bool {
-    let (mut reader, mut has_begun) = (CrashScanner::default(), false);
-    reader.scan(format!("{line}\n").as_bytes(), &mut |found| {
-        has_begun |= !matches!(found, CrashScanEvent::Indicator(_))
+    let mut has_begun = false;
+    let mut scanner = CrashScanner::default();
+    scanner.scan(format!("{line}\n").as_bytes(), &mut |event| {
+        if !matches!(event, CrashScanEvent::Indicator(_)) {
+            has_begun = true;
+        }
     });
     has_begun
 }

@@ -26,8 +26,8 @@ enum ExcerptStorage {
 }
 
 impl JournalExcerpt {
-    /// Appends `bytes` to `locked`, which is `journal`. Also returns a `OutputLoss` if this call is the
-    /// first to lose output.
+    /// Appends `bytes` to `journal`, whose lock the caller holds as `locked`. Also returns an
+    /// `OutputLoss` if this call is the first to lose output.
     pub(crate) fn append(
         journal: &Arc<Mutex<Journal>>,
         locked: &mut Journal,
@@ -35,21 +35,21 @@ impl JournalExcerpt {
         time: Duration,
         bytes: &[u8],
     ) -> (Self, Option<OutputLoss>) {
-        let (start, is_within_line) = (locked.end_position(), locked.is_within_line(source));
+        let start = locked.end_position();
+        let is_within_line = locked.is_within_line(source);
         let loss = locked.push(source, time, bytes);
+
         let storage = if locked.is_intact() {
             ExcerptStorage::Journal(Arc::clone(journal), start..locked.end_position())
         } else {
             ExcerptStorage::Owned(bytes.into())
         };
-        (
-            Self {
-                storage,
-                source,
-                is_within_line,
-            },
-            loss,
-        )
+        let excerpt = Self {
+            storage,
+            source,
+            is_within_line,
+        };
+        (excerpt, loss)
     }
 
     /// Keeps `bytes` without a journal.
@@ -64,9 +64,10 @@ impl JournalExcerpt {
     /// Copies the bytes, so that this excerpt no longer keeps its journal and the file of that
     /// journal alive.
     pub(super) fn detach(&mut self) {
-        self.storage = self.read().map_or(ExcerptStorage::Lost, |bytes| {
-            ExcerptStorage::Owned(bytes.into())
-        });
+        self.storage = match self.read() {
+            Some(bytes) => ExcerptStorage::Owned(bytes.into()),
+            None => ExcerptStorage::Lost,
+        };
     }
 
     /// Returns `None` if the journal has lost the bytes.
@@ -76,6 +77,7 @@ impl JournalExcerpt {
             ExcerptStorage::Owned(bytes) => return Some(bytes.to_vec()),
             ExcerptStorage::Lost => return None,
         };
+
         let mut bytes = Vec::new();
         while !rest.is_empty() {
             let records = journal.lock().read(rest.clone()).ok()?;

@@ -12,8 +12,11 @@ use super::crashes::PrintedCrashReport;
 /// The maximum length of a line that explains an exit, in bytes. Longer lines are truncated.
 const MAX_MESSAGE_BYTES: usize = 300;
 /// The headings of the parts that follow the first line of an error.
-const SECTION_HEADINGS: [&str; 3] = ["Caused by:", "Location:", "Stack backtrace:"];
-const ABORTED: Reason = Reason::Killed(6);
+const SECTION_HEADINGS: [&str; 3] = [CAUSES_HEADING, LOCATION_HEADING, BACKTRACE_HEADING];
+const CAUSES_HEADING: &str = "Caused by:";
+const LOCATION_HEADING: &str = "Location:";
+const BACKTRACE_HEADING: &str = "Stack backtrace:";
+const ABORTED: Reason = Reason::Killed(rustix::process::Signal::ABORT.as_raw());
 
 /// The part of a process's output that explains its exit.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,12 +35,9 @@ pub(crate) enum ExitMessage {
 }
 
 impl ExitMessage {
-    pub(crate) fn from_printed_crash(
-        PrintedCrashReport {
-            location, message, ..
-        }: PrintedCrashReport,
-    ) -> Self {
-        match location.as_deref().and_then(Location::parse) {
+    pub(crate) fn from_printed_crash(report: PrintedCrashReport) -> Self {
+        let message = report.message;
+        match report.location.as_deref().and_then(Location::parse) {
             Some(location) => Self::Panic { location, message },
             None => Self::Line(message),
         }
@@ -50,26 +50,17 @@ impl ExitMessage {
             .lines()
             .filter(|line| !line.trim().is_empty())
             .collect();
-        if let Some(error) = matches!(reason, Reason::Exited(1..))
-            .then(|| Self::parse_error(&lines))
-            .flatten()
+        if matches!(reason, Reason::Exited(1..))
+            && let Some(error) = Self::parse_error(&lines)
         {
             return Some(error);
         }
+
         let lines: Vec<&str> = lines.into_iter().map(str::trim).collect();
-        let line = match (reason, &lines[..]) {
-            // Each C library has its own wording for a failed assertion.
-            (&ABORTED, _) => lines.iter().rfind(|line| line.contains("ssertion "))?,
-            // After an invalid option, many programs print a hint about `--help` last. The actual
-            // error comes before it.
-            (Reason::Exited(1..), [before @ .., previous, last]) if last.contains("--help") => {
-                before
-                    .iter()
-                    .chain([previous])
-                    .rfind(|line| line.starts_with("error"))
-                    .unwrap_or(previous)
-            }
-            (Reason::Exited(1..), [.., last]) => last,
+        let line = match *reason {
+            // Each C library has its own wording for a failed assertion, with `A` or with `a`.
+            ABORTED => *lines.iter().rfind(|line| line.contains("ssertion "))?,
+            Reason::Exited(1..) => last_error_line(&lines)?,
             _ => return None,
         };
         Some(Self::Line(
@@ -80,73 +71,105 @@ impl ExitMessage {
     /// Reads an error that ends with sections, such as the causes and the backtrace that `anyhow`
     /// and `eyre` print, or with the indented frames of a stack.
     fn parse_error(lines: &[&str]) -> Option<Self> {
-        let is_heading = |line: &str| {
-            SECTION_HEADINGS
-                .iter()
-                .any(|heading| line.eq_ignore_ascii_case(heading))
-        };
-        let is_frame = |line: &str| {
-            line.trim_start()
-                .split_once(": ")
-                .is_some_and(|(it, _)| it.parse::<u32>().is_ok())
-        };
-        let is_part = |line: &&str| {
-            is_heading(line)
-                || is_frame(line)
-                || line.starts_with("  ")
-                || line.starts_with('\t')
-                || line.contains("RUST_BACKTRACE")
-        };
-        let at = lines.iter().rposition(|line| !is_part(line))?;
-        let (first, rest) = (lines[at].trim(), &lines[at + 1..]);
-        let section = |heading: &str| {
-            let start = rest
-                .iter()
-                .position(|line| line.eq_ignore_ascii_case(heading))
-                .map_or(rest.len(), |at| at + 1);
-            rest[start..]
-                .iter()
-                .copied()
-                .take_while(|line| !is_heading(line))
-        };
-        let has_stack = rest.iter().any(|line| line.trim_start().starts_with("at "));
-        if !has_stack && !rest.iter().any(|line| is_heading(line)) {
+        let headline_index = lines.iter().rposition(|line| !is_error_detail(line))?;
+        let headline = lines[headline_index].trim();
+        let details = &lines[headline_index + 1..];
+
+        let has_stack = details
+            .iter()
+            .any(|line| line.trim_start().starts_with("at "));
+        let has_sections = details.iter().any(|line| is_heading(line));
+        if !has_stack && !has_sections {
             return None;
         }
-        // color-eyre lists all errors below an `Error:` without text.
-        let listed = rest
-            .iter()
-            .copied()
-            .take_while(|line| first.ends_with(':') && is_frame(line));
-        let causes = listed
-            .chain(section(SECTION_HEADINGS[0]))
-            .filter(|line| !line.contains("RUST_BACKTRACE"));
-        let cause = |line: &str| {
-            line.split_once(": ")
-                .filter(|_| is_frame(line))
-                .map_or(line, |it| it.1)
-                .trim()
-                .to_owned()
-        };
-        let message = std::iter::once(first.trim_end_matches(':').to_owned())
-            .chain(causes.map(cause))
-            .collect::<Vec<_>>();
-        let message = truncate::prefix(&message.join(": "), MAX_MESSAGE_BYTES).to_owned();
-        let named = section(SECTION_HEADINGS[1])
-            .next()
-            .and_then(|line| Location::parse(line.trim()));
-        Some(
-            match named.or_else(|| {
-                user_location(
-                    &section(SECTION_HEADINGS[2]).collect::<Vec<_>>().join("\n"),
-                    "",
-                )
-            }) {
-                Some(location) => Self::Error { location, message },
-                None => Self::Line(message),
-            },
-        )
+
+        let message = message_with_causes(headline, details);
+        match error_location(details) {
+            Some(location) => Some(Self::Error { location, message }),
+            None => Some(Self::Line(message)),
+        }
     }
+}
+
+/// Returns the line that most likely says why a program has failed.
+fn last_error_line<'a>(lines: &[&'a str]) -> Option<&'a str> {
+    let (last, earlier) = lines.split_last()?;
+    if earlier.is_empty() || !last.contains("--help") {
+        return Some(last);
+    }
+
+    // After an invalid option, many programs print a hint about `--help` last. The actual error
+    // comes before it.
+    let error = earlier.iter().rfind(|line| line.starts_with("error"));
+    error.or(earlier.last()).copied()
+}
+
+/// Whether `line` can be a part of an error other than its first line.
+fn is_error_detail(line: &str) -> bool {
+    is_heading(line)
+        || strip_item_number(line).is_some()
+        || line.starts_with("  ")
+        || line.starts_with('\t')
+        || is_backtrace_hint(line)
+}
+
+fn is_heading(line: &str) -> bool {
+    SECTION_HEADINGS
+        .iter()
+        .any(|heading| line.eq_ignore_ascii_case(heading))
+}
+
+fn is_backtrace_hint(line: &str) -> bool {
+    line.contains("RUST_BACKTRACE")
+}
+
+/// Returns the text of a numbered cause or frame such as `  1: denied`, and `None` for other lines.
+fn strip_item_number(line: &str) -> Option<&str> {
+    let (number, text) = line.trim_start().split_once(": ")?;
+    number.parse::<u32>().is_ok().then_some(text)
+}
+
+/// Returns the lines between `heading` and the next heading.
+fn section<'a>(details: &[&'a str], heading: &str) -> Vec<&'a str> {
+    details
+        .iter()
+        .copied()
+        .skip_while(|line| !line.eq_ignore_ascii_case(heading))
+        .skip(1)
+        .take_while(|line| !is_heading(line))
+        .collect()
+}
+
+/// Joins the first line of an error and its causes into one line.
+fn message_with_causes(headline: &str, details: &[&str]) -> String {
+    let mut causes = Vec::new();
+    if headline.ends_with(':') {
+        // color-eyre lists all errors below an `Error:` without text.
+        causes.extend(details.iter().map_while(|line| strip_item_number(line)));
+    }
+    for line in section(details, CAUSES_HEADING) {
+        causes.push(strip_item_number(line).unwrap_or(line));
+    }
+    causes.retain(|cause| !is_backtrace_hint(cause));
+
+    let mut message = headline.trim_end_matches(':').to_owned();
+    for cause in causes {
+        message.push_str(": ");
+        message.push_str(cause.trim());
+    }
+    truncate::prefix(&message, MAX_MESSAGE_BYTES).to_owned()
+}
+
+/// Returns the location that an error names, or else the user's location in its backtrace.
+fn error_location(details: &[&str]) -> Option<Location> {
+    if let Some(line) = section(details, LOCATION_HEADING).first()
+        && let Some(location) = Location::parse(line.trim())
+    {
+        return Some(location);
+    }
+
+    let backtrace = section(details, BACKTRACE_HEADING).join("\n");
+    user_location(&backtrace, "")
 }
 
 /// Formats the explanation as one line.
@@ -206,29 +229,35 @@ mod tests {
 
     #[test]
     fn the_last_output_explains_an_exit() {
-        let explanation =
-            |text: &str, reason| ExitMessage::find(text, &reason).map(|words| words.to_string());
+        let explanation = |text: &str, reason| {
+            ExitMessage::find(text, &reason).map(|message| message.to_string())
+        };
+
         let option = "up\nerror: unexpected argument '--prot' found\n\nUsage: kv\n\n\
                       For more information, try '--help'.\n";
         assert_eq!(
             explanation(option, Reason::Exited(2)).unwrap(),
             "error: unexpected argument '--prot' found"
         );
+
         let option = "ls: invalid option -- 'z'\nTry 'ls --help' for more information.\n";
         assert_eq!(
             explanation(option, Reason::Exited(2)).unwrap(),
             "ls: invalid option -- 'z'"
         );
+
         let assertion = "up\nAssertion failed: term >= own (raft.c: vote: 7)\n";
         assert_eq!(
             explanation(assertion, ABORTED).unwrap(),
             "Assertion failed: term >= own (raft.c: vote: 7)"
         );
+
         let full = "starting\n[peer] no space left on device\n\n";
         assert_eq!(
             explanation(full, Reason::Exited(3)).unwrap(),
             "[peer] no space left on device"
         );
+
         let frames = "   0: anyhow::new\n  at /c/registry/src/x/anyhow-1.0.1/src/e.rs:1:2\n   \
                       1: kv::open\n  at ./src/store.rs:80:5\n 131: _start\n";
         for (text, expected) in [
@@ -262,6 +291,7 @@ mod tests {
         ] {
             assert_eq!(explanation(&text, Reason::Exited(1)).unwrap(), expected);
         }
+
         let unexplained = [
             Reason::Exited(0),
             Reason::Killed(9),

@@ -48,6 +48,11 @@ pub(crate) enum OutputSource {
     Note,
 }
 
+impl OutputSource {
+    /// All sources, indexed by the number that a record header stores.
+    const ALL: [Self; 3] = [Self::Console, Self::Stderr, Self::Note];
+}
+
 /// Why a part of the output is missing.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("a part of its output is lost: {0}")]
@@ -63,6 +68,27 @@ struct JournalSegment {
     is_within_line: [bool; 2],
 }
 
+impl JournalSegment {
+    fn has_room_for(&self, bytes: &[u8]) -> bool {
+        self.records.len() + HEADER_BYTES + bytes.len() <= SEGMENT_BYTES
+    }
+
+    fn push_record(&mut self, source: OutputSource, time: Duration, bytes: &[u8]) {
+        let nanoseconds = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
+        let length = bytes.len() as u16; // At most `MAX_RECORD_BYTES`.
+
+        self.records.push(source as u8);
+        self.records.extend_from_slice(&nanoseconds.to_le_bytes());
+        self.records.extend_from_slice(&length.to_le_bytes());
+        self.records.extend_from_slice(bytes);
+        self.output_bytes += bytes.len() as u64;
+    }
+}
+
+/// The indices of the two segments of a [`Journal`].
+const OLDER: usize = 0;
+const NEWER: usize = 1;
+
 #[derive(Debug)]
 pub(crate) struct Journal {
     /// Number of output bytes that may still be written to the file.
@@ -70,7 +96,7 @@ pub(crate) struct Journal {
     file: Option<File>,
     /// The file contains all records before this position.
     file_end: u64,
-    /// The position of the first record in memory. Records between `written` and this position are
+    /// The position of the first record in memory. Records between `file_end` and this position are
     /// lost.
     memory_start: u64,
     /// The two in-memory segments, oldest first.
@@ -92,24 +118,24 @@ impl Default for Journal {
 }
 
 impl Journal {
-    pub(super) fn with_file_limit(room: u64) -> Self {
-        let (segments, is_within_line, starts) = Default::default();
+    pub(super) fn with_file_limit(max_file_bytes: u64) -> Self {
         Self {
-            file_bytes_left: room,
+            file_bytes_left: max_file_bytes,
             file: None,
             file_end: 0,
             memory_start: 0,
-            segments,
-            is_within_line,
+            segments: Default::default(),
+            is_within_line: [false; 2],
             loss: None,
-            process_starts: starts,
+            process_starts: Vec::new(),
             process_count: 0,
         }
     }
 
     /// The position of the next record.
     pub(crate) fn end_position(&self) -> u64 {
-        self.memory_start + (self.segments[0].records.len() + self.segments[1].records.len()) as u64
+        let [older, newer] = &self.segments;
+        self.memory_start + (older.records.len() + newer.records.len()) as u64
     }
 
     /// Returns the position at which the output of a new process begins, and the number of that
@@ -146,87 +172,70 @@ impl Journal {
 
     /// Whether the next bytes of `source` continue a line.
     pub(super) fn is_within_line(&self, source: OutputSource) -> bool {
-        self.is_within_line.get(source as usize) == Some(&true)
+        !matches!(source, OutputSource::Note) && self.is_within_line[source as usize]
     }
 
-    /// Appends output. Returns a `OutputLoss` if this call is the first to lose output.
+    /// Appends output. Returns an `OutputLoss` if this call is the first to lose output.
     pub(crate) fn push(
         &mut self,
         source: OutputSource,
         time: Duration,
         bytes: &[u8],
     ) -> Option<OutputLoss> {
-        let was_whole = self.is_intact();
-        for bytes in bytes.chunks(MAX_RECORD_BYTES) {
-            if self.segments[1].records.len() + HEADER_BYTES + bytes.len() > SEGMENT_BYTES {
+        let was_intact = self.is_intact();
+
+        for chunk in bytes.chunks(MAX_RECORD_BYTES) {
+            if !self.segments[NEWER].has_room_for(chunk) {
                 self.rotate();
             }
-            let JournalSegment {
-                records,
-                output_bytes: printed,
-                ..
-            } = &mut self.segments[1];
-            records.push(source as u8);
-            records.extend_from_slice(
-                &u64::try_from(time.as_nanos())
-                    .unwrap_or(u64::MAX)
-                    .to_le_bytes(),
-            );
-            records.extend_from_slice(&(bytes.len() as u16).to_le_bytes());
-            records.extend_from_slice(bytes);
-            *printed += bytes.len() as u64;
-            if let Some(is_within_line) = self.is_within_line.get_mut(source as usize) {
-                *is_within_line = !matches!(bytes, [.., b'\n']);
+            self.segments[NEWER].push_record(source, time, chunk);
+            if !matches!(source, OutputSource::Note) {
+                self.is_within_line[source as usize] = !matches!(chunk, [.., b'\n']);
             }
         }
-        self.loss.clone().filter(|_| was_whole)
+
+        if was_intact { self.loss.clone() } else { None }
     }
 
     /// Moves the older segment to the file, and reuses its memory for a new segment.
     fn rotate(&mut self) {
-        if self.loss.is_none() && !self.segments[0].records.is_empty() {
-            self.loss = self
-                .write_older_segment()
-                .err()
-                .map(|why| OutputLoss(why.into()));
+        if self.is_intact() && !self.segments[OLDER].records.is_empty() {
+            let written = self.write_older_segment();
+            if let Err(reason) = written {
+                self.loss = Some(OutputLoss(reason.into()));
+            }
         }
-        self.memory_start += self.segments[0].records.len() as u64;
-        self.segments[0].records.clear();
-        (
-            self.segments[0].output_bytes,
-            self.segments[0].is_within_line,
-        ) = (0, self.is_within_line);
-        self.segments.swap(0, 1);
+
+        let segment = &mut self.segments[OLDER];
+        self.memory_start += segment.records.len() as u64;
+        segment.records.clear();
+        segment.output_bytes = 0;
+        segment.is_within_line = self.is_within_line;
+        self.segments.swap(OLDER, NEWER);
     }
 
     fn write_older_segment(&mut self) -> Result<(), String> {
-        let JournalSegment {
-            records,
-            output_bytes: printed,
-            ..
-        } = &self.segments[0];
-        let too_much = || {
-            format!(
+        let segment = &self.segments[OLDER];
+        if segment.output_bytes > self.file_bytes_left {
+            return Err(format!(
                 "the peer has printed more than the limit of {} GiB",
                 MAX_FILE_BYTES >> 30
-            )
-        };
-        self.file_bytes_left = self
-            .file_bytes_left
-            .checked_sub(*printed)
-            .ok_or_else(too_much)?;
-        let end = self.file_end + records.len() as u64;
+            ));
+        }
+        self.file_bytes_left -= segment.output_bytes;
+
         // Do not write beyond the file size limit, because the kernel would kill this process with
         // SIGXFSZ.
-        if getrlimit(Resource::Fsize)
-            .current
-            .is_some_and(|limit| end > limit)
+        let end = self.file_end + segment.records.len() as u64;
+        if let Some(limit) = getrlimit(Resource::Fsize).current
+            && end > limit
         {
             return Err(
                 "the output file would exceed the size limit set by `ulimit -f`".to_owned(),
             );
         }
-        let failed = |error| {
+
+        let describe = |error: io::Error| {
             format!(
                 "cannot write it to a file in `{}`: {error}",
                 resources::priv_dir_base().display()
@@ -234,69 +243,71 @@ impl Journal {
         };
         let file = match &self.file {
             Some(file) => file,
-            None => self.file.insert(create_unlinked_file().map_err(failed)?),
+            None => self.file.insert(create_unlinked_file().map_err(describe)?),
         };
-        // Skip the free-space check on file systems that report no size.
-        let disk = rustix::fs::fstatvfs(file)
-            .ok()
-            .filter(|disk| disk.f_blocks > 0);
-        if disk
-            .is_some_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) < MIN_FREE_DISK_BYTES)
-        {
-            return Err(failed(io::Error::other(format!(
-                "less than {} MiB of the disk are free",
-                MIN_FREE_DISK_BYTES >> 20
-            ))));
-        }
-        file.write_all_at(records, self.file_end).map_err(failed)?;
+        check_free_space(file).map_err(describe)?;
+        file.write_all_at(&segment.records, self.file_end)
+            .map_err(describe)?;
         self.file_end = end;
         Ok(())
     }
 
     /// Fails if a record between these positions is lost.
     pub(crate) fn check_intact(&self, range: Range<u64>) -> Result<(), OutputLoss> {
-        let is_hit = range.start.max(self.file_end) < range.end.min(self.memory_start);
-        self.loss.clone().filter(|_| is_hit).map_or(Ok(()), Err)
+        let lost = self.file_end..self.memory_start;
+        let overlaps = range.start.max(lost.start) < range.end.min(lost.end);
+        match &self.loss {
+            Some(loss) if overlaps => Err(loss.clone()),
+            _ => Ok(()),
+        }
     }
 
     /// Returns the position at which reading can continue after lost output. Also returns, for each
     /// output stream, whether that position is in the middle of a line.
     pub(crate) fn position_after_loss(&self) -> (u64, [bool; 2]) {
-        (self.memory_start, self.segments[0].is_within_line)
+        (self.memory_start, self.segments[OLDER].is_within_line)
     }
 
     /// Copies the first batch of records in `range`.
     pub(crate) fn read(&self, range: Range<u64>) -> Result<JournalBatch, OutputLoss> {
-        let most = |available: u64| {
-            available
-                .min(range.end - range.start)
-                .min(MAX_BATCH_BYTES as u64) as usize
+        let max_bytes = (range.end - range.start).min(MAX_BATCH_BYTES as u64);
+        let batch = if range.start >= self.memory_start {
+            self.read_from_memory(range.start, max_bytes)
+        } else {
+            self.read_from_file(range.start, max_bytes)?
         };
-        let bytes = match (range.start.checked_sub(self.memory_start), &self.file) {
-            (Some(at), _) => {
-                let ([older, newer], at) = (&self.segments, at as usize);
-                let rest = match at.checked_sub(older.records.len()) {
-                    None => &older.records[at..],
-                    Some(at) => &newer.records[at..],
-                };
-                rest[..most(rest.len() as u64)].to_vec()
-            }
-            (None, Some(file)) if range.start < self.file_end => {
-                let mut bytes = vec![0; most(self.file_end - range.start)];
-                let read = file.read_exact_at(&mut bytes, range.start);
-                read.map_err(|error| {
-                    OutputLoss(format!("cannot read the output file: {error}").into())
-                })?;
-                bytes
-            }
-            (None, _) => return Err(self.loss.clone().expect("only a loss leaves a gap")),
+
+        if batch.iter().next().is_none() {
+            return Err(OutputLoss("the output file is damaged".into()));
+        }
+        Ok(batch)
+    }
+
+    /// Reads at most to the end of the segment that contains `position`.
+    fn read_from_memory(&self, position: u64, max_bytes: u64) -> JournalBatch {
+        let [older, newer] = &self.segments;
+        let offset = (position - self.memory_start) as usize;
+        let available = if offset < older.records.len() {
+            &older.records[offset..]
+        } else {
+            &newer.records[offset - older.records.len()..]
         };
-        let records = JournalBatch(bytes);
-        records
-            .iter()
-            .next()
-            .ok_or_else(|| OutputLoss("the output file is damaged".into()))?;
-        Ok(records)
+
+        let length = available.len().min(max_bytes as usize);
+        JournalBatch(available[..length].to_vec())
+    }
+
+    fn read_from_file(&self, position: u64, max_bytes: u64) -> Result<JournalBatch, OutputLoss> {
+        let file = match &self.file {
+            Some(file) if position < self.file_end => file,
+            _ => return Err(self.loss.clone().expect("only a loss leaves a gap")),
+        };
+
+        let length = (self.file_end - position).min(max_bytes);
+        let mut bytes = vec![0; length as usize];
+        file.read_exact_at(&mut bytes, position)
+            .map_err(|error| OutputLoss(format!("cannot read the output file: {error}").into()))?;
+        Ok(JournalBatch(bytes))
     }
 }
 
@@ -304,21 +315,36 @@ impl Journal {
 /// stays usable if the peer outlives its test's directory. It also disappears if the origin is
 /// killed. The file is not inside a test's directory, where it could be on a simulated disk.
 fn create_unlinked_file() -> io::Result<File> {
+    let mut options = File::options();
+    options.read(true).write(true).create_new(true).mode(0o600);
+
     loop {
         let path = resources::priv_dir_base().join(name::random_name("peer-output"));
-        match File::options()
-            .read(true)
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(&path)
-        {
+        match options.open(&path) {
+            Ok(file) => {
+                fs::remove_file(&path)?;
+                return Ok(file);
+            }
             // A process with the same pid in another container has created this file, so try
             // another name.
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
-            created => return created.and_then(|file| fs::remove_file(&path).map(|()| file)),
+            Err(error) => return Err(error),
         }
     }
+}
+
+/// Fails if the disk of `file` is nearly full. A file system that reports no size passes.
+fn check_free_space(file: &File) -> io::Result<()> {
+    if let Ok(disk) = rustix::fs::fstatvfs(file)
+        && disk.f_blocks > 0
+        && disk.f_bavail.saturating_mul(disk.f_frsize) < MIN_FREE_DISK_BYTES
+    {
+        return Err(io::Error::other(format!(
+            "less than {} MiB of the disk are free",
+            MIN_FREE_DISK_BYTES >> 20
+        )));
+    }
+    Ok(())
 }
 
 /// A copy of consecutive records. The last record may be truncated, in which case it is ignored.
@@ -342,18 +368,14 @@ impl JournalBatch {
     pub(crate) fn iter(&self) -> impl Iterator<Item = JournalRecord<'_>> {
         let mut rest = &self.0[..];
         std::iter::from_fn(move || {
-            let ([source, time @ .., low, high], more) =
-                rest.split_first_chunk::<HEADER_BYTES>()?;
-            let (bytes, more) = more.split_at_checked(u16::from_le_bytes([*low, *high]).into())?;
-            rest = more;
-            let source = *[
-                OutputSource::Console,
-                OutputSource::Stderr,
-                OutputSource::Note,
-            ]
-            .get(usize::from(*source))?;
+            let (header, after_header) = rest.split_first_chunk::<HEADER_BYTES>()?;
+            let [source, time @ .., length_low, length_high] = header;
+            let length = u16::from_le_bytes([*length_low, *length_high]);
+            let (bytes, after_record) = after_header.split_at_checked(length.into())?;
+            rest = after_record;
+
             Some(JournalRecord {
-                source,
+                source: *OutputSource::ALL.get(usize::from(*source))?,
                 time: Duration::from_nanos(u64::from_le_bytes(*time)),
                 bytes,
             })

@@ -26,7 +26,7 @@ pub struct Line {
 
 impl Line {
     pub(crate) fn new(bytes: Vec<u8>, time: Duration, is_stderr: bool) -> Self {
-        let (text, invalid) = match String::from_utf8(bytes) {
+        let (text, non_utf8_bytes) = match String::from_utf8(bytes) {
             Ok(text) => (text, None),
             Err(error) => (
                 String::from_utf8_lossy(error.as_bytes()).into_owned(),
@@ -35,7 +35,7 @@ impl Line {
         };
         Self {
             text,
-            non_utf8_bytes: invalid,
+            non_utf8_bytes,
             time,
             is_stderr,
         }
@@ -44,7 +44,9 @@ impl Line {
     /// Returns the text of the line. Invalid UTF-8 is replaced.
     pub fn text(&self) -> &str {
         let length = match self.text.as_bytes() {
-            [line @ .., b'\r', b'\n'] | [line @ .., b'\r' | b'\n'] | line => line.len(),
+            [text @ .., b'\r', b'\n'] => text.len(),
+            [text @ .., b'\r' | b'\n'] => text.len(),
+            text => text.len(),
         };
         &self.text[..length]
     }

@@ -44,19 +44,22 @@ impl LineReader {
         journal: &Mutex<Journal>,
         bounds: &[u64],
     ) -> Result<Vec<Line>, OutputLoss> {
-        let processes = || bounds.windows(2).map(|pair| pair[0]..pair[1]);
+        let process_ranges = || bounds.windows(2).map(|pair| pair[0]..pair[1]);
         // Check for lost output first, to avoid reading gigabytes only to fail afterwards.
-        processes().try_for_each(|process| journal.lock().check_intact(process))?;
-        let mut all = Vec::new();
-        for process in processes() {
-            let mut reader = Self::starting_at(process.start, LineSplitter::new(usize::MAX));
-            while reader.position < process.end {
-                reader.read_batch(journal, process.end)?;
-                all.extend(reader.lines.drain(..));
-            }
-            all.extend(reader.splitter.finish());
+        for range in process_ranges() {
+            journal.lock().check_intact(range)?;
         }
-        Ok(all)
+
+        let mut lines = Vec::new();
+        for range in process_ranges() {
+            let mut reader = Self::starting_at(range.start, LineSplitter::new(usize::MAX));
+            while reader.position < range.end {
+                reader.read_batch(journal, range.end)?;
+                lines.extend(reader.lines.drain(..));
+            }
+            lines.extend(reader.splitter.finish());
+        }
+        Ok(lines)
     }
 
     /// Returns the next line before the position `end`. If `is_complete` is true, a last line
@@ -70,17 +73,17 @@ impl LineReader {
         if let Some(line) = self.lines.pop_front() {
             return LineReaderStep::Line(line);
         }
+
         if self.position < end {
             if let Err(loss) = self.read_batch(journal, end) {
-                let (position, is_cut) = journal.lock().position_after_loss();
-                *self = Self::starting_at(position, LineSplitter::default());
-                self.splitter.is_start_lost = is_cut;
+                self.skip_lost_output(journal);
                 return LineReaderStep::Lost(loss);
             }
             if self.position < end {
                 return LineReaderStep::More;
             }
         }
+
         if is_complete {
             self.lines.extend(self.splitter.finish());
         }
@@ -89,21 +92,27 @@ impl LineReader {
             .map_or(LineReaderStep::End, LineReaderStep::Line)
     }
 
+    fn skip_lost_output(&mut self, journal: &Mutex<Journal>) {
+        let (position, is_within_line) = journal.lock().position_after_loss();
+        let mut splitter = LineSplitter::default();
+        splitter.is_start_lost = is_within_line;
+        *self = Self::starting_at(position, splitter);
+    }
+
+    /// Reads the next records, and queues the lines that they complete. Skips the origin's notes.
     fn read_batch(&mut self, journal: &Mutex<Journal>, end: u64) -> Result<(), OutputLoss> {
         let records = journal.lock().read(self.position..end)?;
         for record in records.iter() {
-            let mut found = |bytes, begun| {
-                self.lines.push_back(Line::new(
-                    bytes,
-                    begun,
-                    record.source == OutputSource::Stderr,
-                ))
-            };
-            if record.source != OutputSource::Note {
-                self.splitter
-                    .push(record.source, record.time, record.bytes, &mut found);
-            }
             self.position += record.size();
+            if record.source == OutputSource::Note {
+                continue;
+            }
+
+            let is_stderr = record.source == OutputSource::Stderr;
+            let mut queue_line =
+                |bytes, time| self.lines.push_back(Line::new(bytes, time, is_stderr));
+            self.splitter
+                .push(record.source, record.time, record.bytes, &mut queue_line);
         }
         Ok(())
     }

@@ -13,11 +13,18 @@ const MAX_LINE_BYTES: usize = 4 << 20;
 /// Assembles chunks of output into lines.
 #[derive(Clone, Debug)]
 pub(crate) struct LineSplitter {
-    /// The incomplete line of each source, with the time of its first byte.
-    partial_lines: [Option<(Duration, Vec<u8>)>; 2],
+    /// The incomplete line of each source.
+    partial_lines: [Option<PartialLine>; 2],
     /// For each source, whether the beginning of the current line was lost. Such a line is skipped.
     pub(super) is_start_lost: [bool; 2],
     max_line_bytes: usize,
+}
+
+#[derive(Clone, Debug)]
+struct PartialLine {
+    /// When the first byte arrived.
+    time: Duration,
+    bytes: Vec<u8>,
 }
 
 impl Default for LineSplitter {
@@ -27,13 +34,13 @@ impl Default for LineSplitter {
 }
 
 impl LineSplitter {
-    /// Lines of more than `longest` bytes, which must be at least 4, are cut into pieces between
+    /// Lines of more than `max_line_bytes`, which must be at least 4, are cut into pieces between
     /// two characters.
-    pub(super) fn new(longest: usize) -> Self {
+    pub(super) fn new(max_line_bytes: usize) -> Self {
         Self {
             partial_lines: Default::default(),
             is_start_lost: [false; 2],
-            max_line_bytes: longest,
+            max_line_bytes,
         }
     }
 
@@ -43,42 +50,55 @@ impl LineSplitter {
         self.partial_lines
             .iter()
             .flatten()
-            .map(|(_, line)| line.capacity())
+            .map(|line| line.bytes.capacity())
             .sum()
     }
 
-    /// Calls `found` for each line that `bytes` completes, with the time at which the line's first
+    /// Calls `emit` for each line that `bytes` completes, with the time at which the line's first
     /// byte arrived.
     pub(super) fn push(
         &mut self,
         source: OutputSource,
         time: Duration,
         bytes: &[u8],
-        found: &mut dyn FnMut(Vec<u8>, Duration),
+        emit: &mut dyn FnMut(Vec<u8>, Duration),
     ) {
-        let (unfinished, is_cut) = (
-            &mut self.partial_lines[source as usize],
-            &mut self.is_start_lost[source as usize],
-        );
+        let partial_line = &mut self.partial_lines[source as usize];
+        let is_start_lost = &mut self.is_start_lost[source as usize];
+
         for mut part in split_lines(bytes) {
             let is_complete = matches!(part, [.., b'\n']);
-            if *is_cut {
-                *is_cut = !is_complete;
+            if *is_start_lost {
+                if is_complete {
+                    *is_start_lost = false;
+                }
                 continue;
             }
-            let (mut begun, mut line) = unfinished.take().unwrap_or((time, Vec::new()));
-            while line.len() + part.len() - usize::from(is_complete) > self.max_line_bytes {
-                let (fitting, more) = part.split_at(self.max_line_bytes - line.len());
-                line.extend_from_slice(fitting);
-                let rest = line.split_off(complete_utf8_len(&line));
-                found(line, begun);
-                (begun, line, part) = (time, rest, more);
+            let mut line = partial_line.take().unwrap_or(PartialLine {
+                time,
+                bytes: Vec::new(),
+            });
+
+            // Cut pieces off an overlong line. The line break does not count towards the limit.
+            let line_break_bytes = if is_complete { 1 } else { 0 };
+            while line.bytes.len() + part.len() - line_break_bytes > self.max_line_bytes {
+                let room = self.max_line_bytes - line.bytes.len();
+                line.bytes.extend_from_slice(&part[..room]);
+                part = &part[room..];
+
+                let incomplete_character = line.bytes.split_off(complete_utf8_len(&line.bytes));
+                emit(line.bytes, line.time);
+                line = PartialLine {
+                    time,
+                    bytes: incomplete_character,
+                };
             }
-            line.extend_from_slice(part);
+
+            line.bytes.extend_from_slice(part);
             if is_complete {
-                found(line, begun);
+                emit(line.bytes, line.time);
             } else {
-                *unfinished = Some((begun, line));
+                *partial_line = Some(line);
             }
         }
     }
@@ -99,12 +119,15 @@ impl LineSplitter {
 
     /// Removes and returns the incomplete lines.
     pub(super) fn finish(&mut self) -> impl Iterator<Item = Line> + use<> {
-        let lines = std::mem::take(&mut self.partial_lines)
-            .into_iter()
-            .zip([false, true]);
-        lines.filter_map(|(line, is_stderr)| {
-            line.map(|(begun, bytes)| Line::new(bytes, begun, is_stderr))
-        })
+        let console = self.take_partial_line(OutputSource::Console);
+        let stderr = self.take_partial_line(OutputSource::Stderr);
+        console.into_iter().chain(stderr)
+    }
+
+    fn take_partial_line(&mut self, source: OutputSource) -> Option<Line> {
+        let line = self.partial_lines[source as usize].take()?;
+        let is_stderr = source == OutputSource::Stderr;
+        Some(Line::new(line.bytes, line.time, is_stderr))
     }
 }
 
@@ -114,22 +137,35 @@ impl LineSplitter {
 /// which is fast even when this crate is built without optimization.
 pub(crate) fn split_lines(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
-        let all = bytes;
+        let unread = bytes;
         // Reading a slice cannot fail.
         let length = bytes.skip_until(b'\n').unwrap_or_default();
-        (length > 0).then(|| &all[..length])
+        (length > 0).then(|| &unread[..length])
     })
 }
 
 /// Returns the length of `bytes` without an incomplete UTF-8 character at its end.
 pub(crate) fn complete_utf8_len(bytes: &[u8]) -> usize {
-    // The first byte of a multi-byte character contains its length.
-    let begun = (1..=bytes.len().min(3)).find(|&n| bytes[bytes.len() - n] >= 0xC0);
-    let cut = begun.filter(|&n| bytes[bytes.len() - n].leading_ones() as usize > n);
-    bytes.len() - cut.unwrap_or(0)
+    const MAX_INCOMPLETE_BYTES: usize = 3;
+
+    let earliest_start = bytes.len().saturating_sub(MAX_INCOMPLETE_BYTES);
+    for start in (earliest_start..bytes.len()).rev() {
+        // The first byte of a multi-byte character has one leading 1 bit for each of its bytes.
+        // Every other byte has fewer than two.
+        let character_length = bytes[start].leading_ones() as usize;
+        if character_length >= 2 {
+            let is_complete = start + character_length <= bytes.len();
+            return if is_complete { bytes.len() } else { start };
+        }
+    }
+    bytes.len()
 }
 
 /// The number of line breaks in `bytes`. Like [`split_lines`], this is fast without optimization.
 pub(super) fn count_line_breaks(bytes: &[u8]) -> usize {
-    split_lines(bytes).count() - usize::from(!matches!(bytes, [] | [.., b'\n']))
+    let line_count = split_lines(bytes).count();
+    match bytes {
+        [] | [.., b'\n'] => line_count,
+        _ => line_count - 1,
+    }
 }

@@ -21,11 +21,11 @@ impl Default for OutputTail {
 }
 
 impl OutputTail {
-    /// Creates a buffer that keeps only the newest `keeps` bytes.
-    pub(crate) fn with_limit(keeps: usize) -> Self {
+    /// Creates a buffer that keeps only the newest `max_bytes` bytes.
+    pub(crate) fn with_limit(max_bytes: usize) -> Self {
         Self {
             bytes: VecDeque::new(),
-            max_bytes: keeps,
+            max_bytes,
         }
     }
 
@@ -45,8 +45,8 @@ impl OutputTail {
     }
 
     pub(crate) fn text(&self) -> String {
-        let (a, b) = self.bytes.as_slices();
-        String::from_utf8_lossy(&[a, b].concat()).into_owned()
+        let (front, back) = self.bytes.as_slices();
+        String::from_utf8_lossy(&[front, back].concat()).into_owned()
     }
 
     /// Returns the last `count` lines. If a crash message begins before those lines, returns two
@@ -54,23 +54,25 @@ impl OutputTail {
     pub(crate) fn last_lines(&self, count: usize) -> String {
         let text = self.text();
         let lines: Vec<&str> = text.lines().collect();
-        let from = lines.len().saturating_sub(count);
-        let cause = |line: &&str| crashes::begins_report(line);
+        let (earlier, last) = lines.split_at(lines.len().saturating_sub(count));
+
         // One search in all lines is much faster than one in each line.
-        let has_cause = crashes::may_have_report(&text) && !lines[from..].iter().any(cause);
-        match has_cause
-            .then(|| lines[..from].iter().rposition(cause))
-            .flatten()
-        {
-            Some(at) => {
-                let (to, rest) = (at + count / 2, lines.len() - (count - count / 2));
-                let left_out = format!("[{} lines are left out here]", rest - to);
-                [&lines[at..to], &[&left_out], &lines[rest..]]
-                    .concat()
-                    .join("\n")
-            }
-            None => lines[from..].join("\n"),
+        let begins_report = |line: &&str| crashes::begins_report(line);
+        if !crashes::may_have_report(&text) || last.iter().any(begins_report) {
+            return last.join("\n");
         }
+        let Some(report_start) = earlier.iter().rposition(begins_report) else {
+            return last.join("\n");
+        };
+
+        let half = count / 2;
+        let omitted_count = lines.len() - report_start - count;
+        let omission = format!("[{omitted_count} lines are left out here]");
+
+        let mut shown = lines[report_start..report_start + half].to_vec();
+        shown.push(&omission);
+        shown.extend(&last[half..]);
+        shown.join("\n")
     }
 }
 
@@ -90,18 +92,19 @@ mod tests {
 
     #[test]
     fn the_cause_is_shown_besides_the_last_lines() {
-        let mut all = lines(0..100);
-        all[97] = "thread 'main' panicked at src/main.rs:1:2:".to_owned();
-        assert_eq!(last(&all, 4), all[96..], "it is one of the last ones");
-        all.swap(97, 20);
+        let mut output = lines(0..100);
+        output[97] = "thread 'main' panicked at src/main.rs:1:2:".to_owned();
+        assert_eq!(last(&output, 4), output[96..], "it is one of the last ones");
+
+        output.swap(97, 20);
         let left_out = ["[75 lines are left out here]".to_owned()];
         assert_eq!(
-            last(&all, 5),
-            [&all[20..22], &left_out, &all[97..]].concat()
+            last(&output, 5),
+            [&output[20..22], &left_out, &output[97..]].concat()
         );
         assert_eq!(
-            last(&all, 80),
-            all[20..],
+            last(&output, 80),
+            output[20..],
             "it is the first of the last ones"
         );
     }

@@ -2,7 +2,9 @@
 //! notes.
 //!
 //! It keeps references into the journals of the peers, and makes the lines when a report asks for
-//! them.
+//! them. Each read of output and each note is one entry of a bounded log, and a report replays the
+//! entries through a line splitter for each node. If entries or their bytes are gone, one line
+//! marks the gap and counts the dropped lines.
 
 use std::collections::{HashMap, HashSet};
 use std::io::Write;
@@ -30,7 +32,7 @@ pub type LiveOutputSink = Arc<dyn Fn(Option<Arc<str>>, String) + Send + Sync>;
 /// The memory limit, in bytes, for the lines of a report. A read without a line break costs as much
 /// as a line.
 const MAX_LOG_BYTES: usize = 16 << 20;
-/// The memory overhead of such a line: its structure, plus the allocator's overhead for two
+/// The memory overhead of a line of a report: its structure, plus the allocator's overhead for two
 /// strings.
 const LINE_OVERHEAD_BYTES: usize = size_of::<Line>() + 32;
 /// The maximum line length, in bytes. Longer lines are split into pieces of this size.
@@ -93,45 +95,45 @@ struct NodeLineSplitters {
 }
 
 impl NodeLineSplitters {
-    fn new(longest: usize) -> Self {
+    fn new(max_line_bytes: usize) -> Self {
         Self {
             by_node: HashMap::new(),
-            max_line_bytes: longest,
+            max_line_bytes,
         }
     }
 
-    /// Calls `found` with the node, the kind and the text of each line that `content` completes.
+    /// Calls `emit` with the node, the kind and the text of each line that `content` completes.
     /// `bytes` is its output.
     fn push(
         &mut self,
         node: &str,
         content: &TranscriptContent,
         bytes: &[u8],
-        found: &mut dyn FnMut(&str, LineKind, &[u8]),
+        emit: &mut dyn FnMut(&str, LineKind, &[u8]),
     ) {
-        let mut finish = |(node, mut splitter): (String, LineSplitter)| {
-            splitter
-                .finish()
-                .for_each(|line| found(&node, LineKind::Output, line.bytes()));
-        };
         match content {
-            TranscriptContent::End => self
-                .by_node
-                .remove_entry(node)
-                .into_iter()
-                .for_each(&mut finish),
-            TranscriptContent::EndOfAll => self.by_node.drain().for_each(&mut finish),
-            TranscriptContent::OriginLine(kind, text) => found(node, *kind, text.as_bytes()),
-            TranscriptContent::Output(stored) => {
-                self.for_node(node)
-                    .push(stored.source, Duration::ZERO, bytes, &mut |line, _| {
-                        found(
-                            node,
-                            LineKind::Output,
-                            line.strip_suffix(b"\n").unwrap_or(&line),
-                        );
-                    })
+            TranscriptContent::Output(excerpt) => {
+                let splitter = self.for_node(node);
+                splitter.push(excerpt.source, Duration::ZERO, bytes, &mut |line, _| {
+                    let text = line.strip_suffix(b"\n").unwrap_or(&line);
+                    emit(node, LineKind::Output, text);
+                });
             }
+            TranscriptContent::End => {
+                if let Some(mut splitter) = self.by_node.remove(node) {
+                    for line in splitter.finish() {
+                        emit(node, LineKind::Output, line.bytes());
+                    }
+                }
+            }
+            TranscriptContent::EndOfAll => {
+                for (node, mut splitter) in self.by_node.drain() {
+                    for line in splitter.finish() {
+                        emit(&node, LineKind::Output, line.bytes());
+                    }
+                }
+            }
+            TranscriptContent::OriginLine(kind, text) => emit(node, *kind, text.as_bytes()),
         }
     }
 
@@ -154,14 +156,17 @@ impl Transcript {
         Self::with_limits(show, MAX_LINE_BYTES, MAX_LOG_BYTES)
     }
 
-    /// Creates a transcript that splits lines after `longest` bytes, and gives a report up to
-    /// `kept` bytes.
-    pub(crate) fn with_limits(show: Option<LiveOutputSink>, longest: usize, kept: usize) -> Self {
-        let (live, log) = (NodeLineSplitters::new(longest), BoundedLog::new(kept));
+    /// Creates a transcript that splits lines after `max_line_bytes`, and gives a report up to
+    /// `max_log_bytes`.
+    pub(crate) fn with_limits(
+        show: Option<LiveOutputSink>,
+        max_line_bytes: usize,
+        max_log_bytes: usize,
+    ) -> Self {
         let state = Mutex::new(TranscriptState {
-            live_splitters: live,
+            live_splitters: NodeLineSplitters::new(max_line_bytes),
             labels: HashMap::new(),
-            log,
+            log: BoundedLog::new(max_log_bytes),
             total_lines: 0,
             is_muted: false,
         });
@@ -180,11 +185,11 @@ impl Transcript {
     }
 
     /// Appends output from `node`, and shows each line that is now complete.
-    pub(crate) fn add_output(&self, node: &str, bytes: &[u8], stored: JournalExcerpt) {
+    pub(crate) fn add_output(&self, node: &str, bytes: &[u8], excerpt: JournalExcerpt) {
         self.add_entry(
             &mut self.state.lock(),
             node,
-            TranscriptContent::Output(stored),
+            TranscriptContent::Output(excerpt),
             bytes,
         );
     }
@@ -200,21 +205,14 @@ impl Transcript {
     fn add_origin_lines(&self, node: &str, kind: LineKind, text: &str) {
         // Do not prefix a note with this process's own name on standard error. If this process is a
         // node, its origin adds the name.
-        let node = if matches!(self.destination, TranscriptDestination::Stderr)
-            && node == name::own_full_name()
-        {
-            ""
-        } else {
-            node
-        };
+        let omits_name = matches!(self.destination, TranscriptDestination::Stderr)
+            && node == name::own_full_name();
+        let node = if omits_name { "" } else { node };
+
         let mut state = self.state.lock();
         for line in text.lines() {
-            self.add_entry(
-                &mut state,
-                node,
-                TranscriptContent::OriginLine(kind, format!("{CONSOLE_PREFIX}{line}")),
-                &[],
-            );
+            let content = TranscriptContent::OriginLine(kind, format!("{CONSOLE_PREFIX}{line}"));
+            self.add_entry(&mut state, node, content, &[]);
         }
     }
 
@@ -251,6 +249,7 @@ impl Transcript {
             .sum()
     }
 
+    /// Displays and logs `content`, as the destination requires. `bytes` is its output, if any.
     fn add_entry(
         &self,
         state: &mut TranscriptState,
@@ -258,221 +257,280 @@ impl Transcript {
         content: TranscriptContent,
         bytes: &[u8],
     ) {
-        let (at, is_shown) = (self.started_at.elapsed(), self.is_live() && !state.is_muted);
+        let at = self.started_at.elapsed();
+        let is_shown = self.is_live() && !state.is_muted;
+
+        let splitters = &mut state.live_splitters;
         match &self.destination {
             TranscriptDestination::Stderr => {
-                return state
-                    .live_splitters
-                    .push(node, &content, bytes, &mut |node, _, line| {
-                        print_to_stderr(node, line)
-                    });
+                splitters.push(node, &content, bytes, &mut |node, _, line| {
+                    print_to_stderr(node, line);
+                });
+                return;
             }
             TranscriptDestination::Live(show) => {
-                state
-                    .live_splitters
-                    .push(node, &content, bytes, &mut |node, _, line| {
-                        if is_shown {
-                            show(
-                                state.labels.get(node).cloned(),
-                                format!("{node} | {}", String::from_utf8_lossy(line)),
-                            );
-                        }
-                    })
+                splitters.push(node, &content, bytes, &mut |node, _, line| {
+                    if is_shown {
+                        let label = state.labels.get(node).cloned();
+                        show(label, format!("{node} | {}", String::from_utf8_lossy(line)));
+                    }
+                });
             }
             TranscriptDestination::Log => {}
         }
-        let (lines, text) = match &content {
+
+        let (line_count, text_bytes) = match &content {
             TranscriptContent::OriginLine(_, text) => (1, text.len()),
             _ => (line_splitter::count_line_breaks(bytes), bytes.len()),
         };
-        state.total_lines += lines;
-        let size = text + lines.max(1) * (LINE_OVERHEAD_BYTES + node.len());
-        let is_unfinished = bytes.last().is_some_and(|byte| *byte != b'\n');
-        state.log.push(
-            TranscriptEntry {
-                at,
-                node: node.to_owned(),
-                is_shown,
-                content,
-                line_count: lines,
-                is_unfinished,
-            },
-            size,
-        );
+        let overhead_bytes = line_count.max(1) * (LINE_OVERHEAD_BYTES + node.len());
+
+        let entry = TranscriptEntry {
+            at,
+            node: node.to_owned(),
+            is_shown,
+            content,
+            line_count,
+            is_unfinished: bytes.last().is_some_and(|byte| *byte != b'\n'),
+        };
+        state.total_lines += line_count;
+        state.log.push(entry, text_bytes + overhead_bytes);
     }
 
     /// Releases the journals. Call it when the scope forgets its peers, because the log may last
     /// until the process exits.
     pub(crate) fn detach(&self) {
-        for logged in self.state.lock().log.iter_mut() {
-            if let TranscriptContent::Output(stored) = &mut logged.content {
-                stored.detach();
+        for entry in self.state.lock().log.iter_mut() {
+            if let TranscriptContent::Output(excerpt) = &mut entry.content {
+                excerpt.detach();
             }
         }
     }
 
     /// The logged lines, oldest first.
     pub(crate) fn logged_lines(&self) -> Vec<Line> {
-        self.read_lines(Duration::ZERO, false, usize::MAX)
+        self.read_lines(Duration::ZERO, LogAccess::Copy, usize::MAX)
     }
 
     /// Returns the logged lines, followed by the lines that `others` have logged since this
-    /// transcript was created. If `last` is true, also empties the log. Only the `newest` own lines
-    /// are certain to be included.
+    /// transcript was created. If `empties_log` is true, also empties the log. Of this transcript,
+    /// only the newest `min_lines` lines are certain to be included.
     pub(crate) fn logged_lines_with<'a>(
         &self,
         others: impl IntoIterator<Item = &'a Self>,
-        last: bool,
-        newest: usize,
+        empties_log: bool,
+        min_lines: usize,
     ) -> Vec<Line> {
-        let mut lines = self.read_lines(Duration::ZERO, last, newest);
+        let access = if empties_log {
+            LogAccess::Take
+        } else {
+            LogAccess::Copy
+        };
+        let mut lines = self.read_lines(Duration::ZERO, access, min_lines);
+
         for other in others {
-            lines.extend(other.read_lines(
-                self.started_at.saturating_duration_since(other.started_at),
-                false,
-                usize::MAX,
-            ));
+            let since = self.started_at.saturating_duration_since(other.started_at);
+            lines.extend(other.read_lines(since, LogAccess::Copy, usize::MAX));
         }
         lines
     }
 
-    /// Makes the lines since the time `begun`, and counts their times from there.
-    fn read_lines(&self, begun: Duration, last: bool, newest: usize) -> Vec<Line> {
+    /// Makes the lines from the time `since` on, and counts their times from there. May leave out
+    /// all but the newest `min_lines` lines.
+    fn read_lines(&self, since: Duration, access: LogAccess, min_lines: usize) -> Vec<Line> {
         let mut state = self.state.lock();
-        let (mut splitters, mut dropped) = (
-            NodeLineSplitters::new(state.live_splitters.max_line_bytes),
-            state.total_lines,
-        );
-        let mut has_gap = state.log.dropped() > 0;
-        let mut log: Vec<_> = if last {
-            state.log.take().0
-        } else {
-            state.log.iter().cloned().collect()
-        };
-        if last {
-            state.total_lines = 0;
-        }
-        drop(state);
-        let mut behind = 0;
-        let is_enough = |logged: &TranscriptEntry| {
-            behind += logged.line_count;
-            behind > newest
-        };
-        let first = log
-            .iter()
-            .rposition(is_enough)
-            .map_or(0, |at| oldest_unfinished(&log[..=at]).unwrap_or(at));
-        has_gap |= log.drain(..first).count() > 0;
-        // The streams that have been read without a gap.
-        let mut followed = HashSet::new();
-        // The gap is the time of the first entry behind the last missing one.
-        let (mut all, mut gap) = (Vec::new(), None);
-        for TranscriptEntry {
-            at,
-            node,
-            is_shown,
-            content,
-            line_count: lines,
-            ..
-        } in log
-        {
-            let mut bytes = Vec::new();
-            if let TranscriptContent::Output(stored) = &content {
-                let Some(read) = stored.read() else {
-                    splitters.by_node.remove(&node);
-                    followed.remove(&(node, stored.source));
-                    (has_gap, gap) = (true, None);
-                    continue;
-                };
-                bytes = read;
-                // Leave out the rest of a line whose beginning is gone, unless that line fills the
-                // whole read.
-                if followed.insert((node.clone(), stored.source))
-                    && has_gap
-                    && stored.is_within_line
-                    && lines > 0
-                {
-                    splitters.for_node(&node).is_start_lost[stored.source as usize] = true;
-                    dropped += 1;
-                }
+        let mut replay = LogReplay::new(&state, since);
+        let mut entries: Vec<_> = match access {
+            LogAccess::Copy => state.log.iter().cloned().collect(),
+            LogAccess::Take => {
+                state.total_lines = 0;
+                let (entries, _) = state.log.take();
+                entries
             }
-            dropped -= lines;
-            gap.get_or_insert(at);
-            splitters.push(&node, &content, &bytes, &mut |node, kind, text| {
-                if let Some(at) = at.checked_sub(begun) {
-                    all.push(Line {
-                        at,
-                        node: node.to_owned(),
-                        text: String::from_utf8_lossy(text).into_owned(),
-                        is_shown,
-                        kind,
-                    });
-                }
-            });
+        };
+        drop(state);
+
+        let first_needed = first_needed_entry(&entries, min_lines);
+        if first_needed > 0 {
+            entries.drain(..first_needed);
+            replay.has_gap = true;
         }
-        if let Some(at) = gap
-            .unwrap_or(self.started_at.elapsed())
-            .checked_sub(begun)
-            .filter(|_| has_gap)
-        {
-            let text = match dropped {
-                0 => "(earlier output was dropped)".to_owned(),
-                _ => format!("({dropped} earlier lines were dropped)"),
-            };
-            let note = Line {
-                at,
-                node: String::new(),
-                text,
-                is_shown: self.is_live(),
-                kind: LineKind::Gap(dropped),
-            };
-            all.insert(all.partition_point(|line| line.at < at), note);
+        for entry in entries {
+            replay.add_entry(entry);
         }
-        all
+
+        let mut lines = replay.lines;
+        let gap_end = replay.gap_end.unwrap_or(self.started_at.elapsed());
+        if replay.has_gap && gap_end >= since {
+            let note = self.gap_note(gap_end - since, replay.missing_lines);
+            let index = lines.partition_point(|line| line.at < note.at);
+            lines.insert(index, note);
+        }
+        lines
     }
+
+    fn gap_note(&self, at: Duration, dropped_lines: usize) -> Line {
+        let text = match dropped_lines {
+            0 => "(earlier output was dropped)".to_owned(),
+            _ => format!("({dropped_lines} earlier lines were dropped)"),
+        };
+        Line {
+            at,
+            node: String::new(),
+            text,
+            is_shown: self.is_live(),
+            kind: LineKind::Gap(dropped_lines),
+        }
+    }
+}
+
+/// Whether reading the log leaves its entries in place.
+#[derive(Clone, Copy)]
+enum LogAccess {
+    Copy,
+    Take,
+}
+
+/// Turns the entries of a log into lines, and keeps track of what is missing.
+struct LogReplay {
+    /// Earlier lines are left out, and the times of the others are counted from here.
+    since: Duration,
+    splitters: NodeLineSplitters,
+    lines: Vec<Line>,
+    /// How many of the lines that the log has ever received have not been replayed.
+    missing_lines: usize,
+    has_gap: bool,
+    /// The time of the first entry after the last missing one.
+    gap_end: Option<Duration>,
+    /// The streams, by node and source, whose previous entry has been replayed.
+    continuous_streams: HashSet<(String, OutputSource)>,
+}
+
+impl LogReplay {
+    fn new(state: &TranscriptState, since: Duration) -> Self {
+        Self {
+            since,
+            splitters: NodeLineSplitters::new(state.live_splitters.max_line_bytes),
+            lines: Vec::new(),
+            missing_lines: state.total_lines,
+            has_gap: state.log.dropped() > 0,
+            gap_end: None,
+            continuous_streams: HashSet::new(),
+        }
+    }
+
+    fn add_entry(&mut self, entry: TranscriptEntry) {
+        let mut bytes = Vec::new();
+        if let TranscriptContent::Output(excerpt) = &entry.content {
+            let Some(output) = excerpt.read() else {
+                self.record_lost_output(entry.node, excerpt.source);
+                return;
+            };
+            bytes = output;
+            self.continue_stream(&entry, excerpt);
+        }
+
+        self.missing_lines -= entry.line_count;
+        if self.gap_end.is_none() {
+            self.gap_end = Some(entry.at);
+        }
+
+        let mut add_line = |node: &str, kind, text: &[u8]| {
+            if let Some(at) = entry.at.checked_sub(self.since) {
+                self.lines.push(Line {
+                    at,
+                    node: node.to_owned(),
+                    text: String::from_utf8_lossy(text).into_owned(),
+                    is_shown: entry.is_shown,
+                    kind,
+                });
+            }
+        };
+        self.splitters
+            .push(&entry.node, &entry.content, &bytes, &mut add_line);
+    }
+
+    fn record_lost_output(&mut self, node: String, source: OutputSource) {
+        self.splitters.by_node.remove(&node);
+        self.continuous_streams.remove(&(node, source));
+        self.has_gap = true;
+        self.gap_end = None;
+    }
+
+    /// Records that the stream of `entry` is being read. After a gap, leaves out the rest of a line
+    /// whose beginning is gone, unless that line fills the whole read.
+    fn continue_stream(&mut self, entry: &TranscriptEntry, excerpt: &JournalExcerpt) {
+        let stream = (entry.node.clone(), excerpt.source);
+        let is_first_read = self.continuous_streams.insert(stream);
+
+        let is_start_lost = is_first_read && self.has_gap && excerpt.is_within_line;
+        if is_start_lost && entry.line_count > 0 {
+            let splitter = self.splitters.for_node(&entry.node);
+            splitter.is_start_lost[excerpt.source as usize] = true;
+            self.missing_lines += 1;
+        }
+    }
+}
+
+/// Returns the index from which `log` must be replayed to get its newest `min_lines` lines whole.
+fn first_needed_entry(log: &[TranscriptEntry], min_lines: usize) -> usize {
+    let mut line_count = 0;
+    for (index, entry) in log.iter().enumerate().rev() {
+        line_count += entry.line_count;
+        if line_count > min_lines {
+            return oldest_unfinished(&log[..=index]).unwrap_or(index);
+        }
+    }
+    0
 }
 
 /// Returns the index of the entry that begins the oldest line which is unfinished at the end of
 /// `log`.
 fn oldest_unfinished(log: &[TranscriptEntry]) -> Option<usize> {
-    let mut unfinished = Vec::<(usize, (&str, OutputSource))>::new();
-    for (
-        at,
-        TranscriptEntry {
-            node,
-            content,
-            line_count: lines,
-            is_unfinished,
-            ..
-        },
-    ) in log.iter().enumerate()
-    {
-        match content {
-            TranscriptContent::Output(stored) => {
-                let stream = (&**node, stored.source);
-                unfinished.retain(|(_, other)| *other != stream || *lines == 0);
-                if *is_unfinished && unfinished.iter().all(|(_, other)| *other != stream) {
-                    unfinished.push((at, stream));
+    struct UnfinishedLine<'a> {
+        first_entry: usize,
+        node: &'a str,
+        source: OutputSource,
+    }
+
+    let mut unfinished = Vec::<UnfinishedLine<'_>>::new();
+    for (index, entry) in log.iter().enumerate() {
+        let node = entry.node.as_str();
+        match &entry.content {
+            TranscriptContent::Output(excerpt) => {
+                let source = excerpt.source;
+                let is_same_stream =
+                    |line: &UnfinishedLine<'_>| line.node == node && line.source == source;
+                if entry.line_count > 0 {
+                    unfinished.retain(|line| !is_same_stream(line));
+                }
+                if entry.is_unfinished && !unfinished.iter().any(is_same_stream) {
+                    unfinished.push(UnfinishedLine {
+                        first_entry: index,
+                        node,
+                        source,
+                    });
                 }
             }
-            TranscriptContent::End => unfinished.retain(|(_, (other, _))| other != node),
+            TranscriptContent::End => unfinished.retain(|line| line.node != node),
             TranscriptContent::EndOfAll => unfinished.clear(),
             TranscriptContent::OriginLine(..) => {}
         }
     }
-    unfinished.first().map(|(at, _)| *at)
+    unfinished.first().map(|line| line.first_entry)
 }
 
 fn print_to_stderr(node: &str, line: &[u8]) {
-    // A test reads the output of a node, and masks it only for its report.
+    // A node masks no secrets, because a test reads its output and masks that only for the report.
     let line = if peer_node::node::is_node() {
         line.into()
     } else {
         secrets::known().mask_bytes(line)
     };
-    let between: &[u8] = if node.is_empty() { b"" } else { b" | " };
+
+    let separator: &[u8] = if node.is_empty() { b"" } else { b" | " };
     // The write fails if standard error is closed, in which case there is nowhere to show the line.
     let _ = std::io::stderr()
         .lock()
-        .write_all(&[node.as_bytes(), between, &line, b"\n"].concat());
+        .write_all(&[node.as_bytes(), separator, &line, b"\n"].concat());
 }

@@ -23,6 +23,8 @@ const HEAP_FUNCTIONS: [&str; 9] = [
 ];
 /// The width to which bash pads the description of a signal.
 const BASH_COLUMN: usize = 24;
+/// The beginning of each stack that Go prints after the message of a crash.
+pub(super) const GO_STACK_PREFIX: &str = "goroutine ";
 
 /// A line that is no report, but tells whether the process is about to end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,11 +51,13 @@ pub(super) const POSTGRES_RESET_MESSAGES: [(&str, ExitIndicator); 2] = [
 
 impl ExitIndicator {
     pub(super) fn from_line(line: &str) -> Option<Self> {
-        let reset = POSTGRES_RESET_MESSAGES
+        if line.starts_with("Error: ") {
+            return Some(Self::Error);
+        }
+        POSTGRES_RESET_MESSAGES
             .iter()
             .find(|(message, _)| line.ends_with(message))
-            .map(|(_, sign)| *sign);
-        line.starts_with("Error: ").then_some(Self::Error).or(reset)
+            .map(|(_, indicator)| *indicator)
     }
 }
 
@@ -82,10 +86,22 @@ pub(super) struct MarkedLine<'a> {
     pub(super) after: &'a str,
 }
 
+impl<'a> MarkedLine<'a> {
+    fn marker(self) -> &'a str {
+        &self.whole[self.before.len()..self.whole.len() - self.after.len()]
+    }
+}
+
+/// What the first line of a report tells.
+pub(super) struct ReportStart {
+    pub(super) report: PrintedCrashReport,
+    pub(super) continuation: CrashContinuation,
+}
+
 pub(super) struct CrashFormat {
     /// Each first line of this format contains one of these texts.
     pub(super) markers: &'static [&'static str],
-    pub(super) parse: fn(MarkedLine<'_>) -> Option<(PrintedCrashReport, CrashContinuation)>,
+    pub(super) parse: fn(MarkedLine<'_>) -> Option<ReportStart>,
 }
 
 /// The first format that accepts a line wins.
@@ -151,38 +167,32 @@ pub(super) const CRASH_FORMATS: &[CrashFormat] = &[
     },
     CrashFormat {
         markers: &["SIG"],
-        parse: |line| {
-            line.after
-                .split_once(": ")
-                .filter(|(name, _)| CRASH_SIGNAL_NAMES.contains(name))
-                .and_then(|_| parse_go_panic(line))
+        parse: |line| match line.after.split_once(": ") {
+            Some((name, _)) if CRASH_SIGNAL_NAMES.contains(&name) => parse_go_panic(line),
+            _ => None,
         },
     },
     CrashFormat {
         markers: &["http: panic serving "],
-        parse: |line| one_line_report_if(true, Exception, Survives, line),
+        parse: |line| Some(one_line_report(Exception, Survives, line.whole)),
     },
     // Java
     CrashFormat {
         markers: &["Exception in thread \""],
         parse: |line| {
-            let fate = if line.after.starts_with("main\"") {
+            let fatality = if line.after.starts_with("main\"") {
                 MayEnd
             } else {
                 Survives
             };
-            one_line_report_if(line.before.is_empty(), Exception, fate, line)
+            one_line_report_if(line.before.is_empty(), Exception, fatality, line)
         },
     },
     CrashFormat {
         markers: &["A fatal error has been detected by the Java Runtime"],
         parse: |line| {
-            (line.before == "# ").then(|| {
-                (
-                    PrintedCrashReport::new(Abort, MayEnd, line.whole.trim_matches(['#', ':'])),
-                    CrashContinuation::Nothing,
-                )
-            })
+            let message = line.whole.trim_matches(['#', ':']);
+            (line.before == "# ").then(|| one_line_report(Abort, MayEnd, message))
         },
     },
     CrashFormat {
@@ -194,11 +204,9 @@ pub(super) const CRASH_FORMATS: &[CrashFormat] = &[
         markers: &["Traceback (most recent call last):"],
         parse: |line| {
             let is_first = matches!(line.before, "" | "  + Exception Group ");
-            is_first.then(|| {
-                (
-                    PrintedCrashReport::new(Exception, Survives, ""),
-                    CrashContinuation::Traceback,
-                )
+            is_first.then(|| ReportStart {
+                report: PrintedCrashReport::new(Exception, Survives, ""),
+                continuation: CrashContinuation::Traceback,
             })
         },
     },
@@ -212,12 +220,7 @@ pub(super) const CRASH_FORMATS: &[CrashFormat] = &[
         markers: &["^"],
         parse: |line| {
             let is_underline = line.whole.trim_start().bytes().all(|byte| byte == b'^');
-            is_underline.then(|| {
-                (
-                    PrintedCrashReport::new(Exception, MayEnd, ""),
-                    CrashContinuation::ConfirmedBy("Node.js v"),
-                )
-            })
+            is_underline.then(|| node_js_exception(""))
         },
     },
     // The long lines of minified code get no underline.
@@ -229,22 +232,12 @@ pub(super) const CRASH_FORMATS: &[CrashFormat] = &[
                 .trim_start_matches('[')
                 .chars()
                 .all(|c| c.is_ascii_alphanumeric());
-            is_class.then(|| {
-                (
-                    PrintedCrashReport::new(Exception, MayEnd, line.whole),
-                    CrashContinuation::ConfirmedBy("Node.js v"),
-                )
-            })
+            is_class.then(|| node_js_exception(line.whole))
         },
     },
     CrashFormat {
         markers: &["(Use `node --trace-uncaught"],
-        parse: |_| {
-            Some((
-                PrintedCrashReport::new(Exception, MayEnd, "an uncaught value that is no `Error`"),
-                CrashContinuation::ConfirmedBy("Node.js v"),
-            ))
-        },
+        parse: |_| Some(node_js_exception("an uncaught value that is no `Error`")),
     },
     CrashFormat {
         markers: &["Allocation failed - "],
@@ -279,121 +272,148 @@ pub(super) const CRASH_FORMATS: &[CrashFormat] = &[
     },
 ];
 
+fn one_line_report(kind: PrintedCrashKind, fatality: CrashFatality, message: &str) -> ReportStart {
+    ReportStart {
+        report: PrintedCrashReport::new(kind, fatality, message),
+        continuation: CrashContinuation::Nothing,
+    }
+}
+
+/// Returns a report whose message is the whole line, if `condition` holds.
 fn one_line_report_if(
-    is_it: bool,
+    condition: bool,
     kind: PrintedCrashKind,
-    fate: CrashFatality,
+    fatality: CrashFatality,
     line: MarkedLine<'_>,
-) -> Option<(PrintedCrashReport, CrashContinuation)> {
-    is_it.then(|| {
-        (
-            PrintedCrashReport::new(kind, fate, line.whole),
-            CrashContinuation::Nothing,
-        )
+) -> Option<ReportStart> {
+    condition.then(|| one_line_report(kind, fatality, line.whole))
+}
+
+fn node_js_exception(message: &str) -> ReportStart {
+    ReportStart {
+        report: PrintedCrashReport::new(Exception, MayEnd, message),
+        continuation: CrashContinuation::ConfirmedBy("Node.js v"),
+    }
+}
+
+fn parse_go_panic(line: MarkedLine<'_>) -> Option<ReportStart> {
+    if !line.before.is_empty() {
+        return None;
+    }
+    Some(ReportStart {
+        report: PrintedCrashReport::new(Exception, MayEnd, line.whole),
+        continuation: CrashContinuation::ConfirmedBy(GO_STACK_PREFIX),
     })
 }
 
-fn parse_go_panic(line: MarkedLine<'_>) -> Option<(PrintedCrashReport, CrashContinuation)> {
-    line.before.is_empty().then(|| {
-        (
-            PrintedCrashReport::new(Exception, MayEnd, line.whole),
-            CrashContinuation::ConfirmedBy("goroutine "),
-        )
-    })
-}
-
-fn parse_rust_panic(
-    MarkedLine { whole, .. }: MarkedLine<'_>,
-) -> Option<(PrintedCrashReport, CrashContinuation)> {
-    let fate = if whole.contains("thread 'main'") {
+/// Parses a panic as color-eyre, the standard panic hook or a logger prints it.
+fn parse_rust_panic(line: MarkedLine<'_>) -> Option<ReportStart> {
+    let fatality = if line.whole.contains("thread 'main'") {
         MayEnd
     } else {
         Survives
     };
-    if whole.ends_with(logged_panic::COLOR_EYRE) {
-        return Some((
-            PrintedCrashReport::new(Panic, fate, ""),
-            CrashContinuation::MessageAndLocation,
-        ));
+    if line.whole.ends_with(logged_panic::COLOR_EYRE) {
+        return Some(ReportStart {
+            report: PrintedCrashReport::new(Panic, fatality, ""),
+            continuation: CrashContinuation::MessageAndLocation,
+        });
     }
-    let printed =
-        printed_panic::printed_location(whole).map(|location| (location.to_owned(), None));
-    let (location, message) = printed.or_else(|| logged_panic::logged(whole))?;
-    let report = PrintedCrashReport {
-        location: Some(location),
-        ..PrintedCrashReport::new(Panic, fate, message.unwrap_or_default())
+
+    let (location, message) = match printed_panic::printed_location(line.whole) {
+        Some(location) => (location.to_owned(), None),
+        None => logged_panic::logged(line.whole)?,
     };
-    Some((
+    let mut report = PrintedCrashReport::new(Panic, fatality, message.unwrap_or_default());
+    report.location = Some(location);
+
+    let continuation = match message {
+        Some(_) => CrashContinuation::Nothing,
+        None => CrashContinuation::Message,
+    };
+    Some(ReportStart {
         report,
-        if message.is_some() {
-            CrashContinuation::Nothing
-        } else {
-            CrashContinuation::Message
-        },
-    ))
+        continuation,
+    })
 }
 
 /// Parses `==4711==ERROR: AddressSanitizer: ..` and `WARNING: ThreadSanitizer: ..`. With
 /// `log_exe_name`, the name of the executable comes first: `==kv==4711==ERROR: ..`.
-fn parse_sanitizer_header(
-    MarkedLine { whole, before, .. }: MarkedLine<'_>,
-) -> Option<(PrintedCrashReport, CrashContinuation)> {
-    let (header, rest) = whole.split_at(
-        before
-            .rfind("==")
-            .filter(|_| before.starts_with("=="))
-            .map_or(0, |at| at + 2),
-    );
-    let pid = header.rsplit("==").nth(1).unwrap_or_default();
+fn parse_sanitizer_header(line: MarkedLine<'_>) -> Option<ReportStart> {
+    const DELIMITER: &str = "==";
+
+    // Split off a prefix such as `==4711==`, whose last field is the pid.
+    let prefix_length = if line.before.starts_with(DELIMITER) {
+        line.before.rfind(DELIMITER)? + DELIMITER.len()
+    } else {
+        0
+    };
+    let (prefix, rest) = line.whole.split_at(prefix_length);
+    let pid = prefix.rsplit(DELIMITER).nth(1).unwrap_or_default();
     let (level, message) = rest.split_once(": ")?;
-    let fate = match (pid.parse(), level) {
+
+    let fatality = match (pid.parse(), level) {
         // A process checks for leaks when it is exiting anyway.
-        (Ok(_), "ERROR") if before.ends_with("Leak") => Survives,
+        (Ok(_), "ERROR") if line.before.ends_with("Leak") => Survives,
         (Ok(pid), "ERROR" | "WARNING") => Ends(pid),
-        (Err(_), "WARNING") if before.ends_with(": Thread") => Survives,
+        (Err(_), "WARNING") if line.before.ends_with(": Thread") => Survives,
         _ => return None,
     };
-    Some((
-        PrintedCrashReport::new(Sanitizer, fate, message),
-        CrashContinuation::Summary,
-    ))
+    Some(ReportStart {
+        report: PrintedCrashReport::new(Sanitizer, fatality, message),
+        continuation: CrashContinuation::Summary,
+    })
 }
 
+/// Whether `text` has the form `file:line:column`, without a prefix such as `ERROR: `.
 fn has_line_and_column(text: &str) -> bool {
-    let mut parts = text.rsplitn(3, ':');
-    parts
-        .by_ref()
-        .take(2)
-        .all(|part| part.parse::<u32>().is_ok())
-        && parts.next().is_some_and(|it| !it.contains(": "))
+    let Some((rest, column)) = text.rsplit_once(':') else {
+        return false;
+    };
+    let Some((file, line)) = rest.rsplit_once(':') else {
+        return false;
+    };
+    is_number(column) && is_number(line) && !file.contains(": ")
 }
 
-/// dash prints only the name of the signal. bash prints the pid before it, and the command behind
-/// it.
-fn parse_shell_message(line: MarkedLine<'_>) -> Option<(PrintedCrashReport, CrashContinuation)> {
+fn is_number(text: &str) -> bool {
+    text.parse::<u32>().is_ok()
+}
+
+/// Parses a shell's message about a crashed child. The marker is the description of the signal.
+fn parse_shell_message(line: MarkedLine<'_>) -> Option<ReportStart> {
+    // dash prints only the description.
     let is_dash = line.before.is_empty() && matches!(line.after, "" | " (core dumped)");
-    let pid = line
+    one_line_report_if(is_dash || is_bash_message(line), Child, Survives, line)
+}
+
+/// bash prints the pid, the padded description of the signal, and the command:
+/// `run.sh: line 3:  927 Aborted                 ./kv`.
+fn is_bash_message(line: MarkedLine<'_>) -> bool {
+    let has_pid = line
         .before
         .strip_suffix(' ')
-        .and_then(|before| before.rsplit_once(": "));
-    let fills_column = line.whole.len() - line.before.len() - line.after.len() >= BASH_COLUMN;
-    let is_column = line.after.starts_with("  ") || fills_column && line.before.contains(": line ");
-    let is_bash = pid.is_some_and(|(_, pid)| pid.trim().parse::<u32>().is_ok()) && is_column;
-    one_line_report_if(is_dash || is_bash, Child, Survives, line)
+        .and_then(|before| before.rsplit_once(": "))
+        .is_some_and(|(_, pid)| is_number(pid.trim()));
+    if !has_pid {
+        return false;
+    }
+
+    let is_padded = line.after.starts_with("  ");
+    let needs_no_padding = line.marker().len() >= BASH_COLUMN;
+    is_padded || (needs_no_padding && line.before.contains(": line "))
 }
 
-fn parse_child_signal(line: MarkedLine<'_>) -> Option<(PrintedCrashReport, CrashContinuation)> {
-    let (number, rest) = line.after.split_at(
-        line.after
-            .find(|c: char| !c.is_ascii_digit())
-            .unwrap_or(line.after.len()),
-    );
-    let is_named =
-        !line.whole[line.before.len()..].starts_with("signal: ") || rest.starts_with(" (SIG");
-    one_line_report_if(
-        is_named && Reason::Killed(number.parse().ok()?).is_crash_signal(),
-        Child,
-        Survives,
-        line,
-    )
+/// Parses a parent's message about a child, in which the number of a signal follows the marker.
+fn parse_child_signal(line: MarkedLine<'_>) -> Option<ReportStart> {
+    let digit_count = line.after.bytes().take_while(u8::is_ascii_digit).count();
+    let (number, rest) = line.after.split_at(digit_count);
+
+    // This marker also occurs in ordinary text. Rust adds the name, as in `signal: 11 (SIGSEGV)`.
+    if line.marker() == "signal: " && !rest.starts_with(" (SIG") {
+        return None;
+    }
+
+    let exit = Reason::Killed(number.parse().ok()?);
+    one_line_report_if(exit.is_crash_signal(), Child, Survives, line)
 }

@@ -4,13 +4,17 @@ use std::fmt;
 
 use peer_base::diag::reason::Reason;
 use peer_base::text::truncate;
+use peer_node::diag::panic::ABORT_MESSAGES;
 
 /// The longest message that is kept, in bytes.
 const MAX_MESSAGE_BYTES: usize = 300;
 /// The source file that the standard library's own follow-up panics report as their location.
 const STD_PANICKING_FILE: &str = "core/src/panicking.rs";
-/// What a JVM with `-XX:+ExitOnOutOfMemoryError` prints before it exits with status 3.
+/// What a JVM with `-XX:+ExitOnOutOfMemoryError` prints before it exits, and its exit status.
 pub(super) const JVM_OUT_OF_MEMORY: &str = "Terminating due to java.lang.OutOfMemoryError";
+const JVM_OUT_OF_MEMORY_STATUS: i32 = 3;
+/// The exit status of a Rust program whose main thread has panicked.
+const RUST_PANIC_STATUS: i32 = 101;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum PrintedCrashKind {
@@ -47,10 +51,10 @@ pub struct PrintedCrashReport {
 }
 
 impl PrintedCrashReport {
-    pub(super) fn new(kind: PrintedCrashKind, fate: CrashFatality, message: &str) -> Self {
+    pub(super) fn new(kind: PrintedCrashKind, fatality: CrashFatality, message: &str) -> Self {
         let mut report = Self {
             kind,
-            fatality: fate,
+            fatality,
             location: None,
             message: String::new(),
         };
@@ -64,26 +68,28 @@ impl PrintedCrashReport {
 
     /// Whether this is only the standard library's notice that the previous panic cannot unwind.
     pub(crate) fn is_follow_up(&self) -> bool {
-        self.location
-            .as_ref()
-            .is_some_and(|location| location.contains(STD_PANICKING_FILE))
-            && (self.message.is_empty()
-                || peer_node::diag::panic::ABORT_MESSAGES.contains(&&*self.message))
+        let Some(location) = &self.location else {
+            return false;
+        };
+        let message = self.message.as_str();
+        location.contains(STD_PANICKING_FILE)
+            && (message.is_empty() || ABORT_MESSAGES.contains(&message))
     }
 
     /// Whether a process that dies of this crash ends with `exit`.
     pub(crate) fn explains_exit(&self, exit: &Reason) -> bool {
         let is_abort = *exit == Reason::Killed(rustix::process::Signal::ABORT.as_raw());
         match self.kind {
-            PrintedCrashKind::Panic => is_abort || *exit == Reason::Exited(101),
+            PrintedCrashKind::Panic => is_abort || *exit == Reason::Exited(RUST_PANIC_STATUS),
             PrintedCrashKind::Exception | PrintedCrashKind::Sanitizer
                 if self.fatality == CrashFatality::Survives =>
             {
                 false
             }
             PrintedCrashKind::Exception if self.message.starts_with(JVM_OUT_OF_MEMORY) => {
-                *exit == Reason::Exited(3)
+                *exit == Reason::Exited(JVM_OUT_OF_MEMORY_STATUS)
             }
+            // Python, Java and Node.js exit with status 1, and Go with status 2.
             PrintedCrashKind::Exception => is_abort || matches!(exit, Reason::Exited(1 | 2)),
             PrintedCrashKind::Sanitizer => is_abort || matches!(exit, Reason::Exited(1..)),
             PrintedCrashKind::Abort | PrintedCrashKind::Child => exit.shows_crash_signal(),

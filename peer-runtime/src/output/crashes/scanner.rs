@@ -1,9 +1,18 @@
 //! Reads one stream of output, and follows each report of a crash over its lines.
+//!
+//! A *marker* is a fixed text that the first line of a report contains. Output without any marker
+//! is skipped. If a format accepts a line with a marker, the scanner opens a report, and offers it
+//! each following line until it is complete, has used up its number of lines, or is replaced by
+//! another report. Its `CrashParseStage` says which line it expects.
+//!
+//! Most reports are announced at their first line, and revised as more lines arrive. A report that
+//! still needs a confirmation or its location is announced only when that line has arrived.
 
 use std::borrow::Cow;
 
 use super::formats::{
-    CRASH_FORMATS, CrashContinuation, ExitIndicator, MarkedLine, POSTGRES_RESET_MESSAGES,
+    CRASH_FORMATS, CrashContinuation, ExitIndicator, GO_STACK_PREFIX, MarkedLine,
+    POSTGRES_RESET_MESSAGES, ReportStart,
 };
 use super::report::{CrashFatality, PrintedCrashKind, PrintedCrashReport};
 use crate::os;
@@ -13,6 +22,12 @@ use crate::output::line_splitter;
 const MAX_LINE_BYTES: usize = 4 << 10;
 /// How many lines may follow the first line of a report.
 const MAX_REPORT_LINES: usize = 2_000;
+/// Within how many lines a runtime must confirm a report, or a sanitizer must say that it aborts.
+const MAX_LINES_TO_CONFIRMATION: usize = 100;
+/// Within how many lines after a traceback Python must say that it chains another one.
+const MAX_LINES_TO_CHAIN: usize = 20;
+/// The byte that begins an escape sequence, such as a colour.
+const ESCAPE: u8 = 0x1b;
 /// The lines with which Python joins two tracebacks of one error.
 const PYTHON_CHAIN_LINES: [&str; 2] = [
     "During handling of the above exception",
@@ -34,8 +49,13 @@ pub(crate) struct CrashScanner {
     /// The beginning of the incomplete last line.
     partial_line: Vec<u8>,
     open_report: Option<OpenReport>,
-    /// The previous Rust panic, as `file:line`, and whether the standard hook has printed it.
-    last_panic: Option<(String, bool)>,
+    last_panic: Option<SeenPanic>,
+}
+
+#[derive(Debug)]
+struct SeenPanic {
+    file_and_line: String,
+    is_from_standard_hook: bool,
 }
 
 /// A report that later lines may add to.
@@ -43,6 +63,7 @@ pub(crate) struct CrashScanner {
 struct OpenReport {
     report: PrintedCrashReport,
     stage: CrashParseStage,
+    /// How many more lines may belong to the report.
     lines_left: usize,
 }
 
@@ -62,299 +83,410 @@ enum CrashParseStage {
     AfterAbort,
 }
 
-/// Whether a line has belonged to the open report.
-type IsLineConsumed = bool;
+impl CrashParseStage {
+    /// How many lines may follow once a report has entered this stage.
+    fn max_lines(self) -> usize {
+        match self {
+            Self::AfterAbort => 1,
+            Self::Awaiting(CrashContinuation::MessageAndLocation) => 2,
+            // An empty line follows, and then the first line of the next traceback.
+            Self::AfterTraceback { is_chained: true } => 2,
+            Self::AfterTraceback { is_chained: false } => MAX_LINES_TO_CHAIN,
+            Self::Awaiting(CrashContinuation::ConfirmedBy(_)) | Self::AfterSummary(_) => {
+                MAX_LINES_TO_CONFIRMATION
+            }
+            Self::Awaiting(_) | Self::Frames => MAX_REPORT_LINES,
+        }
+    }
+}
+
+/// What a line has done to the open report.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LineEffect {
+    /// The line may begin another report. With any other effect, it belongs to the open report.
+    NotConsumed,
+    /// There is nothing new to announce.
+    Consumed,
+    /// The report is ready to be announced for the first time.
+    Confirmed,
+    Revised,
+    Withdrawn,
+}
 
 impl CrashScanner {
-    pub(crate) fn scan(&mut self, bytes: &[u8], found: &mut dyn FnMut(CrashScanEvent)) {
-        // Check for a line break first, because `contains` is much faster than the search for its
-        // position.
-        let complete = bytes
-            .contains(&b'\n')
-            .then(|| bytes.iter().rposition(|byte| *byte == b'\n'))
-            .flatten();
-        let (mut complete, rest) = bytes.split_at(complete.map_or(0, |last| last + 1));
-        if let Some(first) = line_splitter::split_lines(complete)
-            .next()
-            .filter(|_| !self.partial_line.is_empty())
+    /// Scans the next bytes of the output, which may begin and end in the middle of a line.
+    pub(crate) fn scan(&mut self, bytes: &[u8], emit: &mut dyn FnMut(CrashScanEvent)) {
+        let (mut lines, incomplete_line) = split_after_last_line_break(bytes);
+        if !self.partial_line.is_empty()
+            && let Some(rest_of_line) = line_splitter::split_lines(lines).next()
         {
-            self.buffer_partial_line(first);
-            self.finish(found);
-            complete = &complete[first.len()..];
+            self.buffer_partial_line(rest_of_line);
+            self.finish(emit);
+            lines = &lines[rest_of_line.len()..];
         }
+
+        self.scan_complete_lines(lines, emit);
+        self.buffer_partial_line(incomplete_line);
+    }
+
+    fn scan_complete_lines(&mut self, lines: &[u8], emit: &mut dyn FnMut(CrashScanEvent)) {
         // Most output has no marker at all, and is not split into lines. Tests are built without
         // optimization, so the C library's search for the markers is much faster than splitting.
-        let markers = markers_in(complete);
-        if self.open_report.is_some() || !markers.is_empty() {
-            for line in line_splitter::split_lines(complete) {
-                if self.open_report.is_some()
-                    || markers.iter().any(|marker| os::contains_text(line, marker))
-                {
-                    self.scan_line(line, &markers, found);
-                }
+        let markers = markers_in(lines);
+        if self.open_report.is_none() && markers.is_empty() {
+            return;
+        }
+
+        for line in line_splitter::split_lines(lines) {
+            if self.open_report.is_some() || contains_any(line, &markers) {
+                self.scan_line(line, &markers, emit);
             }
         }
-        self.buffer_partial_line(rest);
     }
 
     /// Reads the incomplete last line.
-    pub(crate) fn finish(&mut self, found: &mut dyn FnMut(CrashScanEvent)) {
+    pub(crate) fn finish(&mut self, emit: &mut dyn FnMut(CrashScanEvent)) {
         let line = std::mem::take(&mut self.partial_line);
         if !line.is_empty() {
-            self.scan_line(&line, &markers_in(&line), found);
+            self.scan_line(&line, &markers_in(&line), emit);
         }
     }
 
     fn buffer_partial_line(&mut self, bytes: &[u8]) {
-        self.partial_line
-            .extend_from_slice(&bytes[..bytes.len().min(MAX_LINE_BYTES - self.partial_line.len())]);
+        let room = MAX_LINE_BYTES - self.partial_line.len();
+        let length = bytes.len().min(room);
+        self.partial_line.extend_from_slice(&bytes[..length]);
     }
 
     /// `markers` has at least the markers that the line contains.
-    fn scan_line(&mut self, line: &[u8], markers: &[&str], found: &mut dyn FnMut(CrashScanEvent)) {
-        let text = String::from_utf8_lossy(&line[..line.len().min(MAX_LINE_BYTES)]);
-        let text = if line.contains(&0x1b) {
-            Cow::from(anstream::adapter::strip_str(&text).to_string())
-        } else {
-            text
+    fn scan_line(&mut self, line: &[u8], markers: &[&str], emit: &mut dyn FnMut(CrashScanEvent)) {
+        let mut text = String::from_utf8_lossy(&line[..line.len().min(MAX_LINE_BYTES)]);
+        if line.contains(&ESCAPE) {
+            text = Cow::from(anstream::adapter::strip_str(&text).to_string());
+        }
+        let text = text.trim_end();
+
+        let is_consumed = self.continue_report(text, emit);
+        if is_consumed || !contains_any(line, markers) {
+            return;
+        }
+
+        if let Some(indicator) = ExitIndicator::from_line(text) {
+            emit(CrashScanEvent::Indicator(indicator));
+        }
+        let Some(start) = parse_first_line(text, markers) else {
+            return;
         };
-        let whole = text.trim_end();
-        if self.continue_report(whole, found)
-            || !markers.iter().any(|marker| os::contains_text(line, marker))
+
+        if let Some(panic) = SeenPanic::from_first_line(&start.report, text) {
+            let previous = self.last_panic.take();
+            if previous.is_some_and(|previous| panic.repeats(&previous)) {
+                return;
+            }
+            self.last_panic = Some(panic);
+        }
+        self.begin_report(start, emit);
+    }
+
+    fn begin_report(&mut self, start: ReportStart, emit: &mut dyn FnMut(CrashScanEvent)) {
+        if let Some(open) = &self.open_report
+            && open.suppresses(&start)
         {
             return;
         }
-        if let Some(sign) = ExitIndicator::from_line(whole) {
-            found(CrashScanEvent::Indicator(sign));
-        }
-        let begun = CRASH_FORMATS.iter().find_map(|format| {
-            let mut splits = format
-                .markers
-                .iter()
-                .filter(|it| markers.contains(it))
-                .filter_map(|it| whole.split_once(it));
-            splits.find_map(|(before, after)| {
-                (format.parse)(MarkedLine {
-                    whole,
-                    before,
-                    after,
-                })
-            })
-        });
-        if let Some((report, rest)) = begun.filter(|(report, _)| !self.repeats_panic(report, whole))
-        {
-            self.begin_report(report, rest, found);
-        }
-    }
-
-    /// Whether a program's own panic hook and the standard hook have both printed this panic.
-    fn repeats_panic(&mut self, report: &PrintedCrashReport, line: &str) -> bool {
-        let Some(location) = report.location.as_ref().filter(|_| !report.is_follow_up()) else {
-            return false;
-        };
-        let panic = (
-            location.split(':').take(2).collect::<Vec<_>>().join(":"),
-            line.starts_with("thread '"),
-        );
-        let repeats = self
-            .last_panic
-            .as_ref()
-            .is_some_and(|last| last.0 == panic.0 && last.1 != panic.1);
-        self.last_panic = (!repeats).then_some(panic);
-        repeats
-    }
-
-    fn begin_report(
-        &mut self,
-        report: PrintedCrashReport,
-        rest: CrashContinuation,
-        found: &mut dyn FnMut(CrashScanEvent),
-    ) {
-        let stage = match (self.open_report.as_ref().map(|open| open.stage), rest) {
-            // A line that merely looks like an error must not interrupt another report.
-            (
-                Some(
-                    CrashParseStage::Awaiting(CrashContinuation::Summary)
-                    | CrashParseStage::AfterSummary(_),
-                ),
-                CrashContinuation::ConfirmedBy(_),
-            ) => {
-                return;
-            }
-            // Nor does an underline in the message of Go or Python.
-            (
-                Some(
-                    CrashParseStage::AfterTraceback { .. }
-                    | CrashParseStage::Awaiting(CrashContinuation::ConfirmedBy("goroutine ")),
-                ),
-                CrashContinuation::ConfirmedBy(_),
-            ) if report.message.is_empty() => {
-                return;
-            }
-            (Some(CrashParseStage::AfterAbort), _) if report.kind == PrintedCrashKind::Abort => {
-                return;
-            }
-            (
-                Some(CrashParseStage::AfterTraceback { is_chained: true }),
-                CrashContinuation::Traceback,
-            )
-            | (_, CrashContinuation::ConfirmedBy(_)) => Some(CrashParseStage::Awaiting(rest)),
-            (_, CrashContinuation::MessageAndLocation) => Some(CrashParseStage::Awaiting(rest)),
-            (_, CrashContinuation::Nothing) => {
-                found(CrashScanEvent::New(report.clone()));
-                (report.kind == PrintedCrashKind::Abort).then_some(CrashParseStage::AfterAbort)
-            }
-            _ => {
-                found(CrashScanEvent::New(report.clone()));
-                Some(CrashParseStage::Awaiting(rest))
-            }
-        };
-        let lines_left = match stage {
-            Some(CrashParseStage::AfterAbort) => 1,
-            Some(CrashParseStage::Awaiting(CrashContinuation::MessageAndLocation)) => 2,
-            Some(CrashParseStage::Awaiting(CrashContinuation::ConfirmedBy(_))) => 100,
-            _ => MAX_REPORT_LINES,
-        };
-        self.open_report = stage.map(|stage| OpenReport {
+        let ReportStart {
             report,
-            stage,
-            lines_left,
-        });
+            continuation,
+        } = start;
+
+        let is_announced_now = match continuation {
+            CrashContinuation::ConfirmedBy(_) | CrashContinuation::MessageAndLocation => false,
+            // A chained traceback revises the report of the previous traceback.
+            CrashContinuation::Traceback => !self.expects_chained_traceback(),
+            CrashContinuation::Nothing
+            | CrashContinuation::Message
+            | CrashContinuation::Summary => true,
+        };
+        if is_announced_now {
+            emit(CrashScanEvent::New(report.clone()));
+        }
+
+        self.open_report = if continuation != CrashContinuation::Nothing {
+            Some(OpenReport::new(
+                report,
+                CrashParseStage::Awaiting(continuation),
+            ))
+        } else if report.kind == PrintedCrashKind::Abort {
+            Some(OpenReport::new(report, CrashParseStage::AfterAbort))
+        } else {
+            None
+        };
     }
 
-    fn continue_report(
-        &mut self,
-        line: &str,
-        found: &mut dyn FnMut(CrashScanEvent),
-    ) -> IsLineConsumed {
-        self.open_report.take_if(|open| open.lines_left == 0);
+    fn expects_chained_traceback(&self) -> bool {
+        self.open_report
+            .as_ref()
+            .is_some_and(|open| open.stage == CrashParseStage::AfterTraceback { is_chained: true })
+    }
+
+    /// Offers `line` to the open report, and returns whether that report has consumed it.
+    fn continue_report(&mut self, line: &str, emit: &mut dyn FnMut(CrashScanEvent)) -> bool {
         let Some(open) = &mut self.open_report else {
             return false;
         };
+        if open.lines_left == 0 {
+            self.open_report = None;
+            return false;
+        }
         open.lines_left -= 1;
-        open.add_line(line, found)
+
+        let effect = open.add_line(line);
+        match effect {
+            LineEffect::NotConsumed | LineEffect::Consumed => {}
+            LineEffect::Confirmed => emit(CrashScanEvent::New(open.report.clone())),
+            LineEffect::Revised => emit(CrashScanEvent::Revised(open.report.clone())),
+            LineEffect::Withdrawn => emit(CrashScanEvent::Withdrawn),
+        }
+        effect != LineEffect::NotConsumed
+    }
+}
+
+impl SeenPanic {
+    /// Returns `None` if the report has no panic location, or only follows up on another panic.
+    fn from_first_line(report: &PrintedCrashReport, line: &str) -> Option<Self> {
+        if report.is_follow_up() {
+            return None;
+        }
+        let location = report.location.as_ref()?;
+        Some(Self {
+            file_and_line: location.split(':').take(2).collect::<Vec<_>>().join(":"),
+            is_from_standard_hook: line.starts_with("thread '"),
+        })
+    }
+
+    /// Whether a program's own panic hook and the standard hook have both printed this panic.
+    fn repeats(&self, previous: &Self) -> bool {
+        self.file_and_line == previous.file_and_line
+            && self.is_from_standard_hook != previous.is_from_standard_hook
     }
 }
 
 impl OpenReport {
-    fn add_line(&mut self, line: &str, found: &mut dyn FnMut(CrashScanEvent)) -> IsLineConsumed {
-        let Self {
+    fn new(report: PrintedCrashReport, stage: CrashParseStage) -> Self {
+        Self {
             report,
             stage,
-            lines_left,
-        } = self;
-        // Python prints the traceback of an exception group behind a border.
-        let is_traceback = matches!(
-            stage,
-            CrashParseStage::Awaiting(CrashContinuation::Traceback) | CrashParseStage::Frames
-        );
-        let line = line
-            .strip_prefix("  | ")
-            .filter(|_| is_traceback)
-            .unwrap_or(line);
-        match *stage {
-            CrashParseStage::Awaiting(CrashContinuation::Message) => {
-                report.set_message(line);
-                report.fatality = if report.is_follow_up() {
-                    CrashFatality::MayEnd
-                } else {
-                    report.fatality
-                };
-                *lines_left = 0;
-            }
-            CrashParseStage::Awaiting(CrashContinuation::MessageAndLocation) => {
-                line.strip_prefix("Message:")
-                    .inspect(|message| report.set_message(message));
-                let Some(location) = line.strip_prefix("Location:") else {
-                    return true;
-                };
-                report.location = Some(location.trim().to_owned());
-                found(CrashScanEvent::New(report.clone()));
-                return true;
-            }
-            CrashParseStage::Awaiting(CrashContinuation::ConfirmedBy(start))
-                if line.starts_with(start) =>
-            {
-                *lines_left = 0;
-                found(CrashScanEvent::New(report.clone()));
-                return true;
-            }
-            CrashParseStage::Awaiting(CrashContinuation::ConfirmedBy(_))
-                if report.message.is_empty() =>
-            {
-                report.set_message(line);
-                return false;
-            }
-            // Only an exception that has reached the outermost code of the program ends it.
-            CrashParseStage::Awaiting(CrashContinuation::Traceback) if line.starts_with(' ') => {
-                let is_outermost =
-                    line.ends_with("in <module>") || line.ends_with("in _run_module_as_main");
-                (report.fatality, *stage) = (
-                    if is_outermost {
-                        CrashFatality::MayEnd
-                    } else {
-                        CrashFatality::Survives
-                    },
-                    CrashParseStage::Frames,
-                );
-            }
-            CrashParseStage::Frames if line.starts_with(' ') || line.is_empty() => return true,
-            CrashParseStage::Frames if line.split(':').next() == Some("KeyboardInterrupt") => {
-                *lines_left = 0;
-                found(CrashScanEvent::Withdrawn);
-                return true;
-            }
-            CrashParseStage::Awaiting(CrashContinuation::Traceback) | CrashParseStage::Frames => {
-                report.set_message(line);
-                (*stage, *lines_left) = (CrashParseStage::AfterTraceback { is_chained: false }, 20);
-            }
-            CrashParseStage::AfterTraceback { .. }
-                if PYTHON_CHAIN_LINES
-                    .iter()
-                    .any(|chain| line.starts_with(chain)) =>
-            {
-                (*stage, *lines_left) = (CrashParseStage::AfterTraceback { is_chained: true }, 2);
-                return true;
-            }
+            lines_left: stage.max_lines(),
+        }
+    }
+
+    fn enter(&mut self, stage: CrashParseStage) {
+        self.stage = stage;
+        self.lines_left = stage.max_lines();
+    }
+
+    fn close(&mut self) {
+        self.lines_left = 0;
+    }
+
+    /// Whether this report stays open, although a line looks like the start of another one.
+    fn suppresses(&self, other: &ReportStart) -> bool {
+        let is_unconfirmed = matches!(other.continuation, CrashContinuation::ConfirmedBy(_));
+        let is_underline = is_unconfirmed && other.report.message.is_empty();
+
+        match self.stage {
+            // A line that merely looks like an error must not interrupt a sanitizer's report.
             CrashParseStage::Awaiting(CrashContinuation::Summary)
-                if line.starts_with("SUMMARY: ") =>
-            {
-                report.set_message(&line["SUMMARY: ".len()..]);
-                match report.fatality {
-                    CrashFatality::Ends(pid) => {
-                        (report.fatality, *stage, *lines_left) = (
-                            CrashFatality::MayEnd,
-                            CrashParseStage::AfterSummary(pid),
-                            100,
-                        )
-                    }
-                    _ => *lines_left = 0,
-                }
+            | CrashParseStage::AfterSummary(_) => is_unconfirmed,
+            // The message of Python or Go may contain an underline like that of Node.js.
+            CrashParseStage::AfterTraceback { .. }
+            | CrashParseStage::Awaiting(CrashContinuation::ConfirmedBy(GO_STACK_PREFIX)) => {
+                is_underline
+            }
+            CrashParseStage::AfterAbort => other.report.kind == PrintedCrashKind::Abort,
+            _ => false,
+        }
+    }
+
+    fn add_line(&mut self, line: &str) -> LineEffect {
+        match self.stage {
+            CrashParseStage::Awaiting(continuation) => match continuation {
+                CrashContinuation::Nothing => LineEffect::NotConsumed,
+                CrashContinuation::Message => self.add_panic_message(line),
+                CrashContinuation::MessageAndLocation => self.add_message_or_location(line),
+                CrashContinuation::ConfirmedBy(prefix) => self.look_for_confirmation(line, prefix),
+                CrashContinuation::Traceback => self.add_first_frame(without_group_border(line)),
+                CrashContinuation::Summary => self.look_for_summary(line),
+            },
+            CrashParseStage::Frames => self.add_later_frame(without_group_border(line)),
+            CrashParseStage::AfterTraceback { .. } if is_python_chain_line(line) => {
+                self.enter(CrashParseStage::AfterTraceback { is_chained: true });
+                LineEffect::Consumed
             }
             CrashParseStage::AfterSummary(pid) if line.ends_with("==ABORTING") => {
-                (report.fatality, *lines_left) = (CrashFatality::Ends(pid), 0)
+                self.report.fatality = CrashFatality::Ends(pid);
+                self.close();
+                LineEffect::Revised
             }
-            _ => return false,
+            _ => LineEffect::NotConsumed,
         }
-        found(CrashScanEvent::Revised(report.clone()));
-        true
+    }
+
+    fn add_panic_message(&mut self, line: &str) -> LineEffect {
+        self.report.set_message(line);
+        if self.report.is_follow_up() {
+            self.report.fatality = CrashFatality::MayEnd;
+        }
+        self.close();
+        LineEffect::Revised
+    }
+
+    fn add_message_or_location(&mut self, line: &str) -> LineEffect {
+        if let Some(location) = line.strip_prefix("Location:") {
+            self.report.location = Some(location.trim().to_owned());
+            return LineEffect::Confirmed;
+        }
+
+        if let Some(message) = line.strip_prefix("Message:") {
+            self.report.set_message(message);
+        }
+        LineEffect::Consumed
+    }
+
+    fn look_for_confirmation(&mut self, line: &str, prefix: &str) -> LineEffect {
+        if line.starts_with(prefix) {
+            self.close();
+            return LineEffect::Confirmed;
+        }
+
+        if self.report.message.is_empty() {
+            self.report.set_message(line);
+        }
+        LineEffect::NotConsumed
+    }
+
+    fn add_first_frame(&mut self, line: &str) -> LineEffect {
+        if !line.starts_with(' ') {
+            return self.end_traceback(line);
+        }
+
+        // Only an exception that has reached the outermost code of the program ends it.
+        let is_outermost =
+            line.ends_with("in <module>") || line.ends_with("in _run_module_as_main");
+        self.report.fatality = if is_outermost {
+            CrashFatality::MayEnd
+        } else {
+            CrashFatality::Survives
+        };
+        // The limit on lines keeps counting from the first line of the traceback.
+        self.stage = CrashParseStage::Frames;
+        LineEffect::Revised
+    }
+
+    fn add_later_frame(&mut self, line: &str) -> LineEffect {
+        if line.starts_with(' ') || line.is_empty() {
+            return LineEffect::Consumed;
+        }
+
+        let exception_class = line.split(':').next();
+        if exception_class == Some("KeyboardInterrupt") {
+            self.close();
+            return LineEffect::Withdrawn;
+        }
+        self.end_traceback(line)
+    }
+
+    fn end_traceback(&mut self, message: &str) -> LineEffect {
+        self.report.set_message(message);
+        self.enter(CrashParseStage::AfterTraceback { is_chained: false });
+        LineEffect::Revised
+    }
+
+    fn look_for_summary(&mut self, line: &str) -> LineEffect {
+        let Some(summary) = line.strip_prefix("SUMMARY: ") else {
+            return LineEffect::NotConsumed;
+        };
+        self.report.set_message(summary);
+
+        if let CrashFatality::Ends(pid) = self.report.fatality {
+            self.report.fatality = CrashFatality::MayEnd;
+            self.enter(CrashParseStage::AfterSummary(pid));
+        } else {
+            self.close();
+        }
+        LineEffect::Revised
     }
 }
 
-pub(super) fn markers_in(bytes: &[u8]) -> Vec<&'static str> {
-    let mut found = Vec::new();
-    for format in CRASH_FORMATS.iter().filter(|_| !bytes.is_empty()) {
+/// Removes the border behind which Python prints the traceback of an exception group.
+fn without_group_border(line: &str) -> &str {
+    line.strip_prefix("  | ").unwrap_or(line)
+}
+
+fn is_python_chain_line(line: &str) -> bool {
+    PYTHON_CHAIN_LINES
+        .iter()
+        .any(|chain| line.starts_with(chain))
+}
+
+/// Parses `line` with the first format that accepts it. Tries only the given `markers`.
+fn parse_first_line(line: &str, markers: &[&str]) -> Option<ReportStart> {
+    for format in CRASH_FORMATS {
         for marker in format.markers {
-            if os::contains_text(bytes, marker) {
-                found.push(*marker);
+            if !markers.contains(marker) {
+                continue;
+            }
+            let Some((before, after)) = line.split_once(marker) else {
+                continue;
+            };
+
+            let marked_line = MarkedLine {
+                whole: line,
+                before,
+                after,
+            };
+            if let Some(start) = (format.parse)(marked_line) {
+                return Some(start);
             }
         }
     }
-    found.extend(
-        POSTGRES_RESET_MESSAGES
-            .iter()
-            .map(|(marker, _)| *marker)
-            .filter(|marker| os::contains_text(bytes, marker)),
-    );
-    found
+    None
+}
+
+/// Splits `bytes` into its complete lines and its incomplete last line.
+fn split_after_last_line_break(bytes: &[u8]) -> (&[u8], &[u8]) {
+    // Check for a line break first, because `contains` is much faster than the search for its
+    // position.
+    if bytes.contains(&b'\n')
+        && let Some(last) = bytes.iter().rposition(|byte| *byte == b'\n')
+    {
+        return bytes.split_at(last + 1);
+    }
+    bytes.split_at(0)
+}
+
+fn contains_any(line: &[u8], markers: &[&str]) -> bool {
+    markers.iter().any(|marker| os::contains_text(line, marker))
+}
+
+/// Returns the markers of reports and of exit indicators that occur in `bytes`.
+pub(super) fn markers_in(bytes: &[u8]) -> Vec<&'static str> {
+    if bytes.is_empty() {
+        return Vec::new();
+    }
+
+    let mut markers = Vec::new();
+    for format in CRASH_FORMATS {
+        for marker in format.markers {
+            if os::contains_text(bytes, marker) {
+                markers.push(*marker);
+            }
+        }
+    }
+    for (message, _) in POSTGRES_RESET_MESSAGES {
+        if os::contains_text(bytes, message) {
+            markers.push(message);
+        }
+    }
+    markers
 }

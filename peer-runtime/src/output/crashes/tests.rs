@@ -5,26 +5,31 @@ use super::PrintedCrashKind::{Abort, Child, Exception, Panic, Sanitizer};
 use super::*;
 
 fn read_in_pieces(text: &str, size: usize) -> Vec<PrintedCrashReport> {
-    let (mut reader, mut reports) = (CrashScanner::default(), Vec::new());
-    let mut found = |found| match found {
+    let mut reports = Vec::new();
+    let mut apply_event = |event| match event {
         CrashScanEvent::New(report) => reports.push(report),
         CrashScanEvent::Revised(report) => *reports.last_mut().unwrap() = report,
-        CrashScanEvent::Withdrawn => drop(reports.pop()),
+        CrashScanEvent::Withdrawn => {
+            reports.pop();
+        }
         CrashScanEvent::Indicator(_) => {}
     };
-    text.as_bytes()
-        .chunks(size)
-        .for_each(|piece| reader.scan(piece, &mut found));
-    reader.finish(&mut found);
+
+    let mut scanner = CrashScanner::default();
+    for piece in text.as_bytes().chunks(size) {
+        scanner.scan(piece, &mut apply_event);
+    }
+    scanner.finish(&mut apply_event);
     reports
 }
 
+/// Returns the reports in `text`, and checks that they do not depend on the size of the reads.
 #[track_caller]
 fn read(text: &str) -> Vec<PrintedCrashReport> {
     let whole = read_in_pieces(text, usize::MAX);
-    [1, 7, 50]
-        .into_iter()
-        .for_each(|size| assert_eq!(read_in_pieces(text, size), whole, "in pieces of {size}"));
+    for size in [1, 7, 50] {
+        assert_eq!(read_in_pieces(text, size), whole, "in pieces of {size}");
+    }
     whole
 }
 
@@ -49,6 +54,7 @@ fn each_format_gives_one_report() {
     };
     let chain =
         "KeyError: 1\n\nDuring handling of the above exception, another exception occurred:\n\n";
+
     let rows = [
         (
             "thread 'main' (7) panicked at src/kv.rs:3:4:\nno quorum\nof 5".to_owned(),
@@ -216,13 +222,15 @@ fn each_format_gives_one_report() {
             "(SIGSEGV)",
         ),
     ];
-    for (text, kind, fate, end) in rows {
+
+    for (text, kind, fatality, message_end) in rows {
         let reports = read(&format!("up\n{text}"));
-        let is_it = |it: &PrintedCrashReport| {
-            (it.kind, it.fatality) == (kind, fate) && it.message.ends_with(end)
+        let is_expected = |report: &PrintedCrashReport| {
+            (report.kind, report.fatality) == (kind, fatality)
+                && report.message.ends_with(message_end)
         };
         assert!(
-            matches!(&reports[..], [report] if is_it(report)),
+            matches!(&reports[..], [report] if is_expected(report)),
             "{text}\n{reports:?}"
         );
     }

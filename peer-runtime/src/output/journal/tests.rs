@@ -8,25 +8,25 @@ use crate::output::line_splitter::LineSplitter;
 /// the reported losses.
 fn print(journal: &Mutex<Journal>, numbers: Range<usize>) -> Vec<String> {
     let text: String = numbers.map(|number| format!("{number:<999}\n")).collect();
-    let push = |piece| {
-        journal
+
+    let mut losses = Vec::new();
+    for chunk in text.as_bytes().chunks(77_777) {
+        let loss = journal
             .lock()
-            .push(OutputSource::Console, Duration::ZERO, piece)
-    };
-    text.as_bytes()
-        .chunks(77_777)
-        .filter_map(push)
-        .map(|loss| loss.to_string())
-        .collect()
+            .push(OutputSource::Console, Duration::ZERO, chunk);
+        if let Some(loss) = loss {
+            losses.push(loss.to_string());
+        }
+    }
+    losses
 }
 
 /// Reads the whole journal. Returns the number of each line, and `None` for each loss.
 fn read(journal: &Mutex<Journal>) -> Vec<Option<usize>> {
-    let (mut reader, mut numbers, end) = (
-        LineReader::starting_at(0, LineSplitter::default()),
-        Vec::new(),
-        journal.lock().end_position(),
-    );
+    let end = journal.lock().end_position();
+    let mut reader = LineReader::starting_at(0, LineSplitter::default());
+
+    let mut numbers = Vec::new();
     loop {
         match reader.next(journal, end, true) {
             LineReaderStep::Line(line) => {
@@ -50,6 +50,7 @@ fn only_much_output_needs_a_file() {
             .map(|segment| segment.records.capacity()),
         [0, 0]
     );
+
     assert!(print(&journal, 0..2_000).is_empty() && journal.lock().file.is_none());
     assert!(print(&journal, 2_000..9_000).is_empty() && journal.lock().file.is_some());
     assert!(
@@ -65,7 +66,7 @@ fn only_much_output_needs_a_file() {
 #[test]
 fn a_reader_meets_a_loss_once_and_continues_with_whole_lines() {
     let read_only = File::open(std::env::current_exe().unwrap()).unwrap();
-    let spools = [
+    let cases = [
         (
             Journal {
                 file_bytes_left: 3 << 20,
@@ -81,13 +82,15 @@ fn a_reader_meets_a_loss_once_and_continues_with_whole_lines() {
             "cannot write it to a file in",
         ),
     ];
-    for (journal, why) in spools {
+
+    for (journal, why) in cases {
         let journal = Mutex::new(journal);
         let losses = print(&journal, 0..9_000);
         assert!(
             matches!(&losses[..], [loss] if loss.contains(why)),
             "{losses:?}"
         );
+
         let numbers = read(&journal);
         let [before, after] = numbers.split(Option::is_none).collect::<Vec<_>>()[..] else {
             panic!("{numbers:?}")
@@ -99,7 +102,7 @@ fn a_reader_meets_a_loss_once_and_continues_with_whole_lines() {
         );
         assert!(after.len() > 1_000);
 
-        let next = journal.lock().begin_process().0;
+        let (next, _) = journal.lock().begin_process();
         print(&journal, 0..3);
         let end = journal.lock().end_position();
         assert!(LineReader::read_all(&journal, &[0, next]).is_err());

@@ -9,14 +9,14 @@ fn printer<'a>(
 ) -> impl Fn(OutputSource, &str) + 'a {
     let journal = Arc::new(Mutex::new(journal));
     move |source, text| {
-        let (stored, _) = JournalExcerpt::append(
+        let (excerpt, _) = JournalExcerpt::append(
             &journal,
             &mut journal.lock(),
             source,
             Duration::ZERO,
             text.as_bytes(),
         );
-        transcript.add_output(node, text.as_bytes(), stored);
+        transcript.add_output(node, text.as_bytes(), excerpt);
     }
 }
 
@@ -30,6 +30,7 @@ fn a_report_has_the_lines_that_were_shown_live() {
     let screen = Arc::clone(&shown);
     let transcript = Transcript::for_test(Some(Arc::new(move |_, line| screen.lock().push(line))));
     let [a, b] = ["a", "b"].map(|node| printer(&transcript, node, Journal::default()));
+
     a(OutputSource::Console, "one\ntw");
     b(OutputSource::Console, "unfinished");
     a(OutputSource::Stderr, "between\n");
@@ -38,6 +39,7 @@ fn a_report_has_the_lines_that_were_shown_live() {
     transcript.set_muted(true);
     a(OutputSource::Console, "o\nlast");
     transcript.flush();
+
     let expected = [
         "a | one",
         "a | between",
@@ -46,10 +48,10 @@ fn a_report_has_the_lines_that_were_shown_live() {
         "a | two",
         "a | last",
     ];
-    let kept = transcript.logged_lines_with([], true, usize::MAX);
-    assert_eq!(texts(&kept), expected);
+    let lines = transcript.logged_lines_with([], true, usize::MAX);
+    assert_eq!(texts(&lines), expected);
     assert_eq!(*shown.lock(), expected[..4]);
-    assert_eq!(kept.iter().position(|line| !line.is_shown), Some(4));
+    assert_eq!(lines.iter().position(|line| !line.is_shown), Some(4));
     assert_eq!(transcript.logged_lines(), []);
 }
 
@@ -57,25 +59,26 @@ fn a_report_has_the_lines_that_were_shown_live() {
 fn every_line_is_whole_or_counted_as_dropped() {
     // The first transcript reaches its own limit and reads the journal's file. The second journal
     // has no file.
-    for (kept, journal) in [
+    for (max_log_bytes, journal) in [
         (4 << 20, Journal::default()),
         (usize::MAX, Journal::with_file_limit(0)),
     ] {
-        let transcript = Transcript::with_limits(None, MAX_LINE_BYTES, kept);
+        let transcript = Transcript::with_limits(None, MAX_LINE_BYTES, max_log_bytes);
         let print = printer(&transcript, "a", journal);
         let text: String = (0..6_000)
             .map(|number| format!("{number:<999}\n"))
             .collect();
-        text.as_bytes()
-            .chunks(77_777)
-            .for_each(|piece| print(OutputSource::Console, str::from_utf8(piece).unwrap()));
-        let kept = transcript.logged_lines();
-        let numbers: Vec<usize> = kept[1..]
+        for piece in text.as_bytes().chunks(77_777) {
+            print(OutputSource::Console, str::from_utf8(piece).unwrap());
+        }
+
+        let lines = transcript.logged_lines();
+        let numbers: Vec<usize> = lines[1..]
             .iter()
             .map(|line| line.text.trim_end().parse().unwrap())
             .collect();
         assert_eq!(
-            kept[0].text,
+            lines[0].text,
             format!("({} earlier lines were dropped)", numbers[0])
         );
         assert_eq!(numbers, (numbers[0]..6_000).collect::<Vec<_>>());
@@ -87,17 +90,18 @@ fn every_line_is_whole_or_counted_as_dropped() {
 fn the_end_of_an_endless_line_is_kept() {
     let transcript = Transcript::with_limits(None, 1_000, 3_000);
     let print = printer(&transcript, "a", Journal::default());
-    ["x", "y", "z"]
-        .iter()
-        .for_each(|letter| print(OutputSource::Console, &letter.repeat(1_000)));
+    for letter in ["x", "y", "z"] {
+        print(OutputSource::Console, &letter.repeat(1_000));
+    }
     transcript.flush();
-    let kept: Vec<_> = transcript
+
+    let lines: Vec<_> = transcript
         .logged_lines()
         .into_iter()
         .map(|line| line.text)
         .collect();
     assert_eq!(
-        kept,
+        lines,
         [
             "(earlier output was dropped)".to_owned(),
             "y".repeat(1_000),
@@ -123,9 +127,10 @@ fn a_peer_that_outlives_its_scope_completes_its_line() {
 fn the_newest_lines_need_no_older_reads() {
     let transcript = Transcript::for_test(None);
     let print = printer(&transcript, "a", Journal::default());
-    ["1\n2", "2\n3", "3\n", "44\n"]
-        .iter()
-        .for_each(|text| print(OutputSource::Console, text));
+    for text in ["1\n2", "2\n3", "3\n", "44\n"] {
+        print(OutputSource::Console, text);
+    }
+
     assert_eq!(
         texts(&transcript.logged_lines_with([], false, 2)),
         ["(2 earlier lines were dropped)", "a | 33", "a | 44"]
@@ -137,51 +142,56 @@ fn a_new_line_is_whole_although_it_began_long_ago() {
     for rest in ["FAILED\n", "FAILED"] {
         let transcript = Transcript::for_test(None);
         let [a, b] = ["a", "b"].map(|node| printer(&transcript, node, Journal::default()));
-        ["old\n", "migrating", "... "]
-            .iter()
-            .for_each(|text| a(OutputSource::Console, text));
-        (0..9).for_each(|_| b(OutputSource::Console, "tick\n"));
+
+        for text in ["old\n", "migrating", "... "] {
+            a(OutputSource::Console, text);
+        }
+        for _ in 0..9 {
+            b(OutputSource::Console, "tick\n");
+        }
         a(OutputSource::Console, rest);
         transcript.flush();
-        let kept = transcript.logged_lines_with([], false, 2);
-        assert_eq!(kept[0].kind, LineKind::Gap(1));
-        assert_eq!(kept.last().unwrap().text, "migrating... FAILED");
+
+        let lines = transcript.logged_lines_with([], false, 2);
+        assert_eq!(lines[0].kind, LineKind::Gap(1));
+        assert_eq!(lines.last().unwrap().text, "migrating... FAILED");
     }
 }
 
 #[test]
 fn a_detached_transcript_releases_a_journal_that_has_lost_output() {
-    let (transcript, journal) = (
-        Transcript::for_test(None),
-        Arc::new(Mutex::new(Journal::with_file_limit(0))),
-    );
+    let transcript = Transcript::for_test(None);
+    let journal = Arc::new(Mutex::new(Journal::with_file_limit(0)));
     let bytes = [b'x'; 60_000];
     for _ in 0..100 {
-        let (stored, _) = JournalExcerpt::append(
+        let (excerpt, _) = JournalExcerpt::append(
             &journal,
             &mut journal.lock(),
             OutputSource::Console,
             Duration::ZERO,
             &bytes,
         );
-        transcript.add_output("a", &bytes, stored);
+        transcript.add_output("a", &bytes, excerpt);
     }
+
     transcript.detach();
     assert_eq!(Arc::strong_count(&journal), 1);
 }
 
 #[test]
 fn a_detached_transcript_keeps_the_lines_and_not_the_journal() {
-    let (transcript, journal) = (Transcript::for_test(None), Arc::<Mutex<Journal>>::default());
-    let (stored, _) = JournalExcerpt::append(
+    let transcript = Transcript::for_test(None);
+    let journal = Arc::<Mutex<Journal>>::default();
+    let (excerpt, _) = JournalExcerpt::append(
         &journal,
         &mut journal.lock(),
         OutputSource::Console,
         Duration::ZERO,
         b"up\n",
     );
-    transcript.add_output("a", b"up\n", stored);
+    transcript.add_output("a", b"up\n", excerpt);
     assert_eq!(Arc::strong_count(&journal), 2);
+
     transcript.detach();
     assert_eq!(Arc::strong_count(&journal), 1);
     assert_eq!(texts(&transcript.logged_lines()), ["a | up"]);
