@@ -35,7 +35,10 @@ pub(crate) struct FinishedBuild {
 /// Returns the end of the command's standard output. On failure, returns its error output.
 pub(crate) async fn run_for_output(request: SpawnRequest) -> Result<OutputTail, String> {
     let FinishedBuild { output, failure } = run_to_completion(request).await?;
-    failure.map_or(Ok(output), Err)
+    match failure {
+        Some(failure) => Err(failure),
+        None => Ok(output),
+    }
 }
 
 /// Fails only if the command does not start, or does not end in time.
@@ -51,21 +54,20 @@ async fn run_within(request: SpawnRequest, limit: Duration) -> Result<FinishedBu
         .map_err(|error| error.to_string())?;
     let SpawnedProcess {
         process,
-        frames: Some(printed),
-        console: Some(errors),
+        frames: Some(stdout),
+        console: Some(stderr),
         ..
     } = spawned
     else {
         unreachable!("a build has separate outputs");
     };
-    let (mut output, mut words) = (
-        OutputTail::with_limit(MAX_OUTPUT_BYTES),
-        OutputTail::with_limit(MAX_OUTPUT_BYTES),
-    );
+
+    let mut output = OutputTail::with_limit(MAX_OUTPUT_BYTES);
+    let mut error_output = OutputTail::with_limit(MAX_OUTPUT_BYTES);
     let finished = async {
         tokio::join!(
-            read_into_tail(printed, &mut output),
-            read_into_tail(errors, &mut words)
+            read_into_tail(stdout, &mut output),
+            read_into_tail(stderr, &mut error_output)
         );
         process.ended().await
     };
@@ -74,6 +76,7 @@ async fn run_within(request: SpawnRequest, limit: Duration) -> Result<FinishedBu
         reason = finished => Some(reason),
         _ = deadline.wait() => None,
     };
+
     match reason {
         Some(Reason::Exited(0)) => Ok(FinishedBuild {
             output,
@@ -81,25 +84,29 @@ async fn run_within(request: SpawnRequest, limit: Duration) -> Result<FinishedBu
         }),
         Some(reason) => Ok(FinishedBuild {
             output,
-            failure: Some(format!("{reason}\n{}", words.last_lines(MAX_ERROR_LINES))),
+            failure: Some(format!(
+                "{reason}\n{}",
+                error_output.last_lines(MAX_ERROR_LINES)
+            )),
         }),
         None => {
             process.kill();
             Err(format!(
                 "it did not finish within {limit:?} (PEER_TIMETRAP_FACTOR multiplies this \
                  limit)\n{}",
-                words.last_lines(MAX_ERROR_LINES)
+                error_output.last_lines(MAX_ERROR_LINES)
             ))
         }
     }
 }
 
 async fn read_into_tail(pipe: std::os::fd::OwnedFd, tail: &mut OutputTail) {
+    let Ok(reader) = AsyncFdReader::new(pipe) else {
+        return;
+    };
     let mut buffer = vec![0; 4 << 10];
-    if let Ok(reader) = AsyncFdReader::new(pipe) {
-        while let Ok(bytes @ 1..) = reader.read(&mut buffer).await {
-            tail.push(&buffer[..bytes]);
-        }
+    while let Ok(bytes @ 1..) = reader.read(&mut buffer).await {
+        tail.push(&buffer[..bytes]);
     }
 }
 

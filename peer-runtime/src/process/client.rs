@@ -13,15 +13,16 @@ use tokio::sync::Semaphore;
 mod descriptors;
 mod handle;
 mod keeper;
+mod keeper_loss;
 mod keeper_socket;
 mod oom_kills;
 #[cfg(any(hosts, feature = "erlang"))]
 pub(crate) mod replace;
 mod request;
 mod sbin;
+mod spawn_state;
 mod tracing;
 
-#[cfg(hosts)]
 pub(crate) use handle::ProcessKeeper;
 pub use handle::SupervisedProcess;
 use keeper::KeeperClient;
@@ -29,7 +30,10 @@ pub use keeper::{end_keeper, end_with_runner, record_runner, report_interrupt, r
 pub(crate) use keeper::{remove_at_exit, run_leader_pid};
 #[cfg(any(hosts, feature = "erlang"))]
 pub(crate) use replace::replace_process;
+use request::SpawnRole;
 pub use request::{OutputPipes, SpawnRequest, StdinMode};
+#[cfg(hosts)]
+pub(crate) use spawn_state::SpawnState;
 
 /// A newly spawned process, with the origin's ends of its pipes.
 #[derive(Debug)]
@@ -37,19 +41,10 @@ pub struct SpawnedProcess {
     pub process: Arc<SupervisedProcess>,
     /// If the process has another standard input, this is a pipe without a reader.
     pub stdin: OwnedFd,
+    /// Standard output, if it has a pipe of its own. A node sends its frames there.
     pub(crate) frames: Option<OwnedFd>,
+    /// Standard error, together with standard output unless that has a pipe of its own.
     pub console: Option<OwnedFd>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-#[cfg_attr(
-    not(hosts),
-    allow(dead_code, reason = "only other hosts need relays and guards")
-)]
-enum SpawnRole {
-    Local,
-    Relayed,
-    Guard,
 }
 
 /// Limits the number of concurrent spawn requests, because the kernel limits how many file
@@ -83,7 +78,9 @@ async fn spawn_as(
     name: Option<&str>,
     role: SpawnRole,
 ) -> io::Result<SpawnedProcess> {
-    request.program = sbin::find_program(&request).unwrap_or(request.program);
+    if let Some(path) = sbin::find_program(&request) {
+        request.program = path;
+    }
     request::retry_while_busy(|| spawn_once(&request, name, role)).await
 }
 
@@ -94,6 +91,7 @@ async fn spawn_once(
 ) -> io::Result<SpawnedProcess> {
     // `acquire` cannot fail, because the semaphore is never closed.
     let _permit = SPAWN_PERMITS.acquire().await.map_err(io::Error::other)?;
+
     let keeper = KeeperClient::current()?;
     match spawn_with_keeper(&keeper, request, name, role).await {
         // The keeper died during the request, and all its children died with it. Retry with a new
@@ -112,22 +110,29 @@ async fn spawn_with_keeper(
     name: Option<&str>,
     role: SpawnRole,
 ) -> io::Result<SpawnedProcess> {
-    let (theirs, (stdin, frames, console)) = descriptors::create(request)?;
-    let tracing = name.map(|_| tracing::choose_mode(request, role == SpawnRole::Relayed));
-    let is_held = tracing == Some(Tracing::Lasting);
-    let tag = keeper.unused_tag();
-    let process = tokio::select! {
-        spawned = keeper.spawn(SpawnMessage { is_guard: role == SpawnRole::Guard, stops_at_exec: is_held, ..request.to_wire(tag, name)? }, theirs) => spawned?,
-        // If the keeper spawns the process after this time-out, the process is killed.
-        () = Deadline::after(keeper_answer_timeout()).wait() => return Err(keeper.socket.silent()),
+    let (child_descriptors, pipes) = descriptors::create(request)?;
+    let is_peer = name.is_some();
+    let tracing = is_peer.then(|| tracing::choose_mode(request, role));
+    let message = SpawnMessage {
+        is_guard: role == SpawnRole::Guard,
+        stops_at_exec: tracing == Some(Tracing::Lasting),
+        ..request.to_wire(keeper.unused_tag(), name)?
     };
+
+    // If the keeper spawns the process after this deadline, the process is killed.
+    let deadline = Deadline::after(keeper_answer_timeout());
+    let process = tokio::select! {
+        spawned = keeper.spawn(message, child_descriptors) => spawned?,
+        () = deadline.wait() => return Err(keeper.socket.timeout_error()),
+    };
+
     if let Some(tracing) = tracing {
         process.watch_and_release(tracing);
     }
     Ok(SpawnedProcess {
         process,
-        stdin,
-        frames,
-        console,
+        stdin: pipes.stdin,
+        frames: pipes.frames,
+        console: pipes.console,
     })
 }

@@ -24,72 +24,83 @@ pub(crate) const RELEASES_FOLDER: &str = "peer-releases";
 
 /// Builds the spawn request for `options`. Fails if `post_process_args` returned invalid arguments.
 pub fn peer_request(options: &ResolvedOptions) -> Result<SpawnRequest, Error> {
-    let (program, arg0, leading, marker) = match (&options.exec, &options.given.program) {
-        (None, None) => (
-            processes::own_executable().to_owned(),
-            Some(name::own_executable_path().into_os_string()),
-            &[] as &[_],
-            Some(NODE_ONLY_ARG),
-        ),
-        (Some(exec), _) => (
-            program_path(exec, options),
-            None,
-            &exec.args[..],
-            Some(NODE_WITH_MAIN_ARG),
-        ),
-        (None, Some(program)) => (
-            program_path(program, options),
-            None,
-            &program.args[..],
-            None,
-        ),
-    };
-    let mut args: Vec<OsString> = leading.to_vec();
-    args.extend(marker.map(OsString::from));
-    args.extend(options.given.args.iter().cloned());
+    let mut request = base_request(options);
+    request.args.extend(options.given.args.iter().cloned());
     if let Some(post_process) = &options.given.post_process_args {
-        args = post_process(args);
-        // Check that `post_process_args` has kept the `NODE_ONLY_ARG` argument. Without it, the process
-        // would run `main` instead of becoming a node. The `NODE_WITH_MAIN_ARG` argument is not checked, because
-        // a wrapper command may embed it in another argument.
-        if marker == Some(NODE_ONLY_ARG) && !args.iter().any(|arg| arg == NODE_ONLY_ARG) {
-            let problem = format!(
-                "the argument `{NODE_ONLY_ARG}` is missing, without which the process does not become a node"
-            );
-            return Err(Error::bad_option(format!(
-                "`post_process_args` returned {args:?}: {problem}"
-            )));
-        }
-        if let Some(arg) = args.iter().find(|arg| arg.as_bytes().contains(&0)) {
-            return Err(Error::bad_option(format!(
-                "`post_process_args` returned {arg:?}: it contains a NUL byte"
-            )));
+        request.args = post_process(request.args);
+        check_processed_args(&request.args, options)?;
+    }
+
+    Ok(SpawnRequest {
+        env: options.env_changes(),
+        current_dir: options.current_dir.clone(),
+        stdin: stdin_mode(options),
+        output: output_pipes(options),
+        user: options.credentials().cloned(),
+        ..request
+    })
+}
+
+/// Returns a request with the peer's program, and the arguments that precede the option `args`.
+fn base_request(options: &ResolvedOptions) -> SpawnRequest {
+    if let Some(exec) = &options.exec {
+        let mut args = exec.args.clone();
+        args.push(NODE_WITH_MAIN_ARG.into());
+        SpawnRequest::new(program_path(exec, options), args)
+    } else if let Some(program) = &options.given.program {
+        SpawnRequest::new(program_path(program, options), program.args.clone())
+    } else {
+        SpawnRequest {
+            arg0: Some(name::own_executable_path().into_os_string()),
+            ..SpawnRequest::new(processes::own_executable(), vec![NODE_ONLY_ARG.into()])
         }
     }
-    let output = match options.connection {
-        _ if options.given.separate_stderr => OutputPipes::Separate,
-        _ if options.given.program.is_some() => OutputPipes::Console,
-        Connection::StandardIo => OutputPipes::Separate,
-        _ if options.given.relays_console() => OutputPipes::Console,
-        _ => OutputPipes::Inherited,
-    };
-    let stdin = match options.given.input {
+}
+
+/// Checks the arguments that `post_process_args` has returned.
+fn check_processed_args(args: &[OsString], options: &ResolvedOptions) -> Result<(), Error> {
+    // Without `NODE_ONLY_ARG`, this executable would run `main` instead of becoming a node.
+    // `NODE_WITH_MAIN_ARG` is not checked, because a wrapper command may embed it in another
+    // argument.
+    let runs_own_executable = options.exec.is_none() && options.given.program.is_none();
+    if runs_own_executable && !args.iter().any(|arg| arg == NODE_ONLY_ARG) {
+        return Err(Error::bad_option(format!(
+            "`post_process_args` returned {args:?}: the argument `{NODE_ONLY_ARG}` is missing, \
+             without which the process does not become a node"
+        )));
+    }
+
+    if let Some(arg) = args.iter().find(|arg| arg.as_bytes().contains(&0)) {
+        return Err(Error::bad_option(format!(
+            "`post_process_args` returned {arg:?}: it contains a NUL byte"
+        )));
+    }
+    Ok(())
+}
+
+fn stdin_mode(options: &ResolvedOptions) -> StdinMode {
+    if options.given.program.is_none() {
         // A node reads its boot specification from this pipe, and then replaces its standard input
         // itself.
-        _ if options.given.program.is_none() => StdinMode::Pipe,
+        return StdinMode::Pipe;
+    }
+    match options.given.input {
         Input::Fed => StdinMode::Pipe,
         Input::Empty => StdinMode::Null,
-    };
-    let (env, current_dir) = (options.env_changes(), options.current_dir.clone());
-    Ok(SpawnRequest {
-        arg0,
-        env,
-        current_dir,
-        stdin,
-        output,
-        user: options.credentials().cloned(),
-        ..SpawnRequest::new(program, args)
-    })
+    }
+}
+
+fn output_pipes(options: &ResolvedOptions) -> OutputPipes {
+    let is_node = options.given.program.is_none();
+    let sends_frames_on_stdout = is_node && matches!(options.connection, Connection::StandardIo);
+
+    if options.given.separate_stderr || sends_frames_on_stdout {
+        OutputPipes::Separate
+    } else if !is_node || options.given.relays_console() {
+        OutputPipes::Console
+    } else {
+        OutputPipes::Inherited
+    }
 }
 
 /// Builds the spawn request for a helper command that runs with the environment and directory of
@@ -121,6 +132,7 @@ pub(crate) fn program_path(exec: &Exec, options: &ResolvedOptions) -> PathBuf {
     if let Some(moved) = cargo::relocated_path(&exec.program) {
         return moved;
     }
+
     // The keeper searches `PATH` for a name without a directory.
     let is_path = exec
         .program

@@ -2,7 +2,7 @@
 //! connection closes when this process exits, which would break any other session that shared it.
 //!
 //! The outer `ssh` does not pass its command-line options to the inner `ssh`. However, for
-//! `ProxyJump` and `ProxyCommand` it starts the inner `ssh` with `$SHELL -c`. So `SHELL_VARIABLE` is set to
+//! `ProxyJump` and `ProxyCommand` it starts the inner `ssh` with `$SHELL -c`. So `SHELL` is set to
 //! this executable, which adds `ControlMaster=no` to the command and then executes the user's real
 //! shell.
 //!
@@ -10,7 +10,7 @@
 //! `ProxyCommand ssh`, and it would replace a `-F` that the user's wrapper script passes.
 
 use std::env;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::io::{self, Write};
 use std::path::Path;
 
@@ -19,7 +19,7 @@ use crate::options::EnvValue;
 use crate::os::{self, loader, processes};
 
 const SHELL_VARIABLE: &str = "SHELL";
-/// The environment variable that preserves the user's original `SHELL_VARIABLE`.
+/// The environment variable that preserves the user's original `SHELL`.
 const USER_SHELL_VARIABLE: &str = "PEER_SSH_SHELL";
 
 /// Returns the environment variables that make `ssh` use this executable as its shell.
@@ -28,12 +28,13 @@ pub(crate) fn ssh_environment() -> Vec<(OsString, EnvValue)> {
     if loader::library_path_variable().is_some() {
         return Vec::new();
     }
+
     let shell = env::var_os(SHELL_VARIABLE)
         .filter(|shell| !shell.is_empty())
         .unwrap_or_else(|| "/bin/sh".into());
-    let own = processes::executable(std::process::id());
+    let executable = processes::executable(std::process::id());
     vec![
-        (SHELL_VARIABLE.into(), EnvValue::Set(own.into())),
+        (SHELL_VARIABLE.into(), EnvValue::Set(executable.into())),
         (USER_SHELL_VARIABLE.into(), EnvValue::Set(shell)),
     ]
 }
@@ -47,33 +48,35 @@ pub(crate) fn serve_if_asked(args: &[OsString]) {
     }
 }
 
+/// Returns `Ok` if this process was not started as the shell. Otherwise returns only on an error.
 fn become_shell_if_asked(args: &[OsString]) -> io::Result<()> {
     let Some(shell) = env::var_os(USER_SHELL_VARIABLE) else {
         return Ok(());
     };
-    let Some((_, args)) = args
-        .split_first()
-        .filter(|(own, _)| env::var_os(SHELL_VARIABLE).as_ref() == Some(own))
-    else {
+    let [executable, args @ ..] = args else {
         return Ok(());
     };
-    if let [flag, command] = args
-        && let Some((program, rest)) = command
-            .to_str()
-            .and_then(|it| it.strip_prefix("exec ")?.split_once([' ', '\t']))
-        && Path::new(program).ends_with("ssh")
+    if env::var_os(SHELL_VARIABLE).as_ref() != Some(executable) {
+        return Ok(());
+    }
+
+    let error = if let [flag, command] = args
+        && let Some(command) = without_connection_sharing(command)
     {
         // Leave the shell variables set, so that the next jump host is handled in the same way.
-        let command = format!("exec {program} -o ControlMaster=no {rest}");
-        return Err(client::replace_process(
-            &shell,
-            &[flag.clone(), command.into()],
-            &[],
-        ));
+        client::replace_process(&shell, &[flag.clone(), command.into()], &[])
+    } else {
+        client::replace_process(&shell, args, &[(SHELL_VARIABLE, &shell)])
+    };
+    Err(error)
+}
+
+/// Adds `ControlMaster=no` to a command of the form `exec ssh ..`. Returns `None` for any other.
+fn without_connection_sharing(command: &OsStr) -> Option<String> {
+    let command = command.to_str()?.strip_prefix("exec ")?;
+    let (program, args) = command.split_once([' ', '\t'])?;
+    if !Path::new(program).ends_with("ssh") {
+        return None;
     }
-    Err(client::replace_process(
-        &shell,
-        args,
-        &[(SHELL_VARIABLE, &shell)],
-    ))
+    Some(format!("exec {program} -o ControlMaster=no {args}"))
 }

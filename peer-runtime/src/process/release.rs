@@ -1,7 +1,7 @@
 //! Builds a peer's program from another release of its source code: a tag, a branch or a commit.
 //! Each commit is built only once.
 
-use std::ffi::OsString;
+use std::ffi::OsStr;
 use std::path::PathBuf;
 
 use peer_node::diag::error::{Error, ErrorKind};
@@ -9,7 +9,6 @@ use peer_node::diag::error::{Error, ErrorKind};
 use super::build::run_for_output;
 use super::client::SpawnRequest;
 use super::launch::RELEASES_FOLDER;
-use crate::options::Exec;
 use crate::options::resolved::ResolvedOptions;
 use crate::util::cargo;
 
@@ -22,53 +21,55 @@ const CURRENT_RELEASE: &str = "self";
 /// If the option `release` is set, builds that release and replaces the program in the option
 /// `exec` with the result.
 pub(crate) async fn build(options: &mut ResolvedOptions) -> Result<(), Error> {
-    let (Some(release), Some(exec)) = (options.given.release.clone(), options.exec.clone()) else {
+    let release = match &options.given.release {
+        Some(release) if release != CURRENT_RELEASE => release,
+        _ => return Ok(()),
+    };
+    let Some(exec) = &mut options.exec else {
         return Ok(());
     };
-    if release == CURRENT_RELEASE {
-        return Ok(());
-    }
-    let program = exec.program.file_name().unwrap_or_default().to_owned();
-    let own = cargo::ProfileDir::own();
+
+    let program = exec.program.file_name().unwrap_or_default();
+    let request = build_request(release, program);
+    let output = run_for_output(request).await.map_err(|failure| {
+        let program = program.to_string_lossy();
+        let operation = format!("building `{program}` of release `{release}`");
+        Error::new(ErrorKind::Io, operation, failure)
+    })?;
+
+    // The script prints the path of the result last.
+    exec.program = PathBuf::from(output.last_lines(1));
+    Ok(())
+}
+
+/// Returns the request that runs the build script. It builds for the platform of this executable,
+/// and in release mode if this executable was built that way.
+fn build_request(release: &str, program: &OsStr) -> SpawnRequest {
+    let profile_dir = cargo::ProfileDir::own();
     let cache = cargo::target_dir()
         .map(|target| target.join(RELEASES_FOLDER))
         .unwrap_or_default();
-    let profile = if own.is_some_and(|own| own.name() == "release") {
-        "--release"
-    } else {
-        ""
+    let profile_flag = match profile_dir {
+        Some(directory) if directory.name() == "release" => "--release",
+        _ => "",
     };
-    let platform = own.and_then(cargo::ProfileDir::platform);
-    let args: [OsString; 7] = [
+    let args = vec![
         "-c".into(),
         BUILD_SCRIPT.into(),
         "sh".into(),
-        (&release).into(),
-        program.clone(),
+        release.into(),
+        program.into(),
         cache.into(),
-        profile.into(),
+        profile_flag.into(),
     ];
-    let request = SpawnRequest {
-        env: platform
-            .map(|platform| ("CARGO_BUILD_TARGET".into(), platform.into()))
-            .into_iter()
-            .collect(),
-        // Cargo sets this variable when it runs tests.
-        current_dir: std::env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from),
-        ..SpawnRequest::new("sh", args.to_vec())
-    };
-    let failed = |what: String| {
-        let program = program.to_string_lossy();
-        Error::new(
-            ErrorKind::Io,
-            format!("building `{program}` of release `{release}`"),
-            what,
-        )
-    };
-    let path = PathBuf::from(run_for_output(request).await.map_err(failed)?.last_lines(1));
-    options.exec = Some(Exec {
-        program: path,
-        args: exec.args,
-    });
-    Ok(())
+
+    let mut request = SpawnRequest::new("sh", args);
+    if let Some(platform) = profile_dir.and_then(cargo::ProfileDir::platform) {
+        request
+            .env
+            .push(("CARGO_BUILD_TARGET".into(), platform.into()));
+    }
+    // Cargo sets this variable when it runs tests.
+    request.current_dir = std::env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from);
+    request
 }

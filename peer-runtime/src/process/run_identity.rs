@@ -28,27 +28,27 @@ static WHOLE_RUN: OnceLock<RunIdentity> = OnceLock::new();
 impl RunIdentity {
     /// Returns the run of nextest, or else the run of this executable.
     pub fn current() -> &'static Self {
-        let alone = || Self {
+        let run_of_this_process = || Self {
             leader_pid: std::process::id(),
             id: format!("{:032x}", UnwrapErr(SysRng).random::<u128>()),
         };
-        CURRENT_RUN.get_or_init(|| Self::from_nextest().unwrap_or_else(alone))
+        CURRENT_RUN.get_or_init(|| Self::from_nextest().unwrap_or_else(run_of_this_process))
     }
 
-    /// Like [`own`](Self::own), but all executables and doctests of one `cargo test` are one run.
+    /// Like [`Self::current`], but all executables and doctests of one `cargo test` are one run.
     pub fn whole_invocation() -> &'static Self {
-        let own = Self::current();
+        let current = Self::current();
         WHOLE_RUN.get_or_init(|| {
-            (!own.outlives_this_process())
-                .then(Self::from_cargo)
-                .flatten()
-                .unwrap_or(own.clone())
+            if current.outlives_this_process() {
+                return current.clone();
+            }
+            Self::from_cargo().unwrap_or_else(|| current.clone())
         })
     }
 
     /// Makes this process a part of the runs that a test process has passed to it.
-    pub fn inherit(own: Self, whole: Self) {
-        CURRENT_RUN.get_or_init(|| own);
+    pub fn inherit(current: Self, whole: Self) {
+        CURRENT_RUN.get_or_init(|| current);
         WHOLE_RUN.get_or_init(|| whole);
     }
 
@@ -67,35 +67,24 @@ impl RunIdentity {
     /// Lists the files in `directory` that have the [`file_name`](Self::file_name) of a run that
     /// has ended.
     pub fn stale_files(directory: &Path, prefix: &str) -> impl Iterator<Item = PathBuf> {
-        let run_of = move |name: &str| name.strip_prefix(prefix)?.split_once('-')?.0.parse().ok();
-        let all = std::fs::read_dir(directory).into_iter().flatten().flatten();
-        all.filter(move |file| {
-            file.file_name()
-                .to_str()
-                .and_then(run_of)
-                .is_some_and(|pid| ProcessTableEntry::read(pid).is_none())
+        let files = std::fs::read_dir(directory).into_iter().flatten().flatten();
+        files.filter_map(move |file| {
+            let leader_pid = leader_pid_in(&file.file_name(), prefix)?;
+            let has_ended = ProcessTableEntry::read(leader_pid).is_none();
+            has_ended.then(|| file.path())
         })
-        .map(|file| file.path())
     }
 
-    /// Rustdoc, or a wrapper that has this executable among its arguments, may stand between cargo
-    /// and the test. Any other process there has started a run of its own.
+    /// Returns the run of the cargo that has started this test. Only wrappers may stand between the
+    /// two, because any other process there has started a run of its own.
     fn from_cargo() -> Option<Self> {
-        let own = processes::arguments(std::process::id())
-            .into_iter()
-            .next()?;
-        // The executable of merged doctests starts itself for each of them.
-        let is_wrapper = |pid| {
-            runs_program(pid, "rustdoc")
-                || processes::name(pid) == "rust_out"
-                || processes::arguments(pid)
-                    .iter()
-                    .skip(1)
-                    .any(|it| *it == own)
-        };
-        let pid = ancestors()
-            .find(|pid| !is_wrapper(*pid))
-            .filter(|pid| is_runner(*pid))?;
+        let arguments = processes::arguments(std::process::id());
+        let executable = arguments.first()?;
+
+        let pid = ancestors().find(|pid| !is_wrapper_of(*pid, executable))?;
+        if !is_runner(pid) {
+            return None;
+        }
         Some(Self {
             leader_pid: pid,
             id: format!("{pid} {:?}", processes::start_time(pid)),
@@ -121,38 +110,70 @@ impl RunIdentity {
     }
 }
 
+/// Reads the leader's pid from a name that [`RunIdentity::file_name`] has made.
+fn leader_pid_in(file_name: &OsStr, prefix: &str) -> Option<u32> {
+    let (pid, _hash) = file_name.to_str()?.strip_prefix(prefix)?.split_once('-')?;
+    pid.parse().ok()
+}
+
+/// Whether the process `pid` runs doctests, or has `executable` among its arguments.
+fn is_wrapper_of(pid: u32, executable: &[u8]) -> bool {
+    // `rust_out`, the executable of merged doctests, starts itself for each of them.
+    if runs_program(pid, "rustdoc") || processes::name(pid) == "rust_out" {
+        return true;
+    }
+    let arguments = processes::arguments(pid);
+    arguments
+        .iter()
+        .skip(1)
+        .any(|argument| argument == executable)
+}
+
 fn ancestors() -> impl Iterator<Item = u32> {
     pid_and_ancestors(std::os::unix::process::parent_id())
 }
 
 /// Returns `pid` and its ancestors.
 pub(crate) fn pid_and_ancestors(pid: u32) -> impl Iterator<Item = u32> {
-    let parent = |pid: &u32| {
-        ProcessTableEntry::read(*pid)
-            .map(|it| it.parent)
-            .filter(|it| *it > 0)
-    };
-    std::iter::successors(Some(pid), parent)
+    std::iter::successors(Some(pid), |pid| {
+        let parent = ProcessTableEntry::read(*pid)?.parent;
+        (parent > 0).then_some(parent)
+    })
 }
 
-/// Whether the process `pid` runs the program `name`. A wrapper may have taken the name of its
-/// file, and then passes that name as argument 0, or calls the file `.NAME-wrapped`, as in nixpkgs.
+/// Whether the process `pid` runs the program `name`. If a wrapper is installed under that name,
+/// the real program has another file name. The wrapper then passes `name` as argument 0, or the
+/// real file is called `.NAME-wrapped`, as in nixpkgs.
 pub(crate) fn runs_program(pid: u32, name: &str) -> bool {
-    let has_name = |path: &Vec<u8>| {
-        let file = Path::new(OsStr::from_bytes(path)).file_name();
-        let file = file.and_then(OsStr::to_str).unwrap_or_default();
-        file.trim_start_matches('.').split("-wrapped").next() == Some(name)
+    if processes::name(pid) == name {
+        return true;
+    }
+
+    let arguments = processes::arguments(pid);
+    let Some(arg0) = arguments.first() else {
+        return false;
     };
-    processes::name(pid) == name || processes::arguments(pid).first().is_some_and(has_name)
+    let file_name = Path::new(OsStr::from_bytes(arg0))
+        .file_name()
+        .and_then(OsStr::to_str)
+        .unwrap_or_default();
+    let unwrapped_name = file_name.trim_start_matches('.').split("-wrapped").next();
+    unwrapped_name == Some(name)
 }
 
 /// Whether the process `pid` is cargo. Under any other file name, it puts its path into `CARGO`.
 fn is_cargo(pid: u32) -> bool {
-    let is_announced = || {
-        let cargo = std::fs::canonicalize(std::env::var_os("CARGO")?).ok()?;
-        Some(processes::executable(pid).canonicalize().ok()? == cargo)
-    };
-    runs_program(pid, "cargo") || is_announced() == Some(true)
+    if runs_program(pid, "cargo") {
+        return true;
+    }
+
+    if let Some(cargo) = std::env::var_os("CARGO")
+        && let Ok(cargo) = std::fs::canonicalize(cargo)
+        && let Ok(executable) = processes::executable(pid).canonicalize()
+    {
+        return executable == cargo;
+    }
+    false
 }
 
 /// Whether the process `pid` is nextest. Under any file name, its first argument is that of a cargo
@@ -161,7 +182,7 @@ pub fn is_nextest(pid: u32) -> bool {
     runs_program(pid, "cargo-nextest")
         || processes::arguments(pid)
             .get(1)
-            .is_some_and(|it| it == b"nextest")
+            .is_some_and(|argument| argument == b"nextest")
 }
 
 /// Whether the process `pid` is cargo or nextest.
@@ -195,6 +216,7 @@ mod tests {
                 .unwrap();
             // The process has its arguments once it prints.
             shell.stdout.take().unwrap().read_exact(&mut [0]).unwrap();
+
             let found = is_runner(shell.id());
             shell.kill().unwrap();
             shell.wait().unwrap();

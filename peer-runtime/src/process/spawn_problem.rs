@@ -5,6 +5,7 @@ use std::io::{self, Read};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use peer_base::util::search_path;
 use rustix::io::Errno;
 
 use crate::os::{processes, valgrind};
@@ -35,12 +36,11 @@ impl SpawnProblem {
         program: String,
         error: &io::Error,
     ) -> Self {
-        let (kind, errno) = (error.kind(), Errno::from_io_error(error));
         Self::Execute {
             option,
             program,
-            kind,
-            errno,
+            kind: error.kind(),
+            errno: Errno::from_io_error(error),
             error: error.to_string(),
         }
     }
@@ -51,6 +51,7 @@ impl SpawnProblem {
         let Self::Execute { kind, errno, .. } = self else {
             return true;
         };
+
         errno.and_then(shortage_hint).is_some()
             || matches!(
                 kind,
@@ -69,40 +70,57 @@ impl SpawnProblem {
         else {
             return shortage_hint(Errno::MFILE);
         };
-        // An error without an errno comes from a step before the program is executed.
-        let hint = match (*errno, kind) {
-            (Some(Errno::NOENT), _) => return Some(not_found_hint(option, program)),
-            (Some(Errno::ACCESS), _) => return permission_hint(program),
-            (Some(Errno::NOEXEC), _) => &format!(
-                "`{program}` is not a program for this machine; if it is a script, add a `#!` line"
-            ),
-            (Some(Errno::TXTBSY), _) => {
-                "a process has the file open for writing: close the file before you start it as a \
-                 peer"
-            }
-            (Some(Errno::TOOBIG), _) => {
-                "shorten the option `args` or `env`: the operating system limits their total size"
-            }
-            (_, io::ErrorKind::NotConnected | io::ErrorKind::BrokenPipe) => {
-                return no_keeper_hint();
-            }
-            (Some(errno), _) => return shortage_hint(errno),
-            (None, io::ErrorKind::ResourceBusy) => {
-                "simulated disks need Linux 5.14 or later on x86_64 or aarch64; with a disk or a \
-                 clock, the test must not run under another seccomp listener; WSL2 installs such a \
-                 listener with `networkingMode=mirrored`"
-            }
-            (None, io::ErrorKind::TimedOut) => {
-                "send SIGCONT to the keeper (peer's supervisor process), or kill it; a new keeper \
-                 starts with the next peer"
-            }
-            (None, io::ErrorKind::NotADirectory) => {
-                "the peer's working directory (`current_dir` or `own_dir`) must exist, and this \
-                 user must be able to enter it"
-            }
-            (None, _) => return None,
-        };
-        Some(hint.to_owned())
+
+        if matches!(
+            kind,
+            io::ErrorKind::NotConnected | io::ErrorKind::BrokenPipe
+        ) {
+            return no_keeper_hint();
+        }
+        match errno {
+            Some(errno) => errno_hint(*errno, option, program),
+            None => preparation_hint(*kind).map(str::to_owned),
+        }
+    }
+}
+
+fn errno_hint(errno: Errno, option: &str, program: &str) -> Option<String> {
+    match errno {
+        Errno::NOENT => Some(not_found_hint(option, program)),
+        Errno::ACCESS => permission_hint(program),
+        Errno::NOEXEC => Some(format!(
+            "`{program}` is not a program for this machine; if it is a script, add a `#!` line"
+        )),
+        Errno::TXTBSY => Some(
+            "a process has the file open for writing: close the file before you start it as a peer"
+                .to_owned(),
+        ),
+        Errno::TOOBIG => Some(
+            "shorten the option `args` or `env`: the operating system limits their total size"
+                .to_owned(),
+        ),
+        _ => shortage_hint(errno),
+    }
+}
+
+/// Returns the hint for an error without an errno, which comes from a step before the program is
+/// executed.
+fn preparation_hint(kind: io::ErrorKind) -> Option<&'static str> {
+    match kind {
+        io::ErrorKind::ResourceBusy => Some(
+            "simulated disks need Linux 5.14 or later on x86_64 or aarch64; with a disk or a \
+             clock, the test must not run under another seccomp listener; WSL2 installs such a \
+             listener with `networkingMode=mirrored`",
+        ),
+        io::ErrorKind::TimedOut => Some(
+            "send SIGCONT to the keeper (peer's supervisor process), or kill it; a new keeper \
+             starts with the next peer",
+        ),
+        io::ErrorKind::NotADirectory => Some(
+            "the peer's working directory (`current_dir` or `own_dir`) must exist, and this \
+             user must be able to enter it",
+        ),
+        _ => None,
     }
 }
 
@@ -138,9 +156,8 @@ fn find_program_file(program: &str) -> Option<PathBuf> {
     if program.contains('/') {
         return Path::new(program).exists().then(|| program.into());
     }
-    std::env::split_paths(&std::env::var_os("PATH")?)
-        .map(|folder| folder.join(program))
-        .find(|file| file.exists())
+    let path = std::env::var_os("PATH")?;
+    search_path::candidates(&path, Path::new(program)).find(|file| file.exists())
 }
 
 fn not_found_hint(option: &str, program: &str) -> String {
@@ -154,33 +171,43 @@ fn not_found_hint(option: &str, program: &str) -> String {
     if let Some(command) = cargo::build_command(Path::new(program)) {
         return format!("cargo does not build the programs of other packages: run `{command}`");
     }
+
     if let Some(file) = find_program_file(program) {
-        let shown = file.display();
-        return match shebang_interpreter(&file)
-            .filter(|interpreter| !Path::new(interpreter).exists())
-        {
-            Some(line) if line.ends_with('\r') => {
-                format!("`{shown}` has Windows line endings: convert them")
-            }
-            Some(missing) => format!(
-                "`{shown}` exists, but the interpreter `{missing}` in its `#!` line does not"
-            ),
-            None if program.contains('/') => {
-                format!("`{shown}` exists, but its dynamic linker does not")
-            }
-            None => format!(
-                "the peer may have a different `PATH` than this process; write the whole path: \
-                 `{shown}`"
-            ),
-        };
+        return existing_file_hint(program, &file);
     }
-    let has_arguments = program
-        .split_once(' ')
-        .is_some_and(|(first, rest)| rest.starts_with('-') || is_file(find_program_file(first)));
-    let hint = match option {
-        _ if Path::new(program).is_file() => {
-            &format!("a name is not searched in this directory: write `./{program}`")
+    if Path::new(program).is_file() {
+        return format!("a name is not searched in this directory: write `./{program}`");
+    }
+    missing_file_hint(option, program)
+}
+
+/// Explains why `program` was not found, although this process finds it as `file`.
+fn existing_file_hint(program: &str, file: &Path) -> String {
+    let path = file.display();
+    if let Some(interpreter) = shebang_interpreter(file)
+        && !Path::new(&interpreter).exists()
+    {
+        if interpreter.ends_with('\r') {
+            return format!("`{path}` has Windows line endings: convert them");
         }
+        return format!(
+            "`{path}` exists, but the interpreter `{interpreter}` in its `#!` line does not"
+        );
+    }
+
+    if program.contains('/') {
+        format!("`{path}` exists, but its dynamic linker does not")
+    } else {
+        format!(
+            "the peer may have a different `PATH` than this process; write the whole path: \
+             `{path}`"
+        )
+    }
+}
+
+fn missing_file_hint(option: &str, program: &str) -> String {
+    let has_arguments = looks_like_command_line(program);
+    let hint = match option {
         "program" if has_arguments => {
             "put the arguments into `args`: `program: \"redis-server\", args: [\"--port\", \
              \"7000\"]`"
@@ -202,8 +229,12 @@ fn not_found_hint(option: &str, program: &str) -> String {
     hint.to_owned()
 }
 
-fn is_file(path: Option<PathBuf>) -> bool {
-    path.is_some_and(|path| path.is_file())
+/// Whether the user seems to have written a program and its arguments in one string.
+fn looks_like_command_line(program: &str) -> bool {
+    let Some((first_word, rest)) = program.split_once(' ') else {
+        return false;
+    };
+    rest.starts_with('-') || find_program_file(first_word).is_some_and(|path| path.is_file())
 }
 
 /// The program in the `#!` line of a script.
@@ -214,6 +245,7 @@ fn shebang_interpreter(file: &Path) -> Option<String> {
         .take(MAX_SHEBANG_BYTES)
         .read_to_end(&mut start)
         .ok()?;
+
     let line = String::from_utf8_lossy(start.strip_prefix(b"#!")?);
     line.split([' ', '\t', '\n'])
         .find(|word| !word.is_empty())
@@ -231,19 +263,22 @@ fn permission_hint(program: &str) -> Option<String> {
             "check that this user may enter each directory {place}"
         ));
     };
-    let (found, file) = (fs::metadata(&file).ok()?, file.display());
-    Some(if found.is_dir() {
+
+    let metadata = fs::metadata(&file).ok()?;
+    let file = file.display();
+    let hint = if metadata.is_dir() {
         format!("`{file}` is a directory: write the path of the executable inside that directory")
-    } else if !found.is_file() {
+    } else if !metadata.is_file() {
         format!("`{file}` is not a regular file")
-    } else if found.permissions().mode() & 0o111 == 0 {
+    } else if metadata.permissions().mode() & 0o111 == 0 {
         format!("make the program executable: `chmod +x {file}`")
     } else {
         format!(
             "check that this user may execute `{file}` and its interpreter, and that its mount has \
              no `noexec`"
         )
-    })
+    };
+    Some(hint)
 }
 
 #[cfg(test)]
@@ -258,10 +293,9 @@ mod tests {
                 "/none".to_owned(),
                 &io::Error::from_raw_os_error(number),
             );
-            let (hint, errno) = (
-                problem.hint().unwrap_or_default(),
-                Errno::from_raw_os_error(number),
-            );
+            let hint = problem.hint().unwrap_or_default();
+            let errno = Errno::from_raw_os_error(number);
+
             assert_eq!(
                 hint.contains("ulimit -n"),
                 matches!(errno, Errno::MFILE | Errno::TOOMANYREFS),

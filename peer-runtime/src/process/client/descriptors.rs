@@ -12,8 +12,23 @@ use peer_keeper::wire::SPAWN_DESCRIPTOR_COUNT;
 use super::request::{OutputPipes, SpawnRequest, StdinMode, working_directory_error};
 use crate::os;
 
-/// The origin's ends of a process's pipes: standard input, frames, and console output.
-type OriginPipeEnds = (OwnedFd, Option<OwnedFd>, Option<OwnedFd>);
+/// The lowest descriptor number that belongs to no standard stream.
+const FIRST_FREE_FD: i32 = 3;
+
+/// The origin's ends of a process's pipes.
+pub(super) struct OriginPipeEnds {
+    pub(super) stdin: OwnedFd,
+    pub(super) frames: Option<OwnedFd>,
+    pub(super) console: Option<OwnedFd>,
+}
+
+impl OriginPipeEnds {
+    fn iter(&self) -> impl Iterator<Item = &OwnedFd> {
+        std::iter::once(&self.stdin)
+            .chain(&self.frames)
+            .chain(&self.console)
+    }
+}
 
 /// Returns the descriptors for the new process (working directory, stdin, stdout, stderr), and the
 /// origin's ends of the pipes.
@@ -21,55 +36,35 @@ pub(super) fn create(
     request: &SpawnRequest,
 ) -> io::Result<([OwnedFd; SPAWN_DESCRIPTOR_COUNT], OriginPipeEnds)> {
     os::open_files::raise_if_needed();
-    let mut options = File::options();
-    options.read(true).custom_flags(
-        (os::OPEN_TO_ENTER | rustix::fs::OFlags::DIRECTORY)
-            .bits()
-            .cast_signed(),
-    );
-    let directory = match &request.current_dir {
-        None => options.open(".")?,
-        Some(path) => options.open(path).map_err(|error| {
-            // If this process has run out of file descriptors, return the error unchanged, because
-            // the directory is not the cause.
-            if name::is_out_of_descriptors(&error) {
-                error
-            } else {
-                working_directory_error(&error)
-            }
-        })?,
+    let directory = open_working_directory(request)?;
+    let (stdin, stdin_writer) = create_stdin(request.stdin)?;
+
+    let mut origin_ends = OriginPipeEnds {
+        stdin: stdin_writer,
+        frames: None,
+        console: None,
     };
-    let (stdin_read, stdin) = match request.stdin {
-        StdinMode::Pipe => pipe()?,
-        StdinMode::Socket => {
-            UnixStream::pair().map(|(theirs, ours)| (theirs.into(), ours.into()))?
-        }
-        StdinMode::Null => (File::open("/dev/null")?.into(), pipe()?.1),
-    };
-    let (mut frames, mut console) = (None, None);
-    let (out, err) = match request.output {
+    let (stdout, stderr) = match request.output {
         OutputPipes::Inherited => (
             duplicate_or_null(rustix::stdio::stdout())?,
             duplicate_or_null(rustix::stdio::stderr())?,
         ),
         OutputPipes::Separate => {
-            let (read, out) = pipe()?;
-            frames = Some(read);
-            let (read, err) = pipe()?;
-            console = Some(read);
-            (out, err)
+            let (frames, stdout) = pipe()?;
+            let (console, stderr) = pipe()?;
+            origin_ends.frames = Some(frames);
+            origin_ends.console = Some(console);
+            (stdout, stderr)
         }
         OutputPipes::Console => {
-            let (read, out) = pipe()?;
-            console = Some(read);
-            let err = out.try_clone()?;
-            (out, err)
+            let (console, stdout) = pipe()?;
+            let stderr = stdout.try_clone()?;
+            origin_ends.console = Some(console);
+            (stdout, stderr)
         }
     };
-    for fd in [Some(&stdin), frames.as_ref(), console.as_ref()]
-        .into_iter()
-        .flatten()
-    {
+
+    for fd in origin_ends.iter() {
         rustix::io::ioctl_fionbio(fd, true)?;
         if let Some(user) = &request.user {
             // On Linux, only the owner of a pipe can open it again as `/dev/stderr`. Other systems
@@ -77,15 +72,44 @@ pub(super) fn create(
             let _ = std::os::unix::fs::fchown(fd, Some(user.uid), Some(user.gid));
         }
     }
-    Ok((
-        [directory.into(), stdin_read, out, err],
-        (stdin, frames, console),
-    ))
+    Ok(([directory.into(), stdin, stdout, stderr], origin_ends))
+}
+
+fn open_working_directory(request: &SpawnRequest) -> io::Result<File> {
+    let flags = os::OPEN_TO_ENTER | rustix::fs::OFlags::DIRECTORY;
+    let mut options = File::options();
+    options.read(true).custom_flags(flags.bits().cast_signed());
+
+    let Some(path) = &request.current_dir else {
+        return options.open(".");
+    };
+    match options.open(path) {
+        Ok(directory) => Ok(directory),
+        // Return this error unchanged, because the directory is not its cause.
+        Err(error) if name::is_out_of_descriptors(&error) => Err(error),
+        Err(error) => Err(working_directory_error(&error)),
+    }
+}
+
+/// Returns the standard input of the new process, and the origin's end of it.
+fn create_stdin(mode: StdinMode) -> io::Result<(OwnedFd, OwnedFd)> {
+    match mode {
+        StdinMode::Pipe => pipe(),
+        StdinMode::Socket => {
+            let (child_end, origin_end) = UnixStream::pair()?;
+            Ok((child_end.into(), origin_end.into()))
+        }
+        StdinMode::Null => {
+            let null = File::open("/dev/null")?;
+            let (_, writer_without_reader) = pipe()?;
+            Ok((null.into(), writer_without_reader))
+        }
+    }
 }
 
 /// Copies a standard descriptor of this process; opens `/dev/null` if it is closed.
 fn duplicate_or_null(fd: BorrowedFd<'_>) -> io::Result<OwnedFd> {
-    match rustix::io::fcntl_dupfd_cloexec(fd, 3) {
+    match rustix::io::fcntl_dupfd_cloexec(fd, FIRST_FREE_FD) {
         Err(rustix::io::Errno::BADF) => Ok(File::options().write(true).open("/dev/null")?.into()),
         copied => Ok(copied?),
     }

@@ -53,6 +53,15 @@ pub(crate) trait ProcessKeeper: fmt::Debug + Send + Sync {
     }
 }
 
+/// A pause or resume request that the keeper has not answered yet.
+#[derive(Debug)]
+struct PendingPause {
+    /// The sequence number of the request.
+    turn: u32,
+    /// Receives the errno if the request has failed, and `None` otherwise.
+    answer: oneshot::Sender<Option<i32>>,
+}
+
 #[derive(Debug)]
 pub struct SupervisedProcess {
     tag: ProcessTag,
@@ -82,7 +91,7 @@ pub struct SupervisedProcess {
     /// The sequence number of the latest pause or resume request. The lock allows only one request
     /// at a time. The number is used to ignore late answers to earlier requests.
     pause_sequence: tokio::sync::Mutex<u32>,
-    pending_pause: Mutex<Option<(u32, oneshot::Sender<Option<i32>>)>>,
+    pending_pause: Mutex<Option<PendingPause>>,
     /// For a process on another host: the callers waiting for the relay to report its condition,
     /// oldest first.
     condition_waiters: Mutex<VecDeque<oneshot::Sender<Condition>>>,
@@ -90,33 +99,33 @@ pub struct SupervisedProcess {
 
 impl SupervisedProcess {
     pub(crate) fn new(tag: ProcessTag, pid: u32, keeper: Arc<dyn ProcessKeeper>) -> Self {
-        let (exit, gone) = (watch::channel(None).0, watch::channel(None).0);
-        let (turn, pausing, is_to_end, ran_out_of_memory, keeper_error, crash_watch, far_crash) =
-            Default::default();
-        let killed_before = if keeper.is_local() {
+        let (exit, _) = watch::channel(None);
+        let (gone, _) = watch::channel(None);
+        let oom_kills_at_spawn = if keeper.is_local() {
             oom_kills::cached_count()
         } else {
             0
         };
+
         Self {
             tag,
             pid,
             keeper,
-            is_kill_requested: is_to_end,
+            is_kill_requested: AtomicBool::new(false),
             exit,
-            keeper_error,
-            crash_watch,
-            relayed_crash: far_crash,
-            oom_kills_at_spawn: killed_before,
-            ran_out_of_memory,
+            keeper_error: OnceLock::new(),
+            crash_watch: OnceLock::new(),
+            relayed_crash: OnceLock::new(),
+            relayed_tracing_note: Mutex::default(),
+            oom_kills_at_spawn,
+            ran_out_of_memory: AtomicBool::new(false),
             gone,
             crashed_children: Mutex::default(),
             spawned_at: os::true_time(),
             segments: Mutex::default(),
-            pause_sequence: turn,
-            pending_pause: pausing,
+            pause_sequence: tokio::sync::Mutex::new(0),
+            pending_pause: Mutex::default(),
             condition_waiters: Mutex::default(),
-            relayed_tracing_note: Mutex::default(),
         }
     }
 
@@ -146,44 +155,55 @@ impl SupervisedProcess {
     /// Whether the process has exited, or the kernel is ending it. Unlike
     /// [`condition`](Self::condition), this never inspects its threads.
     pub(crate) fn is_exiting(&self) -> bool {
-        self.has_ended()
-            || self.is_local() && (os::is_dumping_core(self.pid) || processes::is_exiting(self.pid))
+        if self.has_ended() {
+            return true;
+        }
+        self.is_local() && (os::is_dumping_core(self.pid) || processes::is_exiting(self.pid))
     }
 
     /// Checks whether the process itself is exiting or has exited. For a local process this asks
     /// the kernel, which knows before the keeper does.
     pub(crate) fn condition(&self, depth: CheckDepth) -> Condition {
-        if self.has_ended() || !self.is_local() {
-            return if self.has_ended() {
-                Condition::Ending
-            } else {
-                Condition::Healthy
-            };
+        if self.has_ended() {
+            return Condition::Ending;
+        }
+        if !self.is_local() {
+            return Condition::Healthy;
         }
         if !processes::can_inspect(self.pid) {
-            return if self.crash_watch.get().is_some_and(CrashWatch::is_fatal) {
+            return if self.has_fatal_crash() {
                 Condition::Ending
             } else {
                 Condition::Unknown
             };
         }
+
         // A crash has three stages: the signal is pending, the handler runs, and the process exits.
         // Check them in that order, so that a crash that advances during the checks is not missed.
         let is_suspect = os::awaits_crash_signal(self.pid, self.is_traced()) && !self.is_stopped();
-        let of_handler = self
-            .crash_watch
-            .get()
-            .map_or(Condition::Healthy, |watch| watch.look_for_handler(depth));
-        if matches!(of_handler, Condition::InCrashHandler(_)) {
-            return of_handler;
+
+        let handler_condition = match self.crash_watch.get() {
+            Some(watch) => watch.look_for_handler(depth),
+            None => Condition::Healthy,
+        };
+        if matches!(handler_condition, Condition::InCrashHandler(_)) {
+            return handler_condition;
         }
-        let is_fatal = self.crash_watch.get().is_some_and(CrashWatch::is_fatal)
-            || os::is_dumping_core(self.pid);
-        match is_fatal || processes::is_exiting(self.pid) {
-            true => Condition::Ending,
-            false if is_suspect => Condition::Suspect,
-            false => of_handler,
+
+        if self.has_fatal_crash()
+            || os::is_dumping_core(self.pid)
+            || processes::is_exiting(self.pid)
+        {
+            Condition::Ending
+        } else if is_suspect {
+            Condition::Suspect
+        } else {
+            handler_condition
         }
+    }
+
+    fn has_fatal_crash(&self) -> bool {
+        self.crash_watch.get().is_some_and(CrashWatch::is_fatal)
     }
 
     /// Like [`condition`](Self::condition), but on another host it asks the relay.
@@ -191,20 +211,25 @@ impl SupervisedProcess {
         if self.is_local() || self.has_ended() {
             return self.condition(depth);
         }
+
         let (sender, answer) = oneshot::channel();
         self.condition_waiters.lock().push_back(sender);
         self.keeper
             .send_process_request(self.tag, ProcessRequest::Examine(depth));
-        io_thread::within(Deadline::after(EXAMINE_TIMEOUT), answer)
-            .await
-            .and_then(Result::ok)
-            .unwrap_or(Condition::Unknown)
+
+        match io_thread::within(Deadline::after(EXAMINE_TIMEOUT), answer).await {
+            Some(Ok(condition)) => condition,
+            Some(Err(_)) | None => Condition::Unknown,
+        }
     }
 
     /// Returns the CPU time of the process, if one of its threads has work to do. Always `None` on
     /// another host.
     pub(crate) fn cpu_time_if_busy(&self) -> Option<Duration> {
-        (self.is_local() && !self.has_ended()).then(|| processes::cpu_time_if_busy(self.pid))?
+        if !self.is_local() || self.has_ended() {
+            return None;
+        }
+        processes::cpu_time_if_busy(self.pid)
     }
 
     /// Returns the descendants whose crash only the keeper has seen. Call it once the process is
@@ -231,9 +256,10 @@ impl SupervisedProcess {
     /// Whether the kernel has killed any process for lack of memory since this process was spawned.
     /// Call it after this process has died of SIGKILL.
     pub(crate) fn ran_out_of_memory(&self) -> bool {
-        match self.is_local() {
-            true => oom_kills::count_exceeds(self.oom_kills_at_spawn),
-            false => self.ran_out_of_memory.load(Ordering::Acquire),
+        if self.is_local() {
+            oom_kills::count_exceeds(self.oom_kills_at_spawn)
+        } else {
+            self.ran_out_of_memory.load(Ordering::Acquire)
         }
     }
 
@@ -261,10 +287,10 @@ impl SupervisedProcess {
     /// Returns a note on how tracing may have changed the process's behaviour, and how to turn
     /// tracing off.
     pub(crate) fn tracing_note(&self) -> Option<String> {
-        self.crash_watch.get().map_or_else(
-            || self.relayed_tracing_note.lock().clone(),
-            CrashWatch::remark,
-        )
+        match self.crash_watch.get() {
+            Some(watch) => watch.remark(),
+            None => self.relayed_tracing_note.lock().clone(),
+        }
     }
 
     /// Returns the crash location of a traced process that exited for `reason`. Call it once the
@@ -278,9 +304,11 @@ impl SupervisedProcess {
 
     /// Whether a signal has stopped the process.
     pub(crate) fn is_stopped(&self) -> bool {
-        self.crash_watch.get().is_some_and(CrashWatch::is_stopped)
-            || self.is_local()
-                && ProcessTableEntry::read(self.pid).is_some_and(|process| process.is_stopped())
+        if self.crash_watch.get().is_some_and(CrashWatch::is_stopped) {
+            return true;
+        }
+        self.is_local()
+            && ProcessTableEntry::read(self.pid).is_some_and(|process| process.is_stopped())
     }
 
     /// Whether the origin has asked the keeper to kill this process.
@@ -288,19 +316,16 @@ impl SupervisedProcess {
         self.is_kill_requested.load(Ordering::Acquire)
     }
 
+    /// Waits until the process itself has ended. Its descendants may still run.
     pub async fn ended(&self) -> Reason {
-        let exit = self
-            .exit
-            .subscribe()
-            .wait_for(Option::is_some)
+        wait_for_value(&self.exit)
             .await
-            .ok()
-            .and_then(|exit| exit.clone());
-        exit.unwrap_or(Reason::ConnectionClosed)
+            .unwrap_or(Reason::ConnectionClosed)
     }
 
     /// The exit status; `None` if the process has not ended, or if the status is unknown.
     pub(crate) fn exit_status(&self) -> Option<ExitStatus> {
+        // A raw wait status has the signal in its lowest byte, and the exit code in the next one.
         match *self.exit.borrow() {
             Some(Reason::Exited(status)) => Some(ExitStatus::from_raw(status << 8)),
             Some(Reason::Killed(signal)) => Some(ExitStatus::from_raw(signal)),
@@ -311,14 +336,7 @@ impl SupervisedProcess {
     /// Waits until the process and all its descendants have exited. Returns the processes that it
     /// leaked.
     pub(crate) async fn gone(&self) -> Vec<LeakedProcess> {
-        let gone = self
-            .gone
-            .subscribe()
-            .wait_for(Option::is_some)
-            .await
-            .ok()
-            .and_then(|leaked| leaked.clone());
-        gone.unwrap_or_default()
+        wait_for_value(&self.gone).await.unwrap_or_default()
     }
 
     pub fn kill(&self) {
@@ -353,33 +371,43 @@ impl SupervisedProcess {
         let mut turn = self.pause_sequence.lock().await;
         *turn = turn.wrapping_add(1);
         let (sender, answer) = oneshot::channel();
-        *self.pending_pause.lock() = Some((*turn, sender));
+        *self.pending_pause.lock() = Some(PendingPause {
+            turn: *turn,
+            answer: sender,
+        });
         self.keeper.send_process_request(self.tag, request(*turn));
+
+        let deadline = Deadline::after(keeper_answer_timeout());
         tokio::select! {
             answer = answer => match answer {
                 Ok(Some(errno)) => Err(io::Error::from_raw_os_error(errno)),
                 _ => Ok(()),
             },
             _ = self.ended() => Err(Errno::SRCH.into()),
-            () = Deadline::after(keeper_answer_timeout()).wait() => Err(self.keeper.timeout_error()),
+            () = deadline.wait() => Err(self.keeper.timeout_error()),
         }
     }
 
     /// Records an event that the keeper reports.
     pub(crate) fn record_event(&self, event: ProcessEvent) {
         match event {
-            ProcessEvent::Exited(exit) => drop(self.exit.send_replace(Some(match exit {
-                ChildExit::Status(status) => Reason::Exited(status),
-                ChildExit::Signal(signal) => Reason::Killed(signal),
-            }))),
-            ProcessEvent::Gone { leaked } => drop(self.gone.send_replace(Some(leaked))),
+            ProcessEvent::Exited(exit) => {
+                let reason = match exit {
+                    ChildExit::Status(status) => Reason::Exited(status),
+                    ChildExit::Signal(signal) => Reason::Killed(signal),
+                };
+                self.exit.send_replace(Some(reason));
+            }
+            ProcessEvent::Gone { leaked } => {
+                self.gone.send_replace(Some(leaked));
+            }
             ProcessEvent::ChildCrashed(child) => {
                 let mut children = self.crashed_children.lock();
                 children.push(child);
                 children.truncate(MAX_CRASHED_CHILDREN);
             }
-            ProcessEvent::KeeperFailed(why) => {
-                self.keeper_error.get_or_init(|| why);
+            ProcessEvent::KeeperFailed(error) => {
+                self.keeper_error.get_or_init(|| error);
                 self.record_keeper_loss(Reason::KeeperLost);
             }
             ProcessEvent::Examined {
@@ -387,21 +415,16 @@ impl SupervisedProcess {
                 tracing_remark,
             } => {
                 *self.relayed_tracing_note.lock() = tracing_remark;
-                // The send fails if the caller has stopped waiting.
-                let _ = self
-                    .condition_waiters
-                    .lock()
-                    .pop_front()
-                    .map(|waiter| waiter.send(condition));
+                if let Some(waiter) = self.condition_waiters.lock().pop_front() {
+                    // The send fails if the caller has stopped waiting.
+                    let _ = waiter.send(condition);
+                }
             }
             ProcessEvent::Paused { turn, errno } => {
-                if let Some((_, sender)) = self
-                    .pending_pause
-                    .lock()
-                    .take_if(|(asked, _)| *asked == turn)
-                {
+                let mut pending = self.pending_pause.lock();
+                if let Some(request) = pending.take_if(|request| request.turn == turn) {
                     // The send fails if the caller has stopped waiting.
-                    let _ = sender.send(errno);
+                    let _ = request.answer.send(errno);
                 }
             }
         }
@@ -411,11 +434,20 @@ impl SupervisedProcess {
     /// events for the process.
     pub(crate) fn record_keeper_loss(&self, reason: Reason) {
         self.exit.send_if_modified(|exit| {
-            let is_new = exit.is_none();
-            exit.get_or_insert(reason);
-            is_new
+            if exit.is_some() {
+                return false;
+            }
+            *exit = Some(reason);
+            true
         });
     }
+}
+
+/// Waits until `channel` holds a value, and returns a copy of it.
+async fn wait_for_value<T: Clone>(channel: &watch::Sender<Option<T>>) -> Option<T> {
+    let mut receiver = channel.subscribe();
+    let value = receiver.wait_for(Option::is_some).await.ok()?;
+    value.clone()
 }
 
 // Methods that record what a relay reports about a process on another host.

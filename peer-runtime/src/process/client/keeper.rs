@@ -10,7 +10,6 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, OnceLock};
 
-use peer_base::diag::reason::Reason;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::{interrupt, io_thread, name, threads};
 use peer_keeper::wire::{
@@ -25,12 +24,13 @@ use rustix::io::Errno;
 use tokio::sync::{oneshot, watch};
 
 use super::handle::SupervisedProcess;
+use super::keeper_loss;
 use super::keeper_socket::{KeeperSocket, OutgoingKeeperFrame};
 use super::request::spawn_error;
+use super::spawn_state::SpawnState;
 use crate::os::process_tag::{self, ProcessTag};
-use crate::os::processes::ProcessTableEntry;
-use crate::os::tree::{SearchRoots, SubtreeKill, SubtreeSearch};
-use crate::os::{self, loader, processes, segments};
+use crate::os::tree::SearchRoots;
+use crate::os::{self, loader, processes};
 use crate::process::spawn_problem::shortage_hint;
 
 /// The pid of the test runner. This process must not outlive that runner.
@@ -56,8 +56,16 @@ pub(crate) fn run_leader_pid() -> u32 {
 
 /// Makes this process end with its test runner, even if it starts no peer.
 pub fn end_with_runner() -> io::Result<()> {
-    let start = |_| threads::block_on(io_thread::run(async { KeeperClient::current().map(drop) }));
-    runner_pid().and_then(start).unwrap_or(Ok(()))
+    if runner_pid().is_none() {
+        return Ok(());
+    }
+
+    // It is enough to start the keeper, because the keeper watches the runner.
+    let start_keeper = async {
+        KeeperClient::current()?;
+        Ok(())
+    };
+    threads::block_on(io_thread::run(start_keeper)).unwrap_or(Ok(()))
 }
 
 /// Tells the keeper that this process is shutting down cleanly after an interrupt. The same
@@ -73,19 +81,13 @@ pub fn report_interrupt() {
 /// Makes the keeper remove `directory` when this process is gone.
 pub(crate) async fn remove_at_exit(directory: PathBuf) {
     let request = ToKeeper::RemoveAtExit(directory.into());
-    // If no keeper can start, the next spawn reports that.
-    let _ = io_thread::run(async move {
-        KeeperClient::current().map(|keeper| keeper.socket.request(&request))
+    io_thread::run(async move {
+        // If no keeper can start, the next spawn reports that.
+        if let Ok(keeper) = KeeperClient::current() {
+            keeper.socket.request(&request);
+        }
     })
     .await;
-}
-
-type SpawnResultSender = oneshot::Sender<io::Result<Arc<SupervisedProcess>>>;
-
-#[derive(Debug)]
-enum ProcessEntry {
-    Requested(SpawnResultSender),
-    Running(Arc<SupervisedProcess>),
 }
 
 #[derive(Debug)]
@@ -94,7 +96,7 @@ pub(super) struct KeeperClient {
     /// The keeper's process, or `None` once it has been taken for reaping.
     process: Mutex<Option<Child>>,
     /// The requested and running processes, keyed by tag. `None` once the keeper is lost.
-    entries: Mutex<Option<HashMap<ProcessTag, ProcessEntry>>>,
+    entries: Mutex<Option<HashMap<ProcessTag, SpawnState>>>,
     lost: watch::Sender<bool>,
     /// The message in which the keeper says why it cannot work.
     failure_message: OnceLock<String>,
@@ -104,43 +106,34 @@ pub(super) struct KeeperClient {
 static CURRENT_KEEPER: Mutex<Option<Arc<KeeperClient>>> = Mutex::new(None);
 
 impl KeeperClient {
+    /// Returns the current keeper, and starts one first if there is none or if it is lost.
     pub(super) fn current() -> io::Result<Arc<Self>> {
         let mut current = CURRENT_KEEPER.lock();
-        if let Some(keeper) = current
-            .as_ref()
-            .filter(|keeper| keeper.entries.lock().is_some())
+        if let Some(keeper) = &*current
+            && !keeper.is_lost()
         {
             return Ok(Arc::clone(keeper));
         }
+
         let keeper = Self::start()?;
         *current = Some(Arc::clone(&keeper));
         Ok(keeper)
     }
 
     fn start() -> io::Result<Arc<Self>> {
-        let (ours, theirs) = UnixStream::pair()?;
-        ours.set_nonblocking(true)?;
-        let child = Command::new(processes::own_executable())
-            .arg0(name::own_executable_path())
-            .arg(KEEPER_ARGUMENT)
-            .envs(loader::library_path_variable())
-            .stdin(OwnedFd::from(theirs))
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .map_err(
-                |error| match Errno::from_io_error(&error).and_then(shortage_hint) {
-                    Some(_) => error,
-                    None => keeper_unavailable_error(format!("cannot start the keeper: {error}")),
-                },
-            )?;
+        let (origin_end, keeper_end) = UnixStream::pair()?;
+        origin_end.set_nonblocking(true)?;
+        let child = spawn_keeper_process(keeper_end)?;
+
+        let (lost, _) = watch::channel(false);
         let keeper = Arc::new(Self {
-            socket: Arc::new(KeeperSocket::new(ours.into(), child.id())?),
+            socket: Arc::new(KeeperSocket::new(origin_end.into(), child.id())?),
             process: Mutex::new(Some(child)),
             entries: Mutex::new(Some(HashMap::new())),
-            lost: watch::channel(false).0,
+            lost,
             failure_message: OnceLock::new(),
         });
+
         keeper.socket.request(&ToKeeper::Hello {
             origin: std::process::id(),
             runner: RUNNER_PID.get().copied(),
@@ -148,19 +141,18 @@ impl KeeperClient {
         if interrupt::has_happened() {
             keeper.socket.request(&ToKeeper::Interrupted);
         }
-        io_thread::spawn({
-            let keeper = Arc::clone(&keeper);
-            async move {
-                let refused = |tag, error| keeper.fail_spawn(tag, error);
-                let (inbound, outbound) = (keeper.receive(), keeper.socket.send_queued(refused));
-                tokio::select! {
-                    () = inbound => {}
-                    () = outbound => {}
-                }
-                keeper.handle_loss();
-            }
-        });
+
+        io_thread::spawn(Arc::clone(&keeper).serve());
         Ok(keeper)
+    }
+
+    /// Exchanges messages with the keeper until it is lost.
+    async fn serve(self: Arc<Self>) {
+        tokio::select! {
+            () = self.receive() => {}
+            () = self.socket.send_queued(|tag, error| self.fail_spawn(tag, error)) => {}
+        }
+        self.handle_loss();
     }
 
     pub(super) async fn until_lost(&self) {
@@ -173,7 +165,7 @@ impl KeeperClient {
 
     fn lost_error(&self) -> io::Error {
         keeper_unavailable_error(match self.failure_message.get() {
-            Some(why) => format!("the keeper cannot work here: {why}"),
+            Some(message) => format!("the keeper cannot work here: {message}"),
             None => "the keeper was killed".to_owned(),
         })
     }
@@ -183,10 +175,10 @@ impl KeeperClient {
         let entries = self.entries.lock();
         loop {
             let tag = os::new_tag(UnwrapErr(SysRng).random());
-            if entries
+            let is_used = entries
                 .as_ref()
-                .is_none_or(|entries| !entries.contains_key(&tag))
-            {
+                .is_some_and(|entries| entries.contains_key(&tag));
+            if !is_used {
                 return tag;
             }
         }
@@ -202,33 +194,32 @@ impl KeeperClient {
         let tag = spawn.tag;
         let outgoing =
             OutgoingKeeperFrame::new(Some(tag), &ToKeeper::Spawn(spawn), descriptors.into())?;
+
         match &mut *self.entries.lock() {
-            Some(entries) => entries.insert(tag, ProcessEntry::Requested(answer)),
+            Some(entries) => entries.insert(tag, SpawnState::Requested(answer)),
             None => return Err(self.lost_error()),
         };
         if let Err(error) = self.socket.send(outgoing) {
             self.remove_process(tag);
             return Err(error);
         }
+
         spawned.await.map_err(|_| self.lost_error())?
     }
 
-    async fn receive(self: &Arc<Self>) {
+    async fn receive(&self) {
         let mut stream = FrameStream::frames(KEEPER_FRAME_LIMIT);
         while let Some(message) = self.socket.next_message(&mut stream).await {
             match message {
-                FromKeeper::Spawned {
-                    tag,
-                    outcome: Ok(pid),
-                } => self.complete_spawn(tag, pid),
-                FromKeeper::Spawned {
-                    tag,
-                    outcome: Err(why),
-                } => self.fail_spawn(tag, spawn_error(why)),
-                FromKeeper::SegmentCreated { tag, segment } => self
-                    .running_process(tag)
-                    .iter()
-                    .for_each(|it| it.record_segment(segment)),
+                FromKeeper::Spawned { tag, outcome } => match outcome {
+                    Ok(pid) => self.complete_spawn(tag, pid),
+                    Err(failure) => self.fail_spawn(tag, spawn_error(failure)),
+                },
+                FromKeeper::SegmentCreated { tag, segment } => {
+                    if let Some(process) = self.running_process(tag) {
+                        process.record_segment(segment);
+                    }
+                }
                 FromKeeper::Failed { why } => self.handle_failure(why),
                 FromKeeper::Process { tag, event } => {
                     let process = self.running_process(tag);
@@ -243,50 +234,43 @@ impl KeeperClient {
         }
     }
 
-    fn handle_failure(&self, why: String) {
-        let why = self.failure_message.get_or_init(|| why);
+    /// Records why the keeper cannot work, and reports that as the end of each running process.
+    fn handle_failure(&self, message: String) {
+        let message = self.failure_message.get_or_init(|| message);
         for entry in self.entries.lock().iter().flat_map(HashMap::values) {
-            if let ProcessEntry::Running(process) = entry
+            if let SpawnState::Running(process) = entry
                 && !process.has_ended()
             {
-                process.record_event(ProcessEvent::KeeperFailed(why.clone()));
+                process.record_event(ProcessEvent::KeeperFailed(message.clone()));
             }
         }
     }
 
-    fn complete_spawn(self: &Arc<Self>, tag: ProcessTag, pid: u32) {
-        let process = Arc::new(SupervisedProcess::new(
-            tag,
-            pid,
-            Arc::<KeeperSocket>::clone(&self.socket),
-        ));
-        let asked =
-            self.entries.lock().as_mut().and_then(|entries| {
-                entries.insert(tag, ProcessEntry::Running(Arc::clone(&process)))
-            });
-        if let Some(ProcessEntry::Requested(answer)) = asked
-            && let Err(Ok(process)) = answer.send(Ok(process))
-        {
-            // The caller has stopped waiting for the spawn, so nothing owns the new process.
-            process.kill();
+    fn complete_spawn(&self, tag: ProcessTag, pid: u32) {
+        let socket = Arc::clone(&self.socket);
+        let process = Arc::new(SupervisedProcess::new(tag, pid, socket));
+        let previous_entry = match &mut *self.entries.lock() {
+            Some(entries) => entries.insert(tag, SpawnState::Running(Arc::clone(&process))),
+            None => return,
+        };
+
+        if let Some(request) = previous_entry {
+            request.answer(Ok(process));
         }
     }
 
-    fn fail_spawn(&self, tag: ProcessTag, why: io::Error) {
-        if let Some(ProcessEntry::Requested(answer)) = self.remove_process(tag) {
-            // The send fails if the caller has stopped waiting.
-            let _ = answer.send(Err(why));
+    fn fail_spawn(&self, tag: ProcessTag, error: io::Error) {
+        if let Some(request) = self.remove_process(tag) {
+            request.answer(Err(error));
         }
     }
 
     fn running_process(&self, tag: ProcessTag) -> Option<Arc<SupervisedProcess>> {
-        match self.entries.lock().as_ref()?.get(&tag)? {
-            ProcessEntry::Running(process) => Some(Arc::clone(process)),
-            ProcessEntry::Requested(_) => None,
-        }
+        let entries = self.entries.lock();
+        entries.as_ref()?.get(&tag)?.running_process().cloned()
     }
 
-    fn remove_process(&self, tag: ProcessTag) -> Option<ProcessEntry> {
+    fn remove_process(&self, tag: ProcessTag) -> Option<SpawnState> {
         self.entries.lock().as_mut()?.remove(&tag)
     }
 
@@ -294,89 +278,52 @@ impl KeeperClient {
     /// still running.
     fn handle_loss(&self) {
         // There is nothing to do if `end_keeper` has already shut the keeper down.
-        let Some(mut keeper) = self.process.lock().take() else {
+        let Some(keeper) = self.process.lock().take() else {
             return;
         };
         let entries = self.entries.lock().take().unwrap_or_default();
         self.lost.send_replace(true);
+
         // Search by tag, because the keeper may have spawned processes that it never reported.
-        let roots = SearchRoots::Tags(
-            entries
-                .keys()
-                .copied()
-                .filter(|tag| *tag > process_tag::UNIQUE_TAG_THRESHOLD)
-                .collect(),
-        );
-        let mut running = Vec::new();
+        let unique_tags = entries
+            .keys()
+            .copied()
+            .filter(|tag| *tag > process_tag::UNIQUE_TAG_THRESHOLD)
+            .collect();
+
+        let mut supervised = Vec::new();
         for entry in entries.into_values() {
             match entry {
-                // The caller may be gone.
-                ProcessEntry::Requested(answer) => drop(answer.send(Err(self.lost_error()))),
-                ProcessEntry::Running(process) => running.push(process),
+                SpawnState::Requested(_) => entry.answer(Err(self.lost_error())),
+                SpawnState::Running(process) => supervised.push(process),
             }
         }
-        let unkept: Vec<u32> = running
-            .iter()
-            .filter(|it| !it.has_ended())
-            .map(|it| it.pid)
-            .collect();
-        // Only Linux ends the peers with their keeper. Elsewhere, they may have lost their tags.
-        let alive: Vec<ProcessTableEntry> = unkept
-            .iter()
-            .filter(|_| !os::IS_LINUX_BACKEND)
-            .filter_map(|pid| ProcessTableEntry::read(*pid))
-            .collect();
-        for process in &running {
-            process.record_keeper_loss(Reason::KeeperLost);
-        }
-        let sweep = move || {
-            // Errors are ignored, since they only mean that the keeper has already exited.
-            let _ = keeper.kill();
-            let _ = keeper.wait();
-            let search = SubtreeSearch::default();
-            SubtreeKill::new(None).finish(|| {
-                let mut found = search.find_subtrees(&roots);
-                found.extend(search.find_subtrees(&SearchRoots::Pids(current_pids(&alive))));
-                claim_segments(&running, &unkept);
-                found
-            });
-            unkept.into_iter().for_each(os::kill_after_keeper_loss);
-            for process in running {
-                process.record_event(ProcessEvent::Gone { leaked: Vec::new() });
-            }
-        };
-        // Kill the remaining processes on a separate thread, because scanning all processes is
-        // slow. If the thread cannot be started, the waiting callers time out.
-        drop(threads::spawn("peer-sweeper", sweep));
+        keeper_loss::clean_up(keeper, supervised, SearchRoots::Tags(unique_tags));
     }
 }
 
-/// Returns the pids that still belong to these processes.
-fn current_pids(processes: &[ProcessTableEntry]) -> Vec<u32> {
-    processes
-        .iter()
-        .filter(|seen| {
-            ProcessTableEntry::read(seen.pid).is_some_and(|now| now.start_time == seen.start_time)
-        })
-        .map(|seen| seen.pid)
-        .collect()
-}
+/// Runs this executable as a keeper, with `socket` as its standard input.
+fn spawn_keeper_process(socket: UnixStream) -> io::Result<Child> {
+    let spawned = Command::new(processes::own_executable())
+        .arg0(name::own_executable_path())
+        .arg(KEEPER_ARGUMENT)
+        .envs(loader::library_path_variable())
+        .stdin(OwnedFd::from(socket))
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn();
 
-/// Finds the segments that a lost keeper has not reported. `unkept` has the pids of the processes
-/// that died with it.
-fn claim_segments(running: &[Arc<SupervisedProcess>], unkept: &[u32]) {
-    for row in segments::list() {
-        let pid = row.segment.creator_pid;
-        let is_creator = |process: &&Arc<SupervisedProcess>| {
-            unkept.contains(&pid) && row.was_created_by(process.pid, process.spawned_at)
-                || process.shares_tag_with(pid)
-                    && row.was_created_by(pid, processes::start_time(pid))
-        };
-        running
-            .iter()
-            .filter(is_creator)
-            .for_each(|process| process.record_segment(row.segment));
-    }
+    spawned.map_err(|error| {
+        // A shortage keeps its errno, which selects the hint about the exhausted resource.
+        let is_shortage = Errno::from_io_error(&error)
+            .and_then(shortage_hint)
+            .is_some();
+        if is_shortage {
+            error
+        } else {
+            keeper_unavailable_error(format!("cannot start the keeper: {error}"))
+        }
+    })
 }
 
 /// Makes the keeper kill all its descendants and exit, and then reaps the keeper. Reaping is
@@ -390,16 +337,20 @@ pub extern "C" fn end_keeper() {
         .try_lock()
         .and_then(|current| current.clone());
     let Some(keeper) = current else { return };
-    let Some(mut process) = keeper
-        .process
-        .try_lock()
-        .and_then(|mut process| process.take())
-    else {
-        return;
+    let process = match keeper.process.try_lock() {
+        Some(mut process) => process.take(),
+        None => return,
     };
+    let Some(mut process) = process else { return };
+
     // In a forked child, `try_wait` fails: the keeper is not its child.
-    if matches!(process.try_wait(), Ok(None)) && keeper.socket.shut_down().is_ok_and(|ended| ended)
-    {
+    let is_running = matches!(process.try_wait(), Ok(None));
+    if !is_running {
+        return;
+    }
+
+    let has_exited = keeper.socket.shut_down().unwrap_or(false);
+    if has_exited {
         // The keeper has exited, so this wait neither blocks nor fails.
         let _ = process.wait();
     }
@@ -407,6 +358,6 @@ pub extern "C" fn end_keeper() {
 
 /// Creates an error about the keeper. `execve` never returns this error kind, so it cannot be
 /// mistaken for a failure to execute the program.
-fn keeper_unavailable_error(what: String) -> io::Error {
-    io::Error::new(io::ErrorKind::NotConnected, what)
+fn keeper_unavailable_error(message: String) -> io::Error {
+    io::Error::new(io::ErrorKind::NotConnected, message)
 }

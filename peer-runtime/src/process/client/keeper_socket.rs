@@ -29,7 +29,13 @@ impl ProcessKeeper for KeeperSocket {
     }
 
     fn timeout_error(&self) -> io::Error {
-        self.silent()
+        let limit = timeouts::format_duration(keeper_answer_timeout());
+        let text = format!(
+            "the keeper (os pid {}) has not answered for {limit}; it is peer's supervisor process, \
+             and a signal may have stopped it",
+            self.keeper_pid
+        );
+        io::Error::new(io::ErrorKind::TimedOut, text)
     }
 
     fn is_local(&self) -> bool {
@@ -66,6 +72,12 @@ impl OutgoingKeeperFrame {
     }
 }
 
+enum WriteProgress {
+    Complete,
+    /// The socket has no room for the rest of the frame.
+    WouldBlock,
+}
+
 #[derive(Debug)]
 pub(super) struct KeeperSocket {
     keeper_pid: u32,
@@ -76,10 +88,10 @@ pub(super) struct KeeperSocket {
 
 impl KeeperSocket {
     /// Wraps `socket`, which must be non-blocking. Call it on the I/O thread.
-    pub(super) fn new(socket: OwnedFd, keeper: u32) -> io::Result<Self> {
+    pub(super) fn new(socket: OwnedFd, keeper_pid: u32) -> io::Result<Self> {
         let socket = os::register_async_fd(socket, Interest::READABLE | Interest::WRITABLE)?;
         Ok(Self {
-            keeper_pid: keeper,
+            keeper_pid,
             socket,
             queue: Mutex::default(),
             queued: Notify::new(),
@@ -89,8 +101,9 @@ impl KeeperSocket {
     /// Sends a request without descriptors. If the keeper is gone, this has no effect: its children
     /// are ending anyway.
     pub(super) fn request(&self, request: &ToKeeper) {
-        let _ = OutgoingKeeperFrame::new(None, request, Vec::new())
-            .and_then(|outgoing| self.send(outgoing));
+        if let Ok(outgoing) = OutgoingKeeperFrame::new(None, request, Vec::new()) {
+            let _ = self.send(outgoing);
+        }
     }
 
     /// Closes the sending side of the socket, which makes the keeper exit. Waits for a limited
@@ -98,35 +111,29 @@ impl KeeperSocket {
     pub(super) fn shut_down(&self) -> io::Result<bool> {
         let keeper = ProcessHandle::open(self.keeper_pid)?;
         rustix::net::shutdown(self.socket.get_ref(), Shutdown::Write)?;
-        Ok(ProcessHandle::poll(&[&keeper], Vec::new(), SIGKILL_TIMEOUT)? == [true])
-    }
-
-    /// Returns the error to report when the keeper does not answer in time.
-    pub(super) fn silent(&self) -> io::Error {
-        let limit = timeouts::format_duration(keeper_answer_timeout());
-        let text = format!(
-            "the keeper (os pid {}) has not answered for {limit}; it is peer's supervisor process, \
-             and a signal may have stopped it",
-            self.keeper_pid
-        );
-        io::Error::new(io::ErrorKind::TimedOut, text)
+        let have_exited = ProcessHandle::poll(&[&keeper], Vec::new(), SIGKILL_TIMEOUT)?;
+        Ok(have_exited == [true])
     }
 
     /// Sends a frame after all earlier ones. Fails if this frame cannot be sent, or if the keeper
     /// is gone.
     pub(super) fn send(&self, mut outgoing: OutgoingKeeperFrame) -> io::Result<()> {
         let mut queue = self.queue.lock();
-        if queue.is_empty() && self.write(&mut outgoing)? {
-            return Ok(());
+        if queue.is_empty() {
+            match self.write(&mut outgoing)? {
+                WriteProgress::Complete => return Ok(()),
+                WriteProgress::WouldBlock => {}
+            }
         }
+
         queue.push_back(outgoing);
         drop(queue);
         self.queued.notify_one();
         Ok(())
     }
 
-    /// Writes as much as the kernel accepts. Returns whether the whole frame is written.
-    fn write(&self, outgoing: &mut OutgoingKeeperFrame) -> io::Result<bool> {
+    /// Writes as much of a frame as the kernel accepts.
+    fn write(&self, outgoing: &mut OutgoingKeeperFrame) -> io::Result<WriteProgress> {
         while outgoing.sent_bytes < outgoing.frame.len() {
             let fds: Vec<_> = outgoing.descriptors.iter().map(AsFd::as_fd).collect();
             let mut space =
@@ -135,6 +142,7 @@ impl KeeperSocket {
             if !fds.is_empty() {
                 control.push(SendAncillaryMessage::ScmRights(&fds));
             }
+
             let rest = IoSlice::new(&outgoing.frame[outgoing.sent_bytes..]);
             match sendmsg(
                 self.socket.get_ref(),
@@ -149,18 +157,18 @@ impl KeeperSocket {
                 Err(Errno::INTR) => {}
                 // BSD kernels return `EMSGSIZE` if the socket buffer has no room for the
                 // descriptors.
-                Err(Errno::AGAIN | Errno::MSGSIZE) => return Ok(false),
+                Err(Errno::AGAIN | Errno::MSGSIZE) => return Ok(WriteProgress::WouldBlock),
                 // The keeper closed its end before it had read everything.
                 Err(Errno::CONNRESET) => return Err(Errno::PIPE.into()),
                 Err(error) => return Err(error.into()),
             }
         }
-        Ok(true)
+        Ok(WriteProgress::Complete)
     }
 
     /// Sends queued frames until the keeper is gone. If a single frame fails, for example for lack
-    /// of memory, passes the error to `refused`.
-    pub(super) async fn send_queued(&self, refused: impl Fn(ProcessTag, io::Error)) {
+    /// of memory, passes the error to `on_spawn_error`.
+    pub(super) async fn send_queued(&self, on_spawn_error: impl Fn(ProcessTag, io::Error)) {
         loop {
             self.queued.notified().await;
             while !self.queue.lock().is_empty() {
@@ -171,9 +179,12 @@ impl KeeperSocket {
                 let Some(first) = queue.front_mut() else {
                     break;
                 };
+
                 match self.write(first) {
-                    Ok(true) => drop(queue.pop_front()),
-                    Ok(false) => ready.clear_ready(),
+                    Ok(WriteProgress::Complete) => {
+                        queue.pop_front();
+                    }
+                    Ok(WriteProgress::WouldBlock) => ready.clear_ready(),
                     // Give up if the keeper is gone or the frame was partly sent, since a partial
                     // frame corrupts the stream.
                     Err(error)
@@ -182,10 +193,11 @@ impl KeeperSocket {
                         return;
                     }
                     Err(error) => {
-                        let tag = queue.pop_front().and_then(|refused| refused.tag);
+                        let tag = first.tag;
+                        queue.pop_front();
                         drop(queue);
                         if let Some(tag) = tag {
-                            refused(tag, error);
+                            on_spawn_error(tag, error);
                         }
                     }
                 }
@@ -197,8 +209,10 @@ impl KeeperSocket {
     pub(super) async fn next_message(&self, stream: &mut FrameStream) -> Option<FromKeeper> {
         loop {
             if let Some(StreamItem::Frame(frame)) = stream.next().ok()? {
-                return Some(message::decode(frame).ok()?.0);
+                let (message, _payload) = message::decode(frame).ok()?;
+                return Some(message);
             }
+
             let mut ready = self.socket.readable().await.ok()?;
             match ready.try_io(|socket| Ok(rustix::io::read(socket, stream.unfilled_mut())?)) {
                 Ok(Ok(0)) => return None,

@@ -9,8 +9,12 @@ use crate::os;
 /// The maximum age of the cached count of out-of-memory kills that is used when a peer starts.
 const MAX_CACHE_AGE: Duration = Duration::from_secs(1);
 
-/// The cached count of out-of-memory kills, and the time at which it was read.
-static CACHED_COUNT: Mutex<Option<(Instant, u64)>> = Mutex::new(None);
+struct CachedCount {
+    kills: u64,
+    read_at: Instant,
+}
+
+static CACHED_COUNT: Mutex<Option<CachedCount>> = Mutex::new(None);
 
 /// Returns how many processes the kernel has killed on this machine for lack of memory. Many peers
 /// may start at once, so the count is cached for up to [`MAX_CACHE_AGE`].
@@ -23,14 +27,18 @@ pub(super) fn count_exceeds(before: u64) -> bool {
     before < count_with_max_age(Duration::ZERO)
 }
 
-fn count_with_max_age(age: Duration) -> u64 {
-    let mut last = CACHED_COUNT.lock();
-    match *last {
-        Some((at, killed)) if at.elapsed() < age => killed,
-        _ => {
-            let killed = os::out_of_memory_kills();
-            *last = Some((Instant::now(), killed));
-            killed
-        }
+fn count_with_max_age(max_age: Duration) -> u64 {
+    let mut cache = CACHED_COUNT.lock();
+    if let Some(cached) = &*cache
+        && cached.read_at.elapsed() < max_age
+    {
+        return cached.kills;
     }
+
+    let kills = os::out_of_memory_kills();
+    *cache = Some(CachedCount {
+        kills,
+        read_at: Instant::now(),
+    });
+    kills
 }

@@ -17,7 +17,21 @@ use crate::os::{self, loader, processes, valgrind};
 
 /// The initial and the maximum delay before retrying to execute a file that is open for writing.
 /// The delay doubles after each attempt.
-const BUSY_RETRY_DELAYS: [Duration; 2] = [Duration::from_millis(1), Duration::from_millis(512)];
+const INITIAL_BUSY_DELAY: Duration = Duration::from_millis(1);
+const MAX_BUSY_DELAY: Duration = Duration::from_millis(512);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+#[cfg_attr(
+    not(hosts),
+    allow(dead_code, reason = "only other hosts need relays and guards")
+)]
+pub(super) enum SpawnRole {
+    Local,
+    /// A process that a relay spawns for its origin.
+    Relayed,
+    /// A process that creates an external resource, and removes it on SIGTERM.
+    Guard,
+}
 
 /// The standard input of a new process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,19 +76,17 @@ impl SpawnRequest {
     /// A request without input and with separate outputs, in the environment and the directory of
     /// this process.
     pub(crate) fn new(program: impl Into<PathBuf>, args: Vec<OsString>) -> Self {
-        let (arg0, env, current_dir, namespaces, intercept, user) = Default::default();
-        let (program, stdin, output) = (program.into(), StdinMode::Null, OutputPipes::Separate);
         Self {
-            program,
-            arg0,
+            program: program.into(),
+            arg0: None,
             args,
-            env,
-            current_dir,
-            stdin,
-            output,
-            namespaces,
-            intercept,
-            user,
+            env: Vec::new(),
+            current_dir: None,
+            stdin: StdinMode::Null,
+            output: OutputPipes::Separate,
+            namespaces: Vec::new(),
+            intercept: None,
+            user: None,
         }
     }
 
@@ -94,57 +106,26 @@ impl SpawnRequest {
 
     /// Builds the spawn message for the keeper, based on the current environment of this process.
     pub(super) fn to_wire(&self, tag: ProcessTag, name: Option<&str>) -> io::Result<SpawnMessage> {
-        let bytes = |word: &OsStr| word.as_bytes().to_vec();
         let program = self.program.as_os_str();
-        let args = std::iter::once(self.arg0.as_deref().unwrap_or(program))
-            .chain(self.args.iter().map(|arg| &**arg));
-        let own = std::env::vars_os()
-            .filter(|(name, _)| !self.env.iter().any(|(changed, _)| changed == name));
-        let own = own.filter_map(|(name, value)| {
-            valgrind::without_valgrind(&name, value).map(|value| (name, value))
-        });
-        let mut env: Vec<Vec<u8>> = own
-            .map(|(name, value)| [name.as_bytes(), b"=", value.as_bytes()].concat())
-            .collect();
-        // If a name is set twice, the last value counts.
-        let mut set: HashMap<_, _> = HashMap::new();
-        for (name, value) in &self.env {
-            set.insert(name, value);
-        }
-        for (name, value) in set {
-            if let EnvValue::Set(value) = value {
-                env.push([name.as_bytes(), b"=", value.as_bytes()].concat());
-            }
-        }
-        if self.output == OutputPipes::Inherited {
-            env.extend(os::terminal_variable());
-        }
-        if program == processes::own_executable()
-            && let Some((name, folder)) = loader::library_path_variable()
-        {
-            let (prefix, path) = (
-                format!("{name}="),
-                loader::library_path(
-                    folder,
-                    self.effective_variable(name, std::env::var_os(name)),
-                ),
-            );
-            env.retain(|variable| !variable.starts_with(prefix.as_bytes()));
-            env.push([prefix.as_bytes(), path.as_bytes()].concat());
-        }
+
         // `CString::new` fails on a NUL byte, but option validation has already rejected NUL bytes.
+        let arg0 = self.arg0.as_deref().unwrap_or(program);
+        let args = std::iter::once(arg0)
+            .chain(self.args.iter().map(OsString::as_os_str))
+            .map(|arg| CString::new(arg.as_bytes()))
+            .collect::<Result<_, _>>()?;
+        let env = self
+            .full_environment()
+            .into_iter()
+            .map(CString::new)
+            .collect::<Result<_, _>>()?;
+
         Ok(SpawnMessage {
             tag,
             name: name.map(name::socket_name),
-            program: bytes(program),
-            args: args
-                .map(bytes)
-                .map(CString::new)
-                .collect::<Result<_, _>>()?,
-            env: env
-                .into_iter()
-                .map(CString::new)
-                .collect::<Result<_, _>>()?,
+            program: program.as_bytes().to_vec(),
+            args,
+            env,
             umask: processes::own_umask(),
             open_files_limit: os::open_files::user_limit(),
             is_directory_required: self.current_dir.is_some(),
@@ -156,6 +137,48 @@ impl SpawnRequest {
             user: self.user.clone(),
         })
     }
+
+    /// Returns all variables of the new process, each as `NAME=value`.
+    fn full_environment(&self) -> Vec<Vec<u8>> {
+        let mut env = Vec::new();
+        for (name, value) in std::env::vars_os() {
+            let is_changed = self.env.iter().any(|(changed, _)| *changed == name);
+            if !is_changed && let Some(value) = valgrind::without_valgrind(&name, value) {
+                env.push(assignment(&name, &value));
+            }
+        }
+
+        // If a name is set twice, the last value counts.
+        let mut changes = HashMap::new();
+        for (name, value) in &self.env {
+            changes.insert(name, value);
+        }
+        for (name, value) in changes {
+            if let EnvValue::Set(value) = value {
+                env.push(assignment(name, value));
+            }
+        }
+
+        if self.output == OutputPipes::Inherited {
+            env.extend(os::terminal_variable());
+        }
+
+        // A portable copy of this executable does not start without its library path.
+        if self.program.as_os_str() == processes::own_executable()
+            && let Some((name, folder)) = loader::library_path_variable()
+        {
+            let previous_path = self.effective_variable(name, std::env::var_os(name));
+            let path = loader::library_path(folder, previous_path);
+            let prefix = format!("{name}=");
+            env.retain(|variable| !variable.starts_with(prefix.as_bytes()));
+            env.push(assignment(name.as_ref(), &path));
+        }
+        env
+    }
+}
+
+fn assignment(name: &OsStr, value: &OsStr) -> Vec<u8> {
+    [name.as_bytes(), b"=", value.as_bytes()].concat()
 }
 
 /// Retries a spawn for up to a second while the program file is open for writing. Even after the
@@ -164,15 +187,18 @@ impl SpawnRequest {
 pub(super) async fn retry_while_busy<T, F: Future<Output = io::Result<T>>>(
     spawn: impl Fn() -> F,
 ) -> io::Result<T> {
-    let [mut pause, longest] = BUSY_RETRY_DELAYS;
+    let mut delay = INITIAL_BUSY_DELAY;
     loop {
-        match spawn().await {
-            Err(error) if error.kind() == io::ErrorKind::ExecutableFileBusy && pause <= longest => {
-            }
-            spawned => return spawned,
+        let error = match spawn().await {
+            Ok(spawned) => return Ok(spawned),
+            Err(error) => error,
+        };
+        if error.kind() != io::ErrorKind::ExecutableFileBusy || delay > MAX_BUSY_DELAY {
+            return Err(error);
         }
-        Deadline::after(pause).wait().await;
-        pause *= 2;
+
+        Deadline::after(delay).wait().await;
+        delay *= 2;
     }
 }
 

@@ -1,0 +1,111 @@
+//! Ends the processes that a lost keeper has left behind, and finds their shared memory segments.
+
+use std::process::Child;
+use std::sync::Arc;
+
+use peer_base::diag::reason::Reason;
+use peer_base::util::threads;
+use peer_keeper::wire::ProcessEvent;
+
+use super::handle::SupervisedProcess;
+use crate::os::processes::ProcessTableEntry;
+use crate::os::tree::{SearchRoots, SubtreeKill, SubtreeSearch};
+use crate::os::{self, processes, segments};
+
+/// Reports the loss of `keeper` to its `supervised` processes, and starts to kill them and all
+/// processes with one of the `tags`, each with its descendants.
+pub(super) fn clean_up(keeper: Child, supervised: Vec<Arc<SupervisedProcess>>, tags: SearchRoots) {
+    let orphan_pids: Vec<u32> = supervised
+        .iter()
+        .filter(|process| !process.has_ended())
+        .map(|process| process.pid)
+        .collect();
+    // Only Linux ends the peers with their keeper. Elsewhere, they may have lost their tags.
+    let survivors = if os::IS_LINUX_BACKEND {
+        Vec::new()
+    } else {
+        orphan_pids
+            .iter()
+            .filter_map(|pid| ProcessTableEntry::read(*pid))
+            .collect()
+    };
+
+    for process in &supervised {
+        process.record_keeper_loss(Reason::KeeperLost);
+    }
+
+    // Kill the remaining processes on a separate thread, because scanning all processes is slow.
+    // If the thread cannot be started, the waiting callers time out.
+    let sweep = OrphanSweep {
+        keeper,
+        supervised,
+        tags,
+        orphan_pids,
+        survivors,
+    };
+    let _ = threads::spawn("peer-sweeper", move || sweep.run());
+}
+
+struct OrphanSweep {
+    keeper: Child,
+    /// The processes that the keeper has not reported as gone.
+    supervised: Vec<Arc<SupervisedProcess>>,
+    tags: SearchRoots,
+    /// The pids of the supervised processes that were still running when the keeper was lost.
+    orphan_pids: Vec<u32>,
+    /// The orphans that the kernel has not ended with the keeper.
+    survivors: Vec<ProcessTableEntry>,
+}
+
+impl OrphanSweep {
+    fn run(mut self) {
+        // Errors are ignored, since they only mean that the keeper has already exited.
+        let _ = self.keeper.kill();
+        let _ = self.keeper.wait();
+
+        let search = SubtreeSearch::default();
+        SubtreeKill::new(None).finish(|| {
+            let mut remaining = search.find_subtrees(&self.tags);
+            remaining.extend(search.find_subtrees(&SearchRoots::Pids(self.survivor_pids())));
+            self.claim_segments();
+            remaining
+        });
+        for pid in self.orphan_pids {
+            os::kill_after_keeper_loss(pid);
+        }
+
+        for process in self.supervised {
+            process.record_event(ProcessEvent::Gone { leaked: Vec::new() });
+        }
+    }
+
+    /// Returns the pids that still belong to the survivors, and have not been reused.
+    fn survivor_pids(&self) -> Vec<u32> {
+        self.survivors
+            .iter()
+            .filter(|survivor| {
+                ProcessTableEntry::read(survivor.pid)
+                    .is_some_and(|current| current.start_time == survivor.start_time)
+            })
+            .map(|survivor| survivor.pid)
+            .collect()
+    }
+
+    /// Assigns the segments that the keeper has not reported to the processes that created them.
+    fn claim_segments(&self) {
+        for row in segments::list() {
+            let creator = row.segment.creator_pid;
+            for process in &self.supervised {
+                let is_of_process = self.orphan_pids.contains(&creator)
+                    && row.was_created_by(process.pid, process.spawned_at);
+                let is_of_descendant = || {
+                    process.shares_tag_with(creator)
+                        && row.was_created_by(creator, processes::start_time(creator))
+                };
+                if is_of_process || is_of_descendant() {
+                    process.record_segment(row.segment);
+                }
+            }
+        }
+    }
+}
