@@ -3,7 +3,7 @@
 //! The origin runs the installed command line clients, such as `ssh` and `docker`, and does not use
 //! their APIs. So the user's configuration, ssh agents and contexts apply as usual.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::path::Path;
 use std::time::Duration;
 
@@ -63,7 +63,10 @@ pub(crate) fn sets_directory(host: &Host) -> bool {
 
 /// Whether the user's launcher arguments set this environment variable on the host.
 pub(crate) fn sets_variable(host: &Host, name: &str) -> bool {
-    let set = match host.launcher {
+    let assigns_variable =
+        |assignment: &str| assignment.trim_start().split('=').next() == Some(name);
+
+    let assignments = match host.launcher {
         Launcher::Container(..) => flags::values(host, &["--env", "-e"]),
         Launcher::Srun => flags::values(host, &["--export"])
             .into_iter()
@@ -71,9 +74,14 @@ pub(crate) fn sets_variable(host: &Host, name: &str) -> bool {
             .collect(),
         _ => Vec::new(),
     };
-    let is_it = |variable: &str| variable.trim_start().split('=').next() == Some(name);
-    let is_in = |file| std::fs::read_to_string(file).is_ok_and(|text| text.lines().any(is_it));
-    set.into_iter().any(is_it) || flags::values(host, &["--env-file"]).into_iter().any(is_in)
+    if assignments.into_iter().any(assigns_variable) {
+        return true;
+    }
+
+    flags::values(host, &["--env-file"])
+        .into_iter()
+        .filter_map(|file| std::fs::read_to_string(file).ok())
+        .any(|text| text.lines().any(assigns_variable))
 }
 
 /// Builds the spawn request for the local launcher process that starts the relay on `host`. If the
@@ -86,90 +94,94 @@ pub(crate) fn launcher_request(
 ) -> SpawnRequest {
     // A unique name for a newly created host. It also serves as the host name on the network.
     let name = format!("peer-{:08x}", UnwrapErr(SysRng).random::<u32>());
-    let words = |words: &[&str]| words.iter().map(OsString::from).collect::<Vec<_>>();
-    let guard = |script: &str| {
-        let script = [include_str!("command/guard.sh"), script].concat();
-        words(&[
-            "sh",
-            "-c",
-            &script,
-            "sh",
-            &std::process::id().to_string(),
-            &name,
-        ])
-    };
-    let (script, given) = (relay_start_script(executable), host.args.clone());
-    // Remove the variable with this machine's IP address, because a launcher may pass its
-    // environment on to the host.
-    let mut env = vec![(ip::VARIABLE.into(), EnvValue::Remove)];
+    let script = relay_start_script(executable);
+    let user_args = host.args.clone();
+
     let parts = match &host.launcher {
         Launcher::Here | Launcher::Placed => {
-            unreachable!("`place` has removed this host from the options")
+            unreachable!("`assign_host` has removed this host from the options")
         }
-        Launcher::Ssh(destination) => {
-            env.extend(proxy_shell::ssh_environment());
-            let timeout = if host.configured_timeout().is_some() {
-                0
-            } else {
-                SSH_CONNECT_TIMEOUT.as_secs()
-            };
-            let shell = words(&["sh", "-c", include_str!("command/ssh.sh"), "sh"]);
-            // The remote login shell parses the command, so the script is quoted and passed to
-            // `sh`.
-            vec![
-                shell,
-                vec![destination.clone()],
-                words(&[&format!("exec sh -c '{script}'"), &timeout.to_string()]),
-                given,
-            ]
-        }
-        Launcher::Container(engine, image) => {
-            let args = container::run_args(host, image, executable.portable_folder, &name, peer);
-            vec![
-                guard(include_str!("command/container.sh")),
-                vec![image.clone(), engine.into()],
-                args,
-            ]
-        }
-        Launcher::Srun => {
-            env.extend(slurm::VARIABLES_TO_UNSET.map(|name| (name.into(), EnvValue::Remove)));
-            vec![
-                guard(include_str!("command/job.sh")),
-                words(&["srun"]),
-                slurm::srun_args(host, &name, &script),
-            ]
-        }
-        Launcher::Kubectl(pod) => {
-            vec![
-                words(&["kubectl", "exec", "--stdin"]),
-                given,
-                vec![pod.clone()],
-                words(&["--", "sh", "-c", &script]),
-            ]
-        }
-        Launcher::PodTemplate(template) => {
-            vec![
-                guard(include_str!("command/pod.sh")),
-                vec![template.clone(), script.into()],
-                given,
-            ]
-        }
-        Launcher::Command(command) => {
-            vec![
-                vec![host.launcher_program().into()],
-                command.args.clone(),
-                given,
-                words(&["sh", "-c", &script]),
-            ]
-        }
+        Launcher::Ssh(destination) => vec![ssh_command(host, destination, &script), user_args],
+        Launcher::Container(engine, image) => vec![
+            guard_command(include_str!("command/container.sh"), &name),
+            vec![image.clone(), engine.into()],
+            container::run_args(host, image, executable.portable_folder, &name, peer),
+        ],
+        Launcher::Srun => vec![
+            guard_command(include_str!("command/job.sh"), &name),
+            to_args(&["srun"]),
+            slurm::srun_args(host, &name, &script),
+        ],
+        Launcher::Kubectl(pod) => vec![
+            to_args(&["kubectl", "exec", "--stdin"]),
+            user_args,
+            vec![pod.clone()],
+            to_args(&["--", "sh", "-c", &script]),
+        ],
+        Launcher::PodTemplate(template) => vec![
+            guard_command(include_str!("command/pod.sh"), &name),
+            vec![template.clone(), script.into()],
+            user_args,
+        ],
+        Launcher::Command(command) => vec![
+            vec![host.launcher_program().into()],
+            command.args.clone(),
+            user_args,
+            to_args(&["sh", "-c", &script]),
+        ],
     };
+
     let mut args = parts.concat();
     let program = args.remove(0);
     SpawnRequest {
-        env,
+        env: launcher_environment(&host.launcher),
         stdin: StdinMode::Pipe,
         ..SpawnRequest::new(program, args)
     }
+}
+
+/// Returns the changes to the environment that the launcher inherits.
+fn launcher_environment(launcher: &Launcher) -> Vec<(OsString, EnvValue)> {
+    // Remove the variable with this machine's IP address, because a launcher may pass its
+    // environment on to the host.
+    let mut env = vec![(ip::VARIABLE.into(), EnvValue::Remove)];
+    match launcher {
+        Launcher::Ssh(_) => env.extend(proxy_shell::ssh_environment()),
+        Launcher::Srun => {
+            env.extend(slurm::VARIABLES_TO_UNSET.map(|name| (name.into(), EnvValue::Remove)));
+        }
+        _ => {}
+    }
+    env
+}
+
+/// Returns the command line that runs `script` at `destination`, without the user's arguments.
+fn ssh_command(host: &Host, destination: &OsStr, script: &str) -> Vec<OsString> {
+    // With 0, `ssh` sets no time-out of its own, so the user's time-out for the host applies.
+    let connect_timeout_secs = if host.configured_timeout().is_some() {
+        0
+    } else {
+        SSH_CONNECT_TIMEOUT.as_secs()
+    };
+
+    let mut command = to_args(&["sh", "-c", include_str!("command/ssh.sh"), "sh"]);
+    command.push(destination.into());
+    // The remote login shell parses the command, so the script is quoted and passed to `sh`.
+    command.push(format!("exec sh -c '{script}'").into());
+    command.push(connect_timeout_secs.to_string().into());
+    command
+}
+
+/// Returns the start of the command line of a guard, which is a shell that creates a host and
+/// removes it at the end. `host_script` is the part of its script for one kind of host.
+fn guard_command(host_script: &str, host_name: &str) -> Vec<OsString> {
+    let script = [include_str!("command/guard.sh"), host_script].concat();
+    let origin_pid = std::process::id().to_string();
+    to_args(&["sh", "-c", &script, "sh", &origin_pid, host_name])
+}
+
+fn to_args(words: &[&str]) -> Vec<OsString> {
+    words.iter().map(OsString::from).collect()
 }
 
 /// The script that starts the relay on a host, as one line.
@@ -178,7 +190,9 @@ fn relay_start_script(executable: RelayExecutable<'_>) -> String {
         .lines()
         .map(str::trim)
         .filter(|line| !line.starts_with('#'));
-    let values = [
+    let mut script = lines.collect::<Vec<_>>().join(" ");
+
+    let replacements = [
         ("@BUILD@", &*format!("{:032x}", executable.build_id)),
         ("@EXECUTABLE@", EXECUTABLE),
         ("@NEEDS@", FILE_REQUEST_PREFIX),
@@ -186,10 +200,10 @@ fn relay_start_script(executable: RelayExecutable<'_>) -> String {
         ("@PROBE@", PROBE_FLAG),
         ("@RELAY@", RELAY_FLAG),
     ];
-    values.iter().fold(
-        lines.collect::<Vec<_>>().join(" "),
-        |script, (name, value)| script.replace(name, value),
-    )
+    for (placeholder, value) in replacements {
+        script = script.replace(placeholder, value);
+    }
+    script
 }
 
 #[cfg(test)]
@@ -228,6 +242,7 @@ mod tests {
                 "lxc|exec|db1|--|sh|-c|SCRIPT",
             ),
         ];
+
         for (host, part) in expected {
             let request = launcher_request(&host, executable, "db-1");
             let args: Vec<_> = request
@@ -239,6 +254,7 @@ mod tests {
                 .iter()
                 .find(|word| word.starts_with("peer-"))
                 .unwrap_or(&"NAME");
+
             let line = format!("{}|{}", request.program.display(), args.join("|"));
             let line = line
                 .replace(&relay_start_script(executable), "SCRIPT")

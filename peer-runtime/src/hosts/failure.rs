@@ -9,6 +9,9 @@ use peer_base::util::timeouts::format_duration;
 
 use crate::util::cargo;
 
+const TIMEOUT_HINT: &str =
+    "to wait longer, set `Host::timeout` or PEER_HOST_TIMEOUT, and the `timetrap` of the test";
+
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct HostFailure {
     /// The host as error messages show it, such as `ssh:db1` in backquotes. If `PEER_PLACEMENT`
@@ -43,9 +46,26 @@ pub(crate) enum HostProblem {
     Other(String),
 }
 
-/// A known launcher error: the messages that identify it, a hint for the user, and whether a retry
-/// may succeed.
-type KnownLauncherError = (&'static [&'static str], &'static str, bool);
+struct KnownLauncherError {
+    /// Any one of these texts in the launcher's output identifies the error.
+    messages: &'static [&'static str],
+    hint: &'static str,
+    /// Whether a retry may succeed.
+    is_transient: bool,
+}
+
+impl KnownLauncherError {
+    fn appears_in(&self, output: &str) -> bool {
+        if self.messages.iter().any(|message| output.contains(message)) {
+            return true;
+        }
+        self.is_dropped_connection() && output.lines().any(is_failed_write_of_ssh)
+    }
+
+    fn is_dropped_connection(&self) -> bool {
+        self.messages == DROPPED_CONNECTION_MESSAGES
+    }
+}
 
 /// The messages that `ssh` prints if a server drops a new connection, as it does when `MaxStartups`
 /// is exceeded.
@@ -58,172 +78,175 @@ const REFUSED_CONNECTION_MESSAGES: &[&str] = &["Connection refused"];
 
 /// `ssh` reports a dropped connection also if a shell cannot find its proxy command. It calls every
 /// proxy "UNKNOWN".
-const MISSING_PROXY_ERROR: KnownLauncherError = (
-    &["UNKNOWN port 65535"],
-    "install the program that `ProxyCommand` names",
-    false,
-);
+const MISSING_PROXY_ERROR: KnownLauncherError = KnownLauncherError {
+    messages: &["UNKNOWN port 65535"],
+    hint: "install the program that `ProxyCommand` names",
+    is_transient: false,
+};
 
 /// The known launcher errors. The first entry whose message appears in the launcher's output is
 /// used.
 const KNOWN_LAUNCHER_ERRORS: &[KnownLauncherError] = &[
     // Errors from the host's loader and shell.
-    (
-        &["No space left on device"],
-        "the host's disk is full",
-        false,
-    ),
-    (
-        &["/node: Permission denied", "mkdir: ", "another user owns"],
-        "set XDG_CACHE_HOME on the host to a directory in which this user may write and execute \
-         files",
-        false,
-    ),
-    (
-        &["peer: cannot create `"],
-        "set TMPDIR on the host to a directory in which this user may write",
-        false,
-    ),
-    (
-        &["Exec format error", "cannot execute binary file"],
-        "use a host that has the same processor architecture as this machine",
-        false,
-    ),
-    (
-        &["not a TTY", "is a terminal"],
-        "remove `-t` from the arguments",
-        false,
-    ),
+    KnownLauncherError {
+        messages: &["No space left on device"],
+        hint: "the host's disk is full",
+        is_transient: false,
+    },
+    KnownLauncherError {
+        messages: &["/node: Permission denied", "mkdir: ", "another user owns"],
+        hint: "set XDG_CACHE_HOME on the host to a directory in which this user may write and \
+               execute files",
+        is_transient: false,
+    },
+    KnownLauncherError {
+        messages: &["peer: cannot create `"],
+        hint: "set TMPDIR on the host to a directory in which this user may write",
+        is_transient: false,
+    },
+    KnownLauncherError {
+        messages: &["Exec format error", "cannot execute binary file"],
+        hint: "use a host that has the same processor architecture as this machine",
+        is_transient: false,
+    },
+    KnownLauncherError {
+        messages: &["not a TTY", "is a terminal"],
+        hint: "remove `-t` from the arguments",
+        is_transient: false,
+    },
     // ssh
-    (
-        &["Permission denied ("],
-        "ssh must log in without a prompt: check the user, and load your key into `ssh-agent`, or \
-         name it with `Host::ssh(..).args([\"-i\", PATH])`",
-        false,
-    ),
-    (
-        &["REMOTE HOST IDENTIFICATION HAS CHANGED"],
-        "if you expected the host's key to change, remove the old key: `ssh-keygen -R HOST`",
-        false,
-    ),
-    (
-        &["Host key verification failed"],
-        "connect once by hand with `ssh`, to accept the key of the host",
-        false,
-    ),
-    (
-        &["administratively prohibited"],
-        "the jump host must allow `AllowTcpForwarding`",
-        false,
-    ),
-    (
-        &["Could not resolve hostname", "Name or service not known"],
-        "check the name of the host",
-        false,
-    ),
-    (
-        REFUSED_CONNECTION_MESSAGES,
-        "nothing listens there: check that the host's server is running, and that the port is \
-         right",
-        true,
-    ),
-    (
-        &["Connection timed out", "No route to host"],
-        "the host does not answer: check that the host is running, and that no firewall blocks \
-         this machine",
-        true,
-    ),
-    (
-        DROPPED_CONNECTION_MESSAGES,
-        "the host may limit new connections (`MaxStartups`), or block this machine",
-        true,
-    ),
+    KnownLauncherError {
+        messages: &["Permission denied ("],
+        hint: "ssh must log in without a prompt: check the user, and load your key into \
+               `ssh-agent`, or name it with `Host::ssh(..).args([\"-i\", PATH])`",
+        is_transient: false,
+    },
+    KnownLauncherError {
+        messages: &["REMOTE HOST IDENTIFICATION HAS CHANGED"],
+        hint: "if you expected the host's key to change, remove the old key: `ssh-keygen -R \
+               HOST`",
+        is_transient: false,
+    },
+    KnownLauncherError {
+        messages: &["Host key verification failed"],
+        hint: "connect once by hand with `ssh`, to accept the key of the host",
+        is_transient: false,
+    },
+    KnownLauncherError {
+        messages: &["administratively prohibited"],
+        hint: "the jump host must allow `AllowTcpForwarding`",
+        is_transient: false,
+    },
+    KnownLauncherError {
+        messages: &["Could not resolve hostname", "Name or service not known"],
+        hint: "check the name of the host",
+        is_transient: false,
+    },
+    KnownLauncherError {
+        messages: REFUSED_CONNECTION_MESSAGES,
+        hint: "nothing listens there: check that the host's server is running, and that the port \
+               is right",
+        is_transient: true,
+    },
+    KnownLauncherError {
+        messages: &["Connection timed out", "No route to host"],
+        hint: "the host does not answer: check that the host is running, and that no firewall \
+               blocks this machine",
+        is_transient: true,
+    },
+    KnownLauncherError {
+        messages: DROPPED_CONNECTION_MESSAGES,
+        hint: "the host may limit new connections (`MaxStartups`), or block this machine",
+        is_transient: true,
+    },
     // docker and podman
-    (
-        &["permission denied while trying to connect"],
-        "add your user to the group `docker`",
-        false,
-    ),
-    (
-        &[
+    KnownLauncherError {
+        messages: &["permission denied while trying to connect"],
+        hint: "add your user to the group `docker`",
+        is_transient: false,
+    },
+    KnownLauncherError {
+        messages: &[
             "Cannot connect to the Docker daemon",
             "failed to connect to the docker API",
         ],
-        "start the Docker daemon, or set DOCKER_HOST",
-        true,
-    ),
-    (
-        &[
+        hint: "start the Docker daemon, or set DOCKER_HOST",
+        is_transient: true,
+    },
+    KnownLauncherError {
+        messages: &[
             "QPS exceeded",
             "Too Many Requests",
             "toomanyrequests",
             "Service Unavailable",
             "Bad Gateway",
         ],
-        "the image cannot be pulled now: pull it before the tests",
-        true,
-    ),
-    (
-        &["bind source path does not exist"],
-        "the Docker daemon cannot see the files of this machine: use a daemon that runs here",
-        false,
-    ),
-    (
-        &[
+        hint: "the image cannot be pulled now: pull it before the tests",
+        is_transient: true,
+    },
+    KnownLauncherError {
+        messages: &["bind source path does not exist"],
+        hint: "the Docker daemon cannot see the files of this machine: use a daemon that runs \
+               here",
+        is_transient: false,
+    },
+    KnownLauncherError {
+        messages: &[
             "Unable to find image",
             "initializing source",
             "did not resolve to an alias",
         ],
-        "check the name of the image, and build or pull it first",
-        false,
-    ),
+        hint: "check the name of the image, and build or pull it first",
+        is_transient: false,
+    },
     // srun
-    (
-        &["Unable to contact slurm controller"],
-        "start `slurmctld`, or check slurm.conf",
-        true,
-    ),
-    (
-        &[
+    KnownLauncherError {
+        messages: &["Unable to contact slurm controller"],
+        hint: "start `slurmctld`, or check slurm.conf",
+        is_transient: true,
+    },
+    KnownLauncherError {
+        messages: &[
             "Socket timed out",
             "nodes are busy",
             "resources: Resource temporarily",
             "Zero Bytes were transmitted",
         ],
-        "Slurm is busy: run fewer tests at once (`--jobs`)",
-        true,
-    ),
-    (
-        &["Unable to allocate resources"],
-        "check the arguments of `srun` against the partitions and resources that `sinfo` lists",
-        false,
-    ),
+        hint: "Slurm is busy: run fewer tests at once (`--jobs`)",
+        is_transient: true,
+    },
+    KnownLauncherError {
+        messages: &["Unable to allocate resources"],
+        hint: "check the arguments of `srun` against the partitions and resources that `sinfo` \
+               lists",
+        is_transient: false,
+    },
     // kubectl
-    (
-        &["ErrImage", "ImagePullBackOff", "InvalidImageName"],
-        "check the image in the template of the pod",
-        false,
-    ),
-    (
-        &["the pod has ended", "completed pod", "container not found"],
-        "give the container a command that keeps it running, such as `sleep infinity`",
-        false,
-    ),
-    (
-        &["The connection to the server", "failed to download openapi"],
-        "check the cluster: `kubectl cluster-info`",
-        true,
-    ),
-    (
-        &["(NotFound)"],
-        "check the name of the pod, its namespace and the context: `kubectl get pods`",
-        false,
-    ),
-    (
-        &["waiting for pod"],
-        "`kubectl get events` shows what happened to the pod",
-        true,
-    ),
+    KnownLauncherError {
+        messages: &["ErrImage", "ImagePullBackOff", "InvalidImageName"],
+        hint: "check the image in the template of the pod",
+        is_transient: false,
+    },
+    KnownLauncherError {
+        messages: &["the pod has ended", "completed pod", "container not found"],
+        hint: "give the container a command that keeps it running, such as `sleep infinity`",
+        is_transient: false,
+    },
+    KnownLauncherError {
+        messages: &["The connection to the server", "failed to download openapi"],
+        hint: "check the cluster: `kubectl cluster-info`",
+        is_transient: true,
+    },
+    KnownLauncherError {
+        messages: &["(NotFound)"],
+        hint: "check the name of the pod, its namespace and the context: `kubectl get pods`",
+        is_transient: false,
+    },
+    KnownLauncherError {
+        messages: &["waiting for pod"],
+        hint: "`kubectl get events` shows what happened to the pod",
+        is_transient: true,
+    },
 ];
 
 /// Whether `ssh` says that it has written to a dropped connection. It prints this and no message of
@@ -246,109 +269,105 @@ impl HostFailure {
     fn known_error(&self) -> Option<&'static KnownLauncherError> {
         // Ignore everything that Docker printed before a successful pull, because it does not
         // explain the failure.
-        let said = self
+        let output = self
             .launcher_output
             .rsplit("Status: Downloaded newer image")
             .next()
             .unwrap_or_default();
+
         // After a time-out, the launcher was still running, so no error in its output was fatal. In
         // that case, match only the known errors that are transient.
-        let fits =
-            |is_passing: bool| is_passing || !matches!(self.problem, HostProblem::TimedOut(_));
-        let matches = |(texts, _, is_passing): &KnownLauncherError| {
-            let is_said = texts.iter().any(|text| said.contains(text));
-            fits(*is_passing)
-                && (is_said
-                    || *texts == DROPPED_CONNECTION_MESSAGES
-                        && said.lines().any(is_failed_write_of_ssh))
+        let has_timed_out = matches!(self.problem, HostProblem::TimedOut(_));
+        let applies = |error: &KnownLauncherError| {
+            (error.is_transient || !has_timed_out) && error.appears_in(output)
         };
-        match KNOWN_LAUNCHER_ERRORS.iter().find(|known| matches(known)) {
-            Some((DROPPED_CONNECTION_MESSAGES, ..))
-                if matches(&MISSING_PROXY_ERROR) && said.lines().any(is_missing_program) =>
-            {
-                Some(&MISSING_PROXY_ERROR)
-            }
-            known => known,
+
+        let error = KNOWN_LAUNCHER_ERRORS.iter().find(|error| applies(error))?;
+        if error.is_dropped_connection()
+            && applies(&MISSING_PROXY_ERROR)
+            && output.lines().any(is_missing_program)
+        {
+            return Some(&MISSING_PROXY_ERROR);
         }
+        Some(error)
     }
 
     /// How many times to retry the connection before this failure is reported.
     #[cfg(hosts)]
     pub(crate) fn max_retries(&self) -> u32 {
+        const RETRIES_IF_DROPPED: u32 = 12;
+        const RETRIES_IF_REFUSED: u32 = 3;
+
         if self.launcher != "ssh" {
             return 0;
         }
-        match self.known_error() {
-            Some((DROPPED_CONNECTION_MESSAGES, ..)) => 12,
-            Some((REFUSED_CONNECTION_MESSAGES, ..)) => 3,
+        match self.known_error().map(|error| error.messages) {
+            Some(DROPPED_CONNECTION_MESSAGES) => RETRIES_IF_DROPPED,
+            Some(REFUSED_CONNECTION_MESSAGES) => RETRIES_IF_REFUSED,
             _ => 0,
         }
     }
 
     /// Whether the failure may be transient, so that retrying the start could succeed.
     pub(crate) fn is_infrastructure(&self) -> bool {
-        match (&self.problem, self.known_error()) {
-            (HostProblem::Spawn { kind, .. } | HostProblem::Copy { kind, .. }, _) => {
-                matches!(kind, io::ErrorKind::NotConnected | io::ErrorKind::TimedOut)
-            }
-            (_, Some((.., infrastructure))) => *infrastructure,
-            (problem, None) => matches!(problem, HostProblem::TimedOut(_)),
+        if let HostProblem::Spawn { kind, .. } | HostProblem::Copy { kind, .. } = self.problem {
+            return matches!(kind, io::ErrorKind::NotConnected | io::ErrorKind::TimedOut);
+        }
+        match self.known_error() {
+            Some(error) => error.is_transient,
+            None => matches!(self.problem, HostProblem::TimedOut(_)),
         }
     }
 
     pub(crate) fn hint(&self) -> Option<String> {
-        let shell_says = |text| {
-            self.launcher_output
-                .contains(&format!(" {}: {text}", self.launcher))
-        };
-        if matches!(
-            self.problem,
-            HostProblem::LauncherNotExecuted(io::ErrorKind::NotFound, _)
-        ) || ["not found", "command not found"]
-            .into_iter()
-            .any(shell_says)
-        {
+        if self.is_launcher_missing() {
             return Some(format!("install `{}` on this machine", self.launcher));
         }
-        match (&self.problem, self.known_error()) {
-            (
-                HostProblem::Spawn {
-                    kind: io::ErrorKind::NotFound,
-                    program,
-                    ..
-                },
-                _,
-            ) => {
-                if !Path::new(program).is_file()
-                    && let Some(name) = cargo::workspace_binary_name(program)
-                {
-                    return Some(format!(
-                        "`{name}` is a binary of this workspace: pass \
-                         `peer::cargo_bin(\"{name}\")?`, and `peer` copies it to the host"
-                    ));
-                }
-                Some(match cargo::build_command(Path::new(program)) {
-                    Some(command) => {
-                        format!("build the program on this machine first: `{command}`")
-                    }
-                    None => format!(
-                        "install `{program}` there, on the host; if it is a binary of this \
-                         package, write `exec: env!(\"CARGO_BIN_EXE_name\")`, and `peer` copies \
-                         the binary to the host"
-                    ),
-                })
-            }
-            (HostProblem::TimedOut(_), known) => {
-                let longer = "to wait longer, set `Host::timeout` or PEER_HOST_TIMEOUT, and the \
-                              `timetrap` of the test";
-                Some(known.map_or_else(
-                    || longer.to_owned(),
-                    |(_, hint, _)| format!("{hint}; {longer}"),
-                ))
-            }
-            (_, Some((_, hint, _))) => Some((*hint).to_owned()),
-            _ => None,
+
+        let known_hint = self.known_error().map(|error| error.hint);
+        match &self.problem {
+            HostProblem::Spawn {
+                kind: io::ErrorKind::NotFound,
+                program,
+                ..
+            } => Some(missing_program_hint(program)),
+            HostProblem::TimedOut(_) => match known_hint {
+                Some(hint) => Some(format!("{hint}; {TIMEOUT_HINT}")),
+                None => Some(TIMEOUT_HINT.to_owned()),
+            },
+            _ => known_hint.map(str::to_owned),
         }
+    }
+
+    /// Whether the launcher was not found, by its spawn or by the shell script that runs it.
+    fn is_launcher_missing(&self) -> bool {
+        if let HostProblem::LauncherNotExecuted(io::ErrorKind::NotFound, _) = self.problem {
+            return true;
+        }
+        ["not found", "command not found"].iter().any(|error| {
+            let shell_message = format!(" {}: {error}", self.launcher);
+            self.launcher_output.contains(&shell_message)
+        })
+    }
+}
+
+/// Returns the hint for a program that the host does not have.
+fn missing_program_hint(program: &str) -> String {
+    if !Path::new(program).is_file()
+        && let Some(name) = cargo::workspace_binary_name(program)
+    {
+        return format!(
+            "`{name}` is a binary of this workspace: pass `peer::cargo_bin(\"{name}\")?`, and \
+             `peer` copies it to the host"
+        );
+    }
+
+    match cargo::build_command(Path::new(program)) {
+        Some(command) => format!("build the program on this machine first: `{command}`"),
+        None => format!(
+            "install `{program}` there, on the host; if it is a binary of this package, write \
+             `exec: env!(\"CARGO_BIN_EXE_name\")`, and `peer` copies the binary to the host"
+        ),
     }
 }
 
@@ -358,8 +377,9 @@ impl fmt::Display for HostFailure {
             host,
             launcher,
             problem,
-            launcher_output: said,
+            launcher_output,
         } = self;
+
         match problem {
             HostProblem::Spawn { program, error, .. } => {
                 write!(f, "cannot start `{program}` on host {host}: {error}")?
@@ -384,15 +404,15 @@ impl fmt::Display for HostFailure {
                      {limit}"
                 )?;
             }
-            HostProblem::Other(what) => write!(f, "cannot reach host {host}: {what}")?,
+            HostProblem::Other(error) => write!(f, "cannot reach host {host}: {error}")?,
         }
-        let words = said
-            .trim()
-            .lines()
-            .map(|line| line.strip_prefix(&format!("{launcher}: ")).unwrap_or(line));
-        words
-            .into_iter()
-            .try_for_each(|line| write!(f, "\n{launcher}: {line}"))
+
+        let prefix = format!("{launcher}: ");
+        for line in launcher_output.trim().lines() {
+            let message = line.strip_prefix(&prefix).unwrap_or(line);
+            write!(f, "\n{prefix}{message}")?;
+        }
+        Ok(())
     }
 }
 
@@ -449,12 +469,13 @@ mod tests {
                 true,
             ),
         ];
-        for (problem, said, hint, is_infrastructure) in cases {
+
+        for (problem, launcher_output, hint, is_infrastructure) in cases {
             let failure = HostFailure {
                 host: String::new(),
                 launcher: "docker".to_owned(),
                 problem,
-                launcher_output: said,
+                launcher_output,
             };
             assert!(
                 failure
@@ -472,13 +493,13 @@ mod tests {
         }
     }
 
-    fn of_ssh(said: String) -> HostFailure {
+    fn of_ssh(launcher_output: String) -> HostFailure {
         let problem = HostProblem::LauncherEnded(Reason::Exited(255));
         HostFailure {
             host: String::new(),
             launcher: "ssh".to_owned(),
             problem,
-            launcher_output: said,
+            launcher_output,
         }
     }
 

@@ -35,18 +35,20 @@ impl HostLocation {
     /// A host chosen by `PEER_PLACEMENT` also gives `None`. Otherwise that variable would change
     /// which peer names a test can use.
     pub(crate) fn from_options(options: &ResolvedOptions) -> Option<Self> {
-        options
-            .given
-            .host
-            .as_deref()
-            .and_then(Self::from_host_name)
-            .or_else(|| match &options.on {
-                Some(host) if placement::may_be_placed(host) => None,
-                Some(host) => Some(Self::from_host(host)),
-                None => Self::from_exec_prefix(options.exec.as_ref()?),
-            })
+        if let Some(host_name) = &options.given.host
+            && let Some(location) = Self::from_host_name(host_name)
+        {
+            return Some(location);
+        }
+
+        match &options.on {
+            Some(host) if placement::may_be_placed(host) => None,
+            Some(host) => Some(Self::from_host(host)),
+            None => Self::from_exec_prefix(options.exec.as_ref()?),
+        }
     }
 
+    /// Returns `None` if `host` is a name of this machine.
     fn from_host_name(host: &str) -> Option<Self> {
         let is_here = host == "localhost"
             || host == name::short_host_name()
@@ -55,34 +57,47 @@ impl HostLocation {
     }
 
     fn from_host(host: &Host) -> Self {
+        if host.is_container()
+            && let Some(location) = location_from_hostname_flag(&to_lossy_strings(&host.args))
+        {
+            return location;
+        }
+
         let shown = match &host.launcher {
             Launcher::Ssh(destination) => without_user(&destination.to_string_lossy()),
             _ => name::from_program_path(host.launcher_program().as_ref()),
         };
-        let named = host
-            .is_container()
-            .then(|| location_from_hostname_flag(&to_lossy_strings(&host.args)))
-            .flatten();
-        named.unwrap_or_else(|| Self::BehindLauncher {
+        Self::BehindLauncher {
             shown,
             command: format!("{:?} {:?}", host.launcher, host.args),
-        })
+        }
     }
 
     /// Returns the location that the option `exec` leads to, if its command begins with a launcher.
     pub(crate) fn from_exec_prefix(exec: &Exec) -> Option<Self> {
-        let (launcher, words) = (exec.launcher()?, to_lossy_strings(&exec.args));
-        let behind = |shown, words: &[Cow<'_, str>]| Self::BehindLauncher {
-            shown,
+        let launcher = exec.launcher()?;
+        let words = to_lossy_strings(&exec.args);
+
+        if matches!(launcher, "docker" | "podman")
+            && let Some(location) = location_from_hostname_flag(&words)
+        {
+            return Some(location);
+        }
+
+        if launcher == "ssh"
+            && let Some(destination) = ssh_destination_index(&words)
+        {
+            // The words after the destination are the remote command, which selects no host.
+            return Some(Self::BehindLauncher {
+                shown: without_user(&words[destination]),
+                command: format!("{launcher} {:?}", &words[..=destination]),
+            });
+        }
+
+        Some(Self::BehindLauncher {
+            shown: launcher.to_owned(),
             command: format!("{launcher} {words:?}"),
-        };
-        let known = match launcher {
-            "docker" | "podman" => location_from_hostname_flag(&words),
-            "ssh" => ssh_destination_index(&words)
-                .map(|at| behind(without_user(&words[at]), &words[..=at])),
-            _ => None,
-        };
-        Some(known.unwrap_or_else(|| behind(launcher.to_owned(), &words)))
+        })
     }
 
     pub(crate) fn is_named(&self) -> bool {
@@ -118,30 +133,33 @@ fn without_user(destination: &str) -> String {
 /// Returns the host name that the arguments of `docker run` set. Only the first such flag counts,
 /// because a later `-h` may be an argument of the program in the container.
 fn location_from_hostname_flag(words: &[Cow<'_, str>]) -> Option<HostLocation> {
-    let value = |at: usize| match &*words[at] {
-        "-h" | "--hostname" => words.get(at + 1).map(|value| &**value),
-        word => word
-            .strip_prefix("--hostname=")
-            .or_else(|| word.strip_prefix("-h=")),
-    };
-    (0..words.len())
-        .find_map(value)
-        .and_then(HostLocation::from_host_name)
+    let mut words = words.iter();
+    while let Some(word) = words.next() {
+        if word == "-h" || word == "--hostname" {
+            return HostLocation::from_host_name(words.next()?);
+        }
+        if let Some(("-h" | "--hostname", host_name)) = word.split_once('=') {
+            return HostLocation::from_host_name(host_name);
+        }
+    }
+    None
 }
 
 /// The index of the destination in the arguments of `ssh`.
 fn ssh_destination_index(words: &[Cow<'_, str>]) -> Option<usize> {
-    let mut at = 0;
-    while let Some(flags) = words.get(at)?.strip_prefix('-') {
-        // Skip the flag and its value. The value is either in the same argument as the flag, or in
-        // the next argument.
-        at += 1 + usize::from(
-            flags
-                .find(|flag| SSH_FLAGS_WITH_VALUE.contains(flag))
-                .is_some_and(|flag| flag + 1 == flags.len()),
-        );
+    let mut index = 0;
+    while let Some(flags) = words.get(index)?.strip_prefix('-') {
+        index += 1;
+
+        // The value of a flag is the rest of its argument. If there is no rest, the value is the
+        // next argument.
+        if let Some((_, rest)) = flags.split_once(|flag| SSH_FLAGS_WITH_VALUE.contains(flag))
+            && rest.is_empty()
+        {
+            index += 1;
+        }
     }
-    Some(at)
+    Some(index)
 }
 
 #[cfg(test)]
@@ -166,6 +184,7 @@ mod tests {
                 "{line}"
             );
         }
+
         assert_eq!(
             behind("ssh -4p 22 -oA=b -T me@db1 erl")
                 .unwrap()
@@ -173,6 +192,7 @@ mod tests {
             "db1"
         );
         assert_eq!(behind("ssh db1 v1"), behind("ssh db1 v2"));
+
         assert_ne!(
             behind("ssh -p 1 localhost erl"),
             behind("ssh -p 2 localhost erl")

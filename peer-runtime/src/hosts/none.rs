@@ -91,19 +91,16 @@ pub(crate) async fn connect(
     let Some(host) = &options.on else {
         return Ok(None);
     };
-    let what = if cfg!(linux_backend) {
+
+    let requirement = if cfg!(linux_backend) {
         "this needs `features = [\"hosts\"]` in the dependency `peer` of Cargo.toml"
     } else {
         "the option `on` needs a test that runs on Linux with glibc"
     };
-    let (host, launcher) = (
-        format!("`{host}`"),
-        host.launcher_program().to_string_lossy().into_owned(),
-    );
     Err(HostFailure {
-        host,
-        launcher,
-        problem: HostProblem::Other(what.to_owned()),
+        host: format!("`{host}`"),
+        launcher: host.launcher_program().to_string_lossy().into_owned(),
+        problem: HostProblem::Other(requirement.to_owned()),
         launcher_output: String::new(),
     })
 }

@@ -20,23 +20,24 @@ pub const PLACEMENT_VARIABLE: &str = "PEER_PLACEMENT";
 /// in a shell.
 const PLACEMENT_ARGS_VARIABLE: &str = "PEER_PLACEMENT_ARGS";
 
-static PLACEMENT_HOSTS: LazyLock<Result<Vec<Host>, String>> = LazyLock::new(|| {
-    let Some(list) = setting::read_text(PLACEMENT_VARIABLE).filter(|list| !setting::is_off(list))
-    else {
-        return Ok(Vec::new());
+static PLACEMENT_HOSTS: LazyLock<Result<Vec<Host>, String>> = LazyLock::new(read_placement_hosts);
+
+fn read_placement_hosts() -> Result<Vec<Host>, String> {
+    let list = match setting::read_text(PLACEMENT_VARIABLE) {
+        Some(list) if !setting::is_off(&list) => list,
+        _ => return Ok(Vec::new()),
     };
-    let hosts = parse_host_list(&list)
-        .map(expand_slurm_allocation)
-        .map_err(|error| error.to_string())?;
+    let hosts = parse_host_list(&list).map_err(|error| error.to_string())?;
+    let hosts = expand_slurm_allocation(hosts);
+
     let args = setting::parse_variable(PLACEMENT_ARGS_VARIABLE, |text| {
         shlex::split(text).ok_or("words with closed quotes")
     })
-    .map_err(|error| error.to_string())?;
-    Ok(hosts
-        .into_iter()
-        .map(|host| host.args(args.iter().flatten()))
-        .collect())
-});
+    .map_err(|error| error.to_string())?
+    .unwrap_or_default();
+
+    Ok(hosts.into_iter().map(|host| host.args(&args)).collect())
+}
 
 /// Expands `srun` into one host per machine of the Slurm allocation. Otherwise Slurm would run most
 /// job steps on the first machine.
@@ -44,18 +45,19 @@ fn expand_slurm_allocation(hosts: Vec<Host>) -> Vec<Host> {
     let machines = std::env::var("SLURM_JOB_NUM_NODES")
         .ok()
         .and_then(|number| number.parse::<u16>().ok());
-    let mut all = Vec::new();
+
+    let mut expanded = Vec::new();
     for host in hosts {
         match (&host.launcher, machines) {
             (Launcher::Srun, Some(machines @ 2..)) => {
                 for machine in 0..machines {
-                    all.push(Host::srun([format!("--relative={machine}")]));
+                    expanded.push(Host::srun([format!("--relative={machine}")]));
                 }
             }
-            _ => all.push(host),
+            _ => expanded.push(host),
         }
     }
-    all
+    expanded
 }
 
 /// Returns the reason why the placement variables are invalid, or `None` if they are valid.
@@ -69,15 +71,20 @@ pub fn configuration_error() -> Option<&'static str> {
 /// A test takes its slots before it is known where its nodes will run. So all hosts share one pool
 /// of slots, which each of these machines enlarges.
 pub fn machine_count() -> u32 {
-    let (mut behind_ssh, mut others) = (0, 0);
     let hosts = PLACEMENT_HOSTS.as_deref().unwrap_or_default();
-    for (at, host) in hosts.iter().enumerate() {
-        match host.launcher {
-            Launcher::Ssh(_) => behind_ssh += u32::from(!hosts[..at].contains(host)),
-            _ => others = 1,
+    let is_ssh = |host: &Host| matches!(host.launcher, Launcher::Ssh(_));
+
+    let mut machines = 0;
+    for (index, host) in hosts.iter().enumerate() {
+        let is_duplicate = hosts[..index].contains(host);
+        if is_ssh(host) && !is_duplicate {
+            machines += 1;
         }
     }
-    (behind_ssh + others).max(1)
+    if !hosts.iter().all(is_ssh) {
+        machines += 1;
+    }
+    machines.max(1)
 }
 
 /// Whether `PEER_PLACEMENT` lists this host.
@@ -99,31 +106,45 @@ pub(crate) fn may_be_placed(host: &Host) -> bool {
 /// Chooses the host of a peer. By default, a peer stays on this machine if it is not a node, or if
 /// its options depend on this machine, as `disk` and `exec` do.
 pub(crate) fn assign_host(options: &mut StartOptions) -> Result<(), Error> {
-    static TURN: AtomicUsize = AtomicUsize::new(0);
     let hosts = PLACEMENT_HOSTS.as_ref().map_err(|problem| {
         Error::bad_option(format!("invalid variable {PLACEMENT_VARIABLE}: {problem}"))
     })?;
-    let is = |launcher| {
-        options
-            .on
-            .as_ref()
-            .is_some_and(|host| host.launcher == launcher)
+
+    let follows_placement = match &options.on {
+        Some(host) => host.launcher == Launcher::Placed,
+        None => !options.needs_this_machine(),
     };
-    let moves = is(Launcher::Placed) || (options.on.is_none() && !options.needs_this_machine());
-    if moves && !hosts.is_empty() {
+    if follows_placement && !hosts.is_empty() {
         variables::mark_used(PLACEMENT_VARIABLE);
-        // Start at a random host. Under nextest each test is a separate process, and they would
-        // otherwise all begin with the same host.
-        static FIRST: LazyLock<usize> = LazyLock::new(|| UnwrapErr(SysRng).random::<u16>().into());
-        let host = &hosts[(*FIRST + TURN.fetch_add(1, Ordering::Relaxed)) % hosts.len()];
-        options.on = Some(host.with_settings_of(options.on.as_ref().unwrap_or(&Host::placed())));
+        let requested = options.on.take().unwrap_or_else(Host::placed);
+        options.on = Some(next_in_turn(hosts).with_settings_of(&requested));
     }
-    options.on = options
-        .on
-        .take()
-        .filter(|host| !matches!(host.launcher, Launcher::Here | Launcher::Placed));
+
+    // From here on, only `None` means this machine.
+    if let Some(host) = &options.on
+        && matches!(host.launcher, Launcher::Here | Launcher::Placed)
+    {
+        options.on = None;
+    }
+    check_host_settings(options)
+}
+
+/// Picks one of `hosts` round-robin.
+fn next_in_turn(hosts: &[Host]) -> &Host {
+    // Start at a random host. Under nextest each test is a separate process, and they would
+    // otherwise all begin with the same host.
+    static FIRST: LazyLock<usize> = LazyLock::new(|| UnwrapErr(SysRng).random::<u16>().into());
+    static TURN: AtomicUsize = AtomicUsize::new(0);
+
+    let turn = *FIRST + TURN.fetch_add(1, Ordering::Relaxed);
+    &hosts[turn % hosts.len()]
+}
+
+/// Fails if an option or a variable gives an invalid address, time-out or launcher argument.
+fn check_host_settings(options: &StartOptions) -> Result<(), Error> {
     peer_ip::from_options(options)?;
     ip::from_env().map_err(|error| Error::bad_option(error.to_string()))?;
+
     #[cfg(hosts)]
     if let Some(host) = &options.on {
         Host::timeout_from_env().map_err(Error::bad_option)?;

@@ -49,6 +49,16 @@ pub(crate) struct PipeId {
     pub(crate) pipe: RelayedPipe,
 }
 
+impl PipeId {
+    /// Returns the pipe that carries the content of the file of a [`ToRelay::WriteFile`].
+    pub(crate) fn for_file(number: u64) -> Self {
+        Self {
+            process: number,
+            pipe: RelayedPipe::Input,
+        }
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) enum RelayedPipe {
     Input,

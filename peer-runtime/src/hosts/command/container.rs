@@ -14,6 +14,8 @@ use crate::options::Host;
 use crate::os;
 use crate::os::loader::{EXECUTABLE, LOADER, PORTABLE_SUFFIX};
 
+const MAX_HOST_NAME_BYTES: usize = 63;
+
 pub(super) fn check_args(host: &Host) -> Result<(), Error> {
     flags::refuse(
         host,
@@ -43,27 +45,18 @@ pub(super) fn run_args(
         format!("--label=peer={peer}").into(),
         format!("--name={name}").into(),
     ]);
-    // Do not set a host name if the container shares its network or host name with another
-    // container, because Docker or Podman would reject it.
-    let joins = flags::values(host, &["--network", "--net"])
-        .iter()
-        .any(|network| network.starts_with("container:"));
-    if !joins && !flags::has_any(host, &["--uts", "--pod"]) {
-        // Use the container's name as its host name, since container networks resolve container
-        // names. A host name is limited to 63 bytes.
-        let chosen = flags::values(host, &["--name"])
-            .pop()
-            .filter(|chosen| chosen.len() < 64);
-        args.push(format!("--hostname={}", chosen.unwrap_or(name)).into());
+    if let Some(host_name) = choose_host_name(host, name) {
+        args.push(format!("--hostname={host_name}").into());
     }
+
     // The user's arguments override the defaults above, because the last value of a flag wins.
     args.extend(host.args.iter().cloned());
+
     args.push(format!("--label=peer.host={name}").into());
     args.push(format!("--tmpfs={FALLBACK_TEMP_DIR}:exec,mode=1777").into());
-    args.push(mount_flag(
-        folder,
-        Path::new("/sys/fs/selinux/enforce").exists(),
-    ));
+    let has_selinux = Path::new("/sys/fs/selinux/enforce").exists();
+    args.push(mount_flag(folder, has_selinux));
+
     let executable = format!("{PORTABLE_SUFFIX}/{EXECUTABLE}");
     if os::loaded_libraries().is_empty() {
         args.extend([format!("--entrypoint={executable}").into(), image.into()]);
@@ -80,21 +73,44 @@ pub(super) fn run_args(
     args
 }
 
+/// Returns the host name for a container, or `None` if it must not get one. `default_name` is the
+/// container's name, unless the user has chosen another.
+fn choose_host_name<'a>(host: &'a Host, default_name: &'a str) -> Option<&'a str> {
+    // Docker and Podman reject a host name if the container shares its network or its host name
+    // with another container.
+    let shares_network = flags::values(host, &["--network", "--net"])
+        .iter()
+        .any(|network| network.starts_with("container:"));
+    if shares_network || flags::has_any(host, &["--uts", "--pod"]) {
+        return None;
+    }
+
+    // Use the container's name as its host name, since container networks resolve container names.
+    match flags::values(host, &["--name"]).pop() {
+        Some(name) if name.len() <= MAX_HOST_NAME_BYTES => Some(name),
+        _ => Some(default_name),
+    }
+}
+
+/// Returns the flag that mounts `folder` read-only in the container.
 fn mount_flag(folder: &Path, has_selinux: bool) -> OsString {
-    let (before, after) = match has_selinux {
+    let mut flag = OsString::new();
+    if has_selinux {
         // Use `--volume`, because Docker relabels files for SELinux only with that flag.
-        true => ("--volume=".to_owned(), format!(":{PORTABLE_SUFFIX}:ro,z")),
+        flag.push("--volume=");
+        flag.push(folder);
+        flag.push(format!(":{PORTABLE_SUFFIX}:ro,z"));
+    } else {
         // Without SELinux, use `--mount`, which gives a clear error if the daemon cannot see the
         // folder. The path is quoted because it may contain commas, which separate the fields of
         // this flag.
-        false => (
-            format!("--mount=type=bind,readonly,target={PORTABLE_SUFFIX},\"source="),
-            "\"".to_owned(),
-        ),
-    };
-    [before.as_ref(), folder.as_os_str(), after.as_ref()]
-        .into_iter()
-        .collect()
+        flag.push(format!(
+            "--mount=type=bind,readonly,target={PORTABLE_SUFFIX},\"source="
+        ));
+        flag.push(folder);
+        flag.push("\"");
+    }
+    flag
 }
 
 #[cfg(test)]

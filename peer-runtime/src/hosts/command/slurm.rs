@@ -18,10 +18,8 @@ pub(super) const VARIABLES_TO_UNSET: [&str; 4] = [
 
 pub(super) fn check_args(host: &Host) -> Result<(), Error> {
     for names in [["--ntasks", "-n"], ["--nodes", "-N"]] {
-        if flags::values(host, &names)
-            .iter()
-            .any(|count| !matches!(*count, "1" | "1-1"))
-        {
+        let counts = flags::values(host, &names);
+        if counts.iter().any(|count| !matches!(*count, "1" | "1-1")) {
             flags::refuse(
                 host,
                 &names,
@@ -30,10 +28,11 @@ pub(super) fn check_args(host: &Host) -> Result<(), Error> {
             )?;
         }
     }
-    let streams = ["--label", "-l", "--input", "-i", "--output", "-o", "--pty"];
+
+    let stream_flags = ["--label", "-l", "--input", "-i", "--output", "-o", "--pty"];
     flags::refuse(
         host,
-        &streams,
+        &stream_flags,
         "`peer` needs standard input and output as its connection to the job",
     )
 }
@@ -49,11 +48,13 @@ pub(super) fn srun_args(host: &Host, name: &str, script: &str) -> Vec<OsString> 
     ]
     .map(Into::into)
     .into();
+
     // Without `--overlap`, the first job step in an allocation would take all CPUs. `srun` rejects
     // `--overlap` together with `--exclusive`.
     if !flags::has_any(host, &["--exclusive"]) && std::env::var_os("SLURM_EXCLUSIVE").is_none() {
         args.push("--overlap".into());
     }
+
     // The user's arguments override the defaults above, because the last value of a flag wins.
     args.extend(host.args.iter().cloned());
     args.extend(["sh", "-c", script].map(OsString::from));

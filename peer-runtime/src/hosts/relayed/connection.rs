@@ -1,12 +1,19 @@
 //! The origin's end of a connection to a host.
+//!
+//! Each request for a process, a file or a directory's content gets a number, which the relay
+//! repeats in its answers. A process is `Requested` until the relay has spawned it, and then
+//! `Running` until the relay reports it as gone. If the connection is lost, all pending requests
+//! fail, and all running processes are reported as lost.
 
 use std::collections::HashMap;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::{fs, io};
+use std::time::Duration;
+use std::{fs, io, mem};
 
 use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread;
@@ -22,7 +29,7 @@ use peer_node::protocol::wire::frame::FrameStream;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
-use super::file_transfer::PendingFileWrites;
+use super::file_transfer::{OutgoingFile, PendingFileWrites};
 use super::handshake::{self, StartedRelay};
 use super::launcher::LauncherProcess;
 use super::multiplexer::{self, MultiplexerEnd, PipeMultiplexer};
@@ -39,7 +46,8 @@ use crate::options::{EnvValue, Host};
 use crate::os::open_files;
 use crate::os::process_tag::ProcessTag;
 use crate::process::client::{
-    OutputPipes, ProcessKeeper, SpawnRequest, SpawnedProcess, StdinMode, SupervisedProcess,
+    OutputPipes, ProcessKeeper, SpawnRequest, SpawnState, SpawnedProcess, StdinMode,
+    SupervisedProcess,
 };
 use crate::util::files::{self, CopiedFile, CopyOutcome, FetchedFile};
 
@@ -50,17 +58,11 @@ const FORWARDED_VARIABLE_PREFIXES: [&str; 2] = ["RUST_", "PEER_"];
 /// A process on the host that has been requested or is running.
 #[derive(Debug)]
 struct HostProcessEntry {
-    state: HostProcessState,
+    state: SpawnState,
     /// The tasks that write the process's output to local pipes.
     output_tasks: Vec<JoinHandle<()>>,
     /// Dropping this sender ends the task that forwards the process's input.
     _input: watch::Sender<bool>,
-}
-
-#[derive(Debug)]
-enum HostProcessState {
-    Requested(oneshot::Sender<io::Result<Arc<SupervisedProcess>>>),
-    Running(Arc<SupervisedProcess>),
 }
 
 #[derive(Debug)]
@@ -70,7 +72,7 @@ pub(crate) struct HostConnection {
     launcher: LauncherProcess,
     address: HostAddress,
     hello: RelayHello,
-    /// Whether `finish` is waiting for the launcher's final output.
+    /// Whether `try_shut_down` is waiting for the launcher's final output.
     awaits_launcher_output: AtomicBool,
     programs: CopiedPrograms,
     files: PendingFileWrites,
@@ -89,10 +91,10 @@ impl HostConnection {
             output,
             stream,
         } = handshake::start_relay(host, peer).await?;
-        let trunk = Arc::new(PipeMultiplexer::new());
+
         let connection = Arc::new(Self {
             host: host.clone(),
-            multiplexer: trunk,
+            multiplexer: Arc::new(PipeMultiplexer::new()),
             launcher,
             address: network::choose_host_address(host, &hello.network),
             hello,
@@ -103,6 +105,7 @@ impl HostConnection {
             next_id: AtomicU64::new(1),
             processes: Mutex::new(Some(HashMap::new())),
         });
+
         if connection.multiplexer.outbox.open(input).is_err() {
             connection.multiplexer.close(); // The relay exits when its input closes.
         }
@@ -113,6 +116,7 @@ impl HostConnection {
                 .multiplexer
                 .send_control(ToRelay::SetCurrentDir(directory.into()));
         }
+
         io_thread::spawn(Arc::clone(&connection).serve(output, stream));
         Ok(connection)
     }
@@ -120,64 +124,65 @@ impl HostConnection {
     /// Handles incoming messages until the connection is lost, and then reports all processes on
     /// the host as lost.
     async fn serve(self: Arc<Self>, output: AsyncFdReader, mut stream: FrameStream) {
-        let upkeep = self.multiplexer.spawn_sender();
+        let sender_task = self.multiplexer.spawn_sender();
         let end = self
             .multiplexer
             .receive(&output, &mut stream, |message| self.handle_message(message))
             .await;
+
         let entries = self.processes.lock().take().unwrap_or_default();
         self.multiplexer.close();
         self.files.fail_all();
         self.pending_fetches.lock().clear();
-        io_thread::abort(&upkeep.abort_handle());
-        let ended = match end {
+        io_thread::abort(&sender_task.abort_handle());
+
+        let launcher_exit = match end {
             MultiplexerEnd::HeartbeatTimeout => None,
-            // Give the launcher time to exit. If the host was created for a single peer, the
-            // launcher is a guard process, which exits only after it has removed the host.
-            MultiplexerEnd::Closed => {
-                self.launcher
-                    .ended_within(if self.host.is_per_peer() {
-                        DESCENDANT_GRACE
-                    } else {
-                        SIGKILL_TIMEOUT
-                    })
-                    .await
-            }
+            MultiplexerEnd::Closed => self.launcher.ended_within(self.launcher_grace()).await,
         };
         self.launcher.terminate();
         if !self.awaits_launcher_output.load(Ordering::Acquire) {
             self.launcher.stop_reading_stderr();
         }
-        let why = match (
-            end,
-            self.launcher.recent_output.text().lines().last(),
-            ended,
-        ) {
-            (MultiplexerEnd::HeartbeatTimeout, ..) => {
-                format!(
-                    "no heartbeat for {}",
-                    timeouts::format_duration(multiplexer::heartbeat_timeout())
-                )
-            }
-            (MultiplexerEnd::Closed, Some(said), _) => said.to_owned(),
-            (MultiplexerEnd::Closed, None, ended) => {
-                ended.unwrap_or(Reason::ConnectionClosed).to_string()
-            }
-        };
+
+        let explanation = self.explain_loss(end, launcher_exit);
         for entry in entries.into_values() {
-            match entry.state {
-                // The send fails if the caller has stopped waiting.
-                HostProcessState::Requested(answer) => {
-                    drop(answer.send(Err(self.connection_lost_error())))
-                }
-                HostProcessState::Running(process) => {
-                    process.record_keeper_loss(Reason::HostLost(format!("{}: {why}", self.host)));
-                    report_gone_after_output(
-                        process,
-                        entry.output_tasks,
-                        ProcessEvent::Gone { leaked: Vec::new() },
-                    );
-                }
+            self.report_lost(entry, &explanation);
+        }
+    }
+
+    /// How long the launcher may take to exit by itself after the connection has closed.
+    fn launcher_grace(&self) -> Duration {
+        if self.host.is_per_peer() {
+            // The launcher is a guard process, which exits only after it has removed the host.
+            DESCENDANT_GRACE
+        } else {
+            SIGKILL_TIMEOUT
+        }
+    }
+
+    fn explain_loss(&self, end: MultiplexerEnd, launcher_exit: Option<Reason>) -> String {
+        if end == MultiplexerEnd::HeartbeatTimeout {
+            let silence = timeouts::format_duration(multiplexer::heartbeat_timeout());
+            return format!("no heartbeat for {silence}");
+        }
+
+        match self.launcher.recent_output.text().lines().last() {
+            Some(last_line) => last_line.to_owned(),
+            None => launcher_exit
+                .unwrap_or(Reason::ConnectionClosed)
+                .to_string(),
+        }
+    }
+
+    fn report_lost(&self, entry: HostProcessEntry, explanation: &str) {
+        match entry.state {
+            SpawnState::Requested(_) => entry.state.answer(Err(self.connection_lost_error())),
+            SpawnState::Running(process) => {
+                let reason = Reason::HostLost(format!("{}: {explanation}", self.host));
+                process.record_keeper_loss(reason);
+                let gone = ProcessEvent::Gone { leaked: Vec::new() };
+                report_gone_after_output(process, entry.output_tasks, gone);
             }
         }
     }
@@ -220,13 +225,16 @@ impl HostConnection {
         )
     }
 
-    /// Returns a node's directory on the host. `here` is the directory that the node would have on
-    /// this machine.
-    pub(crate) fn directory_for(&self, here: &Path) -> PathBuf {
-        let of_scope = here.parent().and_then(Path::file_name).unwrap_or_default();
+    /// Returns a node's directory on the host. `local_dir` is the directory that the node would
+    /// have on this machine.
+    pub(crate) fn directory_for(&self, local_dir: &Path) -> PathBuf {
+        let scope_name = local_dir
+            .parent()
+            .and_then(Path::file_name)
+            .unwrap_or_default();
         Path::new(&self.hello.directory)
-            .join(of_scope)
-            .join(here.file_name().unwrap_or_default())
+            .join(scope_name)
+            .join(local_dir.file_name().unwrap_or_default())
     }
 
     /// Copies files into a node's directory on the host. Existing files are never overwritten.
@@ -250,44 +258,20 @@ impl HostConnection {
         directory: &Path,
     ) -> io::Result<Vec<CopyOutcome>> {
         let mut transfer = self.files.begin_transfer(&self.multiplexer);
-        for CopiedFile {
-            from,
-            to,
-            creates_if_missing: adds,
-            link_target: link,
-        } in files
-        {
-            let (path, target) = (from.clone(), link.clone());
-            // Read the file off the I/O thread, because it may be large.
-            let read = tokio::task::spawn_blocking(move || match target {
-                Some(target) => Ok((0o777, target.into_os_string().into_encoded_bytes())),
-                None => Ok((fs::metadata(&path)?.mode(), fs::read(&path)?)),
-            });
-            let read = read
+        for file in files {
+            let outgoing = read_outgoing_file(file, directory)
                 .await
-                .map_err(io::Error::other)
-                .and_then(|read: io::Result<_>| read);
-            let (mode, content) = read.map_err(|error| files::error_with_path(from, &error))?;
+                .map_err(|error| files::error_with_path(&file.from, &error))?;
             let number = self.next_id.fetch_add(1, Ordering::Relaxed);
-            transfer
-                .send_file(
-                    number,
-                    directory.join(to),
-                    adds.then_some(mode),
-                    link.is_some(),
-                    &content,
-                )
-                .await?;
+            transfer.send_file(number, outgoing).await?;
         }
         transfer.finish().await
     }
 
     /// Requests the files in a directory on the host.
     pub(super) fn fetch_files(&self, directory: &Path) -> oneshot::Receiver<Vec<FetchedFile>> {
-        let (number, (answer, files)) = (
-            self.next_id.fetch_add(1, Ordering::Relaxed),
-            oneshot::channel(),
-        );
+        let number = self.next_id.fetch_add(1, Ordering::Relaxed);
+        let (answer, files) = oneshot::channel();
         self.pending_fetches.lock().insert(number, answer);
         self.multiplexer.send_control(ToRelay::Fetch {
             number,
@@ -296,10 +280,10 @@ impl HostConnection {
         files
     }
 
-    /// Removes a test's directory on the host, or marks it to be kept if `keeps` is true. `here` is
-    /// the test's directory on this machine. Returns the path on the host.
-    pub(super) fn clean_up_directory(&self, here: &Path, keeps: bool) -> PathBuf {
-        let directory = here.file_name().unwrap_or_default().to_owned();
+    /// Removes a test's directory on the host, or marks it to be kept if `keeps` is true.
+    /// `local_dir` is the test's directory on this machine. Returns the path on the host.
+    pub(super) fn clean_up_directory(&self, local_dir: &Path, keeps: bool) -> PathBuf {
+        let directory = local_dir.file_name().unwrap_or_default().to_owned();
         let path = Path::new(&self.hello.directory).join(&directory);
         self.multiplexer
             .send_control(ToRelay::CleanUpDirectory { directory, keeps });
@@ -323,10 +307,14 @@ impl HostConnection {
         self.launcher
             .terminate_and_wait(DESCENDANTS_EXIT_TIMEOUT)
             .await;
-        self.launcher.removal_error().map_or(Ok(()), Err)
+
+        match self.launcher.removal_error() {
+            Some(error) => Err(error),
+            None => Ok(()),
+        }
     }
 
-    /// Shuts down the relay like [`finish`](Self::finish), but a failure to remove the host is
+    /// Shuts down the relay like [`Self::try_shut_down`], but a failure to remove the host is
     /// printed on standard error instead of being returned.
     pub(super) async fn shut_down(&self) {
         self.begin_shutdown();
@@ -345,65 +333,60 @@ impl HostConnection {
         name: Option<&str>,
         makes_dir: bool,
     ) -> io::Result<SpawnedProcess> {
+        // Take one number for the process, and the next one for the file of its program.
         let number = self.next_id.fetch_add(2, Ordering::Relaxed);
         let transfer = self.files.begin_transfer(&self.multiplexer);
         self.programs
             .copy_to_host(&mut request, transfer, number + 1, &self.hello)
             .await?;
-        let id = |pipe| PipeId {
-            process: number,
-            pipe,
-        };
+
         open_files::raise_if_needed();
-        let (input, stdin) = multiplexer::nonblocking_pipe()?;
-        let (console, console_end) = multiplexer::nonblocking_pipe()?;
-        let frames = if request.output == OutputPipes::Separate {
-            Some(multiplexer::nonblocking_pipe()?)
-        } else {
-            None
-        };
+        let (stdin_reader, stdin) = multiplexer::nonblocking_pipe()?;
+        let (console, console_writer) = multiplexer::nonblocking_pipe()?;
+        let mut output_writers = vec![(RelayedPipe::Console, console_writer)];
+        let mut frames = None;
+        if request.output == OutputPipes::Separate {
+            let (frames_reader, frames_writer) = multiplexer::nonblocking_pipe()?;
+            frames = Some(frames_reader);
+            output_writers.push((RelayedPipe::Frames, frames_writer));
+        }
+
+        // Set up the output pipes before sending the request, because output may arrive together
+        // with the answer.
         let (answer, spawned) = oneshot::channel();
-        let (open, ending) = watch::channel(false);
-        let frames = {
-            let mut entries = self.processes.lock();
-            let entries = entries
-                .as_mut()
-                .ok_or_else(|| self.connection_lost_error())?;
-            // Set up the output pipes before sending the request, because output may arrive
-            // together with the answer.
-            let mut outputs = vec![
-                self.multiplexer
-                    .forward_to_fd(id(RelayedPipe::Console), console_end),
-            ];
-            let frames = frames.map(|(frames, end)| {
-                outputs.push(self.multiplexer.forward_to_fd(id(RelayedPipe::Frames), end));
-                frames
-            });
-            entries.insert(
-                number,
-                HostProcessEntry {
-                    state: HostProcessState::Requested(answer),
-                    output_tasks: outputs,
-                    _input: open,
-                },
-            );
-            frames
+        let (input_guard, input_ending) = watch::channel(false);
+        self.register_process(number, answer, output_writers, input_guard)?;
+
+        let spawn = RelaySpawnRequest {
+            name: name.map(str::to_owned),
+            program: request.program.into(),
+            arg0: request.arg0,
+            args: request.args,
+            env: self.environment_changes(request.env),
+            current_dir: request.current_dir.map(Into::into),
+            makes_dir,
+            has_input: request.stdin == StdinMode::Pipe,
+            has_frames: frames.is_some(),
         };
-        let spawn = to_relay_spawn(self, request, name, makes_dir, frames.is_some());
         self.multiplexer.send_control(ToRelay::Spawn {
             process: number,
             spawn,
         });
+
+        // If the relay spawns the process after this deadline, the process is killed.
+        let deadline = Deadline::after(keeper_answer_timeout());
         let process = tokio::select! {
             spawned = spawned => spawned.map_err(|_| self.connection_lost_error())??,
-            // If the relay spawns the process after this time-out, the process is killed.
-            () = Deadline::after(keeper_answer_timeout()).wait() => return Err(self.timeout_error()),
+            () = deadline.wait() => return Err(self.timeout_error()),
         };
+
         // Start forwarding input only now that the relay is ready to accept it.
-        drop(
-            self.multiplexer
-                .forward_from_fd(id(RelayedPipe::Input), input, ending),
-        );
+        let input_pipe = PipeId {
+            process: number,
+            pipe: RelayedPipe::Input,
+        };
+        self.multiplexer
+            .forward_from_fd(input_pipe, stdin_reader, input_ending);
         Ok(SpawnedProcess {
             process,
             stdin,
@@ -412,85 +395,83 @@ impl HostConnection {
         })
     }
 
+    /// Records a process as requested, and starts to forward its output to `output_writers`. Fails
+    /// if the connection is lost.
+    fn register_process(
+        &self,
+        number: u64,
+        answer: oneshot::Sender<io::Result<Arc<SupervisedProcess>>>,
+        output_writers: Vec<(RelayedPipe, OwnedFd)>,
+        input_guard: watch::Sender<bool>,
+    ) -> io::Result<()> {
+        let mut entries = self.processes.lock();
+        let Some(entries) = entries.as_mut() else {
+            return Err(self.connection_lost_error());
+        };
+
+        let mut output_tasks = Vec::new();
+        for (pipe, writer) in output_writers {
+            let pipe = PipeId {
+                process: number,
+                pipe,
+            };
+            output_tasks.push(self.multiplexer.forward_to_fd(pipe, writer));
+        }
+
+        let entry = HostProcessEntry {
+            state: SpawnState::Requested(answer),
+            output_tasks,
+            _input: input_guard,
+        };
+        entries.insert(number, entry);
+        Ok(())
+    }
+
+    /// Returns the changes to the relay's environment for a new process. `None` removes a variable.
+    fn environment_changes(
+        &self,
+        requested: Vec<(OsString, EnvValue)>,
+    ) -> Vec<(OsString, Option<OsString>)> {
+        let mut changes = Vec::new();
+        for (name, value) in std::env::vars_os() {
+            if is_forwarded_variable(&name)
+                && !command::sets_variable(&self.host, &name.to_string_lossy())
+            {
+                changes.push((name, Some(value)));
+            }
+        }
+
+        // Remove `PEER_PLACEMENT`, so that nodes on the host start their peers on that same host.
+        changes.push((PLACEMENT_VARIABLE.into(), None));
+        let host_ip = self.address.ip.to_string();
+        changes.push((ip::VARIABLE.into(), Some(host_ip.into())));
+
+        // If a variable appears twice, the last value wins.
+        changes.extend(requested.into_iter().map(|(name, value)| match value {
+            EnvValue::Set(value) => (name, Some(value)),
+            EnvValue::Remove => (name, None),
+        }));
+        changes
+    }
+
     fn handle_message(self: &Arc<Self>, message: FromRelay) {
         match message {
-            // The relay sends its hello only once, and `greeting` has already read it.
+            // The relay sends its hello only once, and the handshake has already read it.
             FromRelay::Hello(_) => {}
-            FromRelay::Spawned {
-                process: number,
-                outcome: Ok(pid),
-            } => {
-                let process = Arc::new(SupervisedProcess::new(
-                    number,
-                    pid,
-                    Arc::<Self>::clone(self),
-                ));
-                let mut entries = self.processes.lock();
-                let Some(entry) = entries
-                    .as_mut()
-                    .and_then(|entries| entries.get_mut(&number))
-                else {
-                    return;
-                };
-                let requested = std::mem::replace(
-                    &mut entry.state,
-                    HostProcessState::Running(Arc::clone(&process)),
-                );
-                drop(entries);
-                if let HostProcessState::Requested(answer) = requested
-                    && let Err(Ok(process)) = answer.send(Ok(process))
-                {
-                    // The caller has stopped waiting for the spawn, so nothing owns the new
-                    // process.
-                    process.kill();
-                }
-            }
-            FromRelay::Spawned {
-                process,
-                outcome: Err(failure),
-            } => {
-                self.multiplexer.discard_pipes_of(process);
-                if let Some(HostProcessEntry {
-                    state: HostProcessState::Requested(answer),
-                    ..
-                }) = self.remove_process(process)
-                {
-                    let _ = answer.send(Err(to_io_error(failure))); // The caller may have given up.
-                }
-            }
-            FromRelay::Process {
-                process,
-                event: event @ ProcessEvent::Gone { .. },
-            } => {
-                let Some(HostProcessEntry {
-                    state: HostProcessState::Running(process),
-                    output_tasks: outputs,
-                    ..
-                }) = self.remove_process(process)
-                else {
-                    return;
-                };
-                report_gone_after_output(process, outputs, event);
-            }
-            FromRelay::Process { process, event } => {
-                if let Some(process) = self.running_process(process) {
-                    process.record_event(event);
-                }
-            }
+            FromRelay::Spawned { process, outcome } => match outcome {
+                Ok(pid) => self.handle_spawned(process, pid),
+                Err(failure) => self.handle_spawn_failure(process, failure),
+            },
+            FromRelay::Process { process, event } => self.handle_process_event(process, event),
             FromRelay::Written { number, outcome } => {
-                self.multiplexer.close_window(PipeId {
-                    process: number,
-                    pipe: RelayedPipe::Input,
-                });
+                self.multiplexer.close_window(PipeId::for_file(number));
                 self.files.complete(number, outcome);
             }
-            // The caller may have stopped waiting for the files, in which case they are dropped.
-            FromRelay::Fetched { number, files } => drop(
-                self.pending_fetches
-                    .lock()
-                    .remove(&number)
-                    .map(|answer| answer.send(files)),
-            ),
+            FromRelay::Fetched { number, files } => {
+                if let Some(answer) = self.pending_fetches.lock().remove(&number) {
+                    let _ = answer.send(files); // The caller may have given up.
+                }
+            }
             FromRelay::Crashed { process, report } => {
                 if let Some(process) = self.running_process(process) {
                     process.record_relayed_crash(report);
@@ -504,15 +485,57 @@ impl HostConnection {
         }
     }
 
-    fn running_process(&self, process: u64) -> Option<Arc<SupervisedProcess>> {
-        match &self.processes.lock().as_ref()?.get(&process)?.state {
-            HostProcessState::Running(process) => Some(Arc::clone(process)),
-            HostProcessState::Requested(_) => None,
+    fn handle_spawned(self: &Arc<Self>, number: u64, pid: u32) {
+        let keeper = Arc::clone(self);
+        let process = Arc::new(SupervisedProcess::new(number, pid, keeper));
+
+        let mut entries = self.processes.lock();
+        let Some(entry) = entries
+            .as_mut()
+            .and_then(|entries| entries.get_mut(&number))
+        else {
+            return;
+        };
+        let running = SpawnState::Running(Arc::clone(&process));
+        let request = mem::replace(&mut entry.state, running);
+        drop(entries);
+
+        request.answer(Ok(process));
+    }
+
+    fn handle_spawn_failure(&self, number: u64, failure: RelaySpawnFailure) {
+        self.multiplexer.discard_pipes_of(number);
+        if let Some(entry) = self.remove_process(number) {
+            entry.state.answer(Err(to_io_error(failure)));
         }
     }
 
-    fn remove_process(&self, process: u64) -> Option<HostProcessEntry> {
-        self.processes.lock().as_mut()?.remove(&process)
+    fn handle_process_event(&self, number: u64, event: ProcessEvent) {
+        if matches!(event, ProcessEvent::Gone { .. }) {
+            let Some(HostProcessEntry {
+                state,
+                output_tasks,
+                ..
+            }) = self.remove_process(number)
+            else {
+                return;
+            };
+            if let SpawnState::Running(process) = state {
+                report_gone_after_output(process, output_tasks, event);
+            }
+        } else if let Some(process) = self.running_process(number) {
+            process.record_event(event);
+        }
+    }
+
+    fn running_process(&self, number: u64) -> Option<Arc<SupervisedProcess>> {
+        let entries = self.processes.lock();
+        let entry = entries.as_ref()?.get(&number)?;
+        entry.state.running_process().cloned()
+    }
+
+    fn remove_process(&self, number: u64) -> Option<HostProcessEntry> {
+        self.processes.lock().as_mut()?.remove(&number)
     }
 }
 
@@ -544,63 +567,42 @@ impl ProcessKeeper for HostConnection {
 /// Reports the final event of a process, after all its output has been written to the local pipes.
 fn report_gone_after_output(
     process: Arc<SupervisedProcess>,
-    outputs: Vec<JoinHandle<()>>,
+    output_tasks: Vec<JoinHandle<()>>,
     event: ProcessEvent,
 ) {
     io_thread::spawn(async move {
-        for output in outputs {
-            let _ = output.await; // A task that panicked writes nothing more.
+        for task in output_tasks {
+            let _ = task.await; // A task that panicked writes nothing more.
         }
         process.record_event(event);
     });
 }
 
-fn to_relay_spawn(
-    to: &HostConnection,
-    request: SpawnRequest,
-    name: Option<&str>,
-    makes_dir: bool,
-    has_frames: bool,
-) -> RelaySpawnRequest {
-    let SpawnRequest {
-        program,
-        arg0,
-        args,
-        env,
-        current_dir,
-        stdin,
-        ..
-    } = request;
-    let is_passed_on = |name: &OsString| {
-        FORWARDED_VARIABLE_PREFIXES
-            .iter()
-            .any(|prefix| name.as_encoded_bytes().starts_with(prefix.as_bytes()))
-    };
-    let own = std::env::vars_os()
-        .filter(|(name, _)| is_passed_on(name))
-        .map(|(name, value)| (name, Some(value)));
-    let own = own.filter(|(name, _)| !command::sets_variable(&to.host, &name.to_string_lossy()));
-    // Remove `PEER_PLACEMENT`, so that nodes on the host start their own peers on that same host.
-    let own = own.chain([
-        (PLACEMENT_VARIABLE.into(), None),
-        (ip::VARIABLE.into(), Some(to.address.ip.to_string().into())),
-    ]);
-    let asked = env.into_iter().map(|(name, value)| match value {
-        EnvValue::Set(value) => (name, Some(value)),
-        EnvValue::Remove => (name, None),
+/// Reads a local file that is to be copied into `directory` on the host.
+async fn read_outgoing_file(file: &CopiedFile, directory: &Path) -> io::Result<OutgoingFile> {
+    const LINK_MODE: u32 = 0o777;
+
+    // Read the file off the I/O thread, because it may be large.
+    let source = file.from.clone();
+    let link_target = file.link_target.clone();
+    let reading = tokio::task::spawn_blocking(move || match link_target {
+        Some(target) => Ok((LINK_MODE, target.into_os_string().into_encoded_bytes())),
+        None => io::Result::Ok((fs::metadata(&source)?.mode(), fs::read(&source)?)),
     });
-    RelaySpawnRequest {
-        name: name.map(str::to_owned),
-        program: program.into(),
-        arg0,
-        args,
-        // If a variable appears twice, the last value wins.
-        env: own.chain(asked).collect(),
-        current_dir: current_dir.map(Into::into),
-        makes_dir,
-        has_input: stdin == StdinMode::Pipe,
-        has_frames,
-    }
+    let (mode, content) = reading.await.map_err(io::Error::other)??;
+
+    Ok(OutgoingFile {
+        path: directory.join(&file.to),
+        mode: file.creates_if_missing.then_some(mode),
+        is_link: file.link_target.is_some(),
+        content,
+    })
+}
+
+fn is_forwarded_variable(name: &OsStr) -> bool {
+    FORWARDED_VARIABLE_PREFIXES
+        .iter()
+        .any(|prefix| name.as_encoded_bytes().starts_with(prefix.as_bytes()))
 }
 
 fn to_io_error(failure: RelaySpawnFailure) -> io::Error {

@@ -45,28 +45,29 @@ pub(super) struct RelayDirectory {
 
 impl RelayDirectory {
     pub(super) fn create() -> io::Result<Self> {
-        let temporary = std::env::temp_dir();
+        let temp_dir = std::env::temp_dir();
         // A container image built from `scratch` has no temporary directory.
-        let _ = fs::create_dir(&temporary);
-        let mut made =
-            Self::create_in(&temporary).or_else(|error| match std::env::var_os("TMPDIR") {
-                None => Self::create_in(Path::new(FALLBACK_TEMP_DIR)).map_err(|_| error),
-                Some(_) => Err(error),
-            })?;
-        if statvfs(&made.path)?
-            .f_flag
-            .contains(StatVfsMountFlags::NOEXEC)
-        {
-            let executable = cached_build().unwrap_or_else(|| FALLBACK_TEMP_DIR.into());
-            made.programs = Some(Box::new(Self::create_in(&executable)?));
+        let _ = fs::create_dir(&temp_dir);
+
+        let mut directory = match Self::create_in(&temp_dir) {
+            Ok(directory) => directory,
+            Err(error) if std::env::var_os("TMPDIR").is_some() => return Err(error),
+            Err(error) => Self::create_in(Path::new(FALLBACK_TEMP_DIR)).map_err(|_| error)?,
+        };
+
+        let mount_flags = statvfs(&directory.path)?.f_flag;
+        if mount_flags.contains(StatVfsMountFlags::NOEXEC) {
+            let parent = cached_build().unwrap_or_else(|| FALLBACK_TEMP_DIR.into());
+            directory.programs = Some(Box::new(Self::create_in(&parent)?));
         }
-        Ok(made)
+        Ok(directory)
     }
 
-    fn create_in(temporary: &Path) -> io::Result<Self> {
-        remove_abandoned(temporary);
+    fn create_in(parent: &Path) -> io::Result<Self> {
+        remove_abandoned(parent);
+
         let path = loop {
-            let path = temporary.join(name::random_name(DIRECTORY_PREFIX.trim_end_matches('-')));
+            let path = parent.join(name::random_name(DIRECTORY_PREFIX.trim_end_matches('-')));
             match secure_dir::create(&path) {
                 // A process with the same pid in another container has already created this path,
                 // so try another name.
@@ -75,9 +76,11 @@ impl RelayDirectory {
                 Ok(()) => break path,
             }
         };
+
         let with_path = |error: io::Error| creation_error(&path, &error);
         let lock = File::create(path.join(LOCK_FILE)).map_err(with_path)?;
         flock(&lock, NonBlockingLockExclusive).map_err(|error| with_path(error.into()))?;
+
         Ok(Self {
             path,
             kept_subdirectories: HashSet::new(),
@@ -95,14 +98,9 @@ impl RelayDirectory {
         self.programs.as_deref().unwrap_or(self).path()
     }
 
-    /// Handles the subdirectory of a test that has ended. If `keeps` is true, marks it to be kept
-    /// permanently. Otherwise returns its path for the caller to remove.
-    pub(super) fn release_subdirectory(&mut self, name: OsString, keeps: bool) -> Option<PathBuf> {
-        if keeps {
-            self.kept_subdirectories.insert(name);
-            return None;
-        }
-        Some(self.path.join(name))
+    /// Marks the subdirectory of a test that has ended to be kept permanently.
+    pub(super) fn keep_subdirectory(&mut self, name: OsString) {
+        self.kept_subdirectories.insert(name);
     }
 
     pub(super) fn mark_clean_shutdown(&mut self) {
@@ -115,6 +113,7 @@ impl RelayDirectory {
         if let Some(programs) = &self.programs {
             resources::remove(&programs.path)?;
         }
+
         let is_empty = fs::read_dir(&self.path)?
             .flatten()
             .all(|entry| entry.file_name() == OsStr::new(LOCK_FILE));
@@ -124,13 +123,16 @@ impl RelayDirectory {
         if self.kept_subdirectories.is_empty() {
             return resources::remove(&self.path);
         }
-        for entry in fs::read_dir(&self.path)?
-            .flatten()
-            .filter(|entry| !self.kept_subdirectories.contains(&entry.file_name()))
-        {
-            match entry.file_name() == OsStr::new(LOCK_FILE) {
-                true => fs::remove_file(entry.path())?,
-                false => resources::remove(&entry.path())?,
+
+        for entry in fs::read_dir(&self.path)?.flatten() {
+            let name = entry.file_name();
+            if self.kept_subdirectories.contains(&name) {
+                continue;
+            }
+            if name == LOCK_FILE {
+                fs::remove_file(entry.path())?;
+            } else {
+                resources::remove(&entry.path())?;
             }
         }
         Ok(())
@@ -152,20 +154,22 @@ fn cached_build() -> Option<PathBuf> {
 pub(super) async fn keep_build_cached() {
     while let Some(build) = cached_build() {
         Deadline::after(BUILD_TOUCH_INTERVAL).wait().await;
-        let now = Timespec {
-            tv_sec: 0,
-            tv_nsec: UTIME_NOW,
-        };
-        let times = Timestamps {
-            last_access: now,
-            last_modification: now,
-        };
         // Update the timestamp off the I/O thread, because a file server may be slow. After an
         // error, the next iteration tries again.
-        let _ =
-            tokio::task::spawn_blocking(move || utimensat(CWD, build, &times, AtFlags::empty()))
-                .await;
+        let _ = tokio::task::spawn_blocking(move || touch(&build)).await;
     }
+}
+
+fn touch(path: &Path) -> rustix::io::Result<()> {
+    let now = Timespec {
+        tv_sec: 0,
+        tv_nsec: UTIME_NOW,
+    };
+    let times = Timestamps {
+        last_access: now,
+        last_modification: now,
+    };
+    utimensat(CWD, path, &times, AtFlags::empty())
 }
 
 fn creation_error(path: &Path, error: &io::Error) -> io::Error {
@@ -176,32 +180,33 @@ fn creation_error(path: &Path, error: &io::Error) -> io::Error {
 }
 
 /// Removes the directories of relays that were killed.
-fn remove_abandoned(temporary: &Path) {
-    for entry in fs::read_dir(temporary).into_iter().flatten().flatten() {
+fn remove_abandoned(parent: &Path) {
+    let Ok(entries) = fs::read_dir(parent) else {
+        return;
+    };
+    for entry in entries.flatten() {
         let path = entry.path();
-        if !entry
+        let is_relay_directory = entry
             .file_name()
             .to_string_lossy()
-            .starts_with(DIRECTORY_PREFIX)
-            || !secure_dir::is_own(&path)
-        {
-            continue;
-        }
-        let lock = path.join(LOCK_FILE);
-        let is_old = || {
-            lock.metadata()
-                .ok()?
-                .modified()
-                .ok()?
-                .elapsed()
-                .ok()
-                .map(|age| age > ABANDONED_AFTER)
-        };
-        // Check the age first, because a new relay may not have locked its directory yet.
-        if is_old() == Some(true)
-            && File::open(&lock).is_ok_and(|lock| flock(&lock, NonBlockingLockExclusive).is_ok())
-        {
+            .starts_with(DIRECTORY_PREFIX);
+        if is_relay_directory && secure_dir::is_own(&path) && is_abandoned(&path) {
             let _ = resources::remove(&path); // The next relay tries again.
         }
     }
+}
+
+/// Whether a relay's directory is old, and no relay holds its lock.
+fn is_abandoned(directory: &Path) -> bool {
+    let lock_path = directory.join(LOCK_FILE);
+    let Ok(modified) = lock_path.metadata().and_then(|lock| lock.modified()) else {
+        return false;
+    };
+
+    // Check the age first, because a new relay may not have locked its directory yet.
+    let is_old = modified.elapsed().is_ok_and(|age| age > ABANDONED_AFTER);
+    if !is_old {
+        return false;
+    }
+    File::open(&lock_path).is_ok_and(|lock| flock(&lock, NonBlockingLockExclusive).is_ok())
 }

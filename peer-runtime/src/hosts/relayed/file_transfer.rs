@@ -9,7 +9,7 @@ use peer_base::util::mutex::Mutex;
 use tokio::sync::{Semaphore, oneshot};
 
 use super::multiplexer::PipeMultiplexer;
-use crate::hosts::wire::{PipeId, RelayedPipe, ToRelay, WINDOW_BYTES};
+use crate::hosts::wire::{PipeId, ToRelay, WINDOW_BYTES};
 use crate::util::files::CopyOutcome;
 
 type FileWriteOutcome = Result<CopyOutcome, String>;
@@ -20,10 +20,13 @@ pub(super) struct PendingFileWrites(Mutex<HashMap<u64, oneshot::Sender<FileWrite
 impl PendingFileWrites {
     /// Starts a transfer. All its files share one flow-control window, so that even many small
     /// files cannot delay calls to nodes.
-    pub(super) fn begin_transfer<'a>(&'a self, trunk: &'a PipeMultiplexer) -> FileTransfer<'a> {
+    pub(super) fn begin_transfer<'a>(
+        &'a self,
+        multiplexer: &'a PipeMultiplexer,
+    ) -> FileTransfer<'a> {
         FileTransfer {
             files: self,
-            multiplexer: trunk,
+            multiplexer,
             window: Arc::new(Semaphore::new(WINDOW_BYTES)),
             answers: Vec::new(),
         }
@@ -41,6 +44,17 @@ impl PendingFileWrites {
     }
 }
 
+pub(super) struct OutgoingFile {
+    /// The destination on the host.
+    pub(super) path: PathBuf,
+    /// The permissions of the new file. With `None`, the relay only compares the content with the
+    /// existing file, and writes nothing.
+    pub(super) mode: Option<u32>,
+    pub(super) is_link: bool,
+    /// The content of a link is its target.
+    pub(super) content: Vec<u8>,
+}
+
 /// Files that are copied together.
 pub(super) struct FileTransfer<'a> {
     files: &'a PendingFileWrites,
@@ -50,53 +64,32 @@ pub(super) struct FileTransfer<'a> {
 }
 
 impl FileTransfer<'_> {
-    /// Sends a file to the path `to` on the host. `number` is an unused id for the file. If `mode`
-    /// is `None`, the relay only compares the content with the existing file, and writes nothing.
-    /// The content of a link is its target.
-    pub(super) async fn send_file(
-        &mut self,
-        number: u64,
-        to: PathBuf,
-        mode: Option<u32>,
-        is_link: bool,
-        content: &[u8],
-    ) -> io::Result<()> {
+    /// Sends a file to the host. `number` is an unused id for the file.
+    pub(super) async fn send_file(&mut self, number: u64, file: OutgoingFile) -> io::Result<()> {
         let (sender, answer) = oneshot::channel();
         self.files.0.lock().insert(number, sender);
         self.answers.push(answer);
+
         self.multiplexer.send_control(ToRelay::WriteFile {
             number,
-            path: to.into(),
-            mode,
-            is_link,
+            path: file.path.into(),
+            mode: file.mode,
+            is_link: file.is_link,
         });
-        let pipe = PipeId {
-            process: number,
-            pipe: RelayedPipe::Input,
-        };
-        if self
-            .multiplexer
-            .send_bytes(pipe, content, &self.window)
+        self.multiplexer
+            .send_bytes(PipeId::for_file(number), &file.content, &self.window)
             .await
-        {
-            Ok(())
-        } else {
-            Err(connection_lost_error())
-        }
+            .map_err(|_| connection_lost_error())
     }
 
     /// Waits until all files are written.
     pub(super) async fn finish(self) -> io::Result<Vec<CopyOutcome>> {
-        let mut all = Vec::new();
+        let mut outcomes = Vec::new();
         for answer in self.answers {
-            all.push(
-                answer
-                    .await
-                    .map_err(|_| connection_lost_error())?
-                    .map_err(io::Error::other)?,
-            );
+            let written = answer.await.map_err(|_| connection_lost_error())?;
+            outcomes.push(written.map_err(io::Error::other)?);
         }
-        Ok(all)
+        Ok(outcomes)
     }
 }
 

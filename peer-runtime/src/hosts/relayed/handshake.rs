@@ -1,4 +1,9 @@
 //! Starts a relay on a host, and copies this executable there if the host does not have it.
+//!
+//! The launcher's standard output begins as text. A line with `FILE_REQUEST_PREFIX` is a request of
+//! the host's start script for a file, which the origin writes to the launcher's standard input.
+//! Any other line is kept for error messages. Once the relay runs, the output consists of frames,
+//! of which the first is the relay's hello message.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -14,8 +19,9 @@ use rand::RngExt;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
 use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
 
-use super::launcher::{LauncherOutput, LauncherProcess, MAX_LAUNCHER_OUTPUT_BYTES};
+use super::launcher::{LauncherKind, LauncherOutput, LauncherProcess, MAX_LAUNCHER_OUTPUT_BYTES};
 use super::portable_copy;
 use super::upload::ExecutableUpload;
 use crate::hosts::command::{self, FILE_REQUEST_PREFIX, RelayExecutable};
@@ -32,8 +38,8 @@ use crate::os;
 const DEFAULT_HOST_TIMEOUT: Duration = Duration::from_secs(50);
 /// The initial and the maximum delay before `ssh` tries to connect again. Each actual delay varies
 /// randomly around the current value.
-const SSH_RETRY_DELAYS: std::ops::RangeInclusive<Duration> =
-    Duration::from_millis(100)..=Duration::from_secs(3);
+const INITIAL_RETRY_DELAY: Duration = Duration::from_millis(100);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(3);
 
 /// A connection to a relay that has sent its hello message.
 pub(super) struct StartedRelay {
@@ -50,153 +56,187 @@ pub(super) struct StartedRelay {
 pub(super) async fn start_relay(host: &Host, peer: &str) -> Result<StartedRelay, HostFailure> {
     let limit = host.configured_timeout().unwrap_or(DEFAULT_HOST_TIMEOUT);
     let deadline = Deadline::after(limit);
-    let (mut retries, mut backoff) = (0, *SSH_RETRY_DELAYS.start());
+
+    let mut retries = 0;
+    let mut backoff = INITIAL_RETRY_DELAY;
     loop {
         let failure = match start_relay_once(host, peer, deadline, limit).await {
-            Ok(greeted) => return Ok(greeted),
+            Ok(relay) => return Ok(relay),
             Err(failure) => failure,
         };
+
         // Randomize the delay, so that test processes that were refused at the same time do not all
         // retry at the same time.
         let pause = backoff.mul_f64(UnwrapErr(SysRng).random_range(0.5..1.5));
         if retries >= failure.max_retries() || pause >= deadline.remaining() {
             return Err(failure);
         }
+
         Deadline::after(pause).wait().await;
-        (retries, backoff) = (retries + 1, (backoff * 2).min(*SSH_RETRY_DELAYS.end()));
+        retries += 1;
+        backoff = (backoff * 2).min(MAX_RETRY_DELAY);
     }
 }
 
+/// Makes one attempt to start a relay. `limit` is the time-out that `deadline` was made from.
 async fn start_relay_once(
     host: &Host,
     peer: &str,
     deadline: Deadline,
     limit: Duration,
 ) -> Result<StartedRelay, HostFailure> {
-    let launcher_name = host.launcher_program().to_string_lossy().into_owned();
-    let of = if placement::is_placed(host) {
-        " of PEER_PLACEMENT"
-    } else {
-        ""
-    };
-    let fail = |problem, said: &LauncherOutput| HostFailure {
-        host: format!("`{host}`{of}"),
-        launcher: launcher_name.clone(),
-        problem,
-        launcher_output: said.text(),
-    };
-    let said = LauncherOutput::default();
-    let other = |error: io::Error| fail(HostProblem::Other(error.to_string()), &said);
-    let folder = match host.is_container() {
-        // Copy the executable off the I/O thread, because it may be large.
-        true => tokio::task::spawn_blocking(portable_copy::create_or_reuse)
-            .await
-            .map_err(io::Error::other)
-            .and_then(|copied| copied),
-        false => Ok(PathBuf::new()),
-    };
-    let folder = folder.map_err(other)?;
-    let request = command::launcher_request(
-        host,
-        RelayExecutable {
-            portable_folder: &folder,
-            build_id: os::build_id(),
-        },
-        peer,
-    );
-    let spawned = LauncherProcess::spawn(request, host.is_per_peer()).await;
-    let (launcher, stdin, output) = spawned.map_err(|error| {
-        fail(
-            HostProblem::LauncherNotExecuted(error.kind(), error.to_string()),
-            &said,
-        )
-    })?;
-    let said = launcher.recent_output.clone();
+    let (launcher, stdin, output) = spawn_launcher(host, peer)
+        .await
+        .map_err(|problem| host_failure(host, problem, String::new()))?;
+
     let mut stream = FrameStream::text_then_frames(MAX_RELAY_FRAME_BYTES);
-    let greeted = tokio::select! {
-        greeted = receive_hello(stdin, &output, &mut stream, &said) => greeted,
+    let received = tokio::select! {
+        received = receive_hello(stdin, &output, &mut stream, &launcher.recent_output) => received,
         () = deadline.wait() => Err(HostProblem::TimedOut(limit)),
     };
-    let mut problem = match greeted {
+
+    match received {
         Ok((hello, input)) => {
             // Discard the launcher's output so far, because it cannot explain a later disconnect.
-            said.clear();
-            return Ok(StartedRelay {
+            launcher.recent_output.clear();
+            Ok(StartedRelay {
                 launcher,
                 hello,
                 input,
                 output,
                 stream,
-            });
+            })
         }
-        Err(problem) => problem,
-    };
-    if problem == HostProblem::LauncherEnded(Reason::ConnectionClosed)
-        && let Some(reason) = launcher.ended_within(SIGKILL_TIMEOUT).await
-    {
-        problem = HostProblem::LauncherEnded(reason);
+        Err(mut problem) => {
+            if problem == HostProblem::LauncherEnded(Reason::ConnectionClosed)
+                && let Some(reason) = launcher.ended_within(SIGKILL_TIMEOUT).await
+            {
+                problem = HostProblem::LauncherEnded(reason);
+            }
+            launcher.terminate_and_wait(SIGKILL_TIMEOUT).await;
+            Err(host_failure(host, problem, launcher.recent_output.text()))
+        }
     }
-    launcher.terminate_and_wait(SIGKILL_TIMEOUT).await;
-    Err(fail(problem, &said))
 }
 
-/// Waits for the relay's hello message. If the host asks for the executable, sends that first.
+/// Returns the new launcher together with its standard input and standard output.
+async fn spawn_launcher(
+    host: &Host,
+    peer: &str,
+) -> Result<(LauncherProcess, OwnedFd, AsyncFdReader), HostProblem> {
+    let portable_folder = if host.is_container() {
+        // Copy the executable off the I/O thread, because it may be large.
+        let copying = tokio::task::spawn_blocking(portable_copy::create_or_reuse);
+        let copied = copying.await.map_err(other_problem)?;
+        copied.map_err(other_problem)?
+    } else {
+        PathBuf::new()
+    };
+    let executable = RelayExecutable {
+        portable_folder: &portable_folder,
+        build_id: os::build_id(),
+    };
+
+    let request = command::launcher_request(host, executable, peer);
+    let kind = if host.is_per_peer() {
+        LauncherKind::Guard
+    } else {
+        LauncherKind::Command
+    };
+    LauncherProcess::spawn(request, kind)
+        .await
+        .map_err(|error| HostProblem::LauncherNotExecuted(error.kind(), error.to_string()))
+}
+
+fn host_failure(host: &Host, problem: HostProblem, launcher_output: String) -> HostFailure {
+    let description = if placement::is_placed(host) {
+        format!("`{host}` of PEER_PLACEMENT")
+    } else {
+        format!("`{host}`")
+    };
+    HostFailure {
+        host: description,
+        launcher: host.launcher_program().to_string_lossy().into_owned(),
+        problem,
+        launcher_output,
+    }
+}
+
+fn other_problem(error: impl ToString) -> HostProblem {
+    HostProblem::Other(error.to_string())
+}
+
+/// Waits for the relay's hello message, and returns it together with `input`. If the host asks for
+/// the executable, sends that first.
 async fn receive_hello(
     input: OwnedFd,
     output: &AsyncFdReader,
     stream: &mut FrameStream,
-    said: &LauncherOutput,
+    launcher_output: &LauncherOutput,
 ) -> Result<(RelayHello, OwnedFd), HostProblem> {
-    let failed = |error: io::Error| HostProblem::Other(error.to_string());
-    let input = os::register_async_fd(input, Interest::WRITABLE).map_err(failed)?;
-    let (mut line, mut upload) = (Vec::new(), ExecutableUpload::default());
+    let input = os::register_async_fd(input, Interest::WRITABLE).map_err(other_problem)?;
+    let mut pending_text = Vec::new();
+    let mut upload = ExecutableUpload::default();
+
     loop {
-        match stream
-            .next()
-            .map_err(|problem| HostProblem::Other(problem.to_string()))?
-        {
-            // A login shell may print something first.
+        match stream.next().map_err(other_problem)? {
             Some(StreamItem::Console(text)) => {
-                line.extend_from_slice(text);
-                while let Some(end) = line.iter().position(|byte| *byte == b'\n') {
-                    let rest = line.split_off(end + 1);
-                    if let Some(request) = line.strip_prefix(FILE_REQUEST_PREFIX.as_bytes()) {
-                        upload
-                            .send_next_file(String::from_utf8_lossy(request).trim_end(), &input)
-                            .await
-                            .map_err(failed)?;
-                    } else {
-                        said.append(&line);
-                    }
-                    line = rest;
-                }
-                // Treat an overlong line as plain output, since a request for a file is never this
-                // long.
-                if line.len() > MAX_LAUNCHER_OUTPUT_BYTES {
-                    said.append(&std::mem::take(&mut line));
-                }
+                pending_text.extend_from_slice(text);
+                handle_lines(&mut pending_text, &mut upload, &input, launcher_output)
+                    .await
+                    .map_err(other_problem)?;
                 tokio::task::yield_now().await;
             }
             Some(StreamItem::Frame(frame)) => {
-                return match message::decode::<RelayMessage<FromRelay>>(frame) {
-                    Ok((RelayMessage::Control(FromRelay::Hello(hello)), _))
-                        if hello.protocol == PROTOCOL_VERSION =>
-                    {
-                        Ok((*hello, input.into_inner()))
-                    }
-                    _ => Err(HostProblem::Other(
-                        "peer's helper process on the host has another version of `peer`"
-                            .to_owned(),
-                    )),
-                };
+                let hello = decode_hello(frame)?;
+                return Ok((hello, input.into_inner()));
             }
             None => match output.read(stream.unfilled_mut()).await {
-                Ok(bytes @ 1..) => stream.mark_filled(bytes),
-                _ => {
-                    said.append(&line);
+                Ok(0) | Err(_) => {
+                    launcher_output.append(&pending_text);
                     return Err(HostProblem::LauncherEnded(Reason::ConnectionClosed));
                 }
+                Ok(bytes) => stream.mark_filled(bytes),
             },
         }
+    }
+}
+
+/// Removes the complete lines from `text`. Answers the requests for files among them, and records
+/// the other lines, such as those of a login shell.
+async fn handle_lines(
+    text: &mut Vec<u8>,
+    upload: &mut ExecutableUpload,
+    input: &AsyncFd<OwnedFd>,
+    launcher_output: &LauncherOutput,
+) -> io::Result<()> {
+    while let Some(end) = text.iter().position(|byte| *byte == b'\n') {
+        let line: Vec<u8> = text.drain(..=end).collect();
+        if let Some(request) = line.strip_prefix(FILE_REQUEST_PREFIX.as_bytes()) {
+            let request = String::from_utf8_lossy(request);
+            upload.send_next_file(request.trim_end(), input).await?;
+        } else {
+            launcher_output.append(&line);
+        }
+    }
+
+    // Treat an overlong line as plain output, since a request for a file is never this long.
+    if text.len() > MAX_LAUNCHER_OUTPUT_BYTES {
+        launcher_output.append(text);
+        text.clear();
+    }
+    Ok(())
+}
+
+fn decode_hello(frame: &[u8]) -> Result<RelayHello, HostProblem> {
+    match message::decode::<RelayMessage<FromRelay>>(frame) {
+        Ok((RelayMessage::Control(FromRelay::Hello(hello)), _))
+            if hello.protocol == PROTOCOL_VERSION =>
+        {
+            Ok(*hello)
+        }
+        _ => Err(other_problem(
+            "peer's helper process on the host has another version of `peer`",
+        )),
     }
 }

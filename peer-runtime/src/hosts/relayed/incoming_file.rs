@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use tokio::sync::mpsc;
 
 use super::multiplexer::PipeMultiplexer;
-use crate::hosts::wire::{FromRelay, PipeId, RelayedPipe};
+use crate::hosts::wire::{FromRelay, PipeId};
 use crate::os::secure_dir;
 use crate::util::files::{self, CreationModes};
 
@@ -24,7 +24,7 @@ pub(super) struct IncomingFile {
 impl IncomingFile {
     /// Writes the file unless it already exists, and reports the outcome to the origin. Blocks
     /// until the whole content has arrived.
-    pub(super) fn write(self, trunk: &PipeMultiplexer) {
+    pub(super) fn write(self, multiplexer: &PipeMultiplexer) {
         let Self {
             number,
             path,
@@ -32,34 +32,30 @@ impl IncomingFile {
             is_link,
             content,
         } = self;
-        let pipe = PipeId {
-            process: number,
-            pipe: RelayedPipe::Input,
-        };
         let mut content = IncomingFileReader {
-            multiplexer: trunk,
-            pipe,
+            multiplexer,
+            pipe: PipeId::for_file(number),
             pieces: content,
             piece: VecDeque::new(),
         };
-        let place = if is_link {
-            files::compare_or_create_link
+
+        let modes = mode.map(|file| CreationModes {
+            file,
+            directories: secure_dir::MODE,
+        });
+        let outcome = if is_link {
+            files::compare_or_create_link(&mut content, &path, modes)
         } else {
-            files::compare_or_create
+            files::compare_or_create(&mut content, &path, modes)
         };
-        let placed = place(
-            &mut content,
-            &path,
-            mode.map(|file| CreationModes {
-                file,
-                directories: secure_dir::MODE,
-            }),
-        );
+
         // Discard any unread content, because the origin always sends the whole file. This copy
         // cannot fail.
         let _ = io::copy(&mut content, &mut io::sink());
-        let outcome = placed.map_err(|error| format!("cannot write `{}`: {error}", path.display()));
-        trunk.send_control(FromRelay::Written { number, outcome });
+
+        let outcome =
+            outcome.map_err(|error| format!("cannot write `{}`: {error}", path.display()));
+        multiplexer.send_control(FromRelay::Written { number, outcome });
     }
 }
 
@@ -74,9 +70,10 @@ struct IncomingFileReader<'a> {
 
 impl Read for IncomingFileReader<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.piece.is_empty()
-            && let Some(piece) = self.pieces.blocking_recv()
-        {
+        while self.piece.is_empty() {
+            let Some(piece) = self.pieces.blocking_recv() else {
+                break;
+            };
             self.multiplexer.acknowledge(self.pipe, piece.len());
             self.piece = piece.into();
         }

@@ -27,11 +27,17 @@ use crate::process::client::{self, SpawnRequest, SpawnedProcess, SupervisedProce
 /// How many bytes of a launcher's most recent output are kept.
 pub(super) const MAX_LAUNCHER_OUTPUT_BYTES: usize = 4 << 10;
 
+#[derive(Clone, Copy, Debug)]
+pub(super) enum LauncherKind {
+    Command,
+    Guard,
+}
+
 /// A running launcher. Dropping it ends the process.
 #[derive(Debug)]
 pub(super) struct LauncherProcess {
     process: Arc<SupervisedProcess>,
-    is_guard: bool,
+    kind: LauncherKind,
     pub(super) recent_output: LauncherOutput,
     stderr_reader: JoinHandle<()>,
     /// Becomes true when the launcher's standard error has been read to the end.
@@ -42,35 +48,35 @@ impl LauncherProcess {
     /// Spawns a launcher. Returns it together with its standard input and standard output.
     pub(super) async fn spawn(
         request: SpawnRequest,
-        is_guard: bool,
+        kind: LauncherKind,
     ) -> io::Result<(Self, OwnedFd, AsyncFdReader)> {
-        let spawned = if is_guard {
-            client::spawn_guard(request).await
-        } else {
-            client::spawn(request, None).await
+        let spawned = match kind {
+            LauncherKind::Command => client::spawn(request, None).await?,
+            LauncherKind::Guard => client::spawn_guard(request).await?,
         };
         let SpawnedProcess {
             process,
             stdin,
-            frames: Some(frames),
-            console: Some(console),
-        } = spawned?
+            frames: Some(stdout),
+            console: Some(stderr),
+        } = spawned
         else {
             unreachable!("a launcher has separate outputs");
         };
-        let (said, (read, is_read)) = (LauncherOutput::default(), watch::channel(false));
-        let listening = io_thread::spawn(said.clone().read_from(console, read));
-        Ok((
-            Self {
-                process,
-                is_guard,
-                recent_output: said,
-                stderr_reader: listening,
-                is_stderr_drained: is_read,
-            },
-            stdin,
-            AsyncFdReader::new(frames)?,
-        ))
+
+        let recent_output = LauncherOutput::default();
+        let (drained_sender, is_stderr_drained) = watch::channel(false);
+        let stderr_reader =
+            io_thread::spawn(recent_output.clone().read_from(stderr, drained_sender));
+
+        let launcher = Self {
+            process,
+            kind,
+            recent_output,
+            stderr_reader,
+            is_stderr_drained,
+        };
+        Ok((launcher, stdin, AsyncFdReader::new(stdout)?))
     }
 
     pub(super) fn pid(&self) -> u32 {
@@ -79,10 +85,9 @@ impl LauncherProcess {
 
     /// Kills the launcher. A guard gets SIGTERM instead, which makes it remove its host.
     pub(super) fn terminate(&self) {
-        if self.is_guard {
-            self.process.signal(self.pid(), Signal::Term.number())
-        } else {
-            self.process.kill()
+        match self.kind {
+            LauncherKind::Command => self.process.kill(),
+            LauncherKind::Guard => self.process.signal(self.pid(), Signal::Term.number()),
         }
     }
 
@@ -109,7 +114,7 @@ impl LauncherProcess {
     }
 
     /// Returns the error message if the guard could not remove its host. Call it after
-    /// [`terminate_and_wait`](Self::finish).
+    /// [`terminate_and_wait`](Self::terminate_and_wait).
     pub(super) fn removal_error(&self) -> Option<String> {
         if !self.process.has_ended() {
             return Some(
@@ -118,12 +123,12 @@ impl LauncherProcess {
                     .to_owned(),
             );
         }
-        self.recent_output.text().lines().find_map(|line| {
-            Some(format!(
-                "cannot remove {}",
-                line.strip_prefix(REMOVAL_FAILURE_PREFIX)?
-            ))
-        })
+
+        let output = self.recent_output.text();
+        let failure = output
+            .lines()
+            .find_map(|line| line.strip_prefix(REMOVAL_FAILURE_PREFIX))?;
+        Some(format!("cannot remove {failure}"))
     }
 }
 
@@ -140,10 +145,10 @@ pub(super) struct LauncherOutput(Arc<Mutex<Vec<u8>>>);
 
 impl LauncherOutput {
     pub(super) fn append(&self, text: &[u8]) {
-        let mut said = self.0.lock();
-        said.extend_from_slice(text);
-        let excess = said.len().saturating_sub(MAX_LAUNCHER_OUTPUT_BYTES);
-        said.drain(..excess);
+        let mut output = self.0.lock();
+        output.extend_from_slice(text);
+        let excess = output.len().saturating_sub(MAX_LAUNCHER_OUTPUT_BYTES);
+        output.drain(..excess);
     }
 
     pub(super) fn clear(&self) {
@@ -154,15 +159,18 @@ impl LauncherOutput {
         String::from_utf8_lossy(&self.0.lock()).trim().to_owned()
     }
 
-    async fn read_from(self, console: OwnedFd, is_read: watch::Sender<bool>) {
-        let (console, mut buffer) = (AsyncFdReader::new(console), [0; 1024]);
-        while let Ok(console) = &console
-            && let Ok(bytes @ 1..) = console.read(&mut buffer).await
-        {
+    async fn read_from(self, stderr: OwnedFd, is_drained: watch::Sender<bool>) {
+        let Ok(reader) = AsyncFdReader::new(stderr) else {
+            is_drained.send_replace(true);
+            return;
+        };
+
+        let mut buffer = [0; 1024];
+        while let Ok(bytes @ 1..) = reader.read(&mut buffer).await {
             self.append(&buffer[..bytes]);
             // Yield, so that a launcher that prints continuously cannot monopolize the I/O thread.
             tokio::task::yield_now().await;
         }
-        is_read.send_replace(true);
+        is_drained.send_replace(true);
     }
 }

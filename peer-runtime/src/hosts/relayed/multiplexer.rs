@@ -2,7 +2,11 @@
 //! sides use the same code.
 //!
 //! Each pipe of a process has its own flow-control window, so an unread console does not block the
-//! other pipes.
+//! other pipes. A window is a semaphore with one permit for each byte. The sender uses up permits
+//! for each `Data` message, and gets them back with the `Ack` that the receiver sends once it has
+//! consumed the data. A `Data` message without a payload ends a pipe.
+//!
+//! Both sides send heartbeats, and give up the connection if the other side stays silent.
 
 use std::collections::HashMap;
 use std::io;
@@ -29,6 +33,9 @@ use crate::hosts::wire::{
 };
 use crate::link::outbox::Outbox;
 use crate::os;
+
+#[derive(Debug)]
+pub(super) struct ConnectionLost;
 
 /// Why the stream ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,12 +83,12 @@ impl PipeMultiplexer {
     /// Starts a task that writes the incoming data of `pipe` to `fd`, which must be non-blocking.
     pub(super) fn forward_to_fd(self: &Arc<Self>, pipe: PipeId, fd: OwnedFd) -> JoinHandle<()> {
         let data = self.open_incoming(pipe);
-        let trunk = Arc::clone(self);
-        io_thread::spawn(async move { trunk.write_incoming(pipe, fd, data).await })
+        let multiplexer = Arc::clone(self);
+        io_thread::spawn(async move { multiplexer.write_incoming(pipe, fd, data).await })
     }
 
     /// Returns a channel with the incoming data of `pipe`. The caller must acknowledge consumed
-    /// bytes with [`taken`](Self::taken).
+    /// bytes with [`Self::acknowledge`].
     pub(super) fn open_incoming(&self, pipe: PipeId) -> mpsc::UnboundedReceiver<Vec<u8>> {
         let (sink, data) = mpsc::unbounded_channel();
         self.sinks.lock().insert(pipe, sink);
@@ -91,8 +98,8 @@ impl PipeMultiplexer {
     /// Acknowledges that this side has consumed `bytes` bytes of `pipe`. The other side may then
     /// send that many more.
     pub(super) fn acknowledge(&self, pipe: PipeId, bytes: usize) {
-        let taken = u32::try_from(bytes).unwrap_or(u32::MAX); // At most `CHUNK`.
-        self.send(&RelayMessage::<()>::Ack(pipe, taken), &[]);
+        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX); // At most `MAX_CHUNK_BYTES`.
+        self.send(&RelayMessage::<()>::Ack(pipe, bytes), &[]);
     }
 
     async fn write_incoming(
@@ -104,11 +111,14 @@ impl PipeMultiplexer {
         let Ok(sink) = os::register_async_fd(fd, Interest::WRITABLE) else {
             return;
         };
+
         let mut is_open = true;
         while let Some(bytes) = data.recv().await {
             // If the pipe has no reader, discard the remaining data but still acknowledge it, so
             // that the sender does not block.
-            is_open = is_open && write_all(&sink, &bytes).await.is_ok();
+            if is_open {
+                is_open = write_all(&sink, &bytes).await.is_ok();
+            }
             self.acknowledge(pipe, bytes.len());
         }
     }
@@ -122,32 +132,36 @@ impl PipeMultiplexer {
         ending: watch::Receiver<bool>,
     ) -> JoinHandle<()> {
         let window = self.open_window(pipe);
-        let trunk = Arc::clone(self);
+        let multiplexer = Arc::clone(self);
         io_thread::spawn(async move {
             if let Ok(reader) = AsyncFdReader::new(fd) {
-                trunk.send_outgoing(pipe, &reader, &window, ending).await;
+                multiplexer
+                    .send_outgoing(pipe, &reader, &window, ending)
+                    .await;
             }
-            trunk.end_pipe(pipe);
+            multiplexer.send_end_of_file(pipe);
+            multiplexer.close_window(pipe);
         })
     }
 
     /// Sends `bytes` as the complete content of `pipe`. Several pipes can share one flow-control
-    /// window, which stays registered until [`close_window`](Self::close_window). Returns false if
-    /// the connection is lost.
+    /// window, which stays registered until [`close_window`](Self::close_window).
     pub(super) async fn send_bytes(
         &self,
         pipe: PipeId,
         bytes: &[u8],
         window: &Arc<Semaphore>,
-    ) -> bool {
+    ) -> Result<(), ConnectionLost> {
         self.add_window(pipe, window);
-        for piece in bytes.chunks(MAX_CHUNK_BYTES) {
-            if !self.send_chunk(pipe, window, piece).await {
-                return false;
-            }
+        for chunk in bytes.chunks(MAX_CHUNK_BYTES) {
+            self.send_chunk(pipe, window, chunk).await?;
         }
-        self.send(&RelayMessage::<()>::Data(pipe), &[]);
-        !window.is_closed()
+        self.send_end_of_file(pipe);
+
+        if window.is_closed() {
+            return Err(ConnectionLost);
+        }
+        Ok(())
     }
 
     fn open_window(&self, pipe: PipeId) -> Arc<Semaphore> {
@@ -158,35 +172,40 @@ impl PipeMultiplexer {
 
     fn add_window(&self, pipe: PipeId, window: &Arc<Semaphore>) {
         match &mut *self.windows.lock() {
-            Some(windows) => drop(windows.insert(pipe, Arc::clone(window))),
+            Some(windows) => {
+                windows.insert(pipe, Arc::clone(window));
+            }
             None => window.close(),
         }
     }
 
     pub(super) fn close_window(&self, pipe: PipeId) {
-        self.windows
-            .lock()
-            .as_mut()
-            .map(|windows| windows.remove(&pipe));
+        if let Some(windows) = &mut *self.windows.lock() {
+            windows.remove(&pipe);
+        }
     }
 
-    /// Sends at most [`CHUNK`] bytes, as soon as the other side has room. Returns false when the
-    /// connection is lost.
-    async fn send_chunk(&self, pipe: PipeId, window: &Semaphore, piece: &[u8]) -> bool {
-        let Ok(room) = window
-            .acquire_many(u32::try_from(piece.len()).unwrap_or(u32::MAX))
+    /// Sends at most [`MAX_CHUNK_BYTES`] bytes, as soon as the other side has room.
+    async fn send_chunk(
+        &self,
+        pipe: PipeId,
+        window: &Semaphore,
+        chunk: &[u8],
+    ) -> Result<(), ConnectionLost> {
+        let length = u32::try_from(chunk.len()).unwrap_or(u32::MAX);
+        let permits = window
+            .acquire_many(length)
             .await
-        else {
-            return false;
-        };
-        room.forget();
-        self.send(&RelayMessage::<()>::Data(pipe), piece);
-        true
+            .map_err(|_| ConnectionLost)?;
+        // The other side's acknowledgement returns the permits.
+        permits.forget();
+
+        self.send(&RelayMessage::<()>::Data(pipe), chunk);
+        Ok(())
     }
 
-    fn end_pipe(&self, pipe: PipeId) {
+    fn send_end_of_file(&self, pipe: PipeId) {
         self.send(&RelayMessage::<()>::Data(pipe), &[]);
-        self.close_window(pipe);
     }
 
     /// Discards any further data for a process that could not be spawned.
@@ -194,6 +213,8 @@ impl PipeMultiplexer {
         self.sinks.lock().retain(|pipe, _| pipe.process != process);
     }
 
+    /// Sends the data of `reader` until it ends. Once `ending` is set, sends only the data that can
+    /// be read without waiting.
     async fn send_outgoing(
         &self,
         pipe: PipeId,
@@ -222,7 +243,9 @@ impl PipeMultiplexer {
                     },
                 }
             };
-            if !self.send_chunk(pipe, window, &buffer[..bytes]).await {
+
+            let sent = self.send_chunk(pipe, window, &buffer[..bytes]).await;
+            if sent.is_err() {
                 return;
             }
         }
@@ -233,49 +256,59 @@ impl PipeMultiplexer {
         &self,
         reader: &AsyncFdReader,
         stream: &mut FrameStream,
-        mut control: impl FnMut(M),
+        mut on_control: impl FnMut(M),
     ) -> MultiplexerEnd {
         loop {
-            loop {
-                let frame = match stream.next() {
-                    Ok(Some(StreamItem::Frame(frame))) => frame,
-                    Ok(_) => break,
-                    // The frame is invalid, so something between the two sides has corrupted the
-                    // stream.
-                    Err(_) => return MultiplexerEnd::Closed,
-                };
-                match message::decode::<RelayMessage<M>>(frame) {
-                    Ok((RelayMessage::Control(message), _)) => control(message),
-                    Ok((RelayMessage::Data(pipe), data)) => self.deliver_data(pipe, data),
-                    Ok((RelayMessage::Ack(pipe, bytes), _)) => {
-                        if let Some(window) = self
-                            .windows
-                            .lock()
-                            .as_ref()
-                            .and_then(|windows| windows.get(&pipe))
-                        {
-                            window.add_permits(bytes as usize);
-                        }
-                    }
-                    Ok((RelayMessage::Heartbeat, _)) => {}
-                    Err(_) => return MultiplexerEnd::Closed,
-                }
+            let handled = self.handle_buffered_frames(stream, &mut on_control);
+            if handled.is_err() {
+                return MultiplexerEnd::Closed;
             }
+
             let room = stream.unfilled_mut().len();
+            let deadline = Deadline::after(heartbeat_timeout());
             let bytes = tokio::select! {
                 read = reader.read(stream.unfilled_mut()) => read.unwrap_or(0),
-                () = Deadline::after(heartbeat_timeout()).wait() => return MultiplexerEnd::HeartbeatTimeout,
+                () = deadline.wait() => return MultiplexerEnd::HeartbeatTimeout,
             };
             if bytes == 0 {
                 return MultiplexerEnd::Closed;
             }
             stream.mark_filled(bytes);
             self.outbox.on_data_received();
+
             // Yield after a full read, so that a host that sends continuously cannot monopolize the
             // I/O thread.
             if bytes == room {
                 tokio::task::yield_now().await;
             }
+        }
+    }
+
+    /// Handles all complete frames in `stream`. Fails at an invalid frame, which means that
+    /// something between the two sides has corrupted the stream.
+    fn handle_buffered_frames<M: DeserializeOwned>(
+        &self,
+        stream: &mut FrameStream,
+        on_control: &mut impl FnMut(M),
+    ) -> Result<(), ConnectionLost> {
+        while let Some(StreamItem::Frame(frame)) = stream.next().map_err(|_| ConnectionLost)? {
+            let (message, payload) =
+                message::decode::<RelayMessage<M>>(frame).map_err(|_| ConnectionLost)?;
+            match message {
+                RelayMessage::Control(message) => on_control(message),
+                RelayMessage::Data(pipe) => self.deliver_data(pipe, payload),
+                RelayMessage::Ack(pipe, bytes) => self.refill_window(pipe, bytes),
+                RelayMessage::Heartbeat => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn refill_window(&self, pipe: PipeId, bytes: u32) {
+        if let Some(windows) = &*self.windows.lock()
+            && let Some(window) = windows.get(&pipe)
+        {
+            window.add_permits(bytes as usize);
         }
     }
 
@@ -294,9 +327,9 @@ impl PipeMultiplexer {
 
     /// Starts a task that sends queued frames and heartbeats until it is aborted.
     pub(super) fn spawn_sender(self: &Arc<Self>) -> JoinHandle<()> {
-        let trunk = Arc::clone(self);
+        let multiplexer = Arc::clone(self);
         io_thread::spawn(async move {
-            tokio::join!(trunk.outbox.drive(), trunk.send_heartbeats());
+            tokio::join!(multiplexer.outbox.drive(), multiplexer.send_heartbeats());
         })
     }
 
@@ -342,8 +375,7 @@ pub(super) async fn write_all(sink: &AsyncFd<OwnedFd>, mut bytes: &[u8]) -> io::
 /// Creates a non-blocking pipe, and returns its read end and its write end.
 pub(super) fn nonblocking_pipe() -> io::Result<(OwnedFd, OwnedFd)> {
     let (read, write) = io::pipe()?;
-    let ends = (OwnedFd::from(read), OwnedFd::from(write));
-    rustix::io::ioctl_fionbio(&ends.0, true)?;
-    rustix::io::ioctl_fionbio(&ends.1, true)?;
-    Ok(ends)
+    rustix::io::ioctl_fionbio(&read, true)?;
+    rustix::io::ioctl_fionbio(&write, true)?;
+    Ok((read.into(), write.into()))
 }

@@ -42,15 +42,18 @@ pub(super) fn create_or_reuse() -> io::Result<PathBuf> {
         rustix::process::geteuid().as_raw()
     ));
     secure_dir::create_or_open(&base)?;
+
     let folder = base.join(format!("{:032x}", os::build_id()));
-    if let Ok(made) = File::open(&folder) {
-        made.set_modified(SystemTime::now())?;
+    if let Ok(existing) = File::open(&folder) {
+        existing.set_modified(SystemTime::now())?;
         return Ok(folder);
     }
+
     remove_old(&base);
     let unfinished = base.join(name::random_name("new"));
     fs::create_dir(&unfinished)?;
-    if let Err(error) = write_files(&unfinished).and_then(|()| fs::rename(&unfinished, &folder)) {
+    let created = write_files(&unfinished).and_then(|()| fs::rename(&unfinished, &folder));
+    if let Err(error) = created {
         let _ = fs::remove_dir_all(&unfinished); // `remove_old` tries again.
         // The error is harmless if another process has created the same copy in the meantime.
         if !folder.join(EXECUTABLE).is_file() {
@@ -65,9 +68,14 @@ pub(super) fn create_or_reuse() -> io::Result<PathBuf> {
 
 /// Removes copies that no test has used for a while.
 fn remove_old(base: &Path) {
-    for entry in fs::read_dir(base).into_iter().flatten().flatten() {
-        let age = || entry.metadata().ok()?.modified().ok()?.elapsed().ok();
-        if age().is_some_and(|age| age > UNUSED_COPY_LIFETIME) {
+    let Ok(entries) = fs::read_dir(base) else {
+        return;
+    };
+    for entry in entries.flatten() {
+        if let Ok(last_use) = entry.metadata().and_then(|metadata| metadata.modified())
+            && let Ok(age) = last_use.elapsed()
+            && age > UNUSED_COPY_LIFETIME
+        {
             let _ = fs::remove_dir_all(entry.path()); // A failure only wastes disk space.
         }
     }
@@ -87,7 +95,9 @@ fn write_files(folder: &Path) -> io::Result<()> {
 pub(super) fn read_files(folder: &str) -> io::Result<Vec<(OsString, Vec<u8>)>> {
     let mut executable = fs::read(processes::own_executable())?;
     let mut files = Vec::new();
-    if let Some(loader) = set_loader(&mut executable, folder) {
+
+    let original_loader = set_loader(&mut executable, folder);
+    if let Some(loader) = original_loader {
         files.push((LOADER.into(), fs::read(loader)?));
     }
     for library in os::loaded_libraries() {
@@ -110,17 +120,20 @@ pub(super) fn set_loader(elf: &mut Vec<u8>, folder: &str) -> Option<PathBuf> {
         .iter()
         .position(|header| header.p_type(endian) == PT_INTERP)?;
     let previous = OsStr::from_bytes(headers[index].interpreter(endian, &**elf).ok()??).into();
-    let (table, count, end) = (
-        usize::try_from(file.e_phoff(endian)).ok()?,
-        headers.len(),
-        elf.len(),
-    );
-    let (headers, _) =
-        object::slice_from_bytes_mut::<ProgramHeader64<Endianness>>(&mut elf[table..], count)
-            .ok()?;
+
+    // Parse the program headers again, this time for writing.
+    let headers_offset = usize::try_from(file.e_phoff(endian)).ok()?;
+    let count = headers.len();
+    let end_of_file = elf.len();
+    let (headers, _) = object::slice_from_bytes_mut::<ProgramHeader64<Endianness>>(
+        &mut elf[headers_offset..],
+        count,
+    )
+    .ok()?;
+
     // The new path may be longer than the previous one, so it goes to the end of the file.
     let path = format!("{folder}/{LOADER}\0");
-    headers[index].p_offset.set(endian, end as u64);
+    headers[index].p_offset.set(endian, end_of_file as u64);
     headers[index].p_filesz.set(endian, path.len() as u64);
     elf.extend_from_slice(path.as_bytes());
     Some(previous)

@@ -9,7 +9,7 @@ use std::time::SystemTime;
 
 use peer_node::protocol::wire::NODE_WITH_MAIN_ARG;
 
-use super::file_transfer::FileTransfer;
+use super::file_transfer::{FileTransfer, OutgoingFile};
 use super::portable_copy;
 use crate::hosts::wire::RelayHello;
 use crate::os::loader::{self, LIBRARY_PATH, LOADER};
@@ -17,8 +17,17 @@ use crate::process::client::SpawnRequest;
 use crate::process::launch::RELEASES_FOLDER;
 use crate::util::cargo;
 
+const PROGRAM_MODE: u32 = 0o700;
+
 #[derive(Debug, Default)]
-pub(super) struct CopiedPrograms(tokio::sync::Mutex<HashMap<(PathBuf, SystemTime), CopiedProgram>>);
+pub(super) struct CopiedPrograms(tokio::sync::Mutex<HashMap<ProgramVersion, CopiedProgram>>);
+
+/// Identifies one build of a program on this machine.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct ProgramVersion {
+    path: PathBuf,
+    modified: SystemTime,
+}
 
 #[derive(Clone, Debug)]
 struct CopiedProgram {
@@ -33,7 +42,7 @@ impl CopiedPrograms {
     pub(super) async fn copy_to_host(
         &self,
         request: &mut SpawnRequest,
-        mut transfer: FileTransfer<'_>,
+        transfer: FileTransfer<'_>,
         number: u64,
         relay: &RelayHello,
     ) -> io::Result<()> {
@@ -46,41 +55,21 @@ impl CopiedPrograms {
         if !cargo::is_cargo_artifact(&request.program) && !is_release {
             return Ok(());
         }
-        let version = (
-            request.program.clone(),
-            std::fs::metadata(&request.program)?.modified()?,
-        );
-        let mut all = self.0.lock().await;
-        let copied = match all.get(&version) {
+
+        let version = ProgramVersion {
+            path: request.program.clone(),
+            modified: std::fs::metadata(&request.program)?.modified()?,
+        };
+        let mut copies = self.0.lock().await;
+        let copied = match copies.get(&version) {
             Some(copied) => copied.clone(),
             None => {
-                let (program, folder) = (request.program.clone(), relay.portable_folder.clone());
-                // Read the program off the I/O thread, because it may be large.
-                let read = tokio::task::spawn_blocking(move || {
-                    let mut bytes = std::fs::read(program)?;
-                    // A program that is linked statically has no loader.
-                    let has_own_loader = folder
-                        .and_then(|folder| portable_copy::set_loader(&mut bytes, &folder))
-                        .is_some();
-                    io::Result::Ok((bytes, has_own_loader))
-                });
-                let (bytes, has_own_loader) = read.await.map_err(io::Error::other)??;
-                let name = request.program.file_name().unwrap_or_default();
-                let path = Path::new(&relay.programs_directory)
-                    .join(number.to_string())
-                    .join(name);
-                transfer
-                    .send_file(number, path.clone(), Some(0o700), false, &bytes)
-                    .await?;
-                transfer.finish().await?;
-                let copied = CopiedProgram {
-                    path,
-                    has_own_loader,
-                };
-                all.insert(version, copied.clone());
+                let copied = send_program(&request.program, transfer, number, relay).await?;
+                copies.insert(version, copied.clone());
                 copied
             }
         };
+
         request.program = copied.path;
         if copied.has_own_loader
             && let Some(folder) = &relay.portable_folder
@@ -91,16 +80,58 @@ impl CopiedPrograms {
     }
 }
 
+/// Sends `program` to the host, and waits until the relay has written it. If the relay runs from a
+/// portable copy, the program is patched to use the loader of that copy.
+async fn send_program(
+    program: &Path,
+    mut transfer: FileTransfer<'_>,
+    number: u64,
+    relay: &RelayHello,
+) -> io::Result<CopiedProgram> {
+    // Read the program off the I/O thread, because it may be large.
+    let source = program.to_owned();
+    let portable_folder = relay.portable_folder.clone();
+    let reading = tokio::task::spawn_blocking(move || {
+        let mut content = std::fs::read(source)?;
+        let has_own_loader = match portable_folder {
+            // A program that is linked statically has no loader.
+            Some(folder) => portable_copy::set_loader(&mut content, &folder).is_some(),
+            None => false,
+        };
+        io::Result::Ok((content, has_own_loader))
+    });
+    let (content, has_own_loader) = reading.await.map_err(io::Error::other)??;
+
+    let path = Path::new(&relay.programs_directory)
+        .join(number.to_string())
+        .join(program.file_name().unwrap_or_default());
+    let file = OutgoingFile {
+        path: path.clone(),
+        mode: Some(PROGRAM_MODE),
+        is_link: false,
+        content,
+    };
+    transfer.send_file(number, file).await?;
+    transfer.finish().await?;
+
+    Ok(CopiedProgram {
+        path,
+        has_own_loader,
+    })
+}
+
 /// Makes the new process load its shared libraries from `folder`. For a node, this sets
 /// `LD_LIBRARY_PATH`, and the node itself hides that setting from its children. Any other
 /// executable would pass the variable on to its children, so it is started through the dynamic
 /// loader with `--library-path` instead.
-fn use_own_loader(request: &mut SpawnRequest, folder: &str, of_host: Option<OsString>) {
-    let path = loader::library_path(folder, request.effective_variable(LIBRARY_PATH, of_host));
+fn use_own_loader(request: &mut SpawnRequest, folder: &str, host_library_path: Option<OsString>) {
+    let previous_path = request.effective_variable(LIBRARY_PATH, host_library_path);
+    let path = loader::library_path(folder, previous_path);
     if request.args.iter().any(|arg| arg == NODE_WITH_MAIN_ARG) {
         request.env.push((LIBRARY_PATH.into(), path.into()));
         return;
     }
+
     let loader = Path::new(folder).join(LOADER);
     let program = std::mem::replace(&mut request.program, loader);
     request

@@ -35,16 +35,33 @@ impl HostConnectionKey {
     /// Returns the connection key for a peer, or `None` if the peer runs on this machine.
     fn from_options(options: &ResolvedOptions) -> Option<Self> {
         let host = options.on.clone()?;
-        let peer = host.is_per_peer().then_some(options.serial);
-        Some(Self {
-            host,
-            peer_serial: peer,
-        })
+        let peer_serial = host.is_per_peer().then_some(options.serial);
+        Some(Self { host, peer_serial })
     }
 }
 
-static CONNECTIONS: Mutex<Vec<(HostConnectionKey, Arc<OnceCell<HostConnectResult>>)>> =
-    Mutex::new(Vec::new());
+struct ConnectionEntry {
+    key: HostConnectionKey,
+    /// Empty until an attempt to connect has finished.
+    result: Arc<OnceCell<HostConnectResult>>,
+}
+
+impl ConnectionEntry {
+    /// Returns the connection if it was established, even if it has been lost since.
+    fn connection(&self) -> Option<&Arc<HostConnection>> {
+        self.result.get()?.as_ref().ok()
+    }
+
+    fn is_failed_or_lost(&self) -> bool {
+        match self.result.get() {
+            None => false,
+            Some(Ok(connection)) => connection.is_lost(),
+            Some(Err(_)) => true,
+        }
+    }
+}
+
+static CONNECTIONS: Mutex<Vec<ConnectionEntry>> = Mutex::new(Vec::new());
 
 /// The pid of the process that owns the connections in `CONNECTIONS`.
 static OWNER_PID: AtomicU32 = AtomicU32::new(0);
@@ -58,33 +75,36 @@ pub(crate) async fn connect(
     let Some(key) = HostConnectionKey::from_options(options) else {
         return Ok(None);
     };
-    let host = &key.host.clone();
     OWNER_PID.store(std::process::id(), Ordering::Relaxed);
-    let cell = {
-        let mut hosts = CONNECTIONS.lock();
-        let is_usable =
-            |connected: &HostConnectResult| connected.as_ref().is_ok_and(|host| !host.is_lost());
-        hosts.retain(|(_, cell)| cell.get().is_none_or(is_usable));
-        match hosts.iter().find(|(known, _)| *known == key) {
-            Some((_, cell)) => Arc::clone(cell),
-            None => {
-                let cell = Arc::new(OnceCell::new());
-                hosts.push((key, Arc::clone(&cell)));
-                cell
-            }
-        }
-    };
+
     // Peers that start concurrently share one connection attempt and its result, even if it fails.
-    cell.get_or_init(|| start_connection(host, name))
-        .await
-        .clone()
-        .map(Some)
+    let cell = result_cell(&key);
+    let result = cell.get_or_init(|| start_connection(&key.host, name)).await;
+    result.clone().map(Some)
+}
+
+/// Returns the cell for the result of connecting to a host. Registers an empty cell if the host is
+/// new, or if its last connection has failed or was lost.
+fn result_cell(key: &HostConnectionKey) -> Arc<OnceCell<HostConnectResult>> {
+    let mut entries = CONNECTIONS.lock();
+    entries.retain(|entry| !entry.is_failed_or_lost());
+    if let Some(entry) = entries.iter().find(|entry| entry.key == *key) {
+        return Arc::clone(&entry.result);
+    }
+
+    let cell = Arc::new(OnceCell::new());
+    entries.push(ConnectionEntry {
+        key: key.clone(),
+        result: Arc::clone(&cell),
+    });
+    cell
 }
 
 async fn start_connection(host: &Host, peer: &str) -> HostConnectResult {
     if host.launcher != Launcher::Srun {
         return HostConnection::start(host, peer).await;
     }
+
     // Slurm jobs usually share a file system. Let the first job copy the executable before the
     // other jobs start.
     static IS_COPIED: tokio::sync::Mutex<bool> = tokio::sync::Mutex::const_new(false);
@@ -93,18 +113,16 @@ async fn start_connection(host: &Host, peer: &str) -> HostConnectResult {
         drop(is_copied);
         return HostConnection::start(host, peer).await;
     }
+
     let started = HostConnection::start(host, peer).await;
     *is_copied = started.is_ok();
     started
 }
 
 fn existing_connection(key: &HostConnectionKey) -> Option<Arc<HostConnection>> {
-    let cell = CONNECTIONS
-        .lock()
-        .iter()
-        .find(|(known, _)| known == key)
-        .map(|(_, cell)| Arc::clone(cell))?;
-    cell.get()?.as_ref().ok().cloned()
+    let entries = CONNECTIONS.lock();
+    let entry = entries.iter().find(|entry| entry.key == *key)?;
+    entry.connection().cloned()
 }
 
 /// Spawns a process on the same host as the peer with these options, which may be this machine.
@@ -115,7 +133,8 @@ pub(crate) async fn spawn_on_peer_host(
     match HostConnectionKey::from_options(options) {
         Some(key) => {
             let connection = existing_connection(&key).ok_or(io::ErrorKind::NotConnected)?;
-            connection.spawn(request, None, false).await
+            let makes_dir = false;
+            connection.spawn(request, None, makes_dir).await
         }
         None => client::spawn(request, None).await,
     }
@@ -128,24 +147,21 @@ pub extern "C" fn disconnect_all() {
     if OWNER_PID.load(Ordering::Relaxed) != std::process::id() {
         return;
     }
-    let hosts = CONNECTIONS
-        .try_lock()
-        .map(|mut hosts| std::mem::take(&mut *hosts))
-        .unwrap_or_default();
-    let connected = hosts
-        .iter()
-        .filter_map(|(_, cell)| cell.get()?.as_ref().ok());
-    let ending: Vec<u32> = connected
-        .map(|connection| connection.begin_shutdown())
-        .collect();
-    let begin = Instant::now();
-    for process in ending.into_iter().flat_map(ProcessHandle::open) {
+
+    let entries = match CONNECTIONS.try_lock() {
+        Some(mut entries) => std::mem::take(&mut *entries),
+        None => return,
+    };
+    let mut launcher_pids = Vec::new();
+    for connection in entries.iter().filter_map(ConnectionEntry::connection) {
+        launcher_pids.push(connection.begin_shutdown());
+    }
+
+    let start = Instant::now();
+    for launcher in launcher_pids.into_iter().flat_map(ProcessHandle::open) {
+        let remaining = DISCONNECT_TIMEOUT.saturating_sub(start.elapsed());
         // After an error or a time-out, the keeper kills the launcher.
-        let _ = ProcessHandle::poll(
-            &[&process],
-            Vec::new(),
-            DISCONNECT_TIMEOUT.saturating_sub(begin.elapsed()),
-        );
+        let _ = ProcessHandle::poll(&[&launcher], Vec::new(), remaining);
     }
 }
 
@@ -170,14 +186,14 @@ impl HostLease {
     /// Fetches the files in a directory on the peer's host. Returns `None` if the connection is
     /// lost.
     pub async fn fetch_files(&self, directory: &Path) -> Option<Vec<FetchedFile>> {
-        existing_connection(&self.key)
-            .filter(|connection| !connection.is_lost())?
-            .fetch_files(directory)
-            .await
-            .ok()
+        let connection = existing_connection(&self.key)?;
+        if connection.is_lost() {
+            return None;
+        }
+        connection.fetch_files(directory).await.ok()
     }
 
-    /// Like `try_leave`, but prints a failure on standard error. Used for peers that appear in no
+    /// Like `try_release`, but prints a failure on standard error. Used for peers that appear in no
     /// report.
     pub(crate) async fn release(self) {
         if let Some(connection) = self.take_dedicated_connection() {
@@ -185,11 +201,16 @@ impl HostLease {
         }
     }
 
+    /// Unregisters and returns the connection, if its host was created just for this peer.
     fn take_dedicated_connection(&self) -> Option<Arc<HostConnection>> {
-        self.key.peer_serial?;
-        let mut hosts = CONNECTIONS.lock();
-        let at = hosts.iter().position(|(known, _)| *known == self.key)?;
-        hosts.swap_remove(at).1.get()?.as_ref().ok().cloned()
+        if !self.key.host.is_per_peer() {
+            return None;
+        }
+
+        let mut entries = CONNECTIONS.lock();
+        let index = entries.iter().position(|entry| entry.key == self.key)?;
+        let entry = entries.swap_remove(index);
+        entry.connection().cloned()
     }
 }
 
@@ -208,9 +229,13 @@ impl HostLease {
     }
 
     /// Removes the test's directory from the host. If `keeps` is true, keeps it instead and returns
-    /// its location, such as `ssh:db1:/tmp/...`. `here` is the test's directory on this machine.
-    pub(crate) fn clean_up_directory(&self, here: &Path, keeps: bool) -> Option<PathBuf> {
-        let path = existing_connection(&self.key)?.clean_up_directory(here, keeps);
-        keeps.then(|| PathBuf::from(format!("{}:{}", self.key.host, path.display())))
+    /// its location, such as `ssh:db1:/tmp/...`. `local_dir` is the test's directory on this
+    /// machine.
+    pub(crate) fn clean_up_directory(&self, local_dir: &Path, keeps: bool) -> Option<PathBuf> {
+        let path = existing_connection(&self.key)?.clean_up_directory(local_dir, keeps);
+        if !keeps {
+            return None;
+        }
+        Some(format!("{}:{}", self.key.host, path.display()).into())
     }
 }

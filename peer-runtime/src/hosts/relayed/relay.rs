@@ -5,11 +5,11 @@
 //! The relay exits when its standard input closes, or when the origin's heartbeats stop.
 
 use std::collections::HashMap;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::io::{self, IsTerminal, Write};
 use std::os::fd::OwnedFd;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 
 use peer_base::diag::reason::Reason;
 use peer_base::util::mutex::Mutex;
@@ -46,7 +46,7 @@ struct Relay {
     multiplexer: Arc<PipeMultiplexer>,
     processes: Mutex<HashMap<u64, Arc<SupervisedProcess>>>,
     /// The channel to the thread that writes incoming files.
-    file_writer: std::sync::mpsc::Sender<IncomingFile>,
+    file_writer: mpsc::Sender<IncomingFile>,
     /// The relay's directory. It becomes `None` when the relay shuts down.
     directory: Mutex<Option<RelayDirectory>>,
 }
@@ -61,10 +61,10 @@ pub(crate) fn run_relay_if_asked(args: &[OsString]) {
                 .block_on(io_thread::run(run()))
                 .unwrap_or(Ok(()))
         }
-        [own, flag] if flag == PORTABLE_RELAY_FLAG => {
+        [executable, flag] if flag == PORTABLE_RELAY_FLAG => {
             let path = loader::library_path(PORTABLE_SUFFIX, std::env::var_os(LIBRARY_PATH));
             Err(client::replace_process(
-                own,
+                executable,
                 &[RELAY_FLAG.into()],
                 &[(LIBRARY_PATH, &path)],
             ))
@@ -72,6 +72,7 @@ pub(crate) fn run_relay_if_asked(args: &[OsString]) {
         [_, flag] if flag == PROBE_FLAG => Ok(()),
         _ => return,
     };
+
     if let Err(error) = served {
         // Fails if standard error is closed.
         let _ = writeln!(io::stderr(), "peer: {error}");
@@ -84,46 +85,50 @@ async fn run() -> io::Result<()> {
     let (input, output) = take_descriptors()?;
     let network = network::describe()?;
     let directory = RelayDirectory::create()?;
-    let trunk = Arc::new(PipeMultiplexer::new());
-    trunk.outbox.open(output)?;
-    trunk.outbox.send(MAGIC);
-    let portable = loader::library_path_variable().map(|(_, folder)| folder.to_owned());
-    trunk.send_control(FromRelay::Hello(Box::new(RelayHello {
+
+    let multiplexer = Arc::new(PipeMultiplexer::new());
+    multiplexer.outbox.open(output)?;
+    multiplexer.outbox.send(MAGIC);
+    multiplexer.send_control(FromRelay::Hello(Box::new(RelayHello {
         protocol: PROTOCOL_VERSION,
         directory: directory.path().into(),
-        portable_folder: portable,
+        portable_folder: loader::library_path_variable().map(|(_, folder)| folder.to_owned()),
         programs_directory: directory.programs_path().into(),
         library_path: std::env::var_os(LIBRARY_PATH),
         network,
     })));
+
     io_thread::spawn(directory::keep_build_cached());
-    let upkeep = trunk.spawn_sender();
-    let (files, new) = std::sync::mpsc::channel();
-    let writes = Arc::clone(&trunk);
-    // Write files on a separate thread, so that a slow disk cannot block the I/O thread.
-    threads::spawn("peer-files", move || {
-        new.into_iter()
-            .for_each(|file: IncomingFile| file.write(&writes))
-    })?;
+    let sender_task = multiplexer.spawn_sender();
+    let file_writer = spawn_file_writer(Arc::clone(&multiplexer))?;
     let relay = Arc::new(Relay {
-        multiplexer: trunk,
+        multiplexer,
         processes: Mutex::default(),
-        file_writer: files,
+        file_writer,
         directory: Mutex::new(Some(directory)),
     });
-    relay
-        .multiplexer
-        .receive(
-            &AsyncFdReader::new(input)?,
-            &mut FrameStream::frames(MAX_RELAY_FRAME_BYTES),
-            |message| relay.handle_message(message),
-        )
-        .await;
-    io_thread::abort(&upkeep.abort_handle());
+
+    relay.serve(input).await?;
+    io_thread::abort(&sender_task.abort_handle());
+
     // End all processes before removing the directory, because they may still be writing to it.
     client::end_keeper();
     let directory = relay.directory.lock().take();
-    directory.map_or(Ok(()), RelayDirectory::clean_up)
+    if let Some(directory) = directory {
+        directory.clean_up()?;
+    }
+    Ok(())
+}
+
+/// Starts the thread that writes incoming files, so that a slow disk cannot block the I/O thread.
+fn spawn_file_writer(multiplexer: Arc<PipeMultiplexer>) -> io::Result<mpsc::Sender<IncomingFile>> {
+    let (sender, files) = mpsc::channel::<IncomingFile>();
+    threads::spawn("peer-files", move || {
+        for file in files {
+            file.write(&multiplexer);
+        }
+    })?;
+    Ok(sender)
 }
 
 /// Moves the connection from standard input and output to new descriptors, and redirects both
@@ -134,12 +139,14 @@ fn take_descriptors() -> io::Result<(OwnedFd, OwnedFd)> {
             "standard input is a terminal, which would corrupt binary data",
         ));
     }
+
     // `srun --unbuffered` connects standard output, but not standard input, to a terminal. Switch
     // that terminal to raw mode, so that it does not alter the bytes.
     if let Ok(mut terminal) = termios::tcgetattr(stdio::stdout()) {
         terminal.make_raw();
         termios::tcsetattr(stdio::stdout(), OptionalActions::Now, &terminal)?;
     }
+
     let input = rustix::io::fcntl_dupfd_cloexec(stdio::stdin(), FIRST_FREE_FD)?;
     let output = rustix::io::fcntl_dupfd_cloexec(stdio::stdout(), FIRST_FREE_FD)?;
     let null = std::fs::File::options()
@@ -148,6 +155,7 @@ fn take_descriptors() -> io::Result<(OwnedFd, OwnedFd)> {
         .open("/dev/null")?;
     stdio::dup2_stdin(&null)?;
     stdio::dup2_stdout(&null)?;
+
     for fd in [&input, &output] {
         rustix::io::ioctl_fionbio(fd, true)?;
     }
@@ -155,20 +163,29 @@ fn take_descriptors() -> io::Result<(OwnedFd, OwnedFd)> {
 }
 
 impl Relay {
+    /// Handles the origin's messages until the connection ends.
+    async fn serve(self: &Arc<Self>, input: OwnedFd) -> io::Result<()> {
+        let reader = AsyncFdReader::new(input)?;
+        let mut stream = FrameStream::frames(MAX_RELAY_FRAME_BYTES);
+        self.multiplexer
+            .receive(&reader, &mut stream, |message| self.handle_message(message))
+            .await;
+        Ok(())
+    }
+
     fn handle_message(self: &Arc<Self>, message: ToRelay) {
         match message {
-            // Ignore the error if the host has no such directory.
-            ToRelay::SetCurrentDir(directory) => drop(std::env::set_current_dir(directory)),
+            ToRelay::SetCurrentDir(directory) => {
+                // Ignore the error if the host has no such directory.
+                let _ = std::env::set_current_dir(directory);
+            }
             ToRelay::WriteFile {
                 number,
                 path,
                 mode,
                 is_link,
             } => {
-                let content = self.multiplexer.open_incoming(PipeId {
-                    process: number,
-                    pipe: RelayedPipe::Input,
-                });
+                let content = self.multiplexer.open_incoming(PipeId::for_file(number));
                 // Sending fails if the writer thread is not running. The origin then times out.
                 let _ = self.file_writer.send(IncomingFile {
                     number,
@@ -179,72 +196,75 @@ impl Relay {
                 });
             }
             ToRelay::CleanUpDirectory { directory, keeps } => {
-                let removed = self
-                    .directory
-                    .lock()
-                    .as_mut()
-                    .and_then(|own| own.release_subdirectory(directory, keeps));
-                if let Some(removed) = removed {
-                    // The removal fails if a process is still writing to the directory. The relay
-                    // tries again when it exits.
-                    drop(tokio::task::spawn_blocking(move || {
-                        resources::remove(&removed)
-                    }));
+                if keeps {
+                    self.keep_subdirectory(directory);
+                } else {
+                    self.remove_subdirectory(&directory);
                 }
             }
             ToRelay::Fetch { number, directory } => {
-                let trunk = Arc::clone(&self.multiplexer);
+                let multiplexer = Arc::clone(&self.multiplexer);
                 tokio::task::spawn_blocking(move || {
-                    trunk.send_control(FromRelay::Fetched {
-                        number,
-                        files: fetch::read_directory(directory.as_ref()),
-                    })
+                    let files = fetch::read_directory(directory.as_ref());
+                    multiplexer.send_control(FromRelay::Fetched { number, files });
                 });
             }
-            ToRelay::Shutdown => drop(
-                self.directory
-                    .lock()
-                    .as_mut()
-                    .map(RelayDirectory::mark_clean_shutdown),
-            ),
-            ToRelay::Spawn { process, spawn } => drop(io_thread::spawn(
-                Arc::clone(self).spawn_and_supervise(process, spawn),
-            )),
-            ToRelay::Process {
-                process: id,
-                request,
-            } => {
-                let Some(process) = self.processes.lock().get(&id).cloned() else {
-                    return;
-                };
-                match request {
-                    // Ignore this request. If a process was stopped at its spawn for tracing, the
-                    // relay resumes it without being asked.
-                    ProcessRequest::Release => {}
-                    ProcessRequest::Examine(look) => {
-                        let (condition, tracing_remark) =
-                            (process.condition(look), process.tracing_note());
-                        self.report_event(
-                            id,
-                            ProcessEvent::Examined {
-                                condition,
-                                tracing_remark,
-                            },
-                        );
-                    }
-                    ProcessRequest::Kill => process.kill(),
-                    ProcessRequest::Signal { pid, signal } => process.signal(pid, signal),
-                    ProcessRequest::Pause { turn } => {
-                        self.pause_or_resume(id, turn, async move { process.pause().await })
-                    }
-                    ProcessRequest::Resume { turn } => {
-                        self.pause_or_resume(id, turn, async move { process.resume().await })
-                    }
+            ToRelay::Shutdown => {
+                if let Some(directory) = &mut *self.directory.lock() {
+                    directory.mark_clean_shutdown();
                 }
+            }
+            ToRelay::Spawn { process, spawn } => {
+                io_thread::spawn(Arc::clone(self).spawn_and_supervise(process, spawn));
+            }
+            ToRelay::Process { process, request } => self.handle_process_request(process, request),
+        }
+    }
+
+    fn keep_subdirectory(&self, name: OsString) {
+        if let Some(directory) = &mut *self.directory.lock() {
+            directory.keep_subdirectory(name);
+        }
+    }
+
+    fn remove_subdirectory(&self, name: &OsStr) {
+        let path = match &*self.directory.lock() {
+            Some(directory) => directory.path().join(name),
+            None => return,
+        };
+        // The removal fails if a process is still writing to the directory. The relay tries again
+        // when it exits.
+        tokio::task::spawn_blocking(move || resources::remove(&path));
+    }
+
+    fn handle_process_request(self: &Arc<Self>, id: u64, request: ProcessRequest) {
+        let Some(process) = self.processes.lock().get(&id).cloned() else {
+            return;
+        };
+
+        match request {
+            // Ignore this request. If a process was stopped at its spawn for tracing, the relay
+            // resumes it without being asked.
+            ProcessRequest::Release => {}
+            ProcessRequest::Examine(examination) => {
+                let event = ProcessEvent::Examined {
+                    condition: process.condition(examination),
+                    tracing_remark: process.tracing_note(),
+                };
+                self.report_event(id, event);
+            }
+            ProcessRequest::Kill => process.kill(),
+            ProcessRequest::Signal { pid, signal } => process.signal(pid, signal),
+            ProcessRequest::Pause { turn } => {
+                self.pause_or_resume(id, turn, async move { process.pause().await });
+            }
+            ProcessRequest::Resume { turn } => {
+                self.pause_or_resume(id, turn, async move { process.resume().await });
             }
         }
     }
 
+    /// Runs `change` in a task, and reports its outcome as the answer to the request `turn`.
     fn pause_or_resume(
         self: &Arc<Self>,
         process: u64,
@@ -271,43 +291,67 @@ impl Relay {
     /// Spawns a process, and reports its events to the origin until the process and all its
     /// descendants have exited.
     async fn spawn_and_supervise(self: Arc<Self>, id: u64, spawn: RelaySpawnRequest) {
-        let name = spawn.name.clone();
-        let spawned = match prepare_spawn_request(spawn) {
-            Ok(request) => client::spawn_relayed(request, name.as_deref()).await,
-            Err(error) => Err(error),
-        };
+        match spawn_process(spawn).await {
+            Ok(spawned) => self.supervise(id, spawned).await,
+            Err(error) => self.multiplexer.send_control(FromRelay::Spawned {
+                process: id,
+                outcome: Err(to_spawn_failure(&error)),
+            }),
+        }
+    }
+
+    /// Forwards the pipes of a new process, and reports its events from `Spawned` to `Gone`.
+    async fn supervise(&self, id: u64, spawned: SpawnedProcess) {
         let SpawnedProcess {
             process,
             stdin,
             frames,
             console,
-        } = match spawned {
-            Ok(spawned) => spawned,
-            Err(error) => {
-                return self.multiplexer.send_control(FromRelay::Spawned {
-                    process: id,
-                    outcome: Err(to_spawn_failure(&error)),
-                });
-            }
-        };
+        } = spawned;
+        let pipe_id = |pipe| PipeId { process: id, pipe };
+
         self.processes.lock().insert(id, Arc::clone(&process));
-        let (ended, ending) = watch::channel(false);
-        let pipe = |pipe| PipeId { process: id, pipe };
-        let input = self
+        let input_task = self
             .multiplexer
-            .forward_to_fd(pipe(RelayedPipe::Input), stdin);
+            .forward_to_fd(pipe_id(RelayedPipe::Input), stdin);
         self.multiplexer.send_control(FromRelay::Spawned {
             process: id,
             outcome: Ok(process.pid),
         });
-        let drain = |which, fd| {
-            self.multiplexer
-                .forward_from_fd(pipe(which), fd, ending.clone())
-        };
-        let outputs = [
-            frames.map(|fd| drain(RelayedPipe::Frames, fd)),
-            console.map(|fd| drain(RelayedPipe::Console, fd)),
-        ];
+
+        let (ending_sender, ending) = watch::channel(false);
+        let mut output_tasks = Vec::new();
+        for (pipe, fd) in [
+            (RelayedPipe::Frames, frames),
+            (RelayedPipe::Console, console),
+        ] {
+            if let Some(fd) = fd {
+                let task = self
+                    .multiplexer
+                    .forward_from_fd(pipe_id(pipe), fd, ending.clone());
+                output_tasks.push(task);
+            }
+        }
+
+        self.report_exit(id, &process).await;
+        let leaked = process.gone().await;
+        for child in process.crashed_children() {
+            self.report_event(id, ProcessEvent::ChildCrashed(child));
+        }
+        self.processes.lock().remove(&id);
+
+        // Tell the forwarding tasks to send the remaining output, which must precede the `Gone`
+        // event. This send fails if those tasks have already finished.
+        let _ = ending_sender.send(true);
+        for task in output_tasks {
+            let _ = task.await; // A task that panicked has nothing more to send.
+        }
+        io_thread::abort(&input_task.abort_handle());
+        self.report_event(id, ProcessEvent::Gone { leaked });
+    }
+
+    /// Waits until the process has exited, and tells the origin how it ended.
+    async fn report_exit(&self, id: u64, process: &SupervisedProcess) {
         let exit = match process.ended().await {
             Reason::Exited(status) => ChildExit::Status(status),
             Reason::Killed(signal) => ChildExit::Signal(signal),
@@ -318,82 +362,68 @@ impl Relay {
             self.multiplexer
                 .send_control(FromRelay::OutOfMemory { process: id });
         }
-        let failed = process
-            .keeper_error()
-            .map(|error| ProcessEvent::KeeperFailed(error.to_owned()));
-        self.report_event(id, failed.unwrap_or(ProcessEvent::Exited(exit)));
-        if let Some(report) = process.crash_report(&process.ended().await).await {
+
+        let event = match process.keeper_error() {
+            Some(error) => ProcessEvent::KeeperFailed(error.to_owned()),
+            None => ProcessEvent::Exited(exit),
+        };
+        self.report_event(id, event);
+
+        let reason = process.ended().await;
+        if let Some(report) = process.crash_report(&reason).await {
             self.multiplexer.send_control(FromRelay::Crashed {
                 process: id,
                 report,
             });
         }
-        let leaked = process.gone().await;
-        process
-            .crashed_children()
-            .into_iter()
-            .for_each(|child| self.report_event(id, ProcessEvent::ChildCrashed(child)));
-        self.processes.lock().remove(&id);
-        // Tell the forwarding tasks to send the remaining output, which must precede the `Gone`
-        // event. This send fails if those tasks have already finished.
-        let _ = ended.send(true);
-        for output in outputs.into_iter().flatten() {
-            let _ = output.await; // A task that panicked has nothing more to send.
-        }
-        io_thread::abort(&input.abort_handle());
-        self.report_event(id, ProcessEvent::Gone { leaked });
     }
 }
 
-fn prepare_spawn_request(spawn: RelaySpawnRequest) -> io::Result<SpawnRequest> {
-    let RelaySpawnRequest {
-        program,
-        arg0,
-        args,
-        env,
-        current_dir,
-        makes_dir,
-        has_input,
-        has_frames,
-        ..
-    } = spawn;
-    if let Some(directory) = current_dir.as_deref().filter(|_| makes_dir) {
-        let directory = Path::new(directory);
-        let made = directory
-            .parent()
-            .map_or(Ok(()), secure_dir::create_or_open);
-        made.and_then(|()| secure_dir::create_or_open(directory))
-            .map_err(|error| {
-                let what = format!(
-                    "cannot create its directory `{}`: {error}",
-                    directory.display()
-                );
-                io::Error::new(io::ErrorKind::NotADirectory, what)
-            })?;
+async fn spawn_process(spawn: RelaySpawnRequest) -> io::Result<SpawnedProcess> {
+    if spawn.makes_dir
+        && let Some(directory) = &spawn.current_dir
+    {
+        create_with_parent(Path::new(directory)).map_err(|error| {
+            let message = format!(
+                "cannot create its directory `{}`: {error}",
+                directory.display()
+            );
+            io::Error::new(io::ErrorKind::NotADirectory, message)
+        })?;
     }
-    let env = env
+
+    let env = spawn
+        .env
         .into_iter()
         .map(|(name, value)| (name, EnvValue::from(value)))
         .collect();
-    let stdin = if has_input {
+    let stdin = if spawn.has_input {
         StdinMode::Pipe
     } else {
         StdinMode::Null
     };
-    let output = if has_frames {
+    let output = if spawn.has_frames {
         OutputPipes::Separate
     } else {
         OutputPipes::Console
     };
-    let current_dir = current_dir.map(Into::into);
-    Ok(SpawnRequest {
-        arg0,
+
+    let request = SpawnRequest {
+        arg0: spawn.arg0,
         env,
-        current_dir,
+        current_dir: spawn.current_dir.map(Into::into),
         stdin,
         output,
-        ..SpawnRequest::new(program, args)
-    })
+        ..SpawnRequest::new(spawn.program, spawn.args)
+    };
+    client::spawn_relayed(request, spawn.name.as_deref()).await
+}
+
+fn create_with_parent(directory: &Path) -> io::Result<()> {
+    if let Some(parent) = directory.parent() {
+        secure_dir::create_or_open(parent)?;
+    }
+    secure_dir::create_or_open(directory)
 }
 
 fn to_spawn_failure(error: &io::Error) -> RelaySpawnFailure {
