@@ -1,6 +1,11 @@
 //! Detects when a peer has finished starting. This applies to peers that are not nodes, called
 //! *programs* here, and to nodes with the option `ready`.
 //!
+//! Before the spawn, the `checker` makes sure that no earlier server satisfies the condition.
+//! Afterwards, `Ready::Line` is searched in the output as it arrives, and the other conditions are
+//! polled in numbered *attempts*, which the `schedule` begins and cancels. The `findings` keep what
+//! the attempts have seen for the error of a failed start, and are frozen once they are concluded.
+//!
 //! It may use `calls`, and the subjects before that one in `lib.rs`.
 //! `control` acts on its result.
 
@@ -48,8 +53,18 @@ mod unix_socket;
 use checker::ReadinessChecker;
 use findings::{ReadinessFindings, ReadyAttemptHandle};
 use line::OutputTextSearch;
-use schedule::MIN_ANSWER_WAIT;
-use status::{NotReadyReason, ReadyStatus};
+use schedule::{MIN_ANSWER_WAIT, ReadinessStep};
+use status::{NotReadyReason, PermanentFailure, ReadyStatus};
+
+/// The number of the attempt after the program's exit, which the schedule does not know.
+const FINAL_ATTEMPT_NUMBER: u64 = u64::MAX;
+
+struct FinishedAttempt {
+    number: u64,
+    status: ReadyStatus,
+}
+
+type OpenAttempts = PendingFutures<FinishedAttempt>;
 
 #[derive(Debug)]
 pub(crate) struct ReadinessMonitor {
@@ -74,22 +89,28 @@ impl ReadinessMonitor {
         if options.given.program.is_none() && options.given.ready.is_none() {
             return Ok(None);
         }
-        let mut attempts = ReadinessChecker::new(
+
+        let mut checker = ReadinessChecker::new(
             options,
             host.map(|host| &**host),
             request.current_dir.clone(),
         )?;
-        let port_holder = port_holders::port_in_use_hint(launch_spec);
-        attempts
-            .rule_out_earlier_server(host, port_holder.as_deref(), owner.until_ended().as_mut())
+        let port_holder_hint = port_holders::port_in_use_hint(launch_spec);
+        checker
+            .rule_out_earlier_server(
+                host,
+                port_holder_hint.as_deref(),
+                owner.until_ended().as_mut(),
+            )
             .await?;
-        let findings = Mutex::new(ReadinessFindings::new(&attempts));
+
+        let findings = Mutex::new(ReadinessFindings::new(&checker));
         Ok(Some(Arc::new(Self {
-            checker: attempts,
+            checker,
             findings,
             started_at: OnceLock::new(),
             undisturbed_output: OnceLock::new(),
-            port_holder_hint: port_holder,
+            port_holder_hint,
         })))
     }
 
@@ -120,20 +141,20 @@ impl ReadinessMonitor {
         console: Option<OwnedFd>,
         tasks: &mut Vec<JoinHandle<()>>,
     ) -> io::Result<()> {
-        let source = if stdout.is_some() {
+        // If standard output has its own pipe, the console pipe carries only standard error.
+        let console_source = if stdout.is_some() {
             OutputSource::Stderr
         } else {
             OutputSource::Console
         };
-        for (source, pipe) in [(OutputSource::Console, stdout), (source, console)] {
+        for (source, pipe) in [(OutputSource::Console, stdout), (console_source, console)] {
             if let Some(pipe) = pipe {
-                tasks.push(io_thread::spawn(Arc::clone(self).forward_output(
-                    context.clone(),
-                    source,
-                    AsyncFdReader::new(pipe)?,
-                )));
+                let reader = AsyncFdReader::new(pipe)?;
+                let forwarding = Arc::clone(self).forward_output(context.clone(), source, reader);
+                tasks.push(io_thread::spawn(forwarding));
             }
         }
+
         match &self.checker.condition {
             ReadyCondition::Spawned => context.report(ConnectionEvent::Ready),
             ReadyCondition::Line(_) => {}
@@ -154,22 +175,24 @@ impl ReadinessMonitor {
             ReadyCondition::Line(text) => Some(OutputTextSearch::new(text)),
             _ => None,
         };
-        let seen = |bytes: &[u8]| {
-            let Some(is_found) = search.as_mut().map(|search| search.search_chunk(bytes)) else {
+        let on_output = |bytes: &[u8]| {
+            let Some(active_search) = &mut search else {
                 return;
             };
+            let is_found = active_search.search_chunk(bytes);
             self.update_findings(|findings| findings.has_printed = true);
             if is_found {
                 search = None;
                 context.report(ConnectionEvent::Ready);
             }
         };
+
         connection::read_console(
             Arc::clone(&context.peer),
             source,
             reader,
             context.process_exited.clone(),
-            seen,
+            on_output,
         )
         .await;
         if search.is_some() {
@@ -182,129 +205,161 @@ impl ReadinessMonitor {
     /// Polls the condition until the program is ready or has exited. Polling is needed because no
     /// event reports this condition.
     async fn poll_until_ready(self: Arc<Self>, context: ConnectionContext) {
-        let (mut ending, mut open) = (context.process_exited.clone(), PendingFutures::new());
+        let mut process_exited = context.process_exited.clone();
+        let mut attempts = OpenAttempts::new();
+
         loop {
             // Once the findings are concluded, no step is due.
             let next = self.update_findings(|findings| findings.schedule.next_step());
-            let due = Deadline::at(next.and_then(|(due, _)| self.started_at().checked_add(due)));
+            let due = Deadline::at(next.and_then(|next| self.started_at().checked_add(next.due)));
+
             tokio::select! {
                 biased;
-                () = io_thread::wait_until_set(&mut ending) => {
-                    // After a failure, a file or an answer may be left over, or come from another
-                    // server.
-                    if !self.is_concluded() && context.peer.process.exit_status().is_some_and(|it| it.success()) {
-                        io_thread::within(Deadline::after(MIN_ANSWER_WAIT), self.check_after_exit(&mut open, &context)).await;
-                    }
+                () = io_thread::wait_until_set(&mut process_exited) => {
+                    self.handle_exit(&mut attempts, &context).await;
                     break;
                 }
-                Some((number, look)) = io_thread::next_completed(&mut open) => {
-                    if let Some(Some(event)) = self.update_findings(|findings| self.finish_attempt(findings, number, look, &context)) {
+                Some(attempt) = io_thread::next_completed(&mut attempts) => {
+                    if let Some(event) = self.finish_attempt(attempt, &context) {
                         context.report(event);
                         break;
                     }
                 }
                 () = due.wait() => {
-                    let (now, begin) = (self.elapsed(), |number| self.begin_attempt(number, &mut open));
-                    if let Some((_, step)) = next {
-                        self.update_findings(|findings| findings.schedule.take_step(step, now, begin));
+                    if let Some(next) = next {
+                        self.take_step(next.step, &mut attempts);
                     }
                 }
             }
         }
+
         self.findings.lock().schedule.cancel_all();
         // Wait until the processes of the cancelled probes are gone.
-        while io_thread::next_completed(&mut open).await.is_some() {}
+        while io_thread::next_completed(&mut attempts).await.is_some() {}
+    }
+
+    fn take_step(self: &Arc<Self>, step: ReadinessStep, attempts: &mut OpenAttempts) {
+        let now = self.elapsed();
+        let begin = |number| self.begin_attempt(number, attempts);
+        self.update_findings(|findings| findings.schedule.take_step(step, now, begin));
+    }
+
+    /// Gives a program that has exited successfully a last chance to count as ready.
+    async fn handle_exit(
+        self: &Arc<Self>,
+        attempts: &mut OpenAttempts,
+        context: &ConnectionContext,
+    ) {
+        if self.is_concluded() {
+            return;
+        }
+
+        // After a failure, a file or an answer may be left over, or come from another server.
+        let exit_status = context.peer.process.exit_status();
+        if exit_status.is_some_and(|status| status.success()) {
+            let deadline = Deadline::after(MIN_ANSWER_WAIT);
+            io_thread::within(deadline, self.check_after_exit(attempts, context)).await;
+        }
     }
 
     /// Lets the open attempts finish, and then makes a last one if the condition can outlast the
     /// program.
     async fn check_after_exit(
         self: &Arc<Self>,
-        open: &mut PendingFutures<(u64, ReadyStatus)>,
+        attempts: &mut OpenAttempts,
         context: &ConnectionContext,
     ) {
-        use ReadyCondition::{Check, File, Probe};
-        let mut last = None;
-        loop {
-            match io_thread::next_completed(open).await {
-                Some((_, ReadyStatus::Ready)) => break,
-                Some((_, ReadyStatus::Unclear(doubt))) => {
-                    context.peer.incidents().raise_warning(doubt);
-                    break;
-                }
-                Some(_) => {}
-                None if last.is_none()
-                    && matches!(self.checker.condition, File(_) | Probe(_) | Check(_)) =>
-                {
-                    last = Some(self.begin_attempt(u64::MAX, open));
-                }
-                None => return,
-            }
+        let can_outlast_program = matches!(
+            self.checker.condition,
+            ReadyCondition::File(_) | ReadyCondition::Probe(_) | ReadyCondition::Check(_)
+        );
+
+        let mut is_ready = wait_for_success(attempts, context).await;
+        if !is_ready && can_outlast_program {
+            // Keep the handle, because dropping it cancels the attempt.
+            let _handle = self.begin_attempt(FINAL_ATTEMPT_NUMBER, attempts);
+            is_ready = wait_for_success(attempts, context).await;
         }
-        context.report(ConnectionEvent::Ready);
+
+        if is_ready {
+            context.report(ConnectionEvent::Ready);
+        }
     }
 
-    /// Adds an attempt to `open`, and returns its handle.
+    /// Adds an attempt to `attempts`, and returns its handle.
     fn begin_attempt(
         self: &Arc<Self>,
         number: u64,
-        open: &mut PendingFutures<(u64, ReadyStatus)>,
+        attempts: &mut OpenAttempts,
     ) -> ReadyAttemptHandle {
-        let ((cancel, cancelled), readiness) = (oneshot::channel(), Arc::clone(self));
-        let running = ReadyAttemptHandle {
+        let (cancel, cancelled) = oneshot::channel();
+        let handle = ReadyAttemptHandle {
             _cancel: cancel,
             probe_output: Arc::default(),
         };
-        let printed = Arc::clone(&running.probe_output);
-        open.push(Box::pin(async move {
-            // The wait always fails, because the sender is only ever dropped.
-            let interrupt = pin!(async { cancelled.await.unwrap_or_default() });
-            (
-                number,
-                readiness.checker.check_once(&printed, interrupt).await,
-            )
+
+        let monitor = Arc::clone(self);
+        let probe_output = Arc::clone(&handle.probe_output);
+        attempts.push(Box::pin(async move {
+            let interrupt = pin!(async {
+                // The wait always fails, because the sender is only ever dropped.
+                let _ = cancelled.await;
+            });
+            let status = monitor.checker.check_once(&probe_output, interrupt).await;
+            FinishedAttempt { number, status }
         }));
-        running
+        handle
     }
 
     /// Records the result of an attempt. Returns the event to report if that result ends the
     /// search.
     fn finish_attempt(
         &self,
-        findings: &mut ReadinessFindings,
-        number: u64,
-        look: ReadyStatus,
+        attempt: FinishedAttempt,
         context: &ConnectionContext,
     ) -> Option<ConnectionEvent> {
+        let mut findings = self.findings.lock();
+        if findings.is_concluded {
+            return None;
+        }
+
         let now = self.elapsed();
-        let is_recent =
-            findings
-                .schedule
-                .finish_attempt(number, now, self.checker.retry_delay(now));
-        match look {
-            ReadyStatus::Ready => return Some(ConnectionEvent::Ready),
-            ReadyStatus::Unclear(doubt) => {
-                context.peer.incidents().raise_warning(doubt);
-                return Some(ConnectionEvent::Ready);
+        let pause = self.checker.retry_delay(now);
+        let is_most_recent = findings.schedule.finish_attempt(attempt.number, now, pause);
+
+        match attempt.status {
+            ReadyStatus::Ready => Some(ConnectionEvent::Ready),
+            ReadyStatus::Unclear(warning) => {
+                context.peer.incidents().raise_warning(warning);
+                Some(ConnectionEvent::Ready)
             }
-            ReadyStatus::Never { problem, hint } => {
+            ReadyStatus::Never(PermanentFailure { problem, hint }) => {
                 context.peer.console.note(
                     "`peer` stopped this program, because its option `ready` cannot be checked",
                 );
-                findings.permanent_failure =
-                    Some((format!("{problem}; the program was stopped"), hint));
-                return Some(ConnectionEvent::Ended(Some(Reason::Stopped)));
+                findings.permanent_failure = Some(PermanentFailure {
+                    problem: format!("{problem}; the program was stopped"),
+                    hint,
+                });
+                Some(ConnectionEvent::Ended(Some(Reason::Stopped)))
             }
-            ReadyStatus::NotYet(miss) if is_recent => findings.last_failure = Some(miss),
-            ReadyStatus::NotYet(_) | ReadyStatus::Interrupted => {}
+            ReadyStatus::NotYet(reason) => {
+                if is_most_recent {
+                    findings.last_failure = Some(reason);
+                }
+                None
+            }
+            ReadyStatus::Interrupted => None,
         }
-        None
     }
 
-    /// Applies an observation to the findings, unless they are concluded.
-    fn update_findings<T>(&self, observe: impl FnOnce(&mut ReadinessFindings) -> T) -> Option<T> {
+    /// Calls `update` on the findings. Returns `None` without calling it if they are concluded.
+    fn update_findings<T>(&self, update: impl FnOnce(&mut ReadinessFindings) -> T) -> Option<T> {
         let mut findings = self.findings.lock();
-        (!findings.is_concluded).then(|| observe(&mut findings))
+        if findings.is_concluded {
+            return None;
+        }
+        Some(update(&mut findings))
     }
 
     /// Ends the search. Call it before acting on a program that is not ready, because anything that
@@ -320,26 +375,24 @@ impl ReadinessMonitor {
     /// Finds out whether the server expects another protocol. This can disturb the program, so call
     /// it last before the kill that follows a time-out.
     pub(crate) async fn identify_protocol(&self, peer: &Incarnation) {
-        let Some(at) = self
-            .findings
-            .lock()
-            .last_failure
-            .as_ref()
-            .and_then(|last| last.wrong_protocol_suspect)
-        else {
+        let Some(address) = self.findings.lock().wrong_protocol_suspect() else {
             return;
         };
+
         self.undisturbed_output
             .get_or_init(|| peer.console.last_lines());
         peer.console.note(&format!(
-            "is not ready, so `peer` sends greetings to {at} to identify its protocol"
+            "is not ready, so `peer` sends greetings to {address} to identify its protocol"
         ));
-        if let Some((protocol, advice)) = self.checker.identify_protocol(at).await
-            && let Some(last) = &mut self.findings.lock().last_failure
-        {
-            *last = NotReadyReason {
-                hint: Some(advice),
-                ..NotReadyReason::new(format!("{}\n{protocol}", last.description))
+        let Some((protocol, hint)) = self.checker.identify_protocol(address).await else {
+            return;
+        };
+
+        if let Some(failure) = &mut self.findings.lock().last_failure {
+            *failure = NotReadyReason {
+                description: format!("{}\n{protocol}", failure.description),
+                hint: Some(hint),
+                wrong_protocol_suspect: None,
             };
         }
     }
@@ -354,11 +407,11 @@ impl ReadinessMonitor {
     /// in use.
     pub(crate) fn port_hint(&self, peer: &Incarnation) -> Option<&str> {
         let hint = self.port_holder_hint.as_deref()?;
-        let output = peer.console.read_tail(false).text().to_lowercase();
-        ["already in use", "address in use"]
-            .iter()
-            .any(|words| output.contains(words))
-            .then_some(hint)
+
+        let with_notes = false;
+        let output = peer.console.read_tail(with_notes).text().to_lowercase();
+        let is_in_use = output.contains("already in use") || output.contains("address in use");
+        is_in_use.then_some(hint)
     }
 
     pub(crate) fn boot_phase(&self) -> BootPhase {
@@ -370,7 +423,22 @@ impl ReadinessMonitor {
     }
 
     fn elapsed(&self) -> Duration {
-        let begun = self.started_at();
-        timeouts::now().saturating_duration_since(begun)
+        let started_at = self.started_at();
+        timeouts::now().saturating_duration_since(started_at)
     }
+}
+
+/// Waits until an attempt finds the program ready. Returns false if none of them does.
+async fn wait_for_success(attempts: &mut OpenAttempts, context: &ConnectionContext) -> bool {
+    while let Some(attempt) = io_thread::next_completed(attempts).await {
+        match attempt.status {
+            ReadyStatus::Ready => return true,
+            ReadyStatus::Unclear(warning) => {
+                context.peer.incidents().raise_warning(warning);
+                return true;
+            }
+            ReadyStatus::NotYet(_) | ReadyStatus::Never(_) | ReadyStatus::Interrupted => {}
+        }
+    }
+    false
 }

@@ -17,7 +17,7 @@ use peer_node::diag::error::Error;
 
 use super::file::PreexistingFile;
 use super::http_response::{HttpStatus, HttpStatusError};
-use super::schedule::{MIN_ANSWER_WAIT, ReadinessSchedule};
+use super::schedule::{AttemptOverlap, MIN_ANSWER_WAIT, ReadinessSchedule};
 use super::status::{NotReadyReason, ReadyCheckInterrupt, ReadyStatus};
 use super::{closure, http, port, probe, protocol, unix_socket};
 use crate::faults::provider;
@@ -25,7 +25,7 @@ use crate::hosts::{self, HostConnection};
 use crate::options::resolved::ResolvedOptions;
 use crate::options::{Exec, HttpRequest, ReadyCondition, UrlHost, WaitBoot, abstract_socket_name};
 use crate::output::tail::OutputTail;
-use crate::process::client::SpawnRequest;
+use crate::process::client::{SpawnRequest, SpawnedProcess};
 use crate::process::launch;
 use crate::state::address;
 
@@ -39,6 +39,12 @@ const LONG_PAUSE: Duration = Duration::from_millis(50);
 const LISTENER_SEARCH_PERIOD: u32 = 5;
 /// The status with which Go and nginx answer a plain request on a TLS port.
 const BAD_REQUEST: u16 = 400;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ExpectedFile {
+    Any,
+    Socket,
+}
 
 #[derive(Debug)]
 pub(super) struct ReadinessChecker {
@@ -72,128 +78,141 @@ impl ReadinessChecker {
     /// this before spawning the program.
     ///
     /// A probe or a closure cannot tell which server has answered it, so a leftover server would
-    /// pass for the new one. `holder` is the hint that names that server, if it is known.
+    /// pass for the new one. `holder_hint` is the hint that names that server, if it is known.
     pub(super) async fn rule_out_earlier_server(
         &mut self,
         host: Option<&Arc<HostConnection>>,
-        holder: Option<&str>,
+        holder_hint: Option<&str>,
         interrupt: ReadyCheckInterrupt<'_>,
     ) -> Result<(), Error> {
-        let (options, from) = (&self.options, self.options.endpoint());
-        let refuse = |problem: String, hint: &str| {
-            Err(Error::option(
-                "ready",
-                options.given.ready.clone().unwrap_or_default(),
-                problem,
-            )
-            .hint(hint))
-        };
-        let taken = |at: &dyn fmt::Debug, other: &str| {
-            let hint = format!("stop that process, or give the program {other}");
-            refuse(
-                format!("another process already listens on {at:?}"),
-                holder.unwrap_or(&hint),
-            )
-        };
         let limit = self.boot_limit().min(MIN_ANSWER_WAIT);
         let interrupt = pin!(async {
-            io_thread::within(Deadline::after(limit), interrupt)
-                .await
-                .unwrap_or_default()
+            io_thread::within(Deadline::after(limit), interrupt).await;
         });
-        let look = match &self.condition {
-            ReadyCondition::Spawned | ReadyCondition::Line(_) => return Ok(()),
-            ReadyCondition::Tcp(at) => {
-                return port::connect(from, *at)
-                    .await
-                    .map_or(Ok(()), |_| taken(at, "a free port"));
+
+        match &self.condition {
+            ReadyCondition::Spawned | ReadyCondition::Line(_) => {}
+            ReadyCondition::Tcp(address) => {
+                let connected = port::connect(self.options.endpoint(), *address).await;
+                if connected.is_ok() {
+                    return Err(self.address_taken_error(address, "a free port", holder_hint));
+                }
             }
             // Reject any existing listener regardless of its current HTTP status, because it might
             // return the expected status later.
             ReadyCondition::Http(url, _) => {
-                let Ok(request) = &url.request else {
-                    return Ok(());
-                };
-                let connected = io_thread::within(
-                    Deadline::after(MIN_ANSWER_WAIT),
-                    http::connect(from, request),
-                )
-                .await;
-                return connected
-                    .and_then(Result::ok)
-                    .map_or(Ok(()), |(at, _)| taken(&at, "a free port"));
+                if let Ok(request) = &url.request
+                    && let Some(address) = self.find_http_listener(request).await
+                {
+                    return Err(self.address_taken_error(&address, "a free port", holder_hint));
+                }
             }
-            ReadyCondition::Unix(path) if unix_socket::connect(&self.socket_path(path)).is_ok() => {
-                return taken(&self.socket_path(path), "another path");
-            }
-            ReadyCondition::Unix(path) | ReadyCondition::File(path) => {
+            ReadyCondition::Unix(path) => {
+                let socket = self.socket_path(path);
+                if unix_socket::connect(&socket).is_ok() {
+                    return Err(self.address_taken_error(&socket, "another path", holder_hint));
+                }
                 self.preexisting_file = PreexistingFile::inspect(&self.resolve_path(path)).await;
-                return Ok(());
+            }
+            ReadyCondition::File(path) => {
+                self.preexisting_file = PreexistingFile::inspect(&self.resolve_path(path)).await;
             }
             ReadyCondition::Probe(command) => {
-                let spawned = match (self.probe_request(command).await, host) {
-                    // The peer's directory does not exist on the host yet, so the spawn must create
-                    // it.
-                    (Ok(request), Some(host)) => host.spawn(request, None, options.own_dir).await,
-                    (Ok(request), None) => hosts::spawn_on_peer_host(options, request).await,
-                    (Err(error), _) => Err(error),
-                };
+                let spawned = self.spawn_probe_before_peer(command, host).await;
                 match probe::wait_for_result(command, spawned, &Mutex::default(), interrupt).await {
                     // The probe cannot be executed yet. That is not an error, because the program
                     // may create the probe's executable.
-                    ReadyStatus::Never { .. } => return Ok(()),
-                    look => look,
+                    ReadyStatus::Never(_) => {}
+                    status => self.expect_not_ready(status, holder_hint)?,
                 }
             }
             ReadyCondition::Check(check) => {
-                unless_interrupted(interrupt, closure::call(check)).await
+                let status = unless_interrupted(interrupt, closure::call(check)).await;
+                self.expect_not_ready(status, holder_hint)?;
             }
-        };
-        match look {
-            ReadyStatus::Ready | ReadyStatus::Unclear(_) => refuse(
-                "the readiness check succeeds before the program has started, so it may be \
-                 reaching an earlier server"
-                    .to_owned(),
-                holder.unwrap_or(
+        }
+        Ok(())
+    }
+
+    async fn find_http_listener(&self, request: &HttpRequest) -> Option<SocketAddr> {
+        let connecting = http::connect(self.options.endpoint(), request);
+        match io_thread::within(Deadline::after(MIN_ANSWER_WAIT), connecting).await {
+            Some(Ok((address, _stream))) => Some(address),
+            Some(Err(_)) | None => None,
+        }
+    }
+
+    /// Fails if a check before the spawn has succeeded, or can never succeed.
+    fn expect_not_ready(
+        &self,
+        status: ReadyStatus,
+        holder_hint: Option<&str>,
+    ) -> Result<(), Error> {
+        match status {
+            ReadyStatus::Ready | ReadyStatus::Unclear(_) => {
+                let problem = "the readiness check succeeds before the program has started, so it \
+                               may be reaching an earlier server";
+                let hint = holder_hint.unwrap_or(
                     "stop that server, or give the program a free port; the `ready` check must not \
                      succeed while your program is not running",
-                ),
-            ),
-            ReadyStatus::Never { problem, hint } => refuse(problem, hint),
+                );
+                Err(self.option_error(problem.to_owned(), hint))
+            }
+            ReadyStatus::Never(failure) => Err(self.option_error(failure.problem, failure.hint)),
             ReadyStatus::NotYet(_) | ReadyStatus::Interrupted => Ok(()),
         }
     }
 
-    /// Makes one attempt, which has no time limit. A probe's output is collected in `printed`.
+    /// `alternative` is what the program should get instead of `address`.
+    fn address_taken_error(
+        &self,
+        address: &dyn fmt::Debug,
+        alternative: &str,
+        holder_hint: Option<&str>,
+    ) -> Error {
+        let problem = format!("another process already listens on {address:?}");
+        let default_hint = format!("stop that process, or give the program {alternative}");
+        self.option_error(problem, holder_hint.unwrap_or(&default_hint))
+    }
+
+    fn option_error(&self, problem: String, hint: &str) -> Error {
+        let ready = self.options.given.ready.clone().unwrap_or_default();
+        Error::option("ready", ready, problem).hint(hint)
+    }
+
+    /// Makes one attempt, which has no time limit. A probe's output is collected in `probe_output`.
     pub(super) async fn check_once(
         &self,
-        printed: &Mutex<OutputTail>,
+        probe_output: &Mutex<OutputTail>,
         interrupt: ReadyCheckInterrupt<'_>,
     ) -> ReadyStatus {
         match &self.condition {
             ReadyCondition::Spawned | ReadyCondition::Line(_) => ReadyStatus::Interrupted,
-            ReadyCondition::Tcp(at) => unless_interrupted(interrupt, self.check_port(*at)).await,
+            ReadyCondition::Tcp(address) => {
+                unless_interrupted(interrupt, self.check_port(*address)).await
+            }
             ReadyCondition::Http(url, status) => match &url.request {
                 Ok(request) => {
                     unless_interrupted(interrupt, self.check_url(request, *status)).await
                 }
-                // `verify` has already rejected an invalid URL.
+                // `StartOptions::verify` has already rejected an invalid URL.
                 Err(_) => ReadyStatus::Interrupted,
             },
-            ReadyCondition::File(path) => self.check_file(&self.resolve_path(path), false),
+            ReadyCondition::File(path) => {
+                self.check_file(&self.resolve_path(path), ExpectedFile::Any)
+            }
             ReadyCondition::Unix(path) if abstract_socket_name(path).is_some() => {
                 connection_status(unix_socket::connect(path))
             }
-            ReadyCondition::Unix(path) => self.check_file(&self.resolve_path(path), true),
+            ReadyCondition::Unix(path) => {
+                self.check_file(&self.resolve_path(path), ExpectedFile::Socket)
+            }
             ReadyCondition::Check(check) => {
                 unless_interrupted(interrupt, closure::call(check)).await
             }
             ReadyCondition::Probe(command) => {
-                let spawned = async {
-                    hosts::spawn_on_peer_host(&self.options, self.probe_request(command).await?)
-                        .await
-                };
-                probe::wait_for_result(command, spawned.await, printed, interrupt).await
+                let spawned = self.spawn_probe(command).await;
+                probe::wait_for_result(command, spawned, probe_output, interrupt).await
             }
         }
     }
@@ -211,10 +230,11 @@ impl ReadinessChecker {
     }
 
     pub(super) fn new_schedule<T>(&self) -> ReadinessSchedule<T> {
-        ReadinessSchedule::new(
-            self.boot_limit(),
-            matches!(self.condition, ReadyCondition::Check(_)),
-        )
+        let overlap = match self.condition {
+            ReadyCondition::Check(_) => AttemptOverlap::Exclusive,
+            _ => AttemptOverlap::Concurrent,
+        };
+        ReadinessSchedule::new(self.boot_limit(), overlap)
     }
 
     fn boot_limit(&self) -> Duration {
@@ -235,20 +255,18 @@ impl ReadinessChecker {
         }
     }
 
-    async fn check_port(&self, at: SocketAddr) -> ReadyStatus {
-        let Err(error) = port::connect(self.options.endpoint(), at).await else {
+    async fn check_port(&self, address: SocketAddr) -> ReadyStatus {
+        let Err(error) = port::connect(self.options.endpoint(), address).await else {
             return ReadyStatus::Ready;
         };
-        self.search_other_listener(
-            at,
-            &format!("`Ready::TcpAt(Ipv6Addr::LOCALHOST, {})`", at.port()),
-        )
-        .await;
+
+        let ipv6_option = format!("`Ready::TcpAt(Ipv6Addr::LOCALHOST, {})`", address.port());
+        self.search_other_listener(address, &ipv6_option).await;
         self.connection_failure_status(error)
     }
 
     async fn check_url(&self, request: &HttpRequest, awaited: Option<u16>) -> ReadyStatus {
-        let (at, stream) = match http::connect(self.options.endpoint(), request).await {
+        let (address, stream) = match http::connect(self.options.endpoint(), request).await {
             Ok(connected) => connected,
             Err(error) => {
                 if let UrlHost::Ip(ip) = request.host {
@@ -258,44 +276,35 @@ impl ReadinessChecker {
                 return self.connection_failure_status(error);
             }
         };
-        ReadyStatus::NotYet(match http::get_status(stream, request).await {
-            Ok(Ok(HttpStatus { code, .. }))
-                if awaited.map_or(code / 100 == 2, |awaited| awaited == code) =>
-            {
-                return ReadyStatus::Ready;
-            }
-            Ok(Ok(status @ HttpStatus { code, .. })) => NotReadyReason {
-                description: format!("the last status: {status}"),
-                // Give no advice for a 5xx status, which is normal for a server that is still
-                // starting.
-                hint: (200..500).contains(&code).then(|| {
-                    format!(
-                        "correct the URL; if this HTTP status means that the server is ready, \
-                         write `Ready::HttpStatus(url, {code})`"
-                    )
-                }),
-                wrong_protocol_suspect: (code == BAD_REQUEST).then_some(at),
-            },
-            Ok(Err(reply)) => NotReadyReason {
-                hint: Some(protocol::wrong_protocol_hint(&reply, at, &self.options)),
-                ..NotReadyReason::new(format!("the last request: {reply}"))
+
+        let reason = match http::get_status(stream, request).await {
+            Ok(Ok(status)) if is_awaited_status(status.code, awaited) => return ReadyStatus::Ready,
+            Ok(Ok(status)) => wrong_status_reason(&status, address),
+            Ok(Err(bad_reply)) => NotReadyReason {
+                hint: Some(protocol::wrong_protocol_hint(
+                    &bad_reply,
+                    address,
+                    &self.options,
+                )),
+                ..NotReadyReason::new(format!("the last request: {bad_reply}"))
             },
             Err(error) => NotReadyReason {
-                wrong_protocol_suspect: Some(at),
+                wrong_protocol_suspect: Some(address),
                 ..NotReadyReason::new(format!("the last request: {error}"))
             },
-        })
+        };
+        ReadyStatus::NotYet(reason)
     }
 
-    /// Finds out which protocol the server at `at` expects instead of HTTP/1. Returns it with a
-    /// hint.
+    /// Finds out which protocol the server at `address` expects instead of HTTP/1. Returns it with
+    /// a hint.
     pub(super) async fn identify_protocol(
         &self,
-        at: SocketAddr,
+        address: SocketAddr,
     ) -> Option<(HttpStatusError, String)> {
-        let expected = protocol::identify(self.options.endpoint(), at).await?;
-        let advice = protocol::wrong_protocol_hint(&expected, at, &self.options);
-        Some((expected, advice))
+        let expected = protocol::identify(self.options.endpoint(), address).await?;
+        let hint = protocol::wrong_protocol_hint(&expected, address, &self.options);
+        Some((expected, hint))
     }
 
     fn connection_failure_status(&self, error: io::Error) -> ReadyStatus {
@@ -308,59 +317,81 @@ impl ReadinessChecker {
     /// Records a hint for the user if the server listens on the right port but on the wrong
     /// address. Two cases are detected. A server that binds `localhost` often listens on `::1`. A
     /// peer in a test network may listen on its own loopback address, which the rest of the network
-    /// cannot reach.
-    async fn search_other_listener(&self, at: SocketAddr, for_ipv6: &str) {
-        let (from, port) = (self.options.endpoint(), at.port());
-        let is_due = self.failed_connections.fetch_add(1, Ordering::Relaxed)
-            % LISTENER_SEARCH_PERIOD
-            == LISTENER_SEARCH_PERIOD - 1;
-        let (other, advice) = match from {
-            _ if !is_due || self.other_listener_hint.get().is_some() => return,
-            Some(_) => (
-                (Ipv4Addr::LOCALHOST, port).into(),
-                format!(
-                    "the program listens on its own 127.0.0.1:{port} only: make it listen on \
-                     0.0.0.0:{port}"
-                ),
-            ),
-            None if at.ip() == Ipv4Addr::LOCALHOST => (
-                (Ipv6Addr::LOCALHOST, port).into(),
-                format!("[::1]:{port} has a listener: write {for_ipv6}"),
-            ),
-            None => return,
+    /// cannot reach. `ipv6_option` is what the user should write to wait for `::1`.
+    async fn search_other_listener(&self, address: SocketAddr, ipv6_option: &str) {
+        let earlier_failures = self.failed_connections.fetch_add(1, Ordering::Relaxed);
+        let is_due = earlier_failures % LISTENER_SEARCH_PERIOD == LISTENER_SEARCH_PERIOD - 1;
+        if !is_due || self.other_listener_hint.get().is_some() {
+            return;
+        }
+
+        let endpoint = self.options.endpoint();
+        let port = address.port();
+        let (other_ip, hint) = if endpoint.is_some() {
+            let hint = format!(
+                "the program listens on its own 127.0.0.1:{port} only: make it listen on \
+                 0.0.0.0:{port}"
+            );
+            (Ipv4Addr::LOCALHOST.into(), hint)
+        } else if address.ip() == Ipv4Addr::LOCALHOST {
+            let hint = format!("[::1]:{port} has a listener: write {ipv6_option}");
+            (Ipv6Addr::LOCALHOST.into(), hint)
+        } else {
+            return;
         };
-        if port::connect(from, other).await.is_ok() {
-            self.other_listener_hint.get_or_init(|| advice);
+
+        let other_address = SocketAddr::new(other_ip, port);
+        if port::connect(endpoint, other_address).await.is_ok() {
+            self.other_listener_hint.get_or_init(|| hint);
         }
     }
 
-    fn check_file(&self, path: &Path, needs_socket: bool) -> ReadyStatus {
-        let found = match fs::metadata(path) {
-            Ok(found) => found,
+    /// Checks that the new program has made the file. A socket must also accept a connection.
+    fn check_file(&self, path: &Path, expected: ExpectedFile) -> ReadyStatus {
+        let metadata = match fs::metadata(path) {
+            Ok(metadata) => metadata,
             Err(error) => return ReadyStatus::not_yet(error.to_string()),
         };
-        if let Some(doubt) = self
-            .preexisting_file
-            .as_ref()
-            .and_then(|earlier| earlier.stale_reason(path, &found))
+        if let Some(preexisting) = &self.preexisting_file
+            && let Some(reason) = preexisting.stale_reason(path, &metadata)
         {
-            return ReadyStatus::not_yet(doubt);
+            return ReadyStatus::not_yet(reason);
         }
-        match found
-            .file_type()
-            .is_socket()
-            .then(|| unix_socket::connect(path))
+
+        if !metadata.file_type().is_socket() {
+            return match expected {
+                ExpectedFile::Any => ReadyStatus::Ready,
+                ExpectedFile::Socket => ReadyStatus::not_yet("the file is not a socket"),
+            };
+        }
+
+        // The socket may be meant for another user's clients. So unless the condition requires a
+        // socket, the program counts as ready even if the origin has no permission to connect.
+        let connected = unix_socket::connect(path);
+        if let Err(error) = &connected
+            && error.kind() == io::ErrorKind::PermissionDenied
+            && expected == ExpectedFile::Any
         {
-            None if needs_socket => ReadyStatus::not_yet("the file is not a socket"),
-            // The socket may be meant for another user's clients. So unless the condition requires
-            // a socket, the program counts as ready even if the origin has no permission to
-            // connect.
-            Some(Err(error))
-                if !needs_socket && error.kind() == io::ErrorKind::PermissionDenied =>
-            {
-                ReadyStatus::Ready
-            }
-            connected => connected.map_or(ReadyStatus::Ready, connection_status),
+            return ReadyStatus::Ready;
+        }
+        connection_status(connected)
+    }
+
+    async fn spawn_probe(&self, command: &Exec) -> io::Result<SpawnedProcess> {
+        let request = self.probe_request(command).await?;
+        hosts::spawn_on_peer_host(&self.options, request).await
+    }
+
+    async fn spawn_probe_before_peer(
+        &self,
+        command: &Exec,
+        host: Option<&Arc<HostConnection>>,
+    ) -> io::Result<SpawnedProcess> {
+        let request = self.probe_request(command).await?;
+        match host {
+            // The peer's directory does not exist on the host yet, so the spawn must create it.
+            Some(host) => host.spawn(request, None, self.options.own_dir).await,
+            None => hosts::spawn_on_peer_host(&self.options, request).await,
         }
     }
 
@@ -395,19 +426,44 @@ impl ReadinessChecker {
 
 async fn unless_interrupted(
     interrupt: ReadyCheckInterrupt<'_>,
-    look: impl Future<Output = ReadyStatus>,
+    check: impl Future<Output = ReadyStatus>,
 ) -> ReadyStatus {
     tokio::select! {
         () = interrupt => ReadyStatus::Interrupted,
-        look = look => look,
+        status = check => status,
     }
 }
 
-fn connection_status(connected: Result<(), impl fmt::Display>) -> ReadyStatus {
-    connected.map_or_else(
-        |error| ReadyStatus::NotYet(connection_failure(error)),
-        |()| ReadyStatus::Ready,
-    )
+/// Without an `awaited` code, any status of success counts.
+fn is_awaited_status(code: u16, awaited: Option<u16>) -> bool {
+    match awaited {
+        Some(awaited) => code == awaited,
+        None => (200..300).contains(&code),
+    }
+}
+
+fn wrong_status_reason(status: &HttpStatus, server: SocketAddr) -> NotReadyReason {
+    let code = status.code;
+    let mut reason = NotReadyReason::new(format!("the last status: {status}"));
+
+    // Give no hint for a 5xx status, which is normal for a server that is still starting.
+    if (200..500).contains(&code) {
+        reason.hint = Some(format!(
+            "correct the URL; if this HTTP status means that the server is ready, write \
+             `Ready::HttpStatus(url, {code})`"
+        ));
+    }
+    if code == BAD_REQUEST {
+        reason.wrong_protocol_suspect = Some(server);
+    }
+    reason
+}
+
+fn connection_status(connected: io::Result<()>) -> ReadyStatus {
+    match connected {
+        Ok(()) => ReadyStatus::Ready,
+        Err(error) => ReadyStatus::NotYet(connection_failure(error)),
+    }
 }
 
 fn connection_failure(error: impl fmt::Display) -> NotReadyReason {
@@ -420,7 +476,7 @@ impl fmt::Display for ReadinessChecker {
         match &self.condition {
             ReadyCondition::Spawned => f.write_str("its process"),
             ReadyCondition::Line(text) => write!(f, "a line that contains {text:?}"),
-            ReadyCondition::Tcp(at) => write!(f, "a listener on {at}"),
+            ReadyCondition::Tcp(address) => write!(f, "a listener on {address}"),
             ReadyCondition::File(path) => write!(f, "the file {path:?}"),
             ReadyCondition::Probe(command) => write!(f, "exit status 0 of the probe {command}"),
             ReadyCondition::Unix(path) => write!(f, "a listener on the Unix socket {path:?}"),

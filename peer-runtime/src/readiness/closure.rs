@@ -1,4 +1,4 @@
-//! Calls the `Ready::ReadyCheck` closure, which reports whether a program is ready.
+//! Calls the `Ready::Check` closure, which reports whether a program is ready.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::OnceLock;
@@ -9,13 +9,13 @@ use peer_node::diag::panic;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 
-use super::status::ReadyStatus;
+use super::status::{PermanentFailure, ReadyStatus};
 use crate::options::ReadyCheck;
 use crate::verdicts::pending_warning::WarningMessage;
 
 const THREAD_NAME: &str = "peer-ready";
 
-/// Number of worker threads that run the I/O, timers and spawned tasks of all `Ready::ReadyCheck`
+/// Number of worker threads that run the I/O, timers and spawned tasks of all `Ready::Check`
 /// closures.
 const WORKER_THREADS: usize = 2;
 
@@ -41,36 +41,50 @@ fn runtime() -> &'static Runtime {
 /// Calls the closure on a dedicated thread, which the closure may block. If this future is dropped,
 /// the call is cancelled at its next `await`.
 pub(super) async fn call(check: &ReadyCheck) -> ReadyStatus {
-    let ((mut done, result), check) = (oneshot::channel(), check.clone());
-    let spawned = threads::spawn_for_calls(THREAD_NAME, move || {
-        let call = async {
-            tokio::select! {
-                biased;
-                () = done.closed() => ReadyStatus::Interrupted,
-                found = check.call() => match found {
-                    Ok(None) => ReadyStatus::Ready,
-                    Ok(Some(answer)) => ReadyStatus::Unclear(WarningMessage::UnclearAnswer { wait: format!("`Ready::Check`, {check},"), answer }),
-                    Err(last) => ReadyStatus::not_yet(format!("its last result: {}", truncate::prefix(&last, MAX_QUOTED_BYTES))),
-                },
-            }
-        };
-        let look =
-            catch_unwind(AssertUnwindSafe(|| runtime().block_on(call))).unwrap_or_else(|payload| {
-                ReadyStatus::Never {
-                    problem: format!(
-                        "{check} panicked: {}",
-                        panic::from_payload(payload).message()
-                    ),
-                    hint: "the check must not panic: return `false`, `None` or an `Err` while the \
-                           program is not ready. If the check uses a client that has its own \
-                           runtime, call that client inside `tokio::task::spawn_blocking`",
-                }
-            });
-        // The send fails if the call was cancelled.
-        let _ = done.send(look);
-    });
+    let (sender, result) = oneshot::channel();
+    let check = check.clone();
+    let spawned = threads::spawn_for_calls(THREAD_NAME, move || call_blocking(&check, sender));
     if let Err(error) = spawned {
         return ReadyStatus::not_yet(format!("cannot start a thread for the closure: {error}"));
     }
+
     result.await.unwrap_or(ReadyStatus::Interrupted)
+}
+
+/// Calls the closure on this thread, and sends the result. Stops if the receiver is dropped.
+fn call_blocking(check: &ReadyCheck, mut sender: oneshot::Sender<ReadyStatus>) {
+    let call = async {
+        let result = tokio::select! {
+            biased;
+            () = sender.closed() => return ReadyStatus::Interrupted,
+            result = check.call() => result,
+        };
+        match result {
+            Ok(None) => ReadyStatus::Ready,
+            Ok(Some(answer)) => ReadyStatus::Unclear(WarningMessage::UnclearAnswer {
+                wait: format!("`Ready::Check`, {check},"),
+                answer,
+            }),
+            Err(failure) => {
+                let quoted = truncate::prefix(&failure, MAX_QUOTED_BYTES);
+                ReadyStatus::not_yet(format!("its last result: {quoted}"))
+            }
+        }
+    };
+
+    let status = match catch_unwind(AssertUnwindSafe(|| runtime().block_on(call))) {
+        Ok(status) => status,
+        Err(payload) => ReadyStatus::Never(PermanentFailure {
+            problem: format!(
+                "{check} panicked: {}",
+                panic::from_payload(payload).message()
+            ),
+            hint: "the check must not panic: return `false`, `None` or an `Err` while the program \
+                   is not ready. If the check uses a client that has its own runtime, call that \
+                   client inside `tokio::task::spawn_blocking`",
+        }),
+    };
+
+    // The send fails if the call was cancelled.
+    let _ = sender.send(status);
 }

@@ -13,19 +13,25 @@ use crate::os::{self, processes};
 /// File metadata that is compared to detect whether a file has changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct FileChangeStamp {
-    file: (u64, u64),
+    device: u64,
+    inode: u64,
     size: u64,
-    modified: (i64, i64),
-    changed: (i64, i64),
+    mtime: i64,
+    mtime_nsec: i64,
+    ctime: i64,
+    ctime_nsec: i64,
 }
 
 impl FileChangeStamp {
-    fn from_metadata(found: &Metadata) -> Self {
+    fn from_metadata(metadata: &Metadata) -> Self {
         Self {
-            file: (found.dev(), found.ino()),
-            size: found.size(),
-            modified: (found.mtime(), found.mtime_nsec()),
-            changed: (found.ctime(), found.ctime_nsec()),
+            device: metadata.dev(),
+            inode: metadata.ino(),
+            size: metadata.size(),
+            mtime: metadata.mtime(),
+            mtime_nsec: metadata.mtime_nsec(),
+            ctime: metadata.ctime(),
+            ctime_nsec: metadata.ctime_nsec(),
         }
     }
 }
@@ -42,40 +48,34 @@ pub(super) struct PreexistingFile {
 }
 
 impl PreexistingFile {
+    /// Returns `None` if there is no file at `path`.
     pub(super) async fn inspect(path: &Path) -> Option<Self> {
-        let found = fs::metadata(path).ok()?;
-        let pin =
-            || rustix::fs::open(path, os::OPEN_TO_ENTER | OFlags::CLOEXEC, Mode::empty()).ok();
-        let socket = found.file_type().is_socket().then(pin).flatten();
+        let metadata = fs::metadata(path).ok()?;
+
+        let mut socket = None;
         let mut writers = Vec::new();
-        if found.is_file() {
-            let path = path.to_owned();
-            let others = move || {
-                writers_among(
-                    processes::all_pids().filter(|pid| *pid != std::process::id()),
-                    &path,
-                )
-            };
-            // Use a blocking thread, because reading the descriptors of all processes is slow.
-            writers = io_thread::handle()
-                .spawn_blocking(others)
-                .await
-                .unwrap_or_default();
+        if metadata.file_type().is_socket() {
+            let flags = os::OPEN_TO_ENTER | OFlags::CLOEXEC;
+            socket = rustix::fs::open(path, flags, Mode::empty()).ok();
+        } else if metadata.is_file() {
+            writers = find_other_writers(path).await;
         }
+
         Some(Self {
-            stamp: FileChangeStamp::from_metadata(&found),
+            stamp: FileChangeStamp::from_metadata(&metadata),
             writers,
             _socket: socket,
         })
     }
 
     /// Checks whether the file at `path` may come from an earlier process instead of the new peer.
-    /// If so, returns the reason. `found` is the file's current metadata.
-    pub(super) fn stale_reason(&self, path: &Path, found: &Metadata) -> Option<String> {
-        let stamp = FileChangeStamp::from_metadata(found);
+    /// If so, returns the reason. `metadata` is the file's current metadata.
+    pub(super) fn stale_reason(&self, path: &Path, metadata: &Metadata) -> Option<String> {
+        let stamp = FileChangeStamp::from_metadata(metadata);
         if stamp == self.stamp {
             return Some("the file has not changed since the program started".to_owned());
         }
+
         let writer = *writers_among(self.writers.iter().copied(), path).first()?;
         let name = processes::name(writer);
         Some(format!(
@@ -83,6 +83,17 @@ impl PreexistingFile {
              was started"
         ))
     }
+}
+
+/// Returns the processes other than this one that have `path` open for writing.
+async fn find_other_writers(path: &Path) -> Vec<u32> {
+    // Use a blocking thread, because reading the descriptors of all processes is slow.
+    let path = path.to_owned();
+    let search = io_thread::handle().spawn_blocking(move || {
+        let other_pids = processes::all_pids().filter(|pid| *pid != std::process::id());
+        writers_among(other_pids, &path)
+    });
+    search.await.unwrap_or_default()
 }
 
 fn writers_among(pids: impl Iterator<Item = u32>, path: &Path) -> Vec<u32> {

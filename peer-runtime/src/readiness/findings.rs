@@ -1,6 +1,7 @@
 //! What the origin has found out about the readiness of a program, and what a failed start says
 //! about it.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,14 +12,14 @@ use tokio::sync::oneshot;
 use super::checker::ReadinessChecker;
 use super::probe;
 use super::schedule::ReadinessSchedule;
-use super::status::NotReadyReason;
+use super::status::{NotReadyReason, PermanentFailure};
 use crate::options::ReadyCondition;
 use crate::output::tail::OutputTail;
 use crate::state::boot_failure::BootPhase;
 
-const NO_OUTPUT_HINT: &str = "the program has printed nothing, and may buffer its output: make it flush \
-                      (`stdbuf -oL`, `python -u`). Otherwise, use `Ready::Tcp`, or raise \
-                      `wait_boot` if the program is just slow";
+const NO_OUTPUT_HINT: &str = "the program has printed nothing, and may buffer its output: make \
+                              it flush (`stdbuf -oL`, `python -u`). Otherwise, use `Ready::Tcp`, \
+                              or raise `wait_boot` if the program is just slow";
 
 const NO_ANSWER_HINT: &str =
     "find out why the server does not answer this request; if it is only slow, raise `wait_boot`";
@@ -39,17 +40,16 @@ pub(super) struct ReadinessFindings {
     pub(super) schedule: ReadinessSchedule<ReadyAttemptHandle>,
     /// The result of the most recent attempt that finished.
     pub(super) last_failure: Option<NotReadyReason>,
-    /// Why the program can never become ready, and a hint on what to change.
-    pub(super) permanent_failure: Option<(String, &'static str)>,
+    pub(super) permanent_failure: Option<PermanentFailure>,
     pub(super) has_printed: bool,
     /// Whether the origin has stopped waiting.
     pub(super) is_concluded: bool,
 }
 
 impl ReadinessFindings {
-    pub(super) fn new(attempts: &ReadinessChecker) -> Self {
+    pub(super) fn new(checker: &ReadinessChecker) -> Self {
         Self {
-            schedule: attempts.new_schedule(),
+            schedule: checker.new_schedule(),
             last_failure: None,
             permanent_failure: None,
             has_printed: false,
@@ -57,55 +57,64 @@ impl ReadinessFindings {
         }
     }
 
-    pub(super) fn boot_phase(&self, attempts: &ReadinessChecker) -> BootPhase {
-        let is_line = matches!(attempts.condition, ReadyCondition::Line(_));
-        let (problem, advice) = match (&self.permanent_failure, &self.last_failure) {
-            (Some((problem, hint)), _) => (Some(problem.clone()), Some((*hint).to_owned())),
-            (None, Some(last)) => (None, last.hint.clone()),
-            (None, None) => (
-                None,
-                (is_line && !self.has_printed).then(|| NO_OUTPUT_HINT.to_owned()),
-            ),
-        };
-        let last = self
-            .last_failure
-            .as_ref()
-            .map(|last| last.description.clone());
+    /// Returns the address of the server if the last attempt suggests another protocol than HTTP/1.
+    pub(super) fn wrong_protocol_suspect(&self) -> Option<SocketAddr> {
+        self.last_failure.as_ref()?.wrong_protocol_suspect
+    }
+
+    pub(super) fn boot_phase(&self, checker: &ReadinessChecker) -> BootPhase {
+        let last_failure = self.last_failure.as_ref();
+        let permanent_failure = self.permanent_failure.as_ref();
         BootPhase::AwaitingReady {
-            waited_for: attempts.to_string(),
-            last,
-            problem,
-            advice,
+            waited_for: checker.to_string(),
+            last: last_failure.map(|failure| failure.description.clone()),
+            problem: permanent_failure.map(|failure| failure.problem.clone()),
+            advice: self.hint(&checker.condition),
         }
     }
 
-    /// Stops the search at `now`. If an attempt is open, that becomes the first part of the last
-    /// result.
-    pub(super) fn conclude(&mut self, now: Duration, attempts: &ReadinessChecker) {
+    fn hint(&self, condition: &ReadyCondition) -> Option<String> {
+        if let Some(failure) = &self.permanent_failure {
+            Some(failure.hint.to_owned())
+        } else if let Some(failure) = &self.last_failure {
+            failure.hint.clone()
+        } else if matches!(condition, ReadyCondition::Line(_)) && !self.has_printed {
+            Some(NO_OUTPUT_HINT.to_owned())
+        } else {
+            None
+        }
+    }
+
+    /// Stops the search at `now`. If an attempt is still unanswered, the description of the last
+    /// failure begins with that attempt.
+    pub(super) fn conclude(&mut self, now: Duration, checker: &ReadinessChecker) {
         self.is_concluded = true;
-        let Some((begun, running)) = self.schedule.oldest_unanswered() else {
+        let Some((started_at, attempt)) = self.schedule.oldest_unanswered() else {
             return;
         };
-        let age = now.saturating_sub(begun);
-        let open = format!(
+
+        let age = now.saturating_sub(started_at);
+        let is_overdue = age >= MIN_REPORTED_ATTEMPT_AGE;
+        let mut unanswered = NotReadyReason::new(format!(
             "{} after {}{}",
-            attempts.describe_unanswered(),
+            checker.describe_unanswered(),
             format_tenths(age),
-            probe::quote_output(&running.probe_output)
-        );
-        let advice = (matches!(attempts.condition, ReadyCondition::Http(..))
-            && age >= MIN_REPORTED_ATTEMPT_AGE)
-            .then(|| NO_ANSWER_HINT.to_owned());
+            probe::quote_output(&attempt.probe_output)
+        ));
+        if is_overdue && matches!(checker.condition, ReadyCondition::Http(..)) {
+            unanswered.hint = Some(NO_ANSWER_HINT.to_owned());
+        }
+
         match &mut self.last_failure {
-            None => {
-                self.last_failure = Some(NotReadyReason {
-                    hint: advice,
-                    ..NotReadyReason::new(open)
-                })
-            }
-            Some(last) if age >= MIN_REPORTED_ATTEMPT_AGE => {
-                last.description = format!("{open}\nbefore that, {}", last.description);
-                last.hint = last.hint.take().or(advice);
+            None => self.last_failure = Some(unanswered),
+            Some(failure) if is_overdue => {
+                failure.description = format!(
+                    "{}\nbefore that, {}",
+                    unanswered.description, failure.description
+                );
+                if failure.hint.is_none() {
+                    failure.hint = unanswered.hint;
+                }
             }
             Some(_) => {}
         }

@@ -18,31 +18,32 @@ pub(super) async fn connect(
     from: Option<Endpoint>,
     request: &HttpRequest,
 ) -> io::Result<(SocketAddr, TcpStream)> {
-    let addresses: Vec<SocketAddr> = match &request.host {
-        UrlHost::Localhost => {
-            vec![
-                (Ipv4Addr::LOCALHOST, request.port).into(),
-                (Ipv6Addr::LOCALHOST, request.port).into(),
-            ]
-        }
-        UrlHost::Ip(ip) => vec![(*ip, request.port).into()],
-        UrlHost::Name(name) => {
-            let found = tokio::net::lookup_host((&**name, request.port)).await;
-            found
-                .map_err(|error| {
-                    io::Error::new(error.kind(), format!("cannot resolve `{name}`: {error}"))
-                })?
-                .collect()
-        }
-    };
     let mut first_error = None;
-    for at in addresses {
-        match port::connect(from, at).await {
-            Ok(stream) => return Ok((at, stream)),
-            Err(error) => first_error = first_error.or(Some(error)),
+    for address in resolve(&request.host, request.port).await? {
+        match port::connect(from, address).await {
+            Ok(stream) => return Ok((address, stream)),
+            Err(error) if first_error.is_none() => first_error = Some(error),
+            Err(_) => {}
         }
     }
     Err(first_error.unwrap_or_else(|| io::Error::other("its host has no address")))
+}
+
+async fn resolve(host: &UrlHost, port: u16) -> io::Result<Vec<SocketAddr>> {
+    match host {
+        UrlHost::Localhost => Ok(vec![
+            (Ipv4Addr::LOCALHOST, port).into(),
+            (Ipv6Addr::LOCALHOST, port).into(),
+        ]),
+        UrlHost::Ip(ip) => Ok(vec![(*ip, port).into()]),
+        UrlHost::Name(name) => match tokio::net::lookup_host((&**name, port)).await {
+            Ok(addresses) => Ok(addresses.collect()),
+            Err(error) => Err(io::Error::new(
+                error.kind(),
+                format!("cannot resolve `{name}`: {error}"),
+            )),
+        },
+    }
 }
 
 /// Sends the request, and reads the status of the response. The outer error describes how the
@@ -54,7 +55,8 @@ pub(super) async fn get_status(
     let reply = exchange(&stream, request.text.as_bytes()).await?;
     if reply.is_ok() {
         io_thread::spawn(async move {
-            drop(io_thread::within(Deadline::after(PORT_CONNECT_TIMEOUT), drain(&stream)).await)
+            // The status is known, so an error in the rest of the response does not matter.
+            let _ = io_thread::within(Deadline::after(PORT_CONNECT_TIMEOUT), drain(&stream)).await;
         });
     }
     Ok(reply)
@@ -67,6 +69,7 @@ pub(super) async fn exchange(
     bytes: &[u8],
 ) -> io::Result<Result<HttpStatus, HttpStatusError>> {
     write_all(stream, bytes).await?;
+
     let mut received = Vec::new();
     loop {
         let is_closed = read_more(stream, &mut received).await? == 0;
@@ -74,6 +77,7 @@ pub(super) async fn exchange(
             // Treat the bytes received so far as a complete line.
             received.push(b'\n');
         }
+
         match http_response::parse_status(&received).transpose() {
             Some(reply) => return Ok(reply),
             None if is_closed => {
@@ -102,7 +106,8 @@ async fn write_all(stream: &TcpStream, mut bytes: &[u8]) -> io::Result<()> {
         stream.writable().await?;
         match stream.try_write(bytes) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-            written => bytes = &bytes[written?..],
+            Err(error) => return Err(error),
+            Ok(written) => bytes = &bytes[written..],
         }
     }
     Ok(())
@@ -116,7 +121,11 @@ async fn read_more(stream: &TcpStream, received: &mut Vec<u8>) -> io::Result<usi
         let mut buffer = [0; 8 << 10];
         match stream.try_read(&mut buffer) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-            read => return read.inspect(|bytes| received.extend_from_slice(&buffer[..*bytes])),
+            Err(error) => return Err(error),
+            Ok(bytes) => {
+                received.extend_from_slice(&buffer[..bytes]);
+                return Ok(bytes);
+            }
         }
     }
 }

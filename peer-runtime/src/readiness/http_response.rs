@@ -15,11 +15,26 @@ const SWITCHING_PROTOCOLS: u16 = 101;
 
 /// The length of the header of an HTTP/2 frame.
 const HTTP2_FRAME_HEADER_BYTES: usize = 9;
+/// The types of the frames with which an HTTP/2 server replies.
+const HTTP2_SETTINGS: u8 = 4;
+const HTTP2_GOAWAY: u8 = 7;
+
+/// A TLS record begins with its type and the major version of the protocol.
+const TLS_ALERT: u8 = 0x15;
+pub(super) const TLS_HANDSHAKE: u8 = 0x16;
+const TLS_MAJOR_VERSION: u8 = 3;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct HttpStatus {
     pub(crate) code: u16,
     reason: String,
+}
+
+impl HttpStatus {
+    /// Whether no other status follows, as it does after `100 Continue`.
+    fn is_final(&self) -> bool {
+        self.code >= 200 || self.code == SWITCHING_PROTOCOLS
+    }
 }
 
 impl fmt::Display for HttpStatus {
@@ -58,26 +73,31 @@ impl fmt::Display for HttpStatusError {
 /// bytes.
 pub(crate) fn parse_status(received: &[u8]) -> Result<Option<HttpStatus>, HttpStatusError> {
     match received {
-        // A record with an alert or a handshake message.
-        [0x15 | 0x16, 3, ..] => return Err(HttpStatusError::Tls),
-        // A SETTINGS or GOAWAY frame, without flags and for stream 0.
-        [0, _, _, 4 | 7, 0, 0, 0, 0, 0, ..] => return Err(HttpStatusError::Http2),
-        [0x15 | 0x16] => return Ok(None),
+        [TLS_ALERT | TLS_HANDSHAKE, TLS_MAJOR_VERSION, ..] => return Err(HttpStatusError::Tls),
+        // A frame header has three bytes of length, the type, the flags (none) and the stream (0).
+        [0, _, _, HTTP2_SETTINGS | HTTP2_GOAWAY, 0, 0, 0, 0, 0, ..] => {
+            return Err(HttpStatusError::Http2);
+        }
+        // These bytes may still become one of the two cases above.
+        [TLS_ALERT | TLS_HANDSHAKE] => return Ok(None),
         [0, ..] if received.len() < HTTP2_FRAME_HEADER_BYTES => return Ok(None),
         _ => {}
     }
-    let mut lines =
-        received[..received.len().min(MAX_HEAD_BYTES)].split_inclusive(|byte| *byte == b'\n');
-    let is_empty = |line: &[u8]| matches!(line, b"\n" | b"\r\n");
-    while let Some(line) = lines.find(|line| !is_empty(line)) {
-        match parse_status_line(line)? {
-            Some(status) if status.code >= 200 || status.code == SWITCHING_PROTOCOLS => {
-                return Ok(Some(status));
+
+    let head = &received[..received.len().min(MAX_HEAD_BYTES)];
+    let mut expects_status_line = true;
+    for line in head.split_inclusive(|byte| *byte == b'\n') {
+        if matches!(line, b"\n" | b"\r\n") {
+            expects_status_line = true;
+        } else if expects_status_line {
+            match parse_status_line(line)? {
+                Some(status) if status.is_final() => return Ok(Some(status)),
+                // Skip the headers of an interim response, whatever their form.
+                _ => expects_status_line = false,
             }
-            // Skip the headers of an interim response, whatever their form.
-            _ => drop(lines.find(|line| is_empty(line))),
         }
     }
+
     if received.len() < MAX_HEAD_BYTES {
         Ok(None)
     } else {
@@ -87,31 +107,21 @@ pub(crate) fn parse_status(received: &[u8]) -> Result<Option<HttpStatus>, HttpSt
 
 /// Parses a status line. Returns `None` if it is incomplete.
 fn parse_status_line(line: &[u8]) -> Result<Option<HttpStatus>, HttpStatusError> {
-    let mut known = line.to_vec();
+    const VERSION_PREFIX: &[u8] = b"HTTP/1.";
+
     // A client must treat a higher minor version as the highest that it knows, but httparse refuses
     // it.
-    if let [
-        b'H',
-        b'T',
-        b'T',
-        b'P',
-        b'/',
-        b'1',
-        b'.',
-        minor @ b'2'..=b'9',
-        ..,
-    ] = &mut known[..]
-    {
-        *minor = b'1';
+    let mut normalized = line.to_vec();
+    if let Some([b'2'..=b'9', ..]) = line.strip_prefix(VERSION_PREFIX) {
+        normalized[VERSION_PREFIX.len()] = b'1';
     }
+
     let mut response = Response::new(&mut []);
-    response.parse(&known).map_err(|_| {
-        HttpStatusError::Other(
-            truncate::byte_prefix(line, MAX_QUOTED_BYTES)
-                .escape_ascii()
-                .to_string(),
-        )
+    response.parse(&normalized).map_err(|_| {
+        let start = truncate::byte_prefix(line, MAX_QUOTED_BYTES);
+        HttpStatusError::Other(start.escape_ascii().to_string())
     })?;
+
     let status = response.code.zip(response.reason);
     Ok(status.map(|(code, reason)| HttpStatus {
         code,
@@ -128,6 +138,7 @@ mod tests {
         let read = |text: &str| {
             parse_status(text.as_bytes()).map(|status| status.map(|status| status.to_string()))
         };
+
         for (head, expected) in [
             ("HTTP/1.1 200 OK\r\n", "200 OK"),
             ("HTTP/1.0 204\n", "204"),
@@ -142,7 +153,9 @@ mod tests {
                 "503 Not yet",
             ),
         ] {
-            (0..head.len()).for_each(|length| assert_eq!(read(&head[..length]), Ok(None)));
+            for length in 0..head.len() {
+                assert_eq!(read(&head[..length]), Ok(None));
+            }
             for rest in ["", "not a header\0", &"A: b\r\n".repeat(MAX_HEAD_BYTES)] {
                 assert_eq!(
                     read(&format!("{head}{rest}")),
@@ -150,6 +163,7 @@ mod tests {
                 );
             }
         }
+
         for other in [
             "-ERR unknown command\r\n",
             "HTTP/1.1 2000 OK\r\n",
@@ -176,10 +190,12 @@ mod tests {
             (b"\0\0\x06\x04\0\0\0\0\0", HttpStatusError::Http2),
             (b"\0\0\x08\x07\0\0\0\0\0", HttpStatusError::Http2),
         ] {
-            (0..reply.len())
-                .for_each(|length| assert_eq!(parse_status(&reply[..length]), Ok(None)));
+            for length in 0..reply.len() {
+                assert_eq!(parse_status(&reply[..length]), Ok(None));
+            }
             assert_eq!(parse_status(reply), Err(protocol));
         }
+
         assert!(matches!(
             parse_status(&[0; 9]),
             Err(HttpStatusError::Other(_))

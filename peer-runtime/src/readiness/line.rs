@@ -24,25 +24,35 @@ impl OutputTextSearch {
         }
     }
 
+    /// Adds the next chunk of output, and returns whether the text has appeared with it.
     pub(super) fn search_chunk(&mut self, bytes: &[u8]) -> bool {
+        self.append_plain_text(bytes);
+        self.raw_tail.extend_from_slice(bytes);
+
+        // A later match has at least its last byte in a later chunk. `StartOptions::verify` has
+        // already rejected an empty search text.
+        let max_tail_bytes = self.text.len().saturating_sub(1);
+        for tail in [&mut self.plain_tail, &mut self.raw_tail] {
+            let is_found = os::find_bytes(tail, &self.text).is_some();
+            tail.drain(..tail.len().saturating_sub(max_tail_bytes));
+            if is_found {
+                return true;
+            }
+        }
+        false
+    }
+
+    fn append_plain_text(&mut self, bytes: &[u8]) {
         // Skip stripping when possible: it is slow in unoptimized builds, and most output has no
         // escape sequences.
-        if self.strip == StripBytes::new() && os::find_bytes(bytes, b"\x1b").is_none() {
+        let is_within_sequence = self.strip != StripBytes::new();
+        if !is_within_sequence && os::find_bytes(bytes, b"\x1b").is_none() {
             self.plain_tail.extend_from_slice(bytes);
-        } else {
-            self.strip
-                .strip_next(bytes)
-                .for_each(|plain| self.plain_tail.extend_from_slice(plain));
+            return;
         }
-        self.raw_tail.extend_from_slice(bytes);
-        // `verify` has already rejected an empty search text.
-        let length = self.text.len().max(1);
-        [&mut self.plain_tail, &mut self.raw_tail]
-            .into_iter()
-            .any(|rest| {
-                let is_found = os::find_bytes(rest, &self.text).is_some();
-                rest.drain(..rest.len().saturating_sub(length - 1));
-                is_found
-            })
+
+        for plain in self.strip.strip_next(bytes) {
+            self.plain_tail.extend_from_slice(plain);
+        }
     }
 }

@@ -13,55 +13,63 @@ use tokio::net::TcpStream;
 use crate::faults::provider;
 use crate::options::Endpoint;
 
-/// Connects to the listener at `at`. The error describes why connecting failed.
-pub(super) async fn connect(from: Option<Endpoint>, at: SocketAddr) -> io::Result<TcpStream> {
-    let connected = async {
+/// Connects to the listener at `address`. The error describes why connecting failed.
+pub(super) async fn connect(from: Option<Endpoint>, address: SocketAddr) -> io::Result<TcpStream> {
+    let connecting = async {
         if from.is_some() {
-            provider::connect_from(from, at).await
+            provider::connect_from(from, address).await
         } else {
-            connect_directly(at).await
+            connect_directly(address).await
         }
     };
-    match io_thread::within(Deadline::after(PORT_CONNECT_TIMEOUT), connected).await {
-        None => Err(io::Error::new(
-            io::ErrorKind::TimedOut,
-            format!("no answer within {}", format_duration(PORT_CONNECT_TIMEOUT)),
-        )),
-        Some(Err(error)) => Err(error),
-        Some(Ok(stream)) => {
-            // Detect a self-connection: the kernel may choose the target port as the source port,
-            // and the socket then connects to itself.
-            if let (Ok(local), Ok(remote)) = (stream.local_addr(), stream.peer_addr())
-                && local == remote
-            {
-                // A linger time of zero frees the port as soon as the socket is closed. If this
-                // call fails, the peer will find its port in use.
-                let _ = SockRef::from(&stream).set_linger(Some(Duration::ZERO));
-                return Err(io::Error::new(
-                    io::ErrorKind::ConnectionRefused,
-                    "nothing listens there",
-                ));
-            }
-            Ok(stream)
-        }
+    let deadline = Deadline::after(PORT_CONNECT_TIMEOUT);
+    let Some(connected) = io_thread::within(deadline, connecting).await else {
+        let message = format!("no answer within {}", format_duration(PORT_CONNECT_TIMEOUT));
+        return Err(io::Error::new(io::ErrorKind::TimedOut, message));
+    };
+    let stream = connected?;
+
+    if is_connected_to_itself(&stream) {
+        // A linger time of zero frees the port as soon as the socket is closed. If this call fails,
+        // the peer will find its port in use.
+        let _ = SockRef::from(&stream).set_linger(Some(Duration::ZERO));
+        return Err(io::Error::new(
+            io::ErrorKind::ConnectionRefused,
+            "nothing listens there",
+        ));
+    }
+    Ok(stream)
+}
+
+/// The kernel may choose the target port as the source port. The socket then connects to itself.
+fn is_connected_to_itself(stream: &TcpStream) -> bool {
+    match (stream.local_addr(), stream.peer_addr()) {
+        (Ok(local), Ok(remote)) => local == remote,
+        _ => false,
     }
 }
 
 /// Like `TcpStream::connect`, but cheaper if nothing listens on a port of this machine. The kernel
 /// then refuses at once, so the socket needs neither the event loop nor a timer.
-async fn connect_directly(at: SocketAddr) -> io::Result<TcpStream> {
-    let socket = Socket::new(Domain::for_address(at), Type::STREAM, None)?;
+async fn connect_directly(address: SocketAddr) -> io::Result<TcpStream> {
+    let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
     socket.set_nonblocking(true)?;
-    let is_failure = |error: &io::Error| Errno::from_io_error(error) != Some(Errno::INPROGRESS);
-    if let Some(error) = socket
-        .connect(&at.into())
-        .err()
-        .filter(is_failure)
-        .or(socket.take_error()?)
+
+    let started = socket.connect(&address.into());
+    let early_error = socket.take_error()?;
+    if let Err(error) = started
+        && Errno::from_io_error(&error) != Some(Errno::INPROGRESS)
     {
         return Err(error);
     }
+    if let Some(error) = early_error {
+        return Err(error);
+    }
+
     let stream = TcpStream::from_std(socket.into())?;
     stream.writable().await?;
-    stream.take_error()?.map_or(Ok(stream), Err)
+    match stream.take_error()? {
+        Some(error) => Err(error),
+        None => Ok(stream),
+    }
 }

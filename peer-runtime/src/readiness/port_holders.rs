@@ -7,7 +7,7 @@
 //!
 //! A failed start names the server of another test only if both tests run in one process.
 
-use std::ffi::OsString;
+use std::ffi::OsStr;
 use std::sync::{Arc, Weak};
 
 use peer_base::util::mutex::Mutex;
@@ -29,11 +29,9 @@ static PORT_HOLDERS: Mutex<Vec<PortHolder>> = Mutex::new(Vec::new());
 
 /// Records a process that has just been spawned, if it is a server that ends with its test.
 pub(crate) fn register(launch_spec: &LaunchSpec, peer: &Arc<Incarnation>) {
-    if let Some((test, ports)) = launch_spec
-        .owner
-        .test_name()
-        .filter(|_| launch_spec.linked)
-        .zip(likely_ports(launch_spec))
+    if launch_spec.linked
+        && let Some(test) = launch_spec.owner.test_name()
+        && let Some(ports) = likely_ports(launch_spec)
     {
         let mut holders = PORT_HOLDERS.lock();
         holders.retain(|holder| holder.peer.strong_count() > 0);
@@ -47,54 +45,63 @@ pub(crate) fn register(launch_spec: &LaunchSpec, peer: &Arc<Incarnation>) {
 
 /// Returns the hint for the case that this server finds its port in use.
 pub(super) fn port_in_use_hint(launch_spec: &LaunchSpec) -> Option<String> {
-    let (wanted, own) = (likely_ports(launch_spec)?, launch_spec.owner.test_name());
-    PORT_HOLDERS
-        .lock()
-        .iter()
-        .filter(|holder| Some(&*holder.test) != own)
-        .find_map(|PortHolder { peer, test, ports }| {
-            let peer = peer.upgrade().filter(|peer| !peer.lifecycle.is_down())?;
-            let shared = match wanted.iter().find(|port| ports.contains(port)) {
-                Some(port) => format!("port {port}"),
-                None if wanted.is_empty()
-                    && peer.identity.command_line == launch_spec.command_line =>
-                {
-                    "the same command line".to_owned()
-                }
-                None => return None,
-            };
-            Some(format!(
-                "`{}`, a peer of `{test}`, was still running with {shared}. Peers stop only after \
-                 their test's function has returned: if tests take turns under a lock, call \
-                 `stop()` on the server before the lock is released, or use `free_port()`",
-                peer.identity.name
-            ))
-        })
+    let wanted_ports = likely_ports(launch_spec)?;
+    let current_test = launch_spec.owner.test_name();
+
+    for PortHolder { peer, test, ports } in PORT_HOLDERS.lock().iter() {
+        if current_test == Some(test) {
+            continue;
+        }
+        let Some(peer) = peer.upgrade() else { continue };
+        if peer.lifecycle.is_down() {
+            continue;
+        }
+
+        let has_same_command = peer.identity.command_line == launch_spec.command_line;
+        let conflict = match wanted_ports.iter().find(|port| ports.contains(port)) {
+            Some(port) => format!("port {port}"),
+            None if wanted_ports.is_empty() && has_same_command => {
+                "the same command line".to_owned()
+            }
+            None => continue,
+        };
+        return Some(format!(
+            "`{}`, a peer of `{test}`, was still running with {conflict}. Peers stop only after \
+             their test's function has returned: if tests take turns under a lock, call `stop()` \
+             on the server before the lock is released, or use `free_port()`",
+            peer.identity.name
+        ));
+    }
+    None
 }
 
 /// Returns the port in the option `ready`, or else those in the arguments. Returns `None` unless
 /// the peer is a server in the network of this machine.
-fn likely_ports(
-    LaunchSpec {
-        options,
-        command_line,
-        ..
-    }: &LaunchSpec,
-) -> Option<Vec<u16>> {
-    let ready = options
-        .given
-        .ready
-        .as_ref()
-        .filter(|_| options.on.is_none() && options.endpoint().is_none())?;
-    let last_number =
-        |argument: &OsString| argument.to_str()?.rsplit([':', '=']).next()?.parse().ok();
-    Some(match &ready.0 {
-        ReadyCondition::Tcp(at) => vec![at.port()],
-        ReadyCondition::Http(url, _) => url.request.iter().map(|request| request.port).collect(),
-        _ => command_line
+fn likely_ports(launch_spec: &LaunchSpec) -> Option<Vec<u16>> {
+    let options = &launch_spec.options;
+    let condition = &options.given.ready.as_ref()?.0;
+    if options.on.is_some() || options.endpoint().is_some() {
+        return None;
+    }
+
+    let ports = match condition {
+        ReadyCondition::Tcp(address) => vec![address.port()],
+        ReadyCondition::Http(url, _) => match &url.request {
+            Ok(request) => vec![request.port],
+            Err(_) => Vec::new(),
+        },
+        _ => launch_spec
+            .command_line
             .iter()
-            .filter_map(last_number)
-            .filter(|port| *port >= LOWEST_PORT)
+            .filter_map(|argument| port_in_argument(argument))
             .collect(),
-    })
+    };
+    Some(ports)
+}
+
+/// Reads the port from an argument such as `7000`, `--port=7000` or `localhost:7000`.
+fn port_in_argument(argument: &OsStr) -> Option<u16> {
+    let last_field = argument.to_str()?.rsplit([':', '=']).next()?;
+    let number = last_field.parse().ok()?;
+    (number >= LOWEST_PORT).then_some(number)
 }

@@ -1,6 +1,7 @@
 //! Runs the probe command, whose exit status shows whether a program is ready.
 
 use std::io;
+use std::os::fd::OwnedFd;
 
 use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread;
@@ -9,13 +10,14 @@ use peer_base::util::timeouts::{DESCENDANTS_EXIT_TIMEOUT, Deadline, SIGKILL_TIME
 use peer_node::protocol::link::reader::AsyncFdReader;
 use rustix::io::Errno;
 
-use super::status::{ReadyCheckInterrupt, ReadyStatus};
+use super::status::{PermanentFailure, ReadyCheckInterrupt, ReadyStatus};
 use crate::options::Exec;
 use crate::output::tail::OutputTail;
 use crate::process::client::SpawnedProcess;
 
 /// Number of lines of the probe's output that an error includes.
 const MAX_QUOTED_LINES: usize = 10;
+const READ_BUFFER_BYTES: usize = 4 << 10;
 
 /// Waits until the probe command exits, and collects its output in `tail`. Kills the command when
 /// `interrupt` completes.
@@ -25,7 +27,6 @@ pub(super) async fn wait_for_result(
     tail: &Mutex<OutputTail>,
     mut interrupt: ReadyCheckInterrupt<'_>,
 ) -> ReadyStatus {
-    let failed = |how: String| ReadyStatus::not_yet(format!("its last run: {how}"));
     let SpawnedProcess {
         process,
         stdin,
@@ -33,27 +34,17 @@ pub(super) async fn wait_for_result(
         ..
     } = match spawned {
         Ok(spawned) => spawned,
-        Err(error) => {
-            let problem = format!("cannot execute the probe {command}: {error}");
-            let retry = || failed(format!("cannot execute it: {error}"));
-            return hint_if_permanent(&error)
-                .map_or_else(retry, |hint| ReadyStatus::Never { problem, hint });
-        }
+        Err(error) => return spawn_failure_status(command, &error),
     };
     drop(stdin);
-    let mut buffer = vec![0; 4 << 10];
-    // If the probe's output cannot be read, continue without it, because the exit status is enough.
-    let reader = console.and_then(|console| AsyncFdReader::new(console).ok());
-    let mut is_open = reader.is_some();
+
+    let mut output = ProbeOutput::new(console, tail);
     let is_interrupted = loop {
         tokio::select! {
             biased;
             _ = process.ended() => break false,
             () = &mut interrupt => break true,
-            read = read(reader.as_ref(), &mut buffer), if is_open => match read {
-                0 => is_open = false,
-                bytes => tail.lock().push(&buffer[..bytes]),
-            },
+            () = output.read_chunk(), if output.is_open => {}
         }
         // Yield, so that a probe that prints continuously cannot monopolize the I/O thread.
         tokio::task::yield_now().await;
@@ -61,39 +52,48 @@ pub(super) async fn wait_for_result(
     if is_interrupted {
         process.kill();
     }
+
     // Limit the wait, because the kill has no effect if another user owns the process or if the
     // process hangs in the kernel.
-    let status = io_thread::within(Deadline::after(SIGKILL_TIMEOUT), process.ended()).await;
-    if status.is_some() {
+    let exit = io_thread::within(Deadline::after(SIGKILL_TIMEOUT), process.ended()).await;
+    if exit.is_some() {
         // Wait until the probe's descendants have been killed too. Keep reading their output
         // meanwhile, because a remote host reports their exit only after all output has been read.
-        let drained = async {
-            while is_open {
-                match read(reader.as_ref(), &mut buffer).await {
-                    0 => is_open = false,
-                    bytes => tail.lock().push(&buffer[..bytes]),
-                }
-            }
-        };
-        io_thread::within(Deadline::after(DESCENDANTS_EXIT_TIMEOUT), async {
-            tokio::join!(process.gone(), drained)
-        })
-        .await;
+        let gone = async { tokio::join!(process.gone(), output.read_to_end()) };
+        io_thread::within(Deadline::after(DESCENDANTS_EXIT_TIMEOUT), gone).await;
     }
-    match status {
-        _ if is_interrupted => ReadyStatus::Interrupted,
+
+    if is_interrupted {
+        return ReadyStatus::Interrupted;
+    }
+    match exit {
         Some(Reason::Exited(0)) => ReadyStatus::Ready,
-        Some(how) => failed(format!("{how}{}", quote_output(tail))),
-        None => failed("its exit status is unknown".to_owned()),
+        Some(reason) => failed_run(&format!("{reason}{}", quote_output(tail))),
+        None => failed_run("its exit status is unknown"),
     }
+}
+
+fn spawn_failure_status(command: &Exec, error: &io::Error) -> ReadyStatus {
+    match hint_if_permanent(error) {
+        Some(hint) => ReadyStatus::Never(PermanentFailure {
+            problem: format!("cannot execute the probe {command}: {error}"),
+            hint,
+        }),
+        None => failed_run(&format!("cannot execute it: {error}")),
+    }
+}
+
+fn failed_run(outcome: &str) -> ReadyStatus {
+    ReadyStatus::not_yet(format!("its last run: {outcome}"))
 }
 
 /// Returns the end of a sentence about a run of the probe, with its last output.
 pub(super) fn quote_output(tail: &Mutex<OutputTail>) -> String {
-    match tail.lock().last_lines(MAX_QUOTED_LINES) {
-        text if text.is_empty() => String::new(),
-        text => format!(", and it printed:\n{text}"),
+    let text = tail.lock().last_lines(MAX_QUOTED_LINES);
+    if text.is_empty() {
+        return String::new();
     }
+    format!(", and it printed:\n{text}")
 }
 
 /// Returns a hint for the user if `error` is permanent, meaning that another attempt to execute the
@@ -117,10 +117,38 @@ fn hint_if_permanent(error: &io::Error) -> Option<&'static str> {
     })
 }
 
-async fn read(reader: Option<&AsyncFdReader>, buffer: &mut [u8]) -> usize {
-    match reader {
-        // Treat a read error as the end of the output.
-        Some(reader) => reader.read(buffer).await.unwrap_or_default(),
-        None => 0,
+/// Copies the output of a probe into `tail`.
+struct ProbeOutput<'a> {
+    reader: Option<AsyncFdReader>,
+    /// Whether more output may arrive.
+    is_open: bool,
+    buffer: Vec<u8>,
+    tail: &'a Mutex<OutputTail>,
+}
+
+impl<'a> ProbeOutput<'a> {
+    fn new(console: Option<OwnedFd>, tail: &'a Mutex<OutputTail>) -> Self {
+        // If the output cannot be read, continue without it, because the exit status is enough.
+        let reader = console.and_then(|console| AsyncFdReader::new(console).ok());
+        Self {
+            is_open: reader.is_some(),
+            reader,
+            buffer: vec![0; READ_BUFFER_BYTES],
+            tail,
+        }
+    }
+
+    async fn read_chunk(&mut self) {
+        let Some(reader) = &self.reader else { return };
+        match reader.read(&mut self.buffer).await {
+            Ok(0) | Err(_) => self.is_open = false,
+            Ok(bytes) => self.tail.lock().push(&self.buffer[..bytes]),
+        }
+    }
+
+    async fn read_to_end(&mut self) {
+        while self.is_open {
+            self.read_chunk().await;
+        }
     }
 }

@@ -11,18 +11,22 @@ pub(super) enum ReadyStatus {
     Unclear(WarningMessage),
     NotYet(NotReadyReason),
     /// The check has failed permanently, so another attempt would not help.
-    Never {
-        problem: String,
-        hint: &'static str,
-    },
+    Never(PermanentFailure),
     /// The attempt was interrupted.
     Interrupted,
 }
 
 impl ReadyStatus {
-    pub(super) fn not_yet(found: impl Into<String>) -> Self {
-        Self::NotYet(NotReadyReason::new(found))
+    pub(super) fn not_yet(description: impl Into<String>) -> Self {
+        Self::NotYet(NotReadyReason::new(description))
     }
+}
+
+/// Why the program can never become ready, and a hint on what to change.
+#[derive(Debug)]
+pub(super) struct PermanentFailure {
+    pub(super) problem: String,
+    pub(super) hint: &'static str,
 }
 
 /// What an attempt found instead of a ready program.
@@ -36,9 +40,9 @@ pub(super) struct NotReadyReason {
 }
 
 impl NotReadyReason {
-    pub(super) fn new(found: impl Into<String>) -> Self {
+    pub(super) fn new(description: impl Into<String>) -> Self {
         Self {
-            description: found.into(),
+            description: description.into(),
             hint: None,
             wrong_protocol_suspect: None,
         }

@@ -20,23 +20,32 @@ fn even_port() -> SocketAddr {
         socket.bind((Ipv4Addr::LOCALHOST, port).into())?;
         socket.local_addr()
     };
+
     loop {
-        if let Ok(even) = bind(bind(0).unwrap().port() & !1) {
-            return even;
+        let free_port = bind(0).unwrap().port();
+        let even_port = free_port & !1;
+        if let Ok(address) = bind(even_port) {
+            return address;
         }
     }
 }
 
 #[test]
 fn a_tcp_probe_that_connects_to_itself_is_not_ready() {
-    let at = even_port();
+    let address = even_port();
     let (done, found) = std::sync::mpsc::channel();
     io_thread::spawn(async move {
         // Make more attempts than there are source ports.
         for _ in 0..60_000 {
-            match connect(None, at).await.map_err(|error| error.to_string()) {
+            match connect(None, address)
+                .await
+                .map_err(|error| error.to_string())
+            {
                 Err(error) if !error.contains("nothing listens") => {}
-                found => return done.send(found.map(drop)).unwrap(),
+                outcome => {
+                    done.send(outcome.map(drop)).unwrap();
+                    return;
+                }
             }
         }
         // The kernel never chose the target port as the source port, so no self-connection
@@ -49,10 +58,11 @@ fn a_tcp_probe_that_connects_to_itself_is_not_ready() {
             .unwrap()
             .is_err()
     );
+
     // The probe must have freed the port. Retry, because other connections on this machine may hold
     // the port briefly.
     let deadline = Instant::now() + Duration::from_secs(30);
-    while let Err(error) = TcpListener::bind(at) {
+    while let Err(error) = TcpListener::bind(address) {
         assert!(Instant::now() < deadline, "{error}");
         std::thread::yield_now();
     }
@@ -66,8 +76,9 @@ fn a_text_is_found_wherever_it_is_cut() {
             .iter()
             .any(|piece| search.search_chunk(piece.as_bytes()))
     };
-    for at in 0..=7 {
-        let (a, b) = "xababac".split_at(at);
+
+    for cut in 0..=7 {
+        let (a, b) = "xababac".split_at(cut);
         assert!(found(&[a, b]), "{a} {b}");
         assert!(found(&[a, "", b, "x"]), "{a} {b}");
     }

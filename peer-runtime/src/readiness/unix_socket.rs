@@ -17,6 +17,7 @@ pub(super) fn connect(path: &Path) -> io::Result<()> {
         address.push(name);
         return connect_to(&SockAddr::unix(address)?);
     }
+
     match SockAddr::unix(path) {
         Ok(address) => connect_to(&address),
         // The path is too long for a socket address (about 100 bytes), so connect through a shorter
@@ -28,22 +29,23 @@ pub(super) fn connect(path: &Path) -> io::Result<()> {
     }
 }
 
+/// Tries each type of socket in turn, until one matches that of the listener.
 fn connect_to(address: &SockAddr) -> io::Result<()> {
-    let is_other_type = |error: &io::Error| Errno::from_io_error(error) == Some(Errno::PROTOTYPE);
-    let connect = |kind| {
-        let socket = Socket::new(Domain::UNIX, kind, None)?;
-        socket.set_nonblocking(true)?;
-        match socket.connect(address) {
-            // `WouldBlock` means that a listener exists but its accept queue is full.
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(()),
-            connected => connected,
-        }
-    };
-    let mut connected = connect(Type::STREAM);
-    for kind in [Type::DGRAM, Type::SEQPACKET] {
-        if connected.as_ref().is_err_and(is_other_type) {
-            connected = connect(kind);
+    for socket_type in [Type::STREAM, Type::DGRAM] {
+        match connect_with_type(address, socket_type) {
+            Err(error) if Errno::from_io_error(&error) == Some(Errno::PROTOTYPE) => {}
+            connected => return connected,
         }
     }
-    connected
+    connect_with_type(address, Type::SEQPACKET)
+}
+
+fn connect_with_type(address: &SockAddr, socket_type: Type) -> io::Result<()> {
+    let socket = Socket::new(Domain::UNIX, socket_type, None)?;
+    socket.set_nonblocking(true)?;
+    match socket.connect(address) {
+        // `WouldBlock` means that a listener exists but its accept queue is full.
+        Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(()),
+        connected => connected,
+    }
 }
