@@ -36,6 +36,7 @@ pub struct PeerSnapshot {
     taken_at: Instant,
     paused: bool,
     calls: Vec<CallInFlight>,
+    /// The function that has most recently returned an error, and when it did.
     last_err: Option<(Arc<str>, Instant)>,
     /// The barriers at which the peer was waiting, and for how long.
     barriers: Vec<(String, Duration)>,
@@ -43,12 +44,11 @@ pub struct PeerSnapshot {
 
 impl PeerSnapshot {
     pub(crate) fn capture(peer: &Arc<Incarnation>) -> Self {
-        let (state, paused, calls) = (
-            peer.lifecycle.state(),
-            peer.pause.is_paused(),
-            peer.link.calls.in_flight(),
-        );
+        let state = peer.lifecycle.state();
+        let paused = peer.pause.is_paused();
+        let calls = peer.link.calls.in_flight();
         let last_err = peer.link.calls.last_err();
+
         Self {
             state,
             taken_at: Instant::now(),
@@ -63,20 +63,21 @@ impl PeerSnapshot {
     /// Returns the state at the time of the snapshot. If the origin has since learned that the peer
     /// was already exiting then, the state is `Down`.
     fn state(&self) -> PeerState {
-        self.peer
-            .lifecycle
-            .own_exit_before(self.taken_at)
-            .map_or_else(|| self.state.clone(), PeerState::Down)
+        match self.peer.lifecycle.own_exit_before(self.taken_at) {
+            Some(reason) => PeerState::Down(reason),
+            None => self.state.clone(),
+        }
+    }
+
+    /// Formats the time from `earlier` to the snapshot.
+    fn format_time_since(&self, earlier: Instant) -> String {
+        timeouts::format_tenths(self.taken_at.saturating_duration_since(earlier))
     }
 
     /// Shows the peer as down if it has crashed since the snapshot.
     pub fn include_later_crash(&mut self) {
-        if let Some(exit) = self
-            .peer
-            .lifecycle
-            .unexpected
-            .get()
-            .filter(|_| self.peer.has_crashed())
+        if let Some(exit) = self.peer.lifecycle.unexpected.get()
+            && self.peer.has_crashed()
         {
             self.state = PeerState::Down(exit.ending.exit.clone());
         }
@@ -89,38 +90,27 @@ impl PeerSnapshot {
 
     /// Describes the peer's state and current activity in one line.
     pub fn activity_summary(&self) -> String {
-        let Description {
-            state,
-            barriers,
-            calls,
-            ..
-        } = self.description();
-        let at = barriers
-            .iter()
-            .map(|barrier| format!(", at barrier {barrier}"));
-        let doing: String = at
-            .chain(calls.iter().map(|call| format!(", in call {call}")))
-            .collect();
+        let description = self.description();
+        let mut activities = String::new();
+        for barrier in &description.barriers {
+            activities.push_str(&format!(", at barrier {barrier}"));
+        }
+        for call in &description.calls {
+            activities.push_str(&format!(", in call {call}"));
+        }
+
+        // Only a node can be reported as idle. The origin does not know what other peers are doing.
+        let is_node = self.peer.identity.kind.dialect().is_some();
+        let is_idle = is_node && activities.is_empty() && !self.paused;
+
+        let state = description.state;
         match self.state() {
             PeerState::Booting => {
-                format!(
-                    "{state}, for {}{doing}",
-                    timeouts::format_tenths(
-                        self.taken_at
-                            .saturating_duration_since(self.peer.identity.spawned_at)
-                    )
-                )
+                let boot_time = self.format_time_since(self.peer.identity.spawned_at);
+                format!("{state}, for {boot_time}{activities}")
             }
-            // Only a node can be reported as idle. The origin does not know what other peers are
-            // doing.
-            PeerState::Running
-                if doing.is_empty()
-                    && !self.paused
-                    && self.peer.identity.kind.dialect().is_some() =>
-            {
-                format!("{state}, idle")
-            }
-            _ => state + &doing,
+            PeerState::Running if is_idle => format!("{state}, idle"),
+            _ => format!("{state}{activities}"),
         }
     }
 
@@ -136,44 +126,34 @@ impl PeerSnapshot {
         self.description_with_locations(|_| None)
     }
 
-    /// Describes the peer. `place_of` takes the function name of a call in flight, and returns
+    /// Describes the peer. `location_of` takes the function name of a call in flight, and returns
     /// where that call is waiting.
     pub fn description_with_locations<'a>(
         &self,
-        mut place_of: impl FnMut(&str) -> Option<&'a str>,
+        mut location_of: impl FnMut(&str) -> Option<&'a str>,
     ) -> Description {
         let state = self.state();
-        let paused = self.paused && !matches!(state, PeerState::Down(_));
-        let calls = truncate_list(self.calls.iter().map(
-            |CallInFlight {
-                 name,
-                 elapsed: time,
-                 has_caller,
-             }| {
-                let more = if *has_caller {
-                    ""
-                } else {
-                    ", its caller has stopped waiting"
-                };
-                format_activity(&name.display_name(), place_of(&name.function), *time) + more
-            },
-        ));
-        let barriers = truncate_list(
-            self.barriers
-                .iter()
-                .map(|(name, time)| format_activity(name, None, *time)),
-        );
-        let last_err = self.last_err.as_ref().map(|(function, at)| {
-            format!(
-                "`{function}`, {} ago",
-                timeouts::format_tenths(self.taken_at.saturating_duration_since(*at))
-            )
-        });
+        let is_paused = self.paused && !matches!(state, PeerState::Down(_));
+        let state_suffix = if is_paused { ", paused" } else { "" };
+
+        let calls = self
+            .calls
+            .iter()
+            .map(|call| format_call(call, location_of(&call.name.function)));
+        let barriers = self
+            .barriers
+            .iter()
+            .map(|(name, time)| format_activity(name, None, *time));
+        let last_err = self
+            .last_err
+            .as_ref()
+            .map(|(function, time)| format!("`{function}`, {} ago", self.format_time_since(*time)));
+
         Description {
-            calls,
+            calls: truncate_list(calls),
             last_err,
-            barriers,
-            ..describe(&self.peer, &state, if paused { ", paused" } else { "" })
+            barriers: truncate_list(barriers),
+            ..describe(&self.peer, &state, state_suffix)
         }
     }
 }
@@ -196,29 +176,30 @@ pub(crate) fn quoted_command_line(peer: &Incarnation) -> String {
     sanitize::without_cookies(&words.join(" "))
 }
 
-/// Describes a peer in this `state`, without its calls and barriers. `more` is appended to the
-/// state.
-pub(crate) fn describe(peer: &Incarnation, state: &PeerState, more: &str) -> Description {
+/// Describes a peer in this `state`, without its calls and barriers. `state_suffix` is appended to
+/// the state.
+pub(crate) fn describe(peer: &Incarnation, state: &PeerState, state_suffix: &str) -> Description {
     let host = address::remote_host_name(peer)
         .map(|host| format!(" on {host}"))
         .unwrap_or_default();
-    let (crash, crash_location) = match state {
-        PeerState::Down(reason) if peer.has_crashed() => {
-            let explanation = peer.explanation(reason);
-            (
-                Some(format_exit(reason, explanation.as_ref())),
-                explanation.and_then(|it| it.location),
-            )
-        }
-        _ => (None, None),
-    };
+
+    let mut crash = None;
+    let mut crash_location = None;
+    if let PeerState::Down(reason) = state
+        && peer.has_crashed()
+    {
+        let explanation = peer.explanation(reason);
+        crash = Some(format_exit(reason, explanation.as_ref()));
+        crash_location = explanation.and_then(|explanation| explanation.location);
+    }
     let (crash_details, crash_frames) = peer.crash_site.details();
+
     Description {
         id: peer.identity.id(),
         nickname: peer.identity.nickname(),
         node: peer.identity.node(),
         process: format!("os pid {}{host}", peer.identity.os_pid()),
-        state: format!("{state}{more}"),
+        state: format!("{state}{state_suffix}"),
         is_running: *state == PeerState::Running,
         has_started: peer.lifecycle.ready_at.get().is_some(),
         has_hung: peer.crash_site.hung_stacks.get().is_some(),
@@ -240,24 +221,34 @@ pub(crate) fn describe(peer: &Incarnation, state: &PeerState, more: &str) -> Des
     }
 }
 
-fn format_activity(name: &str, place: Option<&str>, time: Duration) -> String {
-    let place = place.map(|place| format!(" {place}")).unwrap_or_default();
-    format!("`{name}`{place}, for {}", timeouts::format_tenths(time))
+fn format_call(call: &CallInFlight, location: Option<&str>) -> String {
+    let mut text = format_activity(&call.name.display_name(), location, call.elapsed);
+    if !call.has_caller {
+        text.push_str(", its caller has stopped waiting");
+    }
+    text
+}
+
+fn format_activity(name: &str, location: Option<&str>, time: Duration) -> String {
+    let location = location
+        .map(|location| format!(" {location}"))
+        .unwrap_or_default();
+    format!("`{name}`{location}, for {}", timeouts::format_tenths(time))
 }
 
 /// Returns the first [`MAX_LISTED_ITEMS`] items, followed by a count of the omitted items.
-fn truncate_list(all: impl ExactSizeIterator<Item = String>) -> Vec<String> {
-    let others = all.len().saturating_sub(MAX_LISTED_ITEMS);
-    let mut first: Vec<String> = all.take(MAX_LISTED_ITEMS).collect();
-    if others > 0 {
-        first.push(format!("and {others} more"));
+fn truncate_list(items: impl ExactSizeIterator<Item = String>) -> Vec<String> {
+    let omitted = items.len().saturating_sub(MAX_LISTED_ITEMS);
+    let mut listed: Vec<String> = items.take(MAX_LISTED_ITEMS).collect();
+    if omitted > 0 {
+        listed.push(format!("and {omitted} more"));
     }
-    first
+    listed
 }
 
 fn shell_quote(word: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_./=:,@%+".contains(c);
-    if !word.is_empty() && word.chars().all(plain) {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./=:,@%+".contains(c);
+    if !word.is_empty() && word.chars().all(is_plain) {
         word.to_owned()
     } else {
         format!("'{}'", word.replace('\'', r"'\''"))

@@ -14,39 +14,39 @@ use crate::state::timeline::ActivityRecord;
 impl PeerSnapshot {
     /// Returns the peer's activities between `since` and the time of the snapshot, oldest first.
     pub fn activities(&self, since: Instant) -> Vec<Activity> {
-        let mut all = self.peer.activities.all();
+        let ended_at = |record: &ActivityRecord| record.began_at + record.duration;
+
         // Drop the activities that finished after the snapshot. Those that were in flight are added
         // from `self.calls`.
-        all.retain(|activity| activity.began_at + activity.duration <= self.taken_at);
-        all.extend(self.calls.iter().map(
-            |CallInFlight {
-                 name,
-                 elapsed: time,
-                 ..
-             }| ActivityRecord {
-                kind: ActivityKind::Call,
-                name: name.display_name(),
-                began_at: self.taken_at.checked_sub(*time).unwrap_or(self.taken_at),
-                duration: *time,
-                error: None,
-            },
-        ));
-        all.retain(|activity| activity.began_at + activity.duration >= since);
-        sort::by_key(&mut all, |activity| activity.began_at);
-        let activity = |ActivityRecord {
-                            kind,
-                            name,
-                            began_at: begun,
-                            duration: took,
-                            error,
-                        }| Activity {
-            kind,
-            name: name.to_string(),
-            at: begun.saturating_duration_since(since),
-            took,
-            error,
-        };
-        all.into_iter().map(activity).collect()
+        let mut records = self.peer.activities.all();
+        records.retain(|record| ended_at(record) <= self.taken_at);
+        records.extend(self.calls.iter().map(|call| self.to_record(call)));
+
+        records.retain(|record| ended_at(record) >= since);
+        sort::by_key(&mut records, |record| record.began_at);
+
+        records
+            .into_iter()
+            .map(|record| Activity {
+                kind: record.kind,
+                name: record.name.to_string(),
+                at: record.began_at.saturating_duration_since(since),
+                took: record.duration,
+                error: record.error,
+            })
+            .collect()
+    }
+
+    /// Describes a call in flight as an activity that lasts until the snapshot.
+    fn to_record(&self, call: &CallInFlight) -> ActivityRecord {
+        let began_at = self.taken_at.checked_sub(call.elapsed);
+        ActivityRecord {
+            kind: ActivityKind::Call,
+            name: call.name.display_name(),
+            began_at: began_at.unwrap_or(self.taken_at),
+            duration: call.elapsed,
+            error: None,
+        }
     }
 
     /// Returns the threads and tasks that the peer had when it was killed because its stop hung.

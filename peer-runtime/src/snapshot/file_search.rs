@@ -1,6 +1,6 @@
 //! Information for finding the files that a peer may have left behind.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use peer_base::util::name;
@@ -38,57 +38,26 @@ pub struct FileSearchInfo {
 
 impl FileSearchInfo {
     pub(crate) fn for_peer(peer: &Incarnation, state: PeerState) -> Self {
+        let identity = &peer.identity;
+        let command_line = &identity.command_line;
+
         let mut directory = std::env::current_dir().unwrap_or_default();
-        directory.extend(&peer.identity.options.current_dir);
-        let values = peer
-            .identity
-            .options
-            .given
-            .env
-            .iter()
-            .filter_map(|(_, value)| match value {
-                EnvValue::Set(value) => Some(value),
-                EnvValue::Remove => None,
-            });
-        let words = peer
-            .identity
-            .command_line
-            .iter()
-            .skip(1)
-            .chain(values)
-            .filter_map(|word| word.to_str());
-        let is_built = |path: PathBuf| {
-            path == name::own_executable_path() || cargo::ProfileDir::containing(&path).is_some()
-        };
+        if let Some(current_dir) = &identity.options.current_dir {
+            directory.push(current_dir);
+        }
+        let directory_on_host = identity.directory.as_ref().map(PathBuf::from);
+
         Self {
-            name: peer.identity.name.to_string(),
+            name: identity.name.to_string(),
             pid: address::local_pid(peer),
-            is_from_workspace: peer
-                .identity
-                .command_line
-                .iter()
-                .map(PathBuf::from)
-                .filter(|path| path.is_file())
-                .any(is_built),
-            shares_output: !peer.identity.options.given.relays_console(),
-            remote_directory: peer
-                .identity
-                .host_lease()
-                .zip(peer.identity.directory.as_ref().map(PathBuf::from)),
+            is_from_workspace: command_line.iter().map(Path::new).any(is_workspace_build),
+            shares_output: !identity.options.given.relays_console(),
+            remote_directory: identity.host_lease().zip(directory_on_host),
             state,
-            modified_since: SystemTime::now()
-                - peer.identity.spawned_at.elapsed()
-                - FILE_TIME_TOLERANCE,
-            program: peer
-                .identity
-                .command_line
-                .first()
-                .map(PathBuf::from)
-                .unwrap_or_default(),
-            mentioned_paths: words
-                .map(|word| directory.join(word.split_once('=').map_or(word, |(_, value)| value)))
-                .collect(),
-            files: peer.identity.options.given.files.clone(),
+            modified_since: SystemTime::now() - identity.spawned_at.elapsed() - FILE_TIME_TOLERANCE,
+            program: command_line.first().map(PathBuf::from).unwrap_or_default(),
+            mentioned_paths: mentioned_paths(peer, &directory),
+            files: identity.options.given.files.clone(),
             directory,
         }
     }
@@ -96,9 +65,37 @@ impl FileSearchInfo {
     /// The files that the option `files` has copied into the peer's directory, each with its
     /// original.
     pub fn copied_files(&self) -> impl Iterator<Item = (PathBuf, PathBuf)> {
-        let all = files::list(&self.files)
+        files::list(&self.files)
             .into_iter()
-            .flat_map(|listing| listing.files);
-        all.map(|file| (self.directory.join(file.to), file.from))
+            .flat_map(|listing| listing.files)
+            .map(|file| (self.directory.join(file.to), file.from))
     }
+}
+
+/// Whether `path` is this executable, or another file in a profile directory of cargo.
+fn is_workspace_build(path: &Path) -> bool {
+    if !path.is_file() {
+        return false;
+    }
+    path == name::own_executable_path() || cargo::ProfileDir::containing(path).is_some()
+}
+
+/// Interprets the peer's arguments and environment values as paths relative to `directory`. Of a
+/// word such as `--log=kv.log`, only the value counts.
+fn mentioned_paths(peer: &Incarnation, directory: &Path) -> Vec<PathBuf> {
+    let arguments = peer.identity.command_line.iter().skip(1);
+    let env = &peer.identity.options.given.env;
+    let env_values = env.iter().filter_map(|(_, value)| match value {
+        EnvValue::Set(value) => Some(value),
+        EnvValue::Remove => None,
+    });
+
+    arguments
+        .chain(env_values)
+        .filter_map(|word| word.to_str())
+        .map(|word| match word.split_once('=') {
+            Some((_, value)) => directory.join(value),
+            None => directory.join(word),
+        })
+        .collect()
 }

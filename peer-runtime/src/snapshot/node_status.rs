@@ -1,6 +1,6 @@
 //! The part of a peer's snapshot from which a report finds facts about the nodes.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use peer_report::facts::standing::{Port, Standing};
 use peer_report::facts::timeline::ActivityKind;
@@ -11,47 +11,59 @@ use crate::state::peer_state::PeerState;
 use crate::state::{address, nickname};
 
 impl PeerSnapshot {
-    /// Returns the peer's standing, without its limits. Times count from `since`.
+    /// Returns the peer's status, without its resource limits. Times count from `since`.
     pub fn node_status(&self, since: Instant) -> Standing {
-        let absence = match self.state() {
-            _ if self.peer.identity.is_tool() => None,
-            PeerState::Running => self.paused.then(|| "paused".to_owned()),
-            state => Some(state.to_string()),
-        };
+        let absence = self.absence();
         let boots = self
             .activities(since)
             .into_iter()
-            .filter(|activity| activity.kind == ActivityKind::Boot);
-        let ready = self
-            .peer
-            .activities
-            .first_ready_at
-            .lock()
-            .filter(|_| !self.peer.identity.is_tool());
+            .filter(|activity| activity.kind == ActivityKind::Boot)
+            .map(|boot| boot.at..boot.at + boot.took)
+            .collect();
+
+        let first_ready_at = *self.peer.activities.first_ready_at.lock();
+        let ready_at = match first_ready_at {
+            Some(time) if !self.peer.identity.is_tool() => time.saturating_duration_since(since),
+            _ => Duration::ZERO,
+        };
+
         Standing {
             absence,
             role: nickname::program_key(&self.peer.identity.options.given),
-            ready_at: ready
-                .map(|at| at.saturating_duration_since(since))
-                .unwrap_or_default(),
+            ready_at,
             ip: Some(address::ip(&self.peer)),
             ports: self.ports(),
-            boots: boots.map(|boot| boot.at..boot.at + boot.took).collect(),
-            stops: self
-                .peer
-                .activities
-                .stop_times
-                .lock()
-                .iter()
-                .filter_map(|at| at.checked_duration_since(since))
-                .collect(),
+            boots,
+            stops: self.stop_times(since),
             ..Standing::of(self.id())
         }
     }
 
+    /// Says why the peer was not available, such as `paused`. A tool never counts as absent.
+    fn absence(&self) -> Option<String> {
+        if self.peer.identity.is_tool() {
+            return None;
+        }
+        match self.state() {
+            PeerState::Running if self.paused => Some("paused".to_owned()),
+            PeerState::Running => None,
+            state => Some(state.to_string()),
+        }
+    }
+
+    /// Returns the times of the peer's stops after `since`, counted from there.
+    fn stop_times(&self, since: Instant) -> Vec<Duration> {
+        let times = self.peer.activities.stop_times.lock();
+        times
+            .iter()
+            .filter_map(|time| time.checked_duration_since(since))
+            .collect()
+    }
+
     /// Returns the port to which the peer's readiness condition connects.
     pub fn probed_port(&self) -> Option<u16> {
-        match &self.peer.identity.options.given.ready.as_ref()?.0 {
+        let condition = &self.peer.identity.options.given.ready.as_ref()?.0;
+        match condition {
             ReadyCondition::Tcp(address) => Some(address.port()),
             ReadyCondition::Http(url, _) => url.request.as_ref().ok().map(|request| request.port),
             _ => None,
@@ -60,23 +72,20 @@ impl PeerSnapshot {
 
     /// The named ports, and that of the readiness condition.
     pub fn ports(&self) -> Vec<Port> {
-        let options = &self.peer.identity.options;
-        let mut all: Vec<_> = options
-            .given
-            .ports
-            .0
+        let named_ports = &self.peer.identity.options.given.ports.0;
+        let mut ports: Vec<_> = named_ports
             .iter()
             .map(|(name, number)| Port {
                 number: *number,
                 name: Some(name.clone()),
             })
             .collect();
-        let probed = self.probed_port();
-        all.extend(
-            probed
-                .filter(|number| all.iter().all(|it| it.number != *number))
-                .map(|number| Port { number, name: None }),
-        );
-        all
+
+        if let Some(number) = self.probed_port()
+            && !ports.iter().any(|port| port.number == number)
+        {
+            ports.push(Port { number, name: None });
+        }
+        ports
     }
 }

@@ -18,17 +18,17 @@ impl PeerSnapshot {
     /// Asks the peer where its running async functions are waiting. Returns the name and the source
     /// location of each function.
     pub fn query_await_locations(&self, deadline: Deadline) -> Vec<(String, String)> {
-        let may_run =
+        let may_run_functions =
             !self.calls.is_empty() || self.peer.activities.has_cast.load(Ordering::Relaxed);
-        if !may_run || self.state() != PeerState::Running {
+        if !may_run_functions || self.state() != PeerState::Running {
             return Vec::new();
         }
-        let places = if self.peer.identity.kind == PeerKind::Erlang {
-            erlang::blocked_call_stacks
+
+        if self.peer.identity.kind == PeerKind::Erlang {
+            erlang::blocked_call_stacks(&self.peer, deadline)
         } else {
-            node_queries::fetch_await_locations
-        };
-        places(&self.peer, deadline)
+            node_queries::fetch_await_locations(&self.peer, deadline)
+        }
     }
 
     /// Asks the peer whether its own code has caught the most recent panic at this source location.
@@ -57,42 +57,43 @@ impl PeerSnapshot {
     /// `None` if the origin cannot interpret the peer's stacks, or if the peer is paused or not
     /// running.
     pub fn inspectable_process(&self) -> Option<(String, Option<u32>)> {
-        let is_here = self.peer.process.is_local();
-        let is_known = if is_here {
+        let is_local = self.peer.process.is_local();
+        let can_read_stacks = if is_local {
             address::check_process_accessible(&self.peer, "look").is_ok()
         } else {
             self.peer.link.is_same_build()
         };
-        let is_running = is_known && !self.paused && self.state() == PeerState::Running;
-        is_running.then(|| {
-            (
-                self.name().to_owned(),
-                is_here.then(|| self.peer.identity.os_pid()),
-            )
-        })
+        if !can_read_stacks || self.paused || self.state() != PeerState::Running {
+            return None;
+        }
+
+        let local_pid = is_local.then(|| self.peer.identity.os_pid());
+        Some((self.name().to_owned(), local_pid))
     }
 
     /// Returns the peer's process id, if the process runs on this machine and has not exited.
     pub fn local_pid(&self) -> Option<u32> {
-        address::local_pid(&self.peer).filter(|_| !self.peer.process.has_ended())
+        let pid = address::local_pid(&self.peer)?;
+        if self.peer.process.has_ended() {
+            return None;
+        }
+        Some(pid)
     }
 
-    /// Whether this peer is named `name`, and the process that it was running at time `at` has
+    /// Whether this peer is named `name`, and the process that it was running at `time` has
     /// crashed. If that process is the peer's current one, it must have crashed by time `until`.
-    pub fn crashed_between(&self, name: &str, at: Instant, until: Instant) -> bool {
-        let has_crashed = || match at < self.peer.identity.spawned_at {
-            true => self.peer.activities.crashed_after(at),
-            false => {
-                self.peer.has_crashed()
-                    && self
-                        .peer
-                        .lifecycle
-                        .unexpected
-                        .get()
-                        .is_some_and(|exit| exit.at <= until)
-            }
-        };
-        &*self.peer.identity.name == name && has_crashed()
+    pub fn crashed_between(&self, name: &str, time: Instant, until: Instant) -> bool {
+        if self.name() != name {
+            return false;
+        }
+
+        let is_earlier_process = time < self.peer.identity.spawned_at;
+        if is_earlier_process {
+            return self.peer.activities.crashed_after(time);
+        }
+
+        let unexpected_exit = &self.peer.lifecycle.unexpected;
+        self.peer.has_crashed() && unexpected_exit.get().is_some_and(|exit| exit.at <= until)
     }
 
     /// Returns the names of the functions whose calls were in flight at the time of the snapshot.
@@ -103,17 +104,16 @@ impl PeerSnapshot {
     /// Returns a note for the report on how tracing the process may have changed the peer's
     /// behaviour.
     pub fn tracing_note(&self) -> Option<String> {
-        Some(format!(
-            "{}: {}",
-            self.id(),
-            self.peer.process.tracing_note()?
-        ))
+        let note = self.peer.process.tracing_note()?;
+        Some(format!("{}: {note}", self.id()))
     }
 
     /// Whether a function of the peer has returned an error between `since` and the time of the
     /// snapshot.
     pub fn has_returned_error(&self, since: Instant) -> bool {
-        self.last_err.as_ref().is_some_and(|(_, at)| *at >= since)
+        self.last_err
+            .as_ref()
+            .is_some_and(|(_, time)| *time >= since)
     }
 
     /// Whether the peer is waiting at a barrier for other nodes.
