@@ -49,8 +49,11 @@ pub(crate) fn expand(arguments: TokenStream, item: TokenStream) -> TokenStream {
 /// Rejects the types of parameters that cannot be sent to the fixture process.
 fn check_parameter_type(ty: &Type, errors: &mut MacroErrors) {
     let ty = without_invisible_groups(ty);
-    let after_first_token = ty.to_token_stream().into_iter().skip(1).collect();
-    let has_inner_reference = find_token(after_first_token, "&").is_some();
+    let value_type = match ty {
+        Type::Reference(reference) => &*reference.elem,
+        _ => ty,
+    };
+    let has_inner_reference = find_token(value_type.to_token_stream(), "&").is_some();
 
     if has_inner_reference {
         errors.add_at(
@@ -224,6 +227,15 @@ fn find_token(tokens: TokenStream, text: &str) -> Option<TokenTree> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_reference_in_a_tuple_or_an_array_is_refused() {
+        for ty in [quote!((&str, u8)), quote!([&str; 2]), quote!(&(&str, u8))] {
+            let item = quote!(fn start(a: #ty) {});
+            let text = expand(TokenStream::new(), item).to_string();
+            assert!(text.contains("only a whole argument"), "{text}");
+        }
+    }
 
     #[test]
     fn what_cannot_be_sent_is_refused() {
