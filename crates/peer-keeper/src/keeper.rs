@@ -23,6 +23,7 @@
 //! exits of its children.
 
 use std::io;
+use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
@@ -30,6 +31,7 @@ use peer_base::util::timeouts::UNLIMITED;
 use peer_node::diag::panic;
 use rustix::process::Signal;
 
+use crate::os::process_tag::ProcessTag;
 use crate::os::tree;
 use crate::os::{self, BeforeMain, OrphanTracker, PreExecHookFactory, ProcessHandle};
 use crate::wire::{FromKeeper, ProcessRequest, ToKeeper};
@@ -39,73 +41,73 @@ mod spawn;
 mod supervisor;
 
 use origin_socket::{OriginRequest, OriginSocket, ReceiveOutcome};
-use supervisor::Supervisor;
+use supervisor::{OriginState, Supervisor};
 
 /// When the test runner (cargo or nextest) exits, the keeper kills the origin after this delay.
 /// `KILL_DELAY_AFTER_INTERRUPT` applies instead if the origin reports an interrupt.
 const KILL_DELAY_AFTER_RUNNER_EXIT: Duration = Duration::from_millis(500);
-/// The delay that replaces `KILL_DELAY_AFTER_RUNNER_EXIT` if the origin has reported an interrupt and is shutting
-/// down cleanly. It is longer than all of the origin's cleanup steps take.
+/// The delay that replaces `KILL_DELAY_AFTER_RUNNER_EXIT` if the origin has reported an interrupt
+/// and is shutting down cleanly. It is longer than all of the origin's cleanup steps take.
 const KILL_DELAY_AFTER_INTERRUPT: Duration = Duration::from_secs(30);
 
-/// The first file descriptor after the standard streams.
-const FIRST_NON_STDIO_FD: u32 = 3;
-
+/// The lowest nice value.
 const HIGHEST_PRIORITY: i32 = -20;
 
 /// Runs the keeper. It serves the origin over the socket on standard input, and exits when the
 /// origin exits.
-pub fn serve(start: &BeforeMain, interceptor: PreExecHookFactory) -> ! {
-    if let Err(error) = set_up_and_serve(start, interceptor) {
-        // Report the error to the origin. Sending fails if the origin has already exited.
-        let unable = FromKeeper::Failed {
-            why: error.to_string(),
-        };
-        let _ = OriginSocket::take_stdin().and_then(|mut socket| socket.send(&unable));
+pub fn serve(before_main: &BeforeMain, hook_factory: PreExecHookFactory) -> ! {
+    if let Err(error) = set_up_and_serve(before_main, hook_factory)
+        && let Ok(mut socket) = OriginSocket::take_stdin()
+    {
+        // Sending fails if the origin has already exited.
+        let _ = report_failure(&mut socket, &error);
     }
     os::exit_now(0)
 }
 
 /// Sets this process up as a keeper, and handles the origin's requests until the origin exits.
 /// Returns an error if the setup fails.
-fn set_up_and_serve(start: &BeforeMain, interceptor: PreExecHookFactory) -> io::Result<()> {
-    let with = |what: &'static str| move |error| io::Error::other(format!("{what}: {error}"));
-    os::close_from(start, FIRST_NON_STDIO_FD);
+fn set_up_and_serve(before_main: &BeforeMain, hook_factory: PreExecHookFactory) -> io::Result<()> {
+    os::close_from(before_main, os::FIRST_NON_STDIO_FD);
     os::open_files::raise_to(os::open_files::KEEPER_LIMIT);
-    let signals = os::block_signals(start).map_err(with("signalfd"))?;
+    let signals =
+        os::block_signals(before_main).map_err(|error| with_context("signalfd", error))?;
     // Start a new session, so that an interrupt from the origin's terminal does not kill the
     // keeper.
-    rustix::process::setsid()
-        .map_err(io::Error::from)
-        .map_err(with("setsid"))?;
-    let orphans = OrphanTracker::adopt()?;
-    let origin = std::os::unix::process::parent_id();
-    let handle = ProcessHandle::open(origin).map_err(with(ProcessHandle::FACILITY))?;
-    let nice = raise_priority().map_err(with("getpriority"))?;
-    let mut supervisor = Supervisor::new(
-        OriginSocket::take_stdin()?,
-        signals,
-        orphans,
-        nice,
-        interceptor,
-    );
-    let served = catch_unwind(AssertUnwindSafe(|| {
-        run_event_loop(&mut supervisor, &handle, origin)
-    }));
-    let mut origin_goes_on = false;
-    if let Err(error) =
-        served.unwrap_or_else(|payload| Err(io::Error::other(panic::message(&*payload))))
-    {
+    rustix::process::setsid().map_err(|errno| with_context("setsid", errno.into()))?;
+
+    let orphan_tracker = OrphanTracker::adopt()?;
+    let origin = WatchedOrigin::open()?;
+    let nice = raise_priority().map_err(|error| with_context("getpriority", error))?;
+    let socket = OriginSocket::take_stdin()?;
+    let mut supervisor = Supervisor::new(socket, signals, orphan_tracker, nice, hook_factory);
+
+    let event_loop = AssertUnwindSafe(|| run_event_loop(&mut supervisor, origin));
+    let result = match catch_unwind(event_loop) {
+        Ok(result) => result,
+        Err(payload) => Err(io::Error::other(panic::message(&*payload))),
+    };
+
+    let origin_state = match result {
+        Ok(()) => OriginState::Gone,
         // Sending fails if the origin has already exited.
-        origin_goes_on = supervisor
-            .socket
-            .send(&FromKeeper::Failed {
-                why: error.to_string(),
-            })
-            .is_ok();
-    }
-    supervisor.end_all(origin_goes_on);
+        Err(error) => match report_failure(&mut supervisor.socket, &error) {
+            Ok(()) => OriginState::Running,
+            Err(_) => OriginState::Gone,
+        },
+    };
+    supervisor.end_all(origin_state);
     Ok(())
+}
+
+fn with_context(operation: &str, error: io::Error) -> io::Error {
+    io::Error::other(format!("{operation}: {error}"))
+}
+
+fn report_failure(socket: &mut OriginSocket, error: &io::Error) -> io::Result<()> {
+    socket.send(&FromKeeper::Failed {
+        why: error.to_string(),
+    })
 }
 
 /// Raises the keeper to the highest scheduling priority, and returns the previous nice value.
@@ -113,96 +115,168 @@ fn set_up_and_serve(start: &BeforeMain, interceptor: PreExecHookFactory) -> io::
 /// A process that keeps forking can use most of the CPU time, and the keeper needs enough CPU time
 /// to kill it.
 fn raise_priority() -> io::Result<i32> {
-    let before = rustix::process::getpriority_process(None)?;
+    let previous_nice = rustix::process::getpriority_process(None)?;
     os::set_session_priority(HIGHEST_PRIORITY);
-    // Often fails for lack of permission.
+    // This often fails for lack of permission.
     let _ = rustix::process::setpriority_process(None, HIGHEST_PRIORITY);
-    Ok(before)
+    Ok(previous_nice)
 }
 
-fn run_event_loop(
-    supervisor: &mut Supervisor,
-    handle: &ProcessHandle,
-    origin: u32,
-) -> io::Result<()> {
-    let mut runner: Option<ProcessHandle> = None;
-    let mut runner_gone: Option<Instant> = None;
-    let mut is_interrupted = false;
-    loop {
-        let grace = if is_interrupted {
-            KILL_DELAY_AFTER_INTERRUPT
-        } else {
-            KILL_DELAY_AFTER_RUNNER_EXIT
-        };
-        let left = runner_gone.map_or(UNLIMITED, |at| grace.saturating_sub(at.elapsed()));
-        let limit = supervisor.poll_children()?.min(left);
-        let (socket, signals) = supervisor.poll_fds();
-        let watched: Vec<_> = std::iter::once(handle).chain(&runner).collect();
-        let ready = ProcessHandle::poll(&watched, vec![socket, signals], limit);
-        let ready = ready.map_err(|error| io::Error::other(format!("poll: {error}")))?;
-        if ready.get(3) == Some(&true) {
-            runner = None;
-            runner_gone = Some(Instant::now());
+/// The origin, and the test runner that the origin must not outlive.
+struct WatchedOrigin {
+    pid: u32,
+    handle: ProcessHandle,
+    /// `None` if the origin has named no runner, or if the runner is no longer watched.
+    runner: Option<ProcessHandle>,
+    runner_exited_at: Option<Instant>,
+    /// How long the origin may outlive the runner.
+    kill_delay: Duration,
+}
+
+impl WatchedOrigin {
+    fn open() -> io::Result<Self> {
+        let pid = std::os::unix::process::parent_id();
+        let handle = ProcessHandle::open(pid)
+            .map_err(|error| with_context(ProcessHandle::FACILITY, error))?;
+        Ok(Self {
+            pid,
+            handle,
+            runner: None,
+            runner_exited_at: None,
+            kill_delay: KILL_DELAY_AFTER_RUNNER_EXIT,
+        })
+    }
+
+    fn time_until_kill(&self) -> Duration {
+        match self.runner_exited_at {
+            Some(exited_at) => self.kill_delay.saturating_sub(exited_at.elapsed()),
+            None => UNLIMITED,
         }
-        if ready[2] {
+    }
+
+    fn kill(&self) -> io::Result<()> {
+        self.handle.signal(Signal::KILL)
+    }
+}
+
+/// Serves the origin until it exits, closes its socket, or is killed for outliving its runner.
+fn run_event_loop(supervisor: &mut Supervisor, mut origin: WatchedOrigin) -> io::Result<()> {
+    loop {
+        let time_until_kill = origin.time_until_kill();
+        let timeout = supervisor.poll_children()?.min(time_until_kill);
+        let events = wait_for_events(supervisor, &origin, timeout)?;
+
+        if events.has_runner_exited {
+            origin.runner = None;
+            origin.runner_exited_at = Some(Instant::now());
+        }
+        if events.has_origin_exited {
             return Ok(());
         }
-        if !ready[0] {
+        if !events.is_socket_ready {
             // Kill the origin only when no request is pending. A pending request may report an
             // interrupt, which extends the delay before the kill.
-            if left.is_zero() {
-                return handle.signal(Signal::KILL);
+            if time_until_kill.is_zero() {
+                return origin.kill();
             }
             continue;
         }
+
         let requests = match supervisor.receive()? {
             ReceiveOutcome::Nothing => continue,
             ReceiveOutcome::Closed => return Ok(()),
             ReceiveOutcome::Requests(requests) => requests,
         };
-        for OriginRequest {
-            message,
-            descriptors,
-        } in requests
-        {
-            match message {
-                ToKeeper::Hello {
-                    origin: pid,
-                    runner: None,
-                } if pid == origin => {}
-                ToKeeper::Hello {
-                    origin: pid,
-                    runner: Some(pid_of_runner),
-                } if pid == origin => {
-                    runner = open_runner(pid_of_runner, origin);
-                    if runner.is_none() {
-                        return handle.signal(Signal::KILL);
-                    }
-                }
-                // The origin that the request names is not the keeper's parent process, so stop
-                // serving.
-                ToKeeper::Hello { .. } => return Ok(()),
-                ToKeeper::Spawn(spawn) => supervisor.spawn(&spawn, descriptors)?,
-                ToKeeper::Process { tag, request } => match request {
-                    ProcessRequest::Release => supervisor.release(tag),
-                    // Ignore this request, because the origin examines local processes itself.
-                    ProcessRequest::Examine(_) => {}
-                    ProcessRequest::Kill => supervisor.kill(tag),
-                    ProcessRequest::Signal { pid, signal } => supervisor.signal(tag, pid, signal),
-                    ProcessRequest::Pause { turn } => supervisor.pause(tag, turn),
-                    ProcessRequest::Resume { turn } => supervisor.resume(tag, turn)?,
-                },
-                // `receive` has recorded it.
-                ToKeeper::RemoveAtExit(_) => {}
-                ToKeeper::Interrupted => is_interrupted = true,
+        for request in requests {
+            let flow = handle_request(supervisor, &mut origin, request)?;
+            if flow.is_break() {
+                return Ok(());
             }
         }
     }
 }
 
+struct PolledEvents {
+    is_socket_ready: bool,
+    has_origin_exited: bool,
+    has_runner_exited: bool,
+}
+
+/// Waits until the socket is ready, or until a child, the origin or the runner has exited.
+fn wait_for_events(
+    supervisor: &Supervisor,
+    origin: &WatchedOrigin,
+    timeout: Duration,
+) -> io::Result<PolledEvents> {
+    let descriptors = vec![supervisor.socket.poll_fd(), supervisor.child_exit_poll_fd()];
+    let descriptor_count = descriptors.len();
+    let processes: Vec<_> = std::iter::once(&origin.handle)
+        .chain(&origin.runner)
+        .collect();
+
+    let flags = ProcessHandle::poll(&processes, descriptors, timeout)
+        .map_err(|error| with_context("poll", error))?;
+    let (is_ready, has_exited) = flags.split_at(descriptor_count);
+    Ok(PolledEvents {
+        is_socket_ready: is_ready[0],
+        has_origin_exited: has_exited[0],
+        has_runner_exited: has_exited.get(1) == Some(&true),
+    })
+}
+
+/// Handles one request. Returns `Break` if the keeper must stop serving.
+fn handle_request(
+    supervisor: &mut Supervisor,
+    origin: &mut WatchedOrigin,
+    request: OriginRequest,
+) -> io::Result<ControlFlow<()>> {
+    match request.message {
+        ToKeeper::Hello {
+            origin: origin_pid,
+            runner,
+        } => {
+            if origin_pid != origin.pid {
+                // The origin that the request names is not the keeper's parent process.
+                return Ok(ControlFlow::Break(()));
+            }
+            if let Some(runner_pid) = runner {
+                origin.runner = open_runner(runner_pid, origin.pid);
+                if origin.runner.is_none() {
+                    origin.kill()?;
+                    return Ok(ControlFlow::Break(()));
+                }
+            }
+        }
+        ToKeeper::Spawn(message) => supervisor.spawn(&message, request.descriptors)?,
+        ToKeeper::Process { tag, request } => handle_process_request(supervisor, tag, request)?,
+        // `Supervisor::receive` has already recorded the directory.
+        ToKeeper::RemoveAtExit(_) => {}
+        ToKeeper::Interrupted => origin.kill_delay = KILL_DELAY_AFTER_INTERRUPT,
+    }
+    Ok(ControlFlow::Continue(()))
+}
+
+fn handle_process_request(
+    supervisor: &mut Supervisor,
+    tag: ProcessTag,
+    request: ProcessRequest,
+) -> io::Result<()> {
+    match request {
+        ProcessRequest::Release => supervisor.release(tag),
+        // Ignore this request, because the origin examines local processes itself.
+        ProcessRequest::Examine(_) => {}
+        ProcessRequest::Kill => supervisor.kill(tag),
+        ProcessRequest::Signal { pid, signal } => supervisor.signal(tag, pid, signal),
+        ProcessRequest::Pause { turn } => supervisor.pause(tag, turn),
+        ProcessRequest::Resume { turn } => supervisor.resume(tag, turn)?,
+    }
+    Ok(())
+}
+
 /// Opens a handle to the test runner. Returns `None` if the runner is no longer the origin's
 /// parent.
-fn open_runner(runner: u32, origin: u32) -> Option<ProcessHandle> {
-    let handle = ProcessHandle::open(runner).ok()?;
-    (tree::ProcessTableEntry::read(origin)?.parent == runner).then_some(handle)
+fn open_runner(runner_pid: u32, origin_pid: u32) -> Option<ProcessHandle> {
+    let handle = ProcessHandle::open(runner_pid).ok()?;
+    let origin = tree::ProcessTableEntry::read(origin_pid)?;
+    (origin.parent == runner_pid).then_some(handle)
 }

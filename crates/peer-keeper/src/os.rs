@@ -12,8 +12,10 @@ pub(crate) use peer_base::os::*;
 mod children;
 pub mod directory;
 pub mod process_tag;
-pub use children::{ChildExit, PreExecHook, PreExecHookFactory, SpawnStep, UserCredentials};
-pub(crate) use children::{SpawnPlan, peek_exited_child};
+pub use children::{
+    ChildExit, PreExecHook, PreExecHookFactory, SpawnFailure, SpawnStep, UserCredentials,
+};
+pub(crate) use children::{FIRST_NON_STDIO_FD, SpawnPlan, peek_exited_child};
 
 #[cfg(linux_backend)]
 mod linux;

@@ -9,7 +9,7 @@ use crate::os::UserCredentials;
 use crate::os::process_tag::ProcessTag;
 use crate::os::segments::SharedMemorySegment;
 pub use crate::os::tree::{KEEPER_ARGUMENT, LeakedProcess};
-pub use crate::os::{ChildExit, SpawnStep};
+pub use crate::os::{ChildExit, SpawnFailure, SpawnStep};
 pub use peer_inspect::{CheckDepth, Condition};
 
 /// The frame limit. It exceeds the kernel's size limit for the arguments and environment of one
@@ -87,7 +87,8 @@ pub struct SpawnMessage {
     pub stops_at_exec: bool,
     /// The paths of the namespaces that the process joins.
     pub namespaces: Vec<String>,
-    /// The argument for the keeper's `Interceptor`, if the process has a simulated disk or a clock.
+    /// The argument for the keeper's `PreExecHookFactory`, if the process has a simulated disk or a
+    /// clock.
     pub intercept: Option<Vec<u8>>,
     /// The user of the process, if it is not that of the origin.
     pub user: Option<UserCredentials>,
@@ -140,10 +141,4 @@ pub enum ProcessEvent {
 pub struct CrashedChild {
     pub name: String,
     pub signal: i32,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SpawnFailure {
-    pub step: SpawnStep,
-    pub errno: i32,
 }

@@ -44,9 +44,12 @@ pub(super) struct OriginSocket {
 impl OriginSocket {
     /// Takes the socket from standard input, and puts `/dev/null` in its place.
     pub(super) fn take_stdin() -> io::Result<Self> {
-        let socket = rustix::io::fcntl_dupfd_cloexec(rustix::stdio::stdin(), 3)?;
+        let socket =
+            rustix::io::fcntl_dupfd_cloexec(rustix::stdio::stdin(), os::FIRST_NON_STDIO_FD)?;
         rustix::io::ioctl_fionbio(&socket, true)?;
+        // The keeper's standard output is `/dev/null`.
         rustix::stdio::dup2_stdin(rustix::stdio::stdout())?;
+
         Ok(Self {
             socket,
             stream: FrameStream::frames(KEEPER_FRAME_LIMIT),
@@ -56,12 +59,11 @@ impl OriginSocket {
     }
 
     pub(super) fn poll_fd(&self) -> PollFd<'_> {
-        let more = if self.outgoing.is_empty() {
-            PollFlags::empty()
-        } else {
-            PollFlags::OUT
-        };
-        PollFd::new(&self.socket, PollFlags::IN | more)
+        let mut events = PollFlags::IN;
+        if !self.outgoing.is_empty() {
+            events |= PollFlags::OUT;
+        }
+        PollFd::new(&self.socket, events)
     }
 
     /// Reads the requests that have arrived, without blocking.
@@ -76,6 +78,7 @@ impl OriginSocket {
             &mut control,
             flags,
         );
+
         let received = match received {
             Ok(received) if received.bytes == 0 => return Ok(ReceiveOutcome::Closed),
             Ok(received) => received,
@@ -84,37 +87,46 @@ impl OriginSocket {
             }
             Err(error) => return Err(error.into()),
         };
-        let mut came = Vec::new();
-        let mut any = received.flags.contains(ReturnFlags::CTRUNC);
+
+        self.store_descriptors(&mut control, received.flags);
+        self.stream.mark_filled(received.bytes);
+        self.decode_requests().map(ReceiveOutcome::Requests)
+    }
+
+    /// Keeps the descriptors that one `recvmsg` has delivered, until their request is complete.
+    fn store_descriptors(&mut self, control: &mut RecvAncillaryBuffer<'_>, flags: ReturnFlags) {
+        let mut received = Vec::new();
+        let mut were_descriptors_sent = flags.contains(ReturnFlags::CTRUNC);
         for message in control.drain() {
             if let RecvAncillaryMessage::ScmRights(descriptors) = message {
-                any = true;
-                came.extend(descriptors);
+                were_descriptors_sent = true;
+                received.extend(descriptors);
             }
         }
-        if any {
+
+        if were_descriptors_sent {
             // Store `None` if some descriptors are missing. The kernel drops them when this process
             // has reached its limit of open files.
-            self.descriptors.push_back(came.try_into().ok());
+            self.descriptors.push_back(received.try_into().ok());
         }
-        self.stream.mark_filled(received.bytes);
+    }
+
+    /// Decodes the frames that have arrived completely, and gives each spawn its descriptors.
+    fn decode_requests(&mut self) -> io::Result<Vec<OriginRequest>> {
         let mut requests = Vec::new();
         while let Some(StreamItem::Frame(frame)) = self.stream.next().map_err(io::Error::other)? {
-            let message = message::decode::<ToKeeper>(frame)
-                .map_err(io::Error::other)?
-                .0;
-            let takes = matches!(message, ToKeeper::Spawn(_));
-            let descriptors = if takes {
-                self.descriptors.pop_front().flatten()
-            } else {
-                None
+            let (message, _payload) =
+                message::decode::<ToKeeper>(frame).map_err(io::Error::other)?;
+            let descriptors = match message {
+                ToKeeper::Spawn(_) => self.descriptors.pop_front().flatten(),
+                _ => None,
             };
             requests.push(OriginRequest {
                 message,
                 descriptors,
             });
         }
-        Ok(ReceiveOutcome::Requests(requests))
+        Ok(requests)
     }
 
     /// Sends a message, or queues it until the origin reads. Fails if the origin has ended.
@@ -128,6 +140,7 @@ impl OriginSocket {
         self.outgoing.extend_from_slice(&message::to_frame(message));
     }
 
+    /// Sends as much of the queue as the socket accepts without blocking.
     pub(super) fn flush(&mut self) -> io::Result<()> {
         let mut sent = 0;
         while sent < self.outgoing.len() {
@@ -138,6 +151,7 @@ impl OriginSocket {
                 Err(error) => return Err(error.into()),
             }
         }
+
         self.outgoing.drain(..sent);
         Ok(())
     }

@@ -1,13 +1,25 @@
 //! Supervises the keeper's children: the processes that it spawned, their descendants, and the
 //! orphans that it adopted.
+//!
+//! A spawned child ends in three stages:
+//!
+//! 1. The child exits. The keeper reaps it, and sends `Exited` to the origin.
+//! 2. If the child has left descendants, they are killed. They first get a grace period, unless a
+//!    signal has ended the child.
+//! 3. When no descendant is left, or the remaining ones cannot be killed, the keeper sends `Gone`.
+//!
+//! The keeper has only one thread. So killing and pausing advance in steps, one for each call of
+//! [`Supervisor::poll_children`], and the keeper serves other requests in between.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::io;
 use std::time::Duration;
 
+use peer_base::diag::reason::Reason;
+use peer_base::util::timeouts::{CONDITION_POLL_INTERVAL, Deadline, UNLIMITED};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
-use rustix::process::{Signal, WaitId, WaitIdOptions, WaitOptions};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, WaitOptions};
 
 mod grace;
 mod leftovers;
@@ -18,14 +30,14 @@ use self::leftovers::{IDLE_SCAN_INTERVAL, LeftoverResources};
 use super::origin_socket::{OriginSocket, ReceiveOutcome, SpawnDescriptors};
 use super::spawn;
 use crate::os::process_tag::ProcessTag;
-use crate::os::tree::{self, FoundProcess, SearchRoots, SubtreeKill, SubtreeSearch};
+use crate::os::tree::{
+    self, FoundProcess, PidAndStartTime, SearchRoots, SubtreeKill, SubtreeSearch,
+};
 use crate::os::{self, NameLease, OrphanTracker, PreExecHookFactory, SignalFd};
 use crate::wire::{
     ChildExit, CrashedChild, FromKeeper, LeakedProcess, ProcessEvent, SpawnFailure, SpawnMessage,
     SpawnStep, ToKeeper,
 };
-use peer_base::diag::reason::Reason;
-use peer_base::util::timeouts::{CONDITION_POLL_INTERVAL, Deadline, UNLIMITED};
 
 /// How long an exiting keeper waits for its guards, the child processes that remove containers,
 /// pods and jobs. A guard's own time-out is shorter.
@@ -38,15 +50,35 @@ const MAX_BATCH_SIZE: usize = 1000;
 struct SupervisedChild {
     pid: u32,
     is_guard: bool,
-    /// Set once the child has exited. Holds the progress of killing the child's descendants, and
-    /// the grace before the killing starts.
-    ending: Option<(SubtreeKill, GracePeriod)>,
-    /// Set while a pause is in progress: its deadline, and the number of the request.
-    pausing: Option<(Deadline, u32)>,
-    /// The processes that a pause has stopped, by pid and start time.
-    paused: HashSet<(u32, u64)>,
+    /// Set once the child has exited, while it still has descendants.
+    ending: Option<EndingSubtree>,
+    pausing: Option<PendingPause>,
+    /// The processes that a pause has stopped.
+    paused: HashSet<PidAndStartTime>,
     /// Reserves the child's peer name, if it has one, until all its descendants have exited.
     _name_lease: Option<NameLease>,
+}
+
+/// The descendants of a child that has exited.
+struct EndingSubtree {
+    /// The time before the killing starts.
+    grace: GracePeriod,
+    kill: SubtreeKill,
+}
+
+/// A pause that has not stopped all of its processes yet.
+#[derive(Clone, Copy)]
+struct PendingPause {
+    deadline: Deadline,
+    /// The number of the request, which the answer repeats.
+    turn: u32,
+}
+
+/// The state of the origin at the time when the keeper exits.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum OriginState {
+    Running,
+    Gone,
 }
 
 pub(super) struct Supervisor {
@@ -55,9 +87,10 @@ pub(super) struct Supervisor {
     signals: SignalFd,
     /// The nice value that the keeper gives to its children.
     nice: i32,
-    interceptor: PreExecHookFactory,
+    hook_factory: PreExecHookFactory,
     search: SubtreeSearch,
     children: HashMap<ProcessTag, SupervisedChild>,
+    /// The spawned children that are not reaped yet. Every other child is an orphan.
     tags_by_pid: HashMap<u32, ProcessTag>,
     /// The tags of the guards that clean up while the keeper exits. Their descendants are not
     /// killed as orphans.
@@ -70,30 +103,27 @@ impl Supervisor {
     pub(super) fn new(
         socket: OriginSocket,
         signals: SignalFd,
-        inherited: OrphanTracker,
+        orphan_tracker: OrphanTracker,
         nice: i32,
-        interceptor: PreExecHookFactory,
+        hook_factory: PreExecHookFactory,
     ) -> Self {
         Self {
             socket,
             signals,
             nice,
-            interceptor,
+            hook_factory,
             search: SubtreeSearch::default(),
             children: HashMap::new(),
             tags_by_pid: HashMap::new(),
             spared_guards: HashSet::new(),
-            orphan_tracker: inherited,
+            orphan_tracker,
             leftovers: LeftoverResources::default(),
         }
     }
 
-    /// Returns the descriptors to poll: one for requests from the origin, and one for child exits.
-    pub(super) fn poll_fds(&self) -> (PollFd<'_>, PollFd<'_>) {
-        (
-            self.socket.poll_fd(),
-            PollFd::new(&self.signals, PollFlags::IN),
-        )
+    /// Returns the descriptor that becomes ready when a child exits.
+    pub(super) fn child_exit_poll_fd(&self) -> PollFd<'_> {
+        PollFd::new(&self.signals, PollFlags::IN)
     }
 
     /// Reads the requests that have arrived, and records the directories that they name.
@@ -111,64 +141,67 @@ impl Supervisor {
 
     /// Tells the origin about the segments that descendants have created since the last call.
     fn report_new_segments(&mut self) {
-        for (child, segment) in self.leftovers.new_segments(&mut self.orphan_tracker) {
-            if let Some(tag) = self
-                .tags_by_pid
-                .get(&child)
-                .copied()
-                .or_else(|| self.orphan_tracker.tag(child))
-            {
+        for (owner_pid, segment) in self.leftovers.new_segments(&mut self.orphan_tracker) {
+            let tag = match self.tags_by_pid.get(&owner_pid) {
+                Some(tag) => Some(*tag),
+                None => self.orphan_tracker.tag(owner_pid),
+            };
+            if let Some(tag) = tag {
                 self.socket
                     .queue(&FromKeeper::SegmentCreated { tag, segment });
             }
         }
     }
 
+    /// Spawns a child, and tells the origin the outcome. Fails only if the origin cannot be told.
     pub(super) fn spawn(
         &mut self,
-        spawn: &SpawnMessage,
+        message: &SpawnMessage,
         descriptors: SpawnDescriptors,
     ) -> io::Result<()> {
         // An older segment must be known before the new process can get the pid of its creator.
         self.report_new_segments();
-        let spawned = match &descriptors {
-            Some(descriptors) => spawn::reserve_name(spawn).and_then(|name| {
-                Ok((
-                    name,
-                    spawn::spawn(
-                        &self.signals,
-                        self.nice,
-                        self.interceptor,
-                        spawn,
-                        descriptors,
-                    )?,
-                ))
-            }),
-            None => Err(SpawnFailure {
-                step: SpawnStep::Fork,
-                errno: Errno::MFILE.raw_os_error(),
-            }),
-        };
-        let outcome = spawned.map(|(name, pid)| {
-            let child = SupervisedChild {
-                pid,
-                is_guard: spawn.is_guard,
-                ending: None,
-                pausing: None,
-                paused: HashSet::new(),
-                _name_lease: name,
-            };
-            self.children.insert(spawn.tag, child);
-            self.tags_by_pid.insert(pid, spawn.tag);
-            let stderr = descriptors.map(|[.., stderr]| stderr);
-            self.orphan_tracker
-                .track(pid, spawn.tag, stderr.filter(|_| spawn.has_own_stderr));
-            pid
-        });
+
+        let outcome = self.spawn_and_track(message, descriptors);
         self.socket.send(&FromKeeper::Spawned {
-            tag: spawn.tag,
+            tag: message.tag,
             outcome,
         })
+    }
+
+    fn spawn_and_track(
+        &mut self,
+        message: &SpawnMessage,
+        descriptors: SpawnDescriptors,
+    ) -> Result<u32, SpawnFailure> {
+        let Some(descriptors) = descriptors else {
+            return Err(SpawnStep::Fork.failed(Errno::MFILE));
+        };
+        let name_lease = spawn::reserve_name(message)?;
+        let pid = spawn::spawn(
+            &self.signals,
+            self.nice,
+            self.hook_factory,
+            message,
+            &descriptors,
+        )?;
+
+        let child = SupervisedChild {
+            pid,
+            is_guard: message.is_guard,
+            ending: None,
+            pausing: None,
+            paused: HashSet::new(),
+            _name_lease: name_lease,
+        };
+        self.children.insert(message.tag, child);
+        self.tags_by_pid.insert(pid, message.tag);
+
+        let [other_descriptors @ .., stderr] = descriptors;
+        drop(other_descriptors);
+        let own_stderr = message.has_own_stderr.then_some(stderr);
+        self.orphan_tracker.track(pid, message.tag, own_stderr);
+        Ok(pid)
     }
 
     /// The pid of a child that is not reaped yet.
@@ -188,6 +221,7 @@ impl Supervisor {
         }
     }
 
+    /// Lets a child run that has been stopped since it was spawned.
     pub(super) fn release(&self, tag: ProcessTag) {
         if let Some(pid) = self.unreaped_pid(tag) {
             signal_child(pid, Signal::CONT);
@@ -195,27 +229,28 @@ impl Supervisor {
     }
 
     /// Signals the child's descendant `pid`, or the child itself if it has no such descendant.
-    pub(super) fn signal(&mut self, tag: ProcessTag, pid: u32, number: i32) {
-        let Some((child, which)) = self.unreaped_pid(tag).zip(Signal::from_named_raw(number))
-        else {
+    pub(super) fn signal(&mut self, tag: ProcessTag, pid: u32, signal_number: i32) {
+        let Some(child_pid) = self.unreaped_pid(tag) else {
             return;
         };
+        let Some(signal) = Signal::from_named_raw(signal_number) else {
+            return;
+        };
+
         self.orphan_tracker.record_descendants();
         self.report_new_segments();
+
         // The node may be a descendant of the child, if a wrapper command such as `strace` started
         // it.
-        let below = if pid == child {
-            None
-        } else {
-            self.find_subtree(tag)
-                .into_iter()
-                .find(|found| found.stat.pid == pid)
-        };
-        match below {
-            // Signalling fails if the process has already exited.
-            Some(found) => drop(tree::signal(&found.stat, which)),
-            None => signal_child(child, which),
+        if pid != child_pid {
+            let subtree = self.find_subtree(tag);
+            if let Some(descendant) = subtree.iter().find(|process| process.stat.pid == pid) {
+                // Signalling fails if the process has already exited.
+                let _ = tree::signal(&descendant.stat, signal);
+                return;
+            }
         }
+        signal_child(child_pid, signal);
     }
 
     /// Reaps children that have ended, and continues unfinished kills and pauses. Returns how long
@@ -224,48 +259,58 @@ impl Supervisor {
         self.orphan_tracker.record_if_older_than(IDLE_SCAN_INTERVAL);
         self.report_new_segments();
         self.socket.flush()?;
-        // Drain the signal descriptor and ignore its content, since `waitid` reports which child
-        // has exited. The read fails if no signal is pending.
-        let _ = rustix::io::read(&self.signals, &mut [0; 128]);
-        let (mut more, mut handled) = (true, 0);
-        while handled < MAX_BATCH_SIZE {
-            let Some((pid, exit)) = os::peek_exited_child() else {
-                more = false;
-                break;
-            };
-            match self.tags_by_pid.get(&pid) {
-                Some(tag) => self.handle_child_exit(*tag, pid, exit)?,
-                None => {
-                    let orphans = self.list_orphans();
-                    handled += self.reap(orphans.into_iter().chain([pid])).len();
-                }
-            }
-            handled += 1;
-        }
-        let ending = self
-            .children
-            .iter()
-            .filter(|(_, child)| child.ending.is_some());
-        for tag in ending.map(|(tag, _)| *tag).collect::<Vec<_>>() {
+
+        // The content of the signals does not matter, since `waitid` reports who has exited.
+        self.signals.discard_pending();
+        let exit_count = self.handle_exits()?;
+
+        for tag in self.tags_where(|child| child.ending.is_some()) {
             self.continue_ending(tag)?;
         }
-        let pausing = self
-            .children
-            .iter()
-            .filter(|(_, child)| child.pausing.is_some());
-        for tag in pausing.map(|(tag, _)| *tag).collect::<Vec<_>>() {
+        for tag in self.tags_where(|child| child.pausing.is_some()) {
             self.continue_pausing(tag)?;
         }
-        let undone = self
-            .children
-            .values()
-            .any(|child| child.ending.is_some() || child.pausing.is_some());
-        Ok(match (more, undone) {
-            (true, _) => Duration::ZERO,
-            (false, true) => CONDITION_POLL_INTERVAL,
-            (false, false) if self.children.is_empty() => UNLIMITED,
-            (false, false) => IDLE_SCAN_INTERVAL,
-        })
+
+        let is_unfinished =
+            |child: &SupervisedChild| child.ending.is_some() || child.pausing.is_some();
+        let timeout = if exit_count >= MAX_BATCH_SIZE {
+            // More exits may be pending.
+            Duration::ZERO
+        } else if self.children.values().any(is_unfinished) {
+            CONDITION_POLL_INTERVAL
+        } else if self.children.is_empty() {
+            UNLIMITED
+        } else {
+            IDLE_SCAN_INTERVAL
+        };
+        Ok(timeout)
+    }
+
+    fn tags_where(&self, condition: fn(&SupervisedChild) -> bool) -> Vec<ProcessTag> {
+        self.children
+            .iter()
+            .filter(|(_, child)| condition(child))
+            .map(|(tag, _)| *tag)
+            .collect()
+    }
+
+    /// Handles one batch of exited children and orphans. Returns the approximate size of the batch,
+    /// which is below [`MAX_BATCH_SIZE`] only if no exit is left.
+    fn handle_exits(&mut self) -> io::Result<usize> {
+        let mut exit_count = 0;
+        while exit_count < MAX_BATCH_SIZE
+            && let Some((pid, exit)) = os::peek_exited_child()
+        {
+            if let Some(&tag) = self.tags_by_pid.get(&pid) {
+                self.handle_child_exit(tag, pid, exit)?;
+            } else {
+                let orphans = self.list_orphans();
+                let reaped = self.reap(orphans.into_iter().chain([pid]));
+                exit_count += reaped.len();
+            }
+            exit_count += 1;
+        }
+        Ok(exit_count)
     }
 
     fn handle_child_exit(&mut self, tag: ProcessTag, pid: u32, exit: ChildExit) -> io::Result<()> {
@@ -280,14 +325,19 @@ impl Supervisor {
                 .queue(&event_message(tag, ProcessEvent::Exited(exit)));
             return self.handle_subtree_gone(tag, Vec::new());
         }
+
         // If the child exited by itself rather than by a signal, give its descendants time to
         // notice and exit too.
         let is_orderly = matches!(exit, ChildExit::Status(_));
         let grace = GracePeriod::new(if is_orderly { orphans } else { Vec::new() });
         if let Some(child) = self.children.get_mut(&tag) {
             child.pausing = None;
-            child.ending = Some((SubtreeKill::new(Some(pid)), grace));
+            child.ending = Some(EndingSubtree {
+                grace,
+                kill: SubtreeKill::new(Some(pid)),
+            });
         }
+
         if !is_orderly {
             // Run one kill step before killing the process group. The step records the command
             // lines of leaked processes, which cannot be read after the kill.
@@ -304,45 +354,51 @@ impl Supervisor {
         let Some(child) = self.children.get_mut(&tag) else {
             return true;
         };
-        let Some((mut ending, mut grace)) = child.ending.take() else {
+        // Take the state out for the time of the search, which borrows all of `self`.
+        let Some(mut ending) = child.ending.take() else {
             return true;
         };
-        let done = if grace.is_over() {
-            let find = || {
+
+        let descendants = if ending.grace.is_over() {
+            ending.kill.step(|| {
                 self.stop_groups(Some(tag));
                 self.find_subtree(tag)
-            };
-            ending.step(find).is_empty()
+            })
         } else {
-            self.find_subtree(tag).is_empty()
+            self.find_subtree(tag)
         };
+
         if let Some(child) = self.children.get_mut(&tag) {
-            child.ending = Some((ending, grace));
+            child.ending = Some(ending);
         }
-        done
+        descendants.is_empty()
     }
 
+    /// Performs one step of ending a child's descendants. After the last step, forgets the child.
     fn continue_ending(&mut self, tag: ProcessTag) -> io::Result<()> {
-        let done = self.step_subtree_kill(tag);
-        let overdue = self.children[&tag]
+        let is_done = self.step_subtree_kill(tag);
+        let is_overdue = self.children[&tag]
             .ending
             .as_ref()
-            .is_some_and(|(ending, _)| ending.is_overdue());
-        if !done && !overdue {
+            .is_some_and(|ending| ending.kill.is_overdue());
+        if !is_done && !is_overdue {
             return Ok(());
         }
-        let Some((ending, _)) = self.children.remove(&tag).and_then(|child| child.ending) else {
+
+        // Dropping the child frees its name, before the origin learns that the child is gone.
+        let Some(ending) = self.children.remove(&tag).and_then(|child| child.ending) else {
             return Ok(());
         };
+
         // Reap the descendants that were orphaned and are now the keeper's children. Other
         // descendants are reaped by their own parents.
-        self.reap(
-            ending
-                .pids()
-                .filter(|pid| !self.tags_by_pid.contains_key(pid))
-                .collect::<Vec<_>>(),
-        );
-        self.handle_subtree_gone(tag, ending.into_leaked())
+        let descendants: Vec<_> = ending
+            .kill
+            .pids()
+            .filter(|pid| !self.tags_by_pid.contains_key(pid))
+            .collect();
+        self.reap(descendants);
+        self.handle_subtree_gone(tag, ending.kill.into_leaked())
     }
 
     fn handle_subtree_gone(
@@ -353,14 +409,12 @@ impl Supervisor {
         self.orphan_tracker.untrack(tag);
         self.socket
             .send(&event_message(tag, ProcessEvent::Gone { leaked }))?;
+
         if self.children.is_empty() {
             // All spawned children are gone, so any remaining orphan is left over from one of them,
             // even if its tag is unknown. Kill these orphans. Run only one step, so that an
             // unkillable process cannot block the keeper.
-            SubtreeKill::new(None).step(|| {
-                self.stop_groups(None);
-                self.find_from_roots(|supervisor| supervisor.running_orphans(None))
-            });
+            SubtreeKill::new(None).step(|| self.stop_and_find_orphans());
         }
         Ok(())
     }
@@ -373,27 +427,35 @@ impl Supervisor {
     /// read their process group id until it reaps them. Stopping that group also stops the process
     /// of the chain that is currently running.
     fn stop_groups(&mut self, tag: Option<ProcessTag>) {
-        let own = rustix::process::getpgrp();
-        let mut known = HashSet::from([own]);
-        let inherited = self.list_orphans();
+        let keeper_group = rustix::process::getpgrp();
+        let mut groups_to_skip = HashSet::from([keeper_group]);
+
         // The newest orphans are the most likely to have running processes in their groups.
-        for pid in inherited.into_iter().rev() {
-            let group = tree::checked_pid(pid)
-                .ok()
-                .and_then(|pid| rustix::process::getpgid(Some(pid)).ok());
-            // Signalling a whole group cannot affect another peer: each peer has a session of its
-            // own, so all processes of a group descend from the same peer.
-            let Some(group) = group.filter(|group| !known.contains(group)) else {
+        for pid in self.list_orphans().into_iter().rev() {
+            let Some(group) = process_group_of(pid) else {
                 continue;
             };
+            if groups_to_skip.contains(&group) {
+                continue;
+            }
+
+            // Signalling a whole group cannot affect another peer: each peer has a session of its
+            // own, so all processes of a group descend from the same peer.
             if tag.is_none() || self.orphan_tracker.tag(pid) == tag {
-                known.insert(group);
+                groups_to_skip.insert(group);
                 // Ignore errors: the group may be empty, or belong to another user.
                 let _ = rustix::process::kill_process_group(group, Signal::STOP);
             }
         }
     }
 
+    /// Stops the process groups of all orphans, and returns the orphans with their descendants.
+    fn stop_and_find_orphans(&mut self) -> Vec<FoundProcess> {
+        self.stop_groups(None);
+        self.find_from_roots(|supervisor| supervisor.running_orphans(None))
+    }
+
+    /// Lists the orphans, running or exited, except those of the spared guards.
     fn list_orphans(&mut self) -> Vec<u32> {
         let mut orphans = self.orphan_tracker.list();
         orphans.retain(|pid| !self.tags_by_pid.contains_key(pid));
@@ -410,43 +472,43 @@ impl Supervisor {
     /// Returns the running orphans with `tag`, or all running orphans if `tag` is `None`.
     fn running_orphans(&mut self, tag: Option<ProcessTag>) -> Vec<u32> {
         for _ in 0..MAX_BATCH_SIZE {
-            let mut from = self.list_orphans();
+            let mut orphans = self.list_orphans();
             // Reap exited orphans first, which is cheap. A process that keeps forking leaves many
             // of them.
-            let ended = self.reap(from.iter().copied());
-            from.retain(|pid| !ended.contains(pid));
-            from.retain(|pid| tag.is_none() || self.orphan_tracker.tag(*pid) == tag);
+            let reaped = self.reap(orphans.iter().copied());
+            orphans.retain(|pid| !reaped.contains(pid));
+            orphans.retain(|pid| tag.is_none() || self.orphan_tracker.tag(*pid) == tag);
+
             // If nothing was found but an orphan has just exited, search again. That orphan may
             // have left new orphans.
-            if !from.is_empty() || ended.is_empty() {
-                return from;
+            if !orphans.is_empty() || reaped.is_empty() {
+                return orphans;
             }
         }
         Vec::new()
     }
 
-    /// A child and all its descendants.
+    /// Finds a child and all its descendants.
     fn find_subtree(&mut self, tag: ProcessTag) -> Vec<FoundProcess> {
-        let itself = self.unreaped_pid(tag);
+        let child_pid = self.unreaped_pid(tag);
         self.find_from_roots(|supervisor| {
-            supervisor
-                .running_orphans(Some(tag))
-                .into_iter()
-                .chain(itself)
-                .collect()
+            let mut roots = supervisor.running_orphans(Some(tag));
+            roots.extend(child_pid);
+            roots
         })
     }
 
-    /// The descendants of `roots`, which are children of this process.
-    fn find_from_roots(&mut self, roots: impl Fn(&mut Self) -> Vec<u32>) -> Vec<FoundProcess> {
+    /// Finds the children of this process that `list_roots` returns, and all their descendants.
+    fn find_from_roots(&mut self, list_roots: impl Fn(&mut Self) -> Vec<u32>) -> Vec<FoundProcess> {
         for _ in 0..MAX_BATCH_SIZE {
-            let mut roots = roots(self);
+            let mut roots = list_roots(self);
             let found = self.search.find_subtrees(&SearchRoots::Pids(roots.clone()));
+
             // If nothing was found but an orphan has just exited, search again. That orphan may
             // have left new orphans.
             roots.retain(|pid| !self.tags_by_pid.contains_key(pid));
-            let ended = !self.reap(roots).is_empty();
-            if !found.is_empty() || !ended {
+            let reaped_orphans = self.reap(roots);
+            if !found.is_empty() || reaped_orphans.is_empty() {
                 self.report_new_segments();
                 return found;
             }
@@ -455,60 +517,64 @@ impl Supervisor {
     }
 
     /// Kills everything below the keeper. Guards first get SIGTERM, and time to clean up.
-    pub(super) fn end_all(&mut self, origin_goes_on: bool) {
+    pub(super) fn end_all(&mut self, origin: OriginState) {
         // Forget the tags of all children except guards, so that those children are killed as
         // orphans.
         self.tags_by_pid
             .retain(|_, tag| self.children.get(tag).is_some_and(|child| child.is_guard));
         if !self.tags_by_pid.is_empty() {
-            self.spared_guards = self.tags_by_pid.values().copied().collect();
-            self.tags_by_pid
-                .keys()
-                .for_each(|guard| signal_child(*guard, Signal::TERM));
-            self.kill_orphans();
-            self.wait_for_guards();
-            self.tags_by_pid.clear();
-            self.spared_guards.clear();
+            self.end_guards();
         }
         self.kill_orphans();
-        // The origin may have named a directory just before it was killed.
-        while matches!(self.receive(), Ok(ReceiveOutcome::Requests(_))) {}
-        if origin_goes_on {
-            // Its scopes still use their directories.
+
+        // Read the remaining requests, because the origin may have named a directory just before it
+        // was killed.
+        while let Ok(ReceiveOutcome::Requests(_)) = self.receive() {}
+        if origin == OriginState::Running {
+            // The origin's scopes still use their directories.
             self.leftovers.directories.clear();
         }
         self.leftovers.remove();
     }
 
+    /// Lets the guards clean up, and kills all other processes meanwhile. `tags_by_pid` must hold
+    /// only guards. Afterwards, whatever is left of them counts as orphans.
+    fn end_guards(&mut self) {
+        self.spared_guards = self.tags_by_pid.values().copied().collect();
+        for &guard_pid in self.tags_by_pid.keys() {
+            signal_child(guard_pid, Signal::TERM);
+        }
+
+        self.kill_orphans();
+        self.wait_for_guards();
+
+        self.tags_by_pid.clear();
+        self.spared_guards.clear();
+    }
+
     fn kill_orphans(&mut self) {
-        SubtreeKill::new(None).finish(|| {
-            self.stop_groups(None);
-            self.find_from_roots(|supervisor| supervisor.running_orphans(None))
-        });
+        SubtreeKill::new(None).finish(|| self.stop_and_find_orphans());
     }
 
     fn wait_for_guards(&mut self) {
         let deadline = Deadline::after(GUARD_EXIT_TIMEOUT);
         while !self.tags_by_pid.is_empty() && !deadline.remaining().is_zero() {
-            match os::peek_exited_child() {
-                Some((pid, _)) => drop(self.reap([pid])),
+            if let Some((pid, _)) = os::peek_exited_child() {
+                self.reap([pid]);
+            } else {
                 // Sleep before the next check. An error only shortens the sleep.
-                None => drop(poll(
-                    &mut [],
-                    Timespec::try_from(CONDITION_POLL_INTERVAL).ok().as_ref(),
-                )),
+                let interval = Timespec::try_from(CONDITION_POLL_INTERVAL).ok();
+                let _ = poll(&mut [], interval.as_ref());
             }
         }
     }
 
-    /// Call it before reaping the orphan, while its tag and its name can still be read.
-    fn report_crash_of_orphan(&mut self, pid: u32, signal: Option<i32>) {
-        if let Some(signal) = signal
-            && Reason::Killed(signal).is_crash_signal()
-            && let Some(tag) = self
-                .orphan_tracker
-                .tag(pid)
-                .filter(|tag| self.children.contains_key(tag))
+    /// Tells the origin if the `signal` that has ended an orphan means a crash. Call it before
+    /// reaping the orphan, while its tag and its name can still be read.
+    fn report_crash_of_orphan(&mut self, pid: u32, signal: i32) {
+        if Reason::Killed(signal).is_crash_signal()
+            && let Some(tag) = self.orphan_tracker.tag(pid)
+            && self.children.contains_key(&tag)
         {
             let child = CrashedChild {
                 name: os::processes::name(pid),
@@ -521,34 +587,24 @@ impl Supervisor {
 
     /// Reaps those of `pids` that are children and have exited, and returns them.
     fn reap(&mut self, pids: impl IntoIterator<Item = u32>) -> HashSet<u32> {
-        let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
-        let end_of = |pid| {
-            let id = tree::checked_pid(pid).ok()?;
-            // Fails for a process that is not a child of this one.
-            Some((
-                pid,
-                (
-                    id,
-                    rustix::process::waitid(WaitId::Pid(id), options)
-                        .ok()??
-                        .terminating_signal(),
-                ),
-            ))
-        };
-        let ended: BTreeMap<_, _> = pids.into_iter().filter_map(end_of).collect();
-        if !ended.is_empty() {
-            // One look is enough, because none of them can create another segment.
+        let zombies: BTreeMap<u32, Zombie> = pids
+            .into_iter()
+            .filter_map(|pid| Some((pid, Zombie::peek(pid)?)))
+            .collect();
+        if !zombies.is_empty() {
+            // One search for segments is enough, because a zombie cannot create another one.
             self.report_new_segments();
         }
+
         let mut reaped = HashSet::new();
-        for (pid, (id, signal)) in ended {
-            if !self.tags_by_pid.contains_key(&pid) {
+        for (pid, zombie) in zombies {
+            let is_orphan = !self.tags_by_pid.contains_key(&pid);
+            if is_orphan && let Some(signal) = zombie.terminating_signal {
                 self.report_crash_of_orphan(pid, signal);
             }
-            if matches!(
-                rustix::process::waitpid(Some(id), WaitOptions::NOHANG),
-                Ok(Some(_))
-            ) {
+
+            let status = rustix::process::waitpid(Some(zombie.pid), WaitOptions::NOHANG);
+            if let Ok(Some(_)) = status {
                 self.orphan_tracker.forget_reaped(pid);
                 self.tags_by_pid.remove(&pid);
                 reaped.insert(pid);
@@ -556,6 +612,30 @@ impl Supervisor {
         }
         reaped
     }
+}
+
+/// A child that has exited, and is not reaped yet.
+struct Zombie {
+    pid: Pid,
+    terminating_signal: Option<i32>,
+}
+
+impl Zombie {
+    /// Returns `None` if the process is still running, or is not a child of this one.
+    fn peek(pid: u32) -> Option<Self> {
+        let pid = tree::checked_pid(pid).ok()?;
+        let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+        let status = rustix::process::waitid(WaitId::Pid(pid), options).ok()??;
+        Some(Self {
+            pid,
+            terminating_signal: status.terminating_signal(),
+        })
+    }
+}
+
+fn process_group_of(pid: u32) -> Option<Pid> {
+    let pid = tree::checked_pid(pid).ok()?;
+    rustix::process::getpgid(Some(pid)).ok()
 }
 
 fn event_message(tag: ProcessTag, event: ProcessEvent) -> FromKeeper {

@@ -1,12 +1,18 @@
 //! Types and functions for spawning the keeper's children and detecting their exit.
 
-use std::ffi::CString;
-use std::io;
-use std::os::fd::BorrowedFd;
+use std::ffi::{CString, c_char};
+use std::os::fd::{BorrowedFd, RawFd};
+use std::{io, ptr};
 
 use serde::{Deserialize, Serialize};
 
 use super::process_tag::ProcessTag;
+
+/// The lowest descriptor number after standard input, output and error.
+pub(crate) const FIRST_NON_STDIO_FD: RawFd = 3;
+
+/// The exit status of a child that could not execute its program, as in a shell.
+pub(super) const EXEC_FAILED_STATUS: i32 = 127;
 
 /// Prepares the interception of a new process's system calls, for a disk or a clock. It runs in the
 /// keeper, and only it knows the format of its argument.
@@ -60,6 +66,33 @@ pub(crate) struct SpawnPlan<'a> {
     pub(crate) stops_at_exec: bool,
 }
 
+/// The steps that the new process takes in both back ends. They only make system calls.
+impl SpawnPlan<'_> {
+    pub(super) fn redirect_stdio(&self) -> Result<(), SpawnFailure> {
+        let [stdin, stdout, stderr] = self.stdio;
+        let to_failure = |errno| SpawnStep::Fork.failed(errno);
+        rustix::stdio::dup2_stdin(stdin).map_err(to_failure)?;
+        rustix::stdio::dup2_stdout(stdout).map_err(to_failure)?;
+        rustix::stdio::dup2_stderr(stderr).map_err(to_failure)
+    }
+
+    pub(super) fn enter_directory(&self) -> Result<(), SpawnFailure> {
+        match rustix::process::fchdir(self.directory) {
+            Err(errno) if self.is_directory_required => Err(SpawnStep::Directory.failed(errno)),
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn set_priority_and_umask(&self) {
+        // This cannot raise the priority above the keeper's, so it needs no permission.
+        let _ = rustix::process::setpriority_process(None, self.nice);
+        if let Some(mask) = self.umask {
+            // SAFETY: `umask` accepts any number.
+            unsafe { libc::umask(mask as libc::mode_t) };
+        }
+    }
+}
+
 /// The step at which a spawn failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SpawnStep {
@@ -70,6 +103,39 @@ pub enum SpawnStep {
     Intercept,
     Network,
     User,
+}
+
+impl SpawnStep {
+    /// Describes a failure of this step. It does not allocate, so a forked child may call it.
+    pub(crate) fn failed(self, error: impl Into<io::Error>) -> SpawnFailure {
+        SpawnFailure {
+            step: self,
+            errno: error.into().raw_os_error().unwrap_or_default(),
+        }
+    }
+
+    /// Describes a failure of this step in the most recent call to the C library.
+    pub(super) fn failed_with_errno(self) -> SpawnFailure {
+        self.failed(io::Error::last_os_error())
+    }
+}
+
+/// The step at which a spawn failed, and the kernel's error.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SpawnFailure {
+    pub step: SpawnStep,
+    pub errno: i32,
+}
+
+/// Builds a list of arguments or environment variables for `execve`.
+pub(super) fn null_terminated_pointers<'a>(
+    strings: impl IntoIterator<Item = &'a CString>,
+) -> Vec<*const c_char> {
+    strings
+        .into_iter()
+        .map(|string| string.as_ptr())
+        .chain([ptr::null()])
+        .collect()
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -87,23 +153,24 @@ pub(crate) fn peek_exited_child() -> Option<(u32, ChildExit)> {
         unsafe {
             let mut info: libc::siginfo_t = std::mem::zeroed();
             let options = libc::WEXITED | libc::WNOHANG | libc::WNOWAIT;
-            if libc::waitid(libc::P_ALL, 0, &raw mut info, options) != 0 || info.si_pid() == 0 {
+            let result = libc::waitid(libc::P_ALL, 0, &raw mut info, options);
+            if result != 0 || info.si_pid() == 0 {
                 return None;
             }
+
+            let pid = info.si_pid().unsigned_abs();
             // Keep only the low 8 bits, since macOS reports all bits of the argument of `exit`.
-            let (pid, status) = (info.si_pid().unsigned_abs(), info.si_status() & 0xff);
+            let status = info.si_status() & 0xff;
             match info.si_code {
                 libc::CLD_EXITED => return Some((pid, ChildExit::Status(status))),
                 // macOS may report a stopped child even without `WSTOPPED`, and repeats the report
                 // until a wait consumes it.
-                libc::CLD_STOPPED => libc::waitid(
-                    libc::P_PID,
-                    pid,
-                    &raw mut info,
-                    libc::WSTOPPED | libc::WNOHANG,
-                ),
+                libc::CLD_STOPPED => {
+                    let options = libc::WSTOPPED | libc::WNOHANG;
+                    libc::waitid(libc::P_PID, pid, &raw mut info, options);
+                }
                 _ => return Some((pid, ChildExit::Signal(status))),
-            };
+            }
         }
     }
 }

@@ -9,17 +9,18 @@ use crate::os::secure_dir;
 
 /// Removes a directory recursively, including subdirectories that lack write permission.
 pub fn remove(path: &Path) -> io::Result<()> {
-    let removed = match fs::remove_dir_all(path) {
+    let result = match fs::remove_dir_all(path) {
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
             make_writable(path)?;
             fs::remove_dir_all(path)
         }
-        removed => removed,
+        result => result,
     };
-    match removed {
+
+    match result {
         // The test has already removed the directory.
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        removed => removed,
+        result => result,
     }
 }
 

@@ -30,20 +30,25 @@ const TAG_RANGE_END: ProcessTag = ProcessTag::MAX >> 2;
 /// Makes a tag from any number. `hard` is the hard limit of `RLIMIT_LOCKS`. If too few tags fit
 /// below that limit, the returned tag exceeds the limit, and the kernel will refuse to set the tag.
 pub(crate) fn from_number(number: u64, hard: Option<ProcessTag>) -> ProcessTag {
-    let low = hard.filter(|hard| *hard / DIVISOR > MIN_TAG_COUNT);
-    let (first, end) = low.map_or(
-        (UNIQUE_TAG_THRESHOLD / DIVISOR + 1, TAG_RANGE_END / DIVISOR),
-        |hard| (1, hard.min(TAG_RANGE_END) / DIVISOR),
-    );
-    (first + number % (end - first)) * DIVISOR + REMAINDER
+    let quotients = match hard {
+        Some(hard) if hard / DIVISOR > MIN_TAG_COUNT => 1..hard.min(TAG_RANGE_END) / DIVISOR,
+        _ => (UNIQUE_TAG_THRESHOLD / DIVISOR + 1)..(TAG_RANGE_END / DIVISOR),
+    };
+    let quotient = quotients.start + number % (quotients.end - quotients.start);
+    quotient * DIVISOR + REMAINDER
 }
 
 /// Whether the soft limit `soft` is a tag, given that the hard limit is `hard`.
 #[cfg(any(test, linux_backend))]
 pub(crate) fn is_tag(soft: Option<ProcessTag>, hard: Option<ProcessTag>) -> bool {
-    soft.is_some_and(|soft| {
-        soft % DIVISOR == REMAINDER && hard.map_or(soft > UNIQUE_TAG_THRESHOLD, |hard| soft < hard)
-    })
+    let Some(soft) = soft else {
+        return false;
+    };
+    let is_in_range = match hard {
+        Some(hard) => soft < hard,
+        None => soft > UNIQUE_TAG_THRESHOLD,
+    };
+    is_in_range && soft % DIVISOR == REMAINDER
 }
 
 #[cfg(test)]
@@ -77,6 +82,7 @@ mod tests {
                 assert!(hard.is_some() || tag > UNIQUE_TAG_THRESHOLD, "{tag}");
             }
         }
+
         let different = (0..MIN_TAG_COUNT)
             .map(|number| from_number(number, Some(DIVISOR * (MIN_TAG_COUNT + 1))));
         assert_eq!(
@@ -92,10 +98,11 @@ mod tests {
             assert!(!is_tag(Some(limit), None), "{limit} without a hard limit");
             assert!(!is_tag(Some(limit), Some(limit)), "{limit} for both");
         }
+
         let powers = (0..63).map(|power| 1 << power);
         let decimal = (0..18).flat_map(|power| (1..10).map(move |digit| digit * 10_u64.pow(power)));
-        let many = (1..65).flat_map(|many| [many * 1000, many * 1024]);
-        for limit in powers.chain(decimal).chain(many) {
+        let multiples = (1..65).flat_map(|factor| [factor * 1000, factor * 1024]);
+        for limit in powers.chain(decimal).chain(multiples) {
             assert!(
                 !is_tag(Some(limit), Some(ProcessTag::MAX - 1)),
                 "{limit} is a round number"

@@ -20,7 +20,7 @@ pub(crate) use linux::SegmentTable;
 #[cfg(target_os = "linux")]
 use linux::semaphore_sets;
 #[cfg(target_os = "macos")]
-pub(crate) use macos::Table;
+pub(crate) use macos::SegmentTable;
 #[cfg(target_os = "macos")]
 use macos::semaphore_sets;
 pub use rows::{SegmentRow, SharedMemorySegment};
@@ -40,8 +40,9 @@ pub fn remove_unattached(segments: &[SharedMemorySegment]) {
     if segments.is_empty() {
         return;
     }
+
     let is_abandoned = |segment: &SharedMemorySegment| {
-        ProcessTableEntry::read(segment.creator_pid).is_none_or(|it| it.has_ended())
+        ProcessTableEntry::read(segment.creator_pid).is_none_or(|creator| creator.has_ended())
     };
     let abandoned = Vec::from_iter(segments.iter().copied().filter(is_abandoned));
     let table = wait_until_detached(&abandoned, Deadline::after(DETACH_TIMEOUT), list);
@@ -59,21 +60,23 @@ pub fn remove_unattached(segments: &[SharedMemorySegment]) {
     }
 }
 
-/// Returns the first table in which none of `own` is attached, or else the table at the deadline.
+/// Returns the first table in which none of `segments` is attached, or else the table at the
+/// deadline.
 fn wait_until_detached(
-    own: &[SharedMemorySegment],
+    segments: &[SharedMemorySegment],
     deadline: Deadline,
     mut list: impl FnMut() -> Vec<SegmentRow>,
 ) -> Vec<SegmentRow> {
     loop {
-        let (is_last, table) = (deadline.remaining().is_zero(), list());
-        if is_last
-            || !table
-                .iter()
-                .any(|row| row.is_attached && own.contains(&row.segment))
-        {
+        let is_last_try = deadline.remaining().is_zero();
+        let table = list();
+        let is_any_attached = table
+            .iter()
+            .any(|row| row.is_attached && segments.contains(&row.segment));
+        if is_last_try || !is_any_attached {
             return table;
         }
+
         #[expect(
             clippy::disallowed_methods,
             reason = "the kernel has no event for the detaching of a segment"
@@ -84,11 +87,11 @@ fn wait_until_detached(
 
 fn removable_rows(
     table: &[SegmentRow],
-    own: &[SharedMemorySegment],
+    segments: &[SharedMemorySegment],
 ) -> impl Iterator<Item = SegmentRow> {
     table
         .iter()
-        .filter(|row| !row.is_attached && own.contains(&row.segment))
+        .filter(|row| !row.is_attached && segments.contains(&row.segment))
         .copied()
 }
 
@@ -108,40 +111,35 @@ mod tests {
 
     #[test]
     fn an_attached_segment_and_a_reused_id_stay() {
-        let own = [7, 8, 9].map(|id| SharedMemorySegment {
+        let segments = [7, 8, 9].map(|id| SharedMemorySegment {
             id,
             size: 56,
             creator_pid: 41,
             creator_uid: 3,
         });
         assert_eq!(
-            removable_rows(&parse(TABLE), &own)
+            removable_rows(&parse(TABLE), &segments)
                 .map(|row| row.segment)
                 .collect::<Vec<_>>(),
-            own[..1]
+            segments[..1]
         );
     }
 
     #[test]
     fn a_removal_waits_only_for_its_own_segments_and_until_its_deadline() {
         let removed = |id, limit, tables: &[&str]| {
-            let (own, mut tables) = (
-                [SharedMemorySegment {
-                    id,
-                    size: 56,
-                    creator_pid: 41,
-                    creator_uid: 3,
-                }],
-                tables.iter(),
-            );
-            removable_rows(
-                &wait_until_detached(&own, Deadline::after(limit), || {
-                    parse(tables.next().unwrap())
-                }),
-                &own,
-            )
-            .count()
+            let segments = [SharedMemorySegment {
+                id,
+                size: 56,
+                creator_pid: 41,
+                creator_uid: 3,
+            }];
+            let mut tables = tables.iter();
+            let next_table = || parse(tables.next().unwrap());
+            let table = wait_until_detached(&segments, Deadline::after(limit), next_table);
+            removable_rows(&table, &segments).count()
         };
+
         assert_eq!(
             removed(
                 8,
@@ -156,13 +154,12 @@ mod tests {
 
     #[test]
     fn a_later_process_with_the_same_pid_is_not_the_creator() {
-        let (row, at) = (parse(TABLE)[0], |seconds| {
-            SystemTime::UNIX_EPOCH + Duration::from_secs(seconds)
-        });
+        let row = parse(TABLE)[0];
+        let unix_time = |seconds| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
         assert!(
-            row.was_created_by(41, at(1000))
-                && !row.was_created_by(41, at(1002))
-                && !row.was_created_by(42, at(1000))
+            row.was_created_by(41, unix_time(1000))
+                && !row.was_created_by(41, unix_time(1002))
+                && !row.was_created_by(42, unix_time(1000))
         );
     }
 }

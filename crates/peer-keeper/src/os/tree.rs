@@ -8,7 +8,7 @@ mod search;
 mod tests;
 
 pub use kill::{KEEPER_ARGUMENT, LeakedProcess, SubtreeKill};
-pub(crate) use process::signal;
+pub(crate) use process::{PidAndStartTime, signal};
 pub use search::{FoundProcess, SearchRoots, SubtreeSearch};
 
 pub(crate) use crate::os::processes::{ProcessTableEntry, checked_pid};

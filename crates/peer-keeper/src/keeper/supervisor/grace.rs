@@ -28,14 +28,18 @@ impl GracePeriod {
         }
     }
 
+    /// Whether the grace has ended. Once it has, an orphan that becomes busy cannot renew it.
     pub(super) fn is_over(&mut self) -> bool {
-        let is_busy = |pid: &u32| processes::cpu_time_if_busy(*pid).is_some();
-        if self.idle_deadline.remaining().is_zero()
-            && (self.busy_deadline.remaining().is_zero() || !self.orphans.iter().any(is_busy))
-        {
+        if self.idle_deadline.remaining().is_zero() && !self.is_extended() {
             self.orphans.clear();
         }
         self.orphans.is_empty()
+    }
+
+    /// Whether a busy orphan extends the grace beyond the idle deadline.
+    fn is_extended(&self) -> bool {
+        let is_busy = |pid: &u32| processes::cpu_time_if_busy(*pid).is_some();
+        !self.busy_deadline.remaining().is_zero() && self.orphans.iter().any(is_busy)
     }
 }
 
@@ -45,16 +49,19 @@ mod tests {
 
     #[test]
     fn only_a_busy_orphan_extends_the_grace_and_only_to_the_limit() {
-        let (passed, never) = (Deadline::after(Duration::ZERO), Deadline::at(None));
-        let is_over = |idle, busy, pid| {
-            GracePeriod {
-                idle_deadline: idle,
-                busy_deadline: busy,
+        let is_over = |idle_deadline, busy_deadline, pid| {
+            let mut grace = GracePeriod {
+                idle_deadline,
+                busy_deadline,
                 orphans: vec![pid],
-            }
-            .is_over()
+            };
+            grace.is_over()
         };
-        let (running, gone) = (std::process::id(), u32::MAX);
+        let passed = Deadline::after(Duration::ZERO);
+        let never = Deadline::at(None);
+        let running = std::process::id();
+        let gone = u32::MAX;
+
         assert!(!is_over(never, never, gone) && is_over(passed, never, gone));
         assert!(!is_over(passed, never, running) && is_over(passed, passed, running));
     }

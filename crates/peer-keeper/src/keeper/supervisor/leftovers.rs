@@ -39,39 +39,47 @@ impl LeftoverResources {
         &mut self,
         orphans: &mut OrphanTracker,
     ) -> Vec<(u32, SharedMemorySegment)> {
-        let mut new = Vec::new();
-        if let Some(table) = SegmentTable::read().filter(|table| *table != self.table) {
-            let known = std::mem::take(&mut self.is_own);
-            for row in table.rows() {
-                let child = if known.contains_key(&row.segment) {
-                    None
-                } else {
-                    find_tagged_owner(&row, orphans)
-                };
-                new.extend(child.map(|child| (child, row.segment)));
-                self.is_own.insert(
-                    row.segment,
-                    child.is_some() || known.get(&row.segment) == Some(&true),
-                );
-            }
-            self.table = table;
+        let Some(table) = SegmentTable::read() else {
+            return Vec::new();
+        };
+        if table == self.table {
+            return Vec::new();
         }
-        new
+
+        let earlier_decisions = std::mem::take(&mut self.is_own);
+        let mut new_segments = Vec::new();
+        for row in table.rows() {
+            if let Some(&is_own) = earlier_decisions.get(&row.segment) {
+                self.is_own.insert(row.segment, is_own);
+                continue;
+            }
+
+            let owner_pid = find_tagged_owner(&row, orphans);
+            self.is_own.insert(row.segment, owner_pid.is_some());
+            if let Some(owner_pid) = owner_pid {
+                new_segments.push((owner_pid, row.segment));
+            }
+        }
+
+        self.table = table;
+        new_segments
     }
 
-    /// Call it when no descendant is left.
+    /// Removes the segments and the directories. Call it when no descendant is left.
     pub(super) fn remove(&self) {
-        let own: Vec<_> = self
+        let own_segments: Vec<_> = self
             .is_own
             .iter()
             .filter_map(|(segment, is_own)| is_own.then_some(*segment))
             .collect();
-        segments::remove_unattached(&own);
-        // The origin is gone, so an error cannot be reported.
-        self.directories
-            .iter()
-            .filter(|path| secure_dir::is_own(path))
-            .for_each(|path| drop(directory::remove(path)));
+        segments::remove_unattached(&own_segments);
+
+        for path in &self.directories {
+            if secure_dir::is_own(path) {
+                // The origin is gone, so an error cannot be reported.
+                let _ = directory::remove(path);
+            }
+        }
     }
 }
 
@@ -79,19 +87,25 @@ impl LeftoverResources {
 fn find_tagged_owner(row: &SegmentRow, orphans: &mut OrphanTracker) -> Option<u32> {
     let creator = row.segment.creator_pid;
     // The search fails if an ancestor exits meanwhile, so it gets a second try.
-    let tagged = ancestor_among_children(creator)
-        .or_else(|| ancestor_among_children(creator))
-        .or_else(|| orphans.is_escaped_descendant(creator).then_some(creator))?;
-    row.was_created_by(creator, processes::start_time(creator))
-        .then_some(tagged)
+    let ancestor = ancestor_among_children(creator).or_else(|| ancestor_among_children(creator));
+    let owner = match ancestor {
+        Some(ancestor) => ancestor,
+        None if orphans.is_escaped_descendant(creator) => creator,
+        None => return None,
+    };
+
+    // The process that has the creator's pid may be a later one.
+    let is_creator = row.was_created_by(creator, processes::start_time(creator));
+    is_creator.then_some(owner)
 }
 
 /// Returns the child of this process that is the process `pid`, or its ancestor.
 fn ancestor_among_children(pid: u32) -> Option<u32> {
-    let parent = |child: &ProcessTableEntry| {
+    let read_parent = |child: &ProcessTableEntry| {
+        // A process that is younger than the child has only reused the parent's pid.
         ProcessTableEntry::read(child.parent).filter(|parent| parent.start_time <= child.start_time)
     };
-    std::iter::successors(ProcessTableEntry::read(pid), parent)
-        .find(|seen| seen.parent == std::process::id())
+    std::iter::successors(ProcessTableEntry::read(pid), read_parent)
+        .find(|process| process.parent == std::process::id())
         .map(|child| child.pid)
 }

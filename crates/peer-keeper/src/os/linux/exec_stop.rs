@@ -30,6 +30,7 @@ pub(super) fn stop_at_exec() {
         if libc::pipe2(ends.as_mut_ptr(), libc::O_CLOEXEC) != 0 {
             return;
         }
+
         for end in ends {
             // The default signal is SIGIO, which would kill the process.
             if libc::fcntl(end, F_SETSIG, libc::SIGSTOP) == 0 {
@@ -40,31 +41,31 @@ pub(super) fn stop_at_exec() {
     }
 }
 
+/// Sends SIGSTOP to a child that has called [`stop_at_exec`], in case the kernel does not. The
+/// child must be known to be inside `execve`, where both signals cause a single stop.
+pub(super) fn ensure_stop(child: Pid) {
+    // This fails only if the child has exited.
+    let _ = rustix::process::kill_process(child, Signal::STOP);
+}
+
 /// Waits until a child that has called [`stop_at_exec`] has stopped or exited. An earlier SIGCONT
 /// would be lost, and the child would never run. The wait ends at the latest when the origin has
 /// given up the spawn.
-///
-/// If the child is known to be inside `execve`, this also sends SIGSTOP, in case the kernel does
-/// not. Both signals then cause a single stop.
-pub(super) fn wait_for_stop(signals: &SignalFd, child: Pid, is_executing: bool) {
-    if is_executing {
-        // This fails only if the child has exited.
-        let _ = rustix::process::kill_process(child, Signal::STOP);
-    }
-    let events = WaitIdOptions::STOPPED
+pub(super) fn wait_for_stop(signals: &SignalFd, child: Pid) {
+    let options = WaitIdOptions::STOPPED
         | WaitIdOptions::EXITED
         | WaitIdOptions::NOWAIT
         | WaitIdOptions::NOHANG;
+    let is_running = || matches!(waitid(WaitId::Pid(child), options), Ok(None));
+
     let deadline = Deadline::after(KEEPER_ANSWER_TIMEOUT);
-    while matches!(waitid(WaitId::Pid(child), events), Ok(None)) && !deadline.remaining().is_zero()
-    {
-        // An error only causes another check. The signal may be about another child, but the keeper
-        // looks for exited children after each request.
-        let _ = poll(
-            &mut [PollFd::new(signals, PollFlags::IN)],
-            Timespec::try_from(deadline.remaining()).ok().as_ref(),
-        );
-        let _ = rustix::io::read(signals, &mut [0; 128]);
+    while is_running() && !deadline.remaining().is_zero() {
+        let timeout = Timespec::try_from(deadline.remaining()).ok();
+        // An error only causes another check.
+        let _ = poll(&mut [PollFd::new(signals, PollFlags::IN)], timeout.as_ref());
+        // The signal may be about another child, but the keeper looks for exited children after
+        // each request.
+        signals.discard_pending();
     }
 }
 
@@ -83,16 +84,15 @@ mod tests {
             Ok(())
         };
         // SAFETY: `prepare` only makes system calls.
-        let mut child = unsafe { command.args(["-c", "exit 7"]).pre_exec(prepare) }
-            .spawn()
-            .unwrap();
-        waitid(
-            WaitId::Pid(Pid::from_child(&child)),
-            WaitIdOptions::STOPPED | WaitIdOptions::EXITED,
-        )
-        .unwrap();
+        unsafe { command.pre_exec(prepare) };
+        let mut child = command.args(["-c", "exit 7"]).spawn().unwrap();
+        let pid = Pid::from_child(&child);
+
+        let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED;
+        waitid(WaitId::Pid(pid), options).unwrap();
         let maps = std::fs::read_to_string(format!("/proc/{}/maps", child.id())).unwrap();
-        rustix::process::kill_process(Pid::from_child(&child), Signal::CONT).unwrap();
+        rustix::process::kill_process(pid, Signal::CONT).unwrap();
+
         assert_eq!(child.wait().unwrap().code(), Some(7));
         assert!(maps.contains("sh\n") && !maps.contains("libc.so"), "{maps}");
     }

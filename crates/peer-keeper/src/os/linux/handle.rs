@@ -19,10 +19,9 @@ impl ProcessHandle {
     pub(crate) const FACILITY: &str = "pidfd_open";
 
     pub fn open(pid: u32) -> io::Result<Self> {
-        Ok(Self(pidfd_open(
-            processes::checked_pid(pid)?,
-            PidfdFlags::empty(),
-        )?))
+        let pid = processes::checked_pid(pid)?;
+        let pidfd = pidfd_open(pid, PidfdFlags::empty())?;
+        Ok(Self(pidfd))
     }
 
     pub(crate) fn signal(&self, signal: Signal) -> io::Result<()> {
@@ -33,16 +32,17 @@ impl ProcessHandle {
     /// readiness flag per descriptor, followed by one per process.
     pub fn poll<'a>(
         processes: &[&'a Self],
-        mut polls: Vec<PollFd<'a>>,
+        mut poll_fds: Vec<PollFd<'a>>,
         limit: Duration,
     ) -> io::Result<Vec<bool>> {
-        polls.extend(
-            processes
-                .iter()
-                .map(|process| PollFd::new(&process.0, PollFlags::IN)),
-        );
+        let pidfds = processes
+            .iter()
+            .map(|Self(pidfd)| PollFd::new(pidfd, PollFlags::IN));
+        poll_fds.extend(pidfds);
+
         // A duration that does not fit into a `Timespec` means no time-out.
-        retry_on_intr(|| poll(&mut polls, Timespec::try_from(limit).ok().as_ref()))?;
-        Ok(polls.iter().map(|fd| !fd.revents().is_empty()).collect())
+        let timeout = Timespec::try_from(limit).ok();
+        retry_on_intr(|| poll(&mut poll_fds, timeout.as_ref()))?;
+        Ok(poll_fds.iter().map(|fd| !fd.revents().is_empty()).collect())
     }
 }

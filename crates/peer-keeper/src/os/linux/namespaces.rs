@@ -1,9 +1,9 @@
 //! Moves a new process into the namespaces of a network.
 
-use std::ffi::{CString, c_int};
+use std::ffi::CString;
 use std::fs::{self, File};
 use std::io;
-use std::os::fd::{AsRawFd, BorrowedFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
 use std::os::unix::ffi::OsStringExt;
 
 use crate::os::procfs::ProcDir;
@@ -22,6 +22,7 @@ impl NamespacesToJoin {
         if paths.is_empty() {
             return Ok(None);
         }
+
         let namespaces = paths.iter().map(File::open).collect::<io::Result<_>>()?;
         let directory = fs::read_link(ProcDir::Own.descriptor_path(directory.as_raw_fd()))?;
         Ok(Some(Self {
@@ -30,17 +31,17 @@ impl NamespacesToJoin {
         }))
     }
 
-    /// Joins the namespaces, and returns whether changing to the working directory succeeded. Runs
-    /// in the child, and does not allocate.
-    pub(super) fn join(&self) -> Result<bool, c_int> {
-        // SAFETY: the descriptors are open, and the path is NUL-terminated.
-        unsafe {
-            for namespace in &self.namespaces {
-                if libc::setns(namespace.as_raw_fd(), 0) != 0 {
-                    return Err(*libc::__errno_location());
-                }
-            }
-            Ok(libc::chdir(self.directory.as_ptr()) == 0)
+    /// Joins the namespaces. Runs in the child, and does not allocate.
+    pub(super) fn join(&self) -> io::Result<()> {
+        for namespace in &self.namespaces {
+            // `None` accepts a namespace of any type.
+            rustix::thread::move_into_link_name_space(namespace.as_fd(), None)?;
         }
+        Ok(())
+    }
+
+    /// Changes to the working directory, after [`join`](Self::join). It does not allocate either.
+    pub(super) fn enter_directory(&self) -> rustix::io::Result<()> {
+        rustix::process::chdir(self.directory.as_c_str())
     }
 }

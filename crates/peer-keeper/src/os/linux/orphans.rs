@@ -37,10 +37,12 @@ impl OrphanTracker {
     /// have ended. This back end needs no record.
     pub(crate) fn record_descendants(&mut self) {}
 
-    /// Like [`record_descendants`](Self::record), unless the last record is younger than this.
+    /// Like [`record_descendants`](Self::record_descendants), unless the last record is younger
+    /// than the given age.
     pub(crate) fn record_if_older_than(&mut self, _: Duration) {}
 
-    /// Like [`record_descendants`](Self::record), for a peer whose process group is about to be killed.
+    /// Like [`record_descendants`](Self::record_descendants), for a peer whose process group is
+    /// about to be killed.
     pub(crate) fn record_before_kill(&mut self, _: u32) {}
 
     /// Whether a process that is not below the keeper descends from a peer nevertheless.
@@ -54,12 +56,16 @@ impl OrphanTracker {
     /// Lists the keeper's children: the peers and the adopted orphans, including those that have
     /// exited but are not yet reaped.
     pub(crate) fn list(&mut self) -> Vec<u32> {
-        ProcDir::OwnThread.children().unwrap_or_else(|_| {
-            let own = std::process::id();
-            processes::all_pids()
-                .filter(|pid| ProcessTableEntry::read(*pid).is_some_and(|seen| seen.parent == own))
-                .collect()
-        })
+        if let Ok(children) = ProcDir::OwnThread.children() {
+            return children;
+        }
+
+        // Not every kernel lists the children of a process.
+        let keeper_pid = std::process::id();
+        let is_child = |pid: &u32| {
+            ProcessTableEntry::read(*pid).is_some_and(|process| process.parent == keeper_pid)
+        };
+        processes::all_pids().filter(is_child).collect()
     }
 
     /// Returns the tag of a process that `list` has returned.
@@ -75,11 +81,11 @@ impl OrphanTracker {
 /// Lists the children of all threads of `parent`. Returns `None` if `parent` is gone, or if the
 /// kernel does not list children.
 pub fn listed_children(parent: u32) -> Option<Vec<u32>> {
-    let lists: Vec<_> = ProcDir::Id(parent)
+    let children_per_thread: Vec<_> = ProcDir::Id(parent)
         .threads()
         .filter_map(|tid| ProcDir::Task(parent, tid).children().ok())
         .collect();
-    (!lists.is_empty()).then(|| lists.concat())
+    (!children_per_thread.is_empty()).then(|| children_per_thread.concat())
 }
 
 /// The tag of a process: see [`process_tag`].

@@ -33,6 +33,7 @@ impl UserSwitch {
         if self.uid.is_root() {
             return Ok(());
         }
+
         // The kernel keeps the inheritable capabilities, and with some secure bits all of them.
         let none = CapabilitySet::empty();
         thread::set_capabilities(
@@ -49,10 +50,13 @@ impl UserSwitch {
 /// Runs `change`, and restores the dumpable flag. A change of user clears it for all who share the
 /// address space.
 pub(super) fn preserve_dumpable_flag<T>(change: impl FnOnce() -> T) -> T {
-    let before = dumpable_behavior();
+    let original_flag = dumpable_behavior();
     let result = change();
-    // This fails only for a value that the kernel has set, which a change of user leaves as it is.
-    let _ = before.and_then(set_dumpable_behavior);
+    if let Ok(flag) = original_flag {
+        // This fails only for a value that the kernel has set, which a change of user leaves as
+        // it is.
+        let _ = set_dumpable_behavior(flag);
+    }
     result
 }
 
@@ -61,15 +65,15 @@ pub(crate) fn with_effective_user(
     uid: u32,
     work: impl FnOnce() -> io::Result<()>,
 ) -> io::Result<()> {
-    let (own, on_parent_death) = (
-        rustix::process::geteuid(),
-        rustix::process::parent_process_death_signal()?,
-    );
+    let original_uid = rustix::process::geteuid();
+    // A change of user clears the parent-death signal.
+    let parent_death_signal = rustix::process::parent_process_death_signal()?;
+
     preserve_dumpable_flag(|| {
         thread::set_thread_res_uid(None, Uid::from_raw(uid), None)?;
         let result = work();
-        thread::set_thread_res_uid(None, own, None)?;
-        rustix::process::set_parent_process_death_signal(on_parent_death)?;
+        thread::set_thread_res_uid(None, original_uid, None)?;
+        rustix::process::set_parent_process_death_signal(parent_death_signal)?;
         result
     })
 }

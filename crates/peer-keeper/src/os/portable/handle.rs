@@ -10,7 +10,8 @@ use rustix::process::{Signal, kill_process};
 use crate::os::processes::{self, ProcessTableEntry};
 
 /// The initial interval for polling whether a process has exited. The interval grows up to
-/// `MAX_POLL_INTERVAL`. Polling is needed because no event reports the exit of a process that is not a child.
+/// `MAX_POLL_INTERVAL`. Polling is needed because no event reports the exit of a process that is
+/// not a child.
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(1);
 const MAX_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -33,8 +34,8 @@ impl ProcessHandle {
 
     fn has_ended(&self) -> bool {
         match ProcessTableEntry::read(self.0.pid) {
-            Some(now) => now.start_time != self.0.start_time || now.has_ended(),
-            // `Seen::read` also fails when the calling process has run out of descriptors, so check
+            Some(current) => current.start_time != self.0.start_time || current.has_ended(),
+            // The read also fails when the calling process has run out of descriptors, so check
             // separately whether the awaited process is gone.
             None => processes::is_exiting(self.0.pid),
         }
@@ -42,23 +43,25 @@ impl ProcessHandle {
 
     pub fn poll(
         processes: &[&Self],
-        mut polls: Vec<PollFd<'_>>,
+        mut poll_fds: Vec<PollFd<'_>>,
         limit: Duration,
     ) -> io::Result<Vec<bool>> {
-        let begin = Instant::now();
+        let started_at = Instant::now();
         loop {
-            let interval = begin
+            let interval = started_at
                 .elapsed()
-                .clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL)
-                .min(limit.saturating_sub(begin.elapsed()));
-            retry_on_intr(|| poll(&mut polls, Timespec::try_from(interval).ok().as_ref()))?;
+                .clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL);
+            let remaining = limit.saturating_sub(started_at.elapsed());
+            let timeout = Timespec::try_from(interval.min(remaining)).ok();
+            retry_on_intr(|| poll(&mut poll_fds, timeout.as_ref()))?;
+
             let ended = processes.iter().map(|process| process.has_ended());
-            let ready: Vec<bool> = polls
+            let ready: Vec<bool> = poll_fds
                 .iter()
                 .map(|fd| !fd.revents().is_empty())
                 .chain(ended)
                 .collect();
-            if ready.contains(&true) || begin.elapsed() >= limit {
+            if ready.contains(&true) || started_at.elapsed() >= limit {
                 return Ok(ready);
             }
         }

@@ -19,31 +19,27 @@ pub struct NameLease {
 
 impl NameLease {
     pub fn acquire(name: &[u8]) -> io::Result<Self> {
-        // Not in `TMPDIR`, because all runs must find the same directory.
-        let folder = PathBuf::from(format!(
-            "/tmp/peer-names-{}",
-            rustix::process::geteuid().as_raw()
-        ));
+        // `TMPDIR` is not used, because all runs must find the same directory.
+        let uid = rustix::process::geteuid().as_raw();
+        let folder = PathBuf::from(format!("/tmp/peer-names-{uid}"));
         secure_dir::create_or_open(&folder)?;
+
         // Hex-encode the name, since it may contain a slash and the file system may ignore case.
-        let path = folder.join(
-            name.iter()
-                .map(|byte| format!("{byte:02x}"))
-                .collect::<String>(),
-        );
+        let file_name: String = name.iter().map(|byte| format!("{byte:02x}")).collect();
+        let path = folder.join(file_name);
+
         loop {
             let file = File::create(&path)?;
-            flock(&file, FlockOperation::NonBlockingLockExclusive).map_err(|error| {
-                if error == Errno::WOULDBLOCK {
-                    Errno::ADDRINUSE
-                } else {
-                    error
-                }
-            })?;
+            match flock(&file, FlockOperation::NonBlockingLockExclusive) {
+                Ok(()) => {}
+                Err(Errno::WOULDBLOCK) => return Err(Errno::ADDRINUSE.into()),
+                Err(errno) => return Err(errno.into()),
+            }
+
             // The previous holder may have removed the file between `create` and `flock`. In that
             // case, try again.
             let inode = file.metadata()?.ino();
-            if fs::metadata(&path).is_ok_and(|now| now.ino() == inode) {
+            if fs::metadata(&path).is_ok_and(|current| current.ino() == inode) {
                 return Ok(Self { path, _file: file });
             }
         }

@@ -41,13 +41,19 @@ pub(crate) struct OrphanTracker {
     last_search: Instant,
     /// The processes that the latest search found, with their tags. A process keeps the tag with
     /// which it was first found.
-    known: BTreeMap<u32, (ProcessTableEntry, Option<ProcessTag>)>,
+    known: BTreeMap<u32, KnownProcess>,
+}
+
+struct KnownProcess {
+    stat: ProcessTableEntry,
+    /// `None` if nothing shows that the process descends from a peer.
+    tag: Option<ProcessTag>,
 }
 
 struct TrackedPeer {
-    /// It is also the id of the peer's session.
+    /// The peer's pid, which is also the id of the peer's session.
     pid: u32,
-    started: Option<u64>,
+    start_time: Option<u64>,
     /// `None` if the peer shares the standard error of its origin, or has closed its own.
     stderr: Option<StderrPipe>,
 }
@@ -55,10 +61,13 @@ struct TrackedPeer {
 impl TrackedPeer {
     /// Lets the origin see the end of a pipe that the running peer has closed.
     fn release_closed_stderr(&mut self) {
-        self.stderr.take_if(|pipe| {
-            processes::pipe_id(self.pid, libc::STDERR_FILENO) != Some(pipe.id)
-                && !processes::is_exiting(self.pid)
-        });
+        let Some(pipe) = &self.stderr else {
+            return;
+        };
+        let is_closed = processes::pipe_id(self.pid, libc::STDERR_FILENO) != Some(pipe.id);
+        if is_closed && !processes::is_exiting(self.pid) {
+            self.stderr = None;
+        }
     }
 }
 
@@ -77,10 +86,10 @@ impl StderrPipe {
 
 impl OrphanTracker {
     pub(crate) fn adopt() -> io::Result<Self> {
-        let own = ProcessTableEntry::read(std::process::id())
+        let keeper = ProcessTableEntry::read(std::process::id())
             .ok_or_else(|| io::Error::other("cannot read the process table"))?;
         Ok(Self {
-            keeper_start_time: own.start_time,
+            keeper_start_time: keeper.start_time,
             peers: HashMap::new(),
             last_search: Instant::now(),
             known: BTreeMap::new(),
@@ -90,7 +99,7 @@ impl OrphanTracker {
     pub(crate) fn track(&mut self, pid: u32, tag: ProcessTag, stderr: Option<OwnedFd>) {
         let peer = TrackedPeer {
             pid,
-            started: ProcessTableEntry::read(pid).map(|peer| peer.start_time),
+            start_time: ProcessTableEntry::read(pid).map(|peer| peer.start_time),
             stderr: stderr.and_then(StderrPipe::hold),
         };
         self.peers.insert(tag, peer);
@@ -108,21 +117,23 @@ impl OrphanTracker {
         }
     }
 
-    pub(crate) fn record_before_kill(&mut self, peer: u32) {
-        // A stopped process starts no child that the record would miss. The group may be empty.
-        let _ = processes::checked_pid(peer).map(|group| kill_process_group(group, Signal::STOP));
+    pub(crate) fn record_before_kill(&mut self, peer_pid: u32) {
+        // A stopped process starts no child that the record would miss.
+        signal_group(peer_pid, Signal::STOP);
         self.record_descendants();
     }
 
     pub(crate) fn is_escaped_descendant(&mut self, pid: u32) -> bool {
-        if self.peers.is_empty()
-            || ProcessTableEntry::read(pid)
-                .is_none_or(|seen| seen.start_time < self.keeper_start_time)
-        {
+        if self.peers.is_empty() || self.read_possible_descendant(pid).is_none() {
             return false;
         }
         self.search();
         self.tag(pid).is_some()
+    }
+
+    /// Returns `None` if the process is gone, or is older than the keeper.
+    fn read_possible_descendant(&self, pid: u32) -> Option<ProcessTableEntry> {
+        ProcessTableEntry::read(pid).filter(|process| process.start_time >= self.keeper_start_time)
     }
 
     pub(crate) fn untrack(&mut self, tag: ProcessTag) {
@@ -135,52 +146,60 @@ impl OrphanTracker {
             return Vec::new();
         }
         self.search();
-        let own = std::process::id();
-        let is_covered = |pid| {
-            self.known
-                .get(&pid)
-                .is_some_and(|(seen, tag)| tag.is_some() && !seen.has_ended())
+
+        let keeper_pid = std::process::id();
+        let is_root = |process: &ProcessTableEntry| {
+            process.parent == keeper_pid
+                || (!process.has_ended() && !self.is_running_descendant(process.parent))
         };
-        let tagged = self
-            .known
+        self.known
             .values()
-            .filter(|(_, tag)| tag.is_some())
-            .map(|(seen, _)| seen);
-        tagged
-            .filter(|seen| seen.parent == own || !seen.has_ended() && !is_covered(seen.parent))
-            .map(|seen| seen.pid)
+            .filter(|known| known.tag.is_some() && is_root(&known.stat))
+            .map(|known| known.stat.pid)
             .collect()
     }
 
+    fn is_running_descendant(&self, pid: u32) -> bool {
+        self.known
+            .get(&pid)
+            .is_some_and(|known| known.tag.is_some() && !known.stat.has_ended())
+    }
+
     pub(crate) fn tag(&mut self, pid: u32) -> Option<ProcessTag> {
-        self.known.get(&pid)?.1
+        self.known.get(&pid)?.tag
     }
 
     pub(crate) fn forget_reaped(&mut self, pid: u32) {
         self.known.remove(&pid);
     }
 
+    /// Scans all processes, and replaces `known` with the result.
     fn search(&mut self) {
-        let (before, mut listed) = (std::mem::take(&mut self.known), HashSet::new());
+        let previously_known = std::mem::take(&mut self.known);
+        let mut listed_pids = HashSet::new();
         for _ in 0..MAX_LISTINGS {
-            let new: Vec<u32> = processes::all_pids()
-                .filter(|pid| listed.insert(*pid))
-                .collect();
-            if new.is_empty() {
+            let mut new_pids = Vec::new();
+            for pid in processes::all_pids() {
+                if listed_pids.insert(pid) {
+                    new_pids.push(pid);
+                }
+            }
+            if new_pids.is_empty() {
                 break;
             }
-            for seen in new
-                .into_iter()
-                .filter_map(ProcessTableEntry::read)
-                .filter(|seen| seen.start_time >= self.keeper_start_time)
-            {
-                let earlier = before
-                    .get(&seen.pid)
-                    .filter(|(earlier, _)| earlier.start_time == seen.start_time);
-                let tag = earlier.map_or_else(|| self.identify(&seen), |(_, tag)| *tag);
-                self.known.insert(seen.pid, (seen, tag));
+
+            for pid in new_pids {
+                let Some(stat) = self.read_possible_descendant(pid) else {
+                    continue;
+                };
+                let tag = match previously_known.get(&stat.pid) {
+                    Some(earlier) if earlier.stat.start_time == stat.start_time => earlier.tag,
+                    _ => self.identify(&stat),
+                };
+                self.known.insert(stat.pid, KnownProcess { stat, tag });
             }
         }
+
         self.inherit_tags();
         for peer in self.peers.values_mut() {
             peer.release_closed_stderr();
@@ -191,62 +210,71 @@ impl OrphanTracker {
     /// Passes the tags on from parents to their children, and from leaders to their sessions.
     fn inherit_tags(&mut self) {
         loop {
-            let heirs: Vec<_> = self
-                .known
-                .values()
-                .filter(|(_, tag)| tag.is_none())
-                .filter_map(|(seen, _)| Some((*seen, self.tag_of_ancestor(seen)?)))
-                .collect();
+            let mut heirs = Vec::new();
+            for known in self.known.values() {
+                if known.tag.is_none()
+                    && let Some(tag) = self.tag_of_ancestor(&known.stat)
+                {
+                    heirs.push(KnownProcess {
+                        stat: known.stat,
+                        tag: Some(tag),
+                    });
+                }
+            }
             if heirs.is_empty() {
                 return;
             }
-            for (seen, tag) in heirs {
-                self.known.insert(seen.pid, (seen, Some(tag)));
+
+            for heir in heirs {
+                self.known.insert(heir.stat.pid, heir);
             }
         }
     }
 
-    fn tag_of_ancestor(&self, seen: &ProcessTableEntry) -> Option<ProcessTag> {
-        [seen.parent, seen.session].iter().find_map(|pid| {
-            let (ancestor, tag) = self.known.get(pid)?;
+    fn tag_of_ancestor(&self, process: &ProcessTableEntry) -> Option<ProcessTag> {
+        [process.parent, process.session]
+            .iter()
+            .filter_map(|pid| self.known.get(pid))
             // A younger process has only reused the ancestor's pid.
-            tag.filter(|_| ancestor.start_time <= seen.start_time)
-        })
+            .filter(|ancestor| ancestor.stat.start_time <= process.start_time)
+            .find_map(|ancestor| ancestor.tag)
     }
 
-    fn identify(&self, seen: &ProcessTableEntry) -> Option<ProcessTag> {
-        self.tag_of_session(seen)
-            .or_else(|| self.tag_of_environment(seen))
-            .or_else(|| self.tag_of_stderr(seen))
+    fn identify(&self, process: &ProcessTableEntry) -> Option<ProcessTag> {
+        self.tag_of_session(process)
+            .or_else(|| self.tag_of_environment(process))
+            .or_else(|| self.tag_of_stderr(process))
     }
 
-    fn tag_of_session(&self, seen: &ProcessTableEntry) -> Option<ProcessTag> {
+    fn tag_of_session(&self, process: &ProcessTableEntry) -> Option<ProcessTag> {
         // A matching session id is not enough. Once the peer's session is empty, an unrelated
         // process may get the same pid and start a session with the same id.
         let is_reused = |peer: &TrackedPeer| {
             ProcessTableEntry::read(peer.pid)
-                .is_some_and(|now| Some(now.start_time) != peer.started)
+                .is_some_and(|current| Some(current.start_time) != peer.start_time)
         };
-        self.find_peer(|peer| peer.pid == seen.session && !is_reused(peer))
+        self.find_peer(|peer| peer.pid == process.session && !is_reused(peer))
     }
 
-    fn tag_of_environment(&self, seen: &ProcessTableEntry) -> Option<ProcessTag> {
-        read_tags(seen.pid)
+    fn tag_of_environment(&self, process: &ProcessTableEntry) -> Option<ProcessTag> {
+        read_tags(process.pid)
             .into_iter()
             .find(|tag| self.peers.contains_key(tag))
     }
 
-    fn tag_of_stderr(&self, seen: &ProcessTableEntry) -> Option<ProcessTag> {
+    fn tag_of_stderr(&self, process: &ProcessTableEntry) -> Option<ProcessTag> {
         // A peer can send its pipe to a foreign server, whose session must not be killed.
-        if seen.session != seen.pid {
+        if process.session != process.pid {
             return None;
         }
-        let id = processes::pipe_id(seen.pid, libc::STDERR_FILENO)?;
+
+        let pipe_id = processes::pipe_id(process.pid, libc::STDERR_FILENO)?;
         self.find_peer(|peer| {
-            peer.stderr.as_ref().is_some_and(|pipe| pipe.id == id)
-                && peer
-                    .started
-                    .is_some_and(|started| started <= seen.start_time)
+            let has_same_pipe = peer.stderr.as_ref().is_some_and(|pipe| pipe.id == pipe_id);
+            let started_first = peer
+                .start_time
+                .is_some_and(|start_time| start_time <= process.start_time);
+            has_same_pipe && started_first
         })
     }
 
@@ -264,22 +292,30 @@ pub(super) fn tags_env_entry(tag: ProcessTag) -> String {
     )
 }
 
-fn read_tags(pid: u32) -> Vec<ProcessTag> {
-    let begin = Instant::now();
-    let environment = loop {
-        match processes::environment(pid) {
-            // Poll, since no event reports that an `exec` has finished.
-            None if begin.elapsed() < EXEC_TIMEOUT && ProcessTableEntry::read(pid).is_some() => {
-                thread::park_timeout(STOP_POLL_INTERVAL)
-            }
-            read => break read.unwrap_or_default(),
+/// Reads the environment of a process, and waits if the process is inside `exec`. The result is
+/// empty if the environment cannot be read.
+fn read_environment(pid: u32) -> Vec<Vec<u8>> {
+    let started_at = Instant::now();
+    loop {
+        if let Some(environment) = processes::environment(pid) {
+            return environment;
         }
-    };
+        if started_at.elapsed() >= EXEC_TIMEOUT || ProcessTableEntry::read(pid).is_none() {
+            return Vec::new();
+        }
+        // Poll, since no event reports that an `exec` has finished.
+        thread::park_timeout(STOP_POLL_INTERVAL);
+    }
+}
+
+fn read_tags(pid: u32) -> Vec<ProcessTag> {
+    let environment = read_environment(pid);
     let value = environment.iter().find_map(|variable| {
         variable
             .strip_prefix(TAGS_VARIABLE.as_bytes())?
             .strip_prefix(b"=")
     });
+
     String::from_utf8_lossy(value.unwrap_or_default())
         .split(',')
         .filter_map(|tag| tag.parse().ok())
@@ -304,7 +340,13 @@ pub fn descends_from_peer() -> bool {
 
 /// Kills the process group of a peer whose keeper is lost. A search by tag would miss a server that
 /// overwrites its environment.
-pub fn kill_after_keeper_loss(peer: u32) {
-    // Fails if the group is empty.
-    let _ = processes::checked_pid(peer).map(|group| kill_process_group(group, Signal::KILL));
+pub fn kill_after_keeper_loss(peer_pid: u32) {
+    signal_group(peer_pid, Signal::KILL);
+}
+
+fn signal_group(leader_pid: u32, signal: Signal) {
+    if let Ok(group) = processes::checked_pid(leader_pid) {
+        // This fails if the group is empty.
+        let _ = kill_process_group(group, signal);
+    }
 }

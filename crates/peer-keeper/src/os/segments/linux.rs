@@ -18,58 +18,67 @@ impl SegmentTable {
     }
 }
 
+/// Parses `/proc/sysvipc/shm`, whose first line names the columns.
 pub(super) fn parse(table: &str) -> Vec<SegmentRow> {
-    let row = |line: &str| {
-        let words: Vec<_> = line.split_ascii_whitespace().collect();
-        let [
-            _,
-            id,
-            _,
-            size,
-            pid,
-            _,
-            attached,
-            _,
-            _,
-            uid,
-            _,
-            _,
-            _,
-            changed,
-            ..,
-        ] = words[..]
-        else {
-            return None;
-        };
-        let segment = SharedMemorySegment {
-            id: id.parse().ok()?,
-            size: size.parse().ok()?,
-            creator_pid: pid.parse().ok()?,
-            creator_uid: uid.parse().ok()?,
-        };
-        let changed = from_unix_seconds(changed.parse().ok()?)?;
-        Some(SegmentRow {
-            segment,
-            is_attached: attached != "0",
-            changed_at: changed,
-        })
-    };
-    table.lines().skip(1).filter_map(row).collect()
+    table.lines().skip(1).filter_map(parse_segment).collect()
 }
 
-pub(super) fn semaphore_sets() -> Vec<SemaphoreSet> {
-    let row = |line: &str| {
-        let words: Vec<_> = line.split_ascii_whitespace().collect();
-        let [_, id, _, count, _, _, uid, _, _, changed, ..] = words[..] else {
-            return None;
-        };
-        Some(SemaphoreSet {
-            id: id.parse().ok()?,
-            count: count.parse().ok()?,
-            creator_uid: uid.parse().ok()?,
-            changed_at: from_unix_seconds(changed.parse().ok()?)?,
-        })
+fn parse_segment(line: &str) -> Option<SegmentRow> {
+    let columns: Vec<_> = line.split_ascii_whitespace().collect();
+    let [
+        _key,
+        id,
+        _perms,
+        size,
+        cpid,
+        _lpid,
+        nattch,
+        _uid,
+        _gid,
+        cuid,
+        _cgid,
+        _atime,
+        _dtime,
+        ctime,
+        ..,
+    ] = columns[..]
+    else {
+        return None;
     };
+
+    let segment = SharedMemorySegment {
+        id: id.parse().ok()?,
+        size: size.parse().ok()?,
+        creator_pid: cpid.parse().ok()?,
+        creator_uid: cuid.parse().ok()?,
+    };
+    Some(SegmentRow {
+        segment,
+        is_attached: nattch != "0",
+        changed_at: from_unix_seconds(ctime.parse().ok()?)?,
+    })
+}
+
+/// Reads `/proc/sysvipc/sem`, whose first line names the columns.
+pub(super) fn semaphore_sets() -> Vec<SemaphoreSet> {
     let table = procfs::semaphores().unwrap_or_default();
-    table.lines().skip(1).filter_map(row).collect()
+    table
+        .lines()
+        .skip(1)
+        .filter_map(parse_semaphore_set)
+        .collect()
+}
+
+fn parse_semaphore_set(line: &str) -> Option<SemaphoreSet> {
+    let columns: Vec<_> = line.split_ascii_whitespace().collect();
+    let [_, id, _, count, _, _, cuid, _, _, ctime, ..] = columns[..] else {
+        return None;
+    };
+
+    Some(SemaphoreSet {
+        id: id.parse().ok()?,
+        count: count.parse().ok()?,
+        creator_uid: cuid.parse().ok()?,
+        changed_at: from_unix_seconds(ctime.parse().ok()?)?,
+    })
 }

@@ -6,7 +6,7 @@
 use std::ffi::{CStr, c_int, c_void};
 use std::io;
 
-use super::rows::{Listed, Segment, SemaphoreSet, time};
+use super::rows::{SegmentRow, SemaphoreSet, SharedMemorySegment, from_unix_seconds};
 
 /// The constants of XNU's `sys/ipcs.h`.
 const IPCS_MAGIC: c_int = 1;
@@ -25,41 +25,42 @@ struct IpcsCommand {
 }
 
 #[derive(Default, PartialEq)]
-pub(crate) struct SegmentTable(Vec<Listed>);
+pub(crate) struct SegmentTable(Vec<SegmentRow>);
 
 impl SegmentTable {
     pub(crate) fn read() -> Option<Self> {
         // SAFETY: the struct has only numbers and a raw pointer.
-        let all = unsafe { slots::<libc::shmid_ds>(c"kern.sysv.ipcs.shm", IPCS_SHM_ITER) }?;
-        let rows = all.into_iter().filter_map(|(slot, row)| {
-            Some(Listed {
-                segment: Segment {
+        let slots =
+            unsafe { read_used_slots::<libc::shmid_ds>(c"kern.sysv.ipcs.shm", IPCS_SHM_ITER) }?;
+        let rows = slots.into_iter().filter_map(|(slot, row)| {
+            Some(SegmentRow {
+                segment: SharedMemorySegment {
                     id: object_id(slot, row.shm_perm),
                     size: row.shm_segsz as u64,
-                    pid: row.shm_cpid.cast_unsigned(),
-                    uid: row.shm_perm.cuid,
+                    creator_pid: row.shm_cpid.cast_unsigned(),
+                    creator_uid: row.shm_perm.cuid,
                 },
                 is_attached: row.shm_nattch != 0,
-                changed: time(row.shm_ctime)?,
+                changed_at: from_unix_seconds(row.shm_ctime)?,
             })
         });
         Some(Self(rows.collect()))
     }
 
-    pub(crate) fn rows(&self) -> Vec<Listed> {
+    pub(crate) fn rows(&self) -> Vec<SegmentRow> {
         self.0.clone()
     }
 }
 
 pub(super) fn semaphore_sets() -> Vec<SemaphoreSet> {
     // SAFETY: the struct has only numbers.
-    let all = unsafe { slots::<libc::semid_ds>(c"kern.sysv.ipcs.sem", IPCS_SEM_ITER) };
-    let sets = all.into_iter().flatten().filter_map(|(slot, row)| {
+    let slots = unsafe { read_used_slots::<libc::semid_ds>(c"kern.sysv.ipcs.sem", IPCS_SEM_ITER) };
+    let sets = slots.into_iter().flatten().filter_map(|(slot, row)| {
         Some(SemaphoreSet {
             id: object_id(slot, row.sem_perm),
             count: row.sem_nsems.into(),
-            uid: row.sem_perm.cuid,
-            changed: time(row.sem_ctime)?,
+            creator_uid: row.sem_perm.cuid,
+            changed_at: from_unix_seconds(row.sem_ctime)?,
         })
     });
     sets.collect()
@@ -75,7 +76,7 @@ fn object_id(slot: c_int, permissions: libc::ipc_perm) -> i32 {
 /// # Safety
 /// Any bytes must be a valid `Row`.
 unsafe fn read_used_slots<Row>(name: &CStr, operation: c_int) -> Option<Vec<(c_int, Row)>> {
-    let mut all = Vec::new();
+    let mut slots = Vec::new();
     let mut cursor = 0;
     loop {
         // SAFETY: the caller guarantees that zeroes are valid.
@@ -87,16 +88,19 @@ unsafe fn read_used_slots<Row>(name: &CStr, operation: c_int) -> Option<Vec<(c_i
             row_size: size_of::<Row>() as c_int,
             row: (&raw mut row).cast(),
         };
+
         let mut size = size_of::<IpcsCommand>();
         let buffer = (&raw mut query).cast();
         // SAFETY: the kernel writes `size` bytes to the query, and `row_size` bytes to the row.
-        if unsafe { libc::sysctlbyname(name.as_ptr(), buffer, &raw mut size, buffer, size) } != 0 {
+        let result =
+            unsafe { libc::sysctlbyname(name.as_ptr(), buffer, &raw mut size, buffer, size) };
+        if result != 0 {
             // These errors mean that no used slot follows, or no slot at all.
             let errno = io::Error::last_os_error().raw_os_error();
-            return matches!(errno, Some(libc::ENOENT | libc::ERANGE)).then_some(all);
+            return matches!(errno, Some(libc::ENOENT | libc::ERANGE)).then_some(slots);
         }
 
         cursor = query.cursor;
-        all.push((cursor - 1, row));
+        slots.push((cursor - 1, row));
     }
 }

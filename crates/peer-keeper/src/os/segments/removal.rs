@@ -31,8 +31,10 @@ pub(super) fn remove_if_signed(set: &SemaphoreSet, row: &SegmentRow) -> io::Resu
     if set.creator_uid != row.segment.creator_uid || set.changed_at < row.changed_at {
         return Ok(());
     }
+
+    let last_semaphore = set.count - 1;
     // SAFETY: none of the three commands below reads a fourth argument.
-    let control = |command| check_errno(unsafe { libc::semctl(set.id, set.count - 1, command) });
+    let control = |command| check_errno(unsafe { libc::semctl(set.id, last_semaphore, command) });
     as_creator(set.creator_uid, || {
         if control(GETVAL)? == POSTGRES_SEMAPHORE_MAGIC
             && control(GETPID)?.cast_unsigned() == row.segment.creator_pid
@@ -43,13 +45,14 @@ pub(super) fn remove_if_signed(set: &SemaphoreSet, row: &SegmentRow) -> io::Resu
     })
 }
 
+/// Runs `work`. If that is not permitted, runs it again as the user `uid`.
 fn as_creator(uid: u32, work: impl Fn() -> io::Result<()>) -> io::Result<()> {
     match work() {
         // Root needs `CAP_SYS_ADMIN` for another user's object, and lacks it in most containers.
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
             os::with_effective_user(uid, work)
         }
-        done => done,
+        result => result,
     }
 }
 

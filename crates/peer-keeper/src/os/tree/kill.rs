@@ -13,10 +13,10 @@ use rustix::event::{Timespec, poll};
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 
-use super::process::{command_line, signal};
+use super::process::{PidAndStartTime, command_line, signal};
 use super::search::FoundProcess;
 use crate::os::ProcessHandle;
-use crate::os::processes::{self, ProcessTableEntry, checked_pid};
+use crate::os::processes::{self, checked_pid};
 
 /// The maximum number of searches per step. The limit is needed because processes may be started as
 /// fast as they are stopped.
@@ -28,8 +28,6 @@ const MAX_REPORTED_LEAKS: usize = 200;
 
 /// The argument that makes a process a keeper.
 pub const KEEPER_ARGUMENT: &str = "--peer-keeper=1";
-
-type PidAndStartTime = (u32, u64);
 
 /// A descendant of a peer that was still running after the peer exited, and that the keeper
 /// therefore killed.
@@ -49,6 +47,7 @@ pub struct LeakedProcess {
 /// Ends a subtree of processes in steps. Each step searches for the processes again.
 #[derive(Debug)]
 pub struct SubtreeKill {
+    /// The processes that any search has found, and that are not reaped yet.
     found: HashSet<PidAndStartTime>,
     /// The killed processes. The value is `None` for a process that does not count as leaked. If
     /// the peer started peers of its own, that applies to the peer's own keeper and to that
@@ -80,24 +79,27 @@ impl SubtreeKill {
         mut find: impl FnMut() -> Vec<FoundProcess>,
     ) -> Vec<FoundProcess> {
         self.found_new_process = false;
-        for round in 0.. {
+        let mut round = 0;
+        loop {
             let mut found = find();
             self.add_missed_processes(&mut found);
-            let before = self.found.len();
-            if self.stop(&found) || round >= MAX_SEARCHES_PER_STEP {
+
+            let known_count = self.found.len();
+            let were_all_stopped = self.stop(&found);
+            if were_all_stopped || round >= MAX_SEARCHES_PER_STEP {
                 self.kill(&found);
                 return found;
             }
-            if round > 0 && self.found.len() == before {
+
+            let found_nothing_new = self.found.len() == known_count;
+            if round > 0 && found_nothing_new {
                 // Sleep briefly, because SIGSTOP takes effect only when the process is next
                 // scheduled on a CPU.
-                let _ = poll(
-                    &mut [],
-                    Timespec::try_from(STOP_POLL_INTERVAL).ok().as_ref(),
-                );
+                let interval = Timespec::try_from(STOP_POLL_INTERVAL).ok();
+                let _ = poll(&mut [], interval.as_ref());
             }
+            round += 1;
         }
-        Vec::new()
     }
 
     /// Sends SIGSTOP to the processes. Returns whether all of them were already stopped.
@@ -107,36 +109,30 @@ impl SubtreeKill {
             .iter()
             .filter(|process| is_new(process) || !process.stat.are_all_threads_stopped())
             .collect();
+
         // Signal the process groups first. A signal to a group reaches all members at once, so none
         // can escape by forking.
         signal_groups(running.iter().copied(), Signal::STOP);
-        let mut still = true;
+
+        let mut were_all_stopped = true;
         for process in running {
-            // Another user's process cannot be stopped, so treat it as stopped. The deadline limits
-            // the later wait for its exit.
-            let refused = |error: &io::Error| error.kind() == io::ErrorKind::PermissionDenied;
-            still &= signal(&process.stat, Signal::STOP)
-                .as_ref()
-                .is_err_and(refused);
-            self.found_new_process |= self.found.insert(process.key());
+            match signal(&process.stat, Signal::STOP) {
+                // Another user's process cannot be stopped, so treat it as stopped. The deadline
+                // limits the later wait for its exit.
+                Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
+                _ => were_all_stopped = false,
+            }
+            if self.found.insert(process.key()) {
+                self.found_new_process = true;
+            }
         }
-        still
+        were_all_stopped
     }
 
     fn kill(&mut self, found: &[FoundProcess]) {
-        if self.group.is_some() {
-            let mut commands = CommandLineCache::default();
-            for process in found
-                .iter()
-                .take(MAX_REPORTED_LEAKS.saturating_sub(self.killed.len()))
-            {
-                // Describe the process before killing it, since a killed process has no command
-                // line.
-                self.killed
-                    .entry(process.key())
-                    .or_insert_with(|| describe_leak(process, self.group, &mut commands));
-            }
-        }
+        // Describe the processes before killing them, since a killed process has no command line.
+        self.record_leaks(found);
+
         signal_groups(found, Signal::KILL);
         for process in found {
             // Ignore errors: the process may have exited, or may belong to another user.
@@ -144,31 +140,40 @@ impl SubtreeKill {
         }
     }
 
+    fn record_leaks(&mut self, found: &[FoundProcess]) {
+        let Some(peer_group) = self.group else {
+            return;
+        };
+
+        let mut commands = CommandLineCache::default();
+        let free_entries = MAX_REPORTED_LEAKS.saturating_sub(self.killed.len());
+        for process in found.iter().take(free_entries) {
+            self.killed
+                .entry(process.key())
+                .or_insert_with(|| describe_leak(process, peer_group, &mut commands));
+        }
+    }
+
     /// Adds to `found` the running processes that an earlier search found but this search missed. A
     /// search misses a process once the ancestors that led to it have exited.
     fn add_missed_processes(&mut self, found: &mut Vec<FoundProcess>) {
         let found_again: HashSet<_> = found.iter().map(FoundProcess::key).collect();
-        self.found.retain(|key| {
-            if found_again.contains(key) {
-                return true;
-            }
-            let Some(seen) = ProcessTableEntry::read(key.0).filter(|seen| seen.start_time == key.1)
-            else {
-                return false;
+        let missed: Vec<_> = self.found.difference(&found_again).copied().collect();
+
+        for key in missed {
+            let Some(process) = key.read_current() else {
+                self.found.remove(&key);
+                continue;
             };
-            if !seen.has_ended() {
-                found.push(FoundProcess {
-                    stat: seen,
-                    ancestors: Vec::new(),
-                });
+            if !process.has_ended() {
+                found.push(FoundProcess::without_ancestors(process));
             }
-            true
-        });
+        }
     }
 
     /// The pids of all processes that were found and not reaped yet.
     pub(crate) fn pids(&self) -> impl Iterator<Item = u32> {
-        self.found.iter().map(|(pid, _)| *pid)
+        self.found.iter().map(|key| key.pid)
     }
 
     /// Repeats `step` until no process is found, or only processes that cannot be killed.
@@ -190,66 +195,65 @@ impl SubtreeKill {
 
     /// The killed processes, oldest first.
     pub(crate) fn into_leaked(self) -> Vec<LeakedProcess> {
-        let alive = |(pid, started)| {
-            ProcessTableEntry::read(pid)
-                .is_some_and(|seen| seen.start_time == started && !seen.has_ended())
-        };
-        let leaked = |(key, leaked): (PidAndStartTime, Option<_>)| {
-            Some((
-                key.1,
-                LeakedProcess {
-                    alive: alive(key),
-                    ..leaked?
-                },
-            ))
-        };
-        let mut all: Vec<_> = self.killed.into_iter().filter_map(leaked).collect();
-        sort::by_key(&mut all, |(started, leaked)| (*started, leaked.pid));
-        all.into_iter().map(|(_, leaked)| leaked).collect()
+        let mut leaks = Vec::new();
+        for (key, leak) in self.killed {
+            if let Some(mut leak) = leak {
+                leak.alive = key
+                    .read_current()
+                    .is_some_and(|process| !process.has_ended());
+                leaks.push((key, leak));
+            }
+        }
+
+        sort::by_key(&mut leaks, |(key, _)| (key.start_time, key.pid));
+        leaks.into_iter().map(|(_, leak)| leak).collect()
     }
 }
 
-impl FoundProcess {
-    fn key(&self) -> PidAndStartTime {
-        (self.stat.pid, self.stat.start_time)
-    }
+struct CommandLine {
+    text: String,
+    is_keeper: bool,
 }
 
-/// A cache that holds, for each stopped process, its command line and whether it is a keeper.
+/// The command lines of stopped processes, by pid.
 #[derive(Default)]
-struct CommandLineCache(HashMap<u32, (String, bool)>);
+struct CommandLineCache(HashMap<u32, CommandLine>);
 
 impl CommandLineCache {
-    fn get_or_read(&mut self, pid: u32) -> &(String, bool) {
-        self.0
-            .entry(pid)
-            .or_insert_with(|| (command_line(pid), is_keeper(pid)))
+    fn get_or_read(&mut self, pid: u32) -> &CommandLine {
+        self.0.entry(pid).or_insert_with(|| CommandLine {
+            text: command_line(pid),
+            is_keeper: is_keeper(pid),
+        })
     }
 }
 
-/// Describes a leaked process. `group` is the process group of the peer that leaked it. Returns
+/// Describes a process that the peer with the process group `peer_group` has leaked. Returns
 /// `None` for a keeper and its descendants, which do not count as leaked.
 fn describe_leak(
-    found: &FoundProcess,
-    group: Option<u32>,
+    process: &FoundProcess,
+    peer_group: u32,
     commands: &mut CommandLineCache,
 ) -> Option<LeakedProcess> {
-    let ProcessTableEntry {
-        pid,
-        group: own_group,
-        ..
-    } = found.stat;
-    let (command, mut below_keeper) = commands.get_or_read(pid).clone();
-    let mut ancestors = Vec::new();
-    for pid in &found.ancestors {
-        let (command, is_keeper) = commands.get_or_read(*pid);
-        below_keeper |= is_keeper;
-        ancestors.push((*pid, command.clone()));
+    let command = commands.get_or_read(process.stat.pid);
+    if command.is_keeper {
+        return None;
     }
-    (!below_keeper).then(|| LeakedProcess {
-        pid,
+    let command = command.text.clone();
+
+    let mut ancestors = Vec::new();
+    for &pid in &process.ancestors {
+        let ancestor = commands.get_or_read(pid);
+        if ancestor.is_keeper {
+            return None;
+        }
+        ancestors.push((pid, ancestor.text.clone()));
+    }
+
+    Some(LeakedProcess {
+        pid: process.stat.pid,
         command,
-        in_group: Some(own_group) == group,
+        in_group: process.stat.group == peer_group,
         ancestors,
         alive: false,
     })
@@ -257,21 +261,25 @@ fn describe_leak(
 
 /// Signals the process groups of the given processes, except this process's own group. This is safe
 /// because all members of a group descend from the same peer.
-fn signal_groups<'a>(of: impl IntoIterator<Item = &'a FoundProcess>, signal: Signal) {
-    let own = rustix::process::getpgrp();
-    let members: HashMap<u32, ProcessTableEntry> = of
+fn signal_groups<'a>(processes: impl IntoIterator<Item = &'a FoundProcess>, signal: Signal) {
+    let own_group = rustix::process::getpgrp();
+    let one_member_per_group: HashMap<u32, PidAndStartTime> = processes
         .into_iter()
-        .map(|found| (found.stat.group, found.stat))
+        .map(|process| (process.stat.group, process.key()))
         .collect();
-    for (group, member) in members {
-        let Ok(id) = checked_pid(group) else { continue };
+
+    for (group, member) in one_member_per_group {
+        let Ok(group_id) = checked_pid(group) else {
+            continue;
+        };
         // Check that the process is still in the group. While a group has a member, its id cannot
         // be reused.
-        let is_its = ProcessTableEntry::read(member.pid)
-            .is_some_and(|now| (now.start_time, now.group) == (member.start_time, group));
-        if id != own && is_its {
+        let is_still_member = member
+            .read_current()
+            .is_some_and(|current| current.group == group);
+        if group_id != own_group && is_still_member {
             // The group may be empty, or belong to another user.
-            let _ = rustix::process::kill_process_group(id, signal);
+            let _ = rustix::process::kill_process_group(group_id, signal);
         }
     }
 }
@@ -282,16 +290,15 @@ fn is_keeper(pid: u32) -> bool {
         .is_some_and(|argument| argument == KEEPER_ARGUMENT.as_bytes())
 }
 
+/// Waits until one of the processes has exited, but for at most one poll interval.
 fn wait_for_any_exit(found: &[FoundProcess]) {
-    let held: Vec<_> = found
+    let handles: Vec<_> = found
         .iter()
         .take(MAX_POLLED_PROCESSES)
-        .filter_map(|found| ProcessHandle::open(found.stat.pid).ok())
+        .filter_map(|process| ProcessHandle::open(process.stat.pid).ok())
         .collect();
+    let handles: Vec<&ProcessHandle> = handles.iter().collect();
+
     // On an error, the caller searches again at once.
-    let _ = ProcessHandle::poll(
-        &held.iter().collect::<Vec<_>>(),
-        Vec::new(),
-        CONDITION_POLL_INTERVAL,
-    );
+    let _ = ProcessHandle::poll(&handles, Vec::new(), CONDITION_POLL_INTERVAL);
 }

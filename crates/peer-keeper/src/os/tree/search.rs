@@ -2,6 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 
+use super::process::PidAndStartTime;
 use crate::os;
 use crate::os::process_tag::ProcessTag;
 use crate::os::processes::{ProcessTableEntry, all_pids};
@@ -27,6 +28,19 @@ pub enum SearchRoots {
 pub struct FoundProcess {
     pub(crate) stat: ProcessTableEntry,
     pub ancestors: Vec<u32>,
+}
+
+impl FoundProcess {
+    pub(super) fn without_ancestors(stat: ProcessTableEntry) -> Self {
+        Self {
+            stat,
+            ancestors: Vec::new(),
+        }
+    }
+
+    pub(crate) fn key(&self) -> PidAndStartTime {
+        PidAndStartTime::of(&self.stat)
+    }
 }
 
 #[derive(Debug)]
@@ -57,79 +71,98 @@ impl SubtreeSearch {
         if matches!(roots, SearchRoots::Pids(pids) if pids.is_empty()) {
             return Vec::new();
         }
+
         let table = (!self.kernel_lists_children).then(ChildrenByParent::read);
-        let children = |parent| match &table {
-            Some(table) => table.children(parent),
-            None => os::listed_children(parent).unwrap_or_default(),
-        };
-        let roots = match roots {
-            SearchRoots::Pids(pids) => pids
-                .iter()
-                .filter_map(|pid| ProcessTableEntry::read(*pid))
-                .collect(),
-            SearchRoots::Tags(tags) => find_tagged_processes(tags),
-        };
-        let mut waiting: Vec<FoundProcess> = roots
-            .into_iter()
-            .map(|seen| FoundProcess {
-                stat: seen,
-                ancestors: Vec::new(),
-            })
-            .collect();
-        let (mut found, mut known) = (Vec::new(), HashSet::new());
-        while let Some(next) = waiting.pop() {
-            let FoundProcess {
-                stat: seen,
-                ancestors,
-            } = &next;
-            if !known.insert(seen.pid) {
+        let mut to_visit = read_roots(roots);
+        let mut visited_pids = HashSet::new();
+        let mut found = Vec::new();
+        while let Some(process) = to_visit.pop() {
+            let pid = process.stat.pid;
+            if !visited_pids.insert(pid) {
                 continue;
             }
-            let listed = children(seen.pid)
-                .into_iter()
-                .filter_map(ProcessTableEntry::read);
-            let below: Vec<_> = listed.filter(|child| child.parent == seen.pid).collect();
-            // Accept the children only if the parent's pid was not reused while they were being
-            // listed.
-            if ProcessTableEntry::read(seen.pid)
-                .is_some_and(|now| now.start_time == seen.start_time)
-            {
-                let path = std::iter::once(seen.pid).chain(ancestors.iter().copied());
-                let ancestors: Vec<u32> = path.take(MAX_ANCESTORS).collect();
-                waiting.extend(below.into_iter().map(|seen| FoundProcess {
-                    stat: seen,
-                    ancestors: ancestors.clone(),
-                }));
-            }
-            if !seen.has_ended() {
-                found.push(next);
+
+            let child_pids = match &table {
+                Some(table) => table.children(pid),
+                None => os::listed_children(pid).unwrap_or_default(),
+            };
+            to_visit.extend(read_children(&process, child_pids));
+            if !process.stat.has_ended() {
+                found.push(process);
             }
         }
         found
     }
 }
 
+fn read_roots(roots: &SearchRoots) -> Vec<FoundProcess> {
+    let processes = match roots {
+        SearchRoots::Pids(pids) => pids
+            .iter()
+            .filter_map(|pid| ProcessTableEntry::read(*pid))
+            .collect(),
+        SearchRoots::Tags(tags) => find_tagged_processes(tags),
+    };
+    processes
+        .into_iter()
+        .map(FoundProcess::without_ancestors)
+        .collect()
+}
+
+/// Reads those of `child_pids` that are still children of `parent`.
+fn read_children(parent: &FoundProcess, child_pids: Vec<u32>) -> Vec<FoundProcess> {
+    let children: Vec<_> = child_pids
+        .into_iter()
+        .filter_map(ProcessTableEntry::read)
+        .filter(|child| child.parent == parent.stat.pid)
+        .collect();
+    // Accept the children only if the parent's pid was not reused while they were being listed.
+    if parent.key().read_current().is_none() {
+        return Vec::new();
+    }
+
+    let ancestors: Vec<u32> = std::iter::once(parent.stat.pid)
+        .chain(parent.ancestors.iter().copied())
+        .take(MAX_ANCESTORS)
+        .collect();
+    children
+        .into_iter()
+        .map(|stat| FoundProcess {
+            stat,
+            ancestors: ancestors.clone(),
+        })
+        .collect()
+}
+
 /// Finds all processes that have one of these tags, except the current process.
 fn find_tagged_processes(tags: &HashSet<ProcessTag>) -> Vec<ProcessTableEntry> {
-    let own = std::process::id();
+    let own_pid = std::process::id();
     for _ in 0..MAX_TAG_SCANS {
-        let mut pids: Vec<u32> = all_pids().filter(|pid| *pid != own).collect();
+        let mut pids: Vec<u32> = all_pids().filter(|pid| *pid != own_pid).collect();
         // Check the newest pids first: in a chain of processes that each fork and exit, the live
         // process is among the newest.
         pids.reverse();
-        let mut vanished = false;
-        let mut bear = |pid| {
-            let seen = ProcessTableEntry::read(pid);
+
+        let mut found = Vec::new();
+        let mut has_any_vanished = false;
+        for pid in pids {
+            let before = ProcessTableEntry::read(pid);
             let is_tagged = os::has_tag(pid, tags);
+            let after = ProcessTableEntry::read(pid);
+
             // Check that the pid was not reused meanwhile, since the tag would then belong to
             // another process.
-            let now = ProcessTableEntry::read(pid)
-                .filter(|now| seen.is_some_and(|seen| seen.start_time == now.start_time));
-            vanished |= now.is_none();
-            now.filter(|_| is_tagged)
-        };
-        let found: Vec<ProcessTableEntry> = pids.into_iter().filter_map(&mut bear).collect();
-        if !vanished || !found.is_empty() {
+            match (before, after) {
+                (Some(before), Some(after)) if before.start_time == after.start_time => {
+                    if is_tagged {
+                        found.push(after);
+                    }
+                }
+                _ => has_any_vanished = true,
+            }
+        }
+
+        if !has_any_vanished || !found.is_empty() {
             return found;
         }
     }
@@ -142,8 +175,11 @@ struct ChildrenByParent(HashMap<u32, Vec<u32>>);
 impl ChildrenByParent {
     fn read() -> Self {
         let mut children: HashMap<u32, Vec<u32>> = HashMap::new();
-        for seen in all_pids().filter_map(ProcessTableEntry::read) {
-            children.entry(seen.parent).or_default().push(seen.pid);
+        for process in all_pids().filter_map(ProcessTableEntry::read) {
+            children
+                .entry(process.parent)
+                .or_default()
+                .push(process.pid);
         }
         Self(children)
     }
