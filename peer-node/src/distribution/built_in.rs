@@ -7,7 +7,6 @@ use std::sync::{Arc, Weak};
 use peer_base::util::io_thread;
 use tokio::sync::mpsc::unbounded_channel;
 
-use super::control::DistMessage;
 use super::encoded::{atom, list, term, tuple};
 use super::functions::{RpcCall, RpcHandler, RpcOutcome, RpcResponder, read_call, rpc_reply};
 use super::gen_server::{Caller, GenServerRequest, split_tagged_tuple};
@@ -16,36 +15,39 @@ use super::process_table::{InboxEvent, OutgoingSignal};
 use crate::term::reader::{Problem, Reader};
 use crate::term::{Atom, Term};
 
+/// The modules that have built-in node functions.
+const BUILT_IN_MODULES: [&str; 3] = ["erlang", "net_adm", "net_kernel"];
+
 /// Serves the built-in node functions, such as `erlang:nodes/0`, and passes all other calls to
-/// `others`.
+/// `fallback`.
 pub(super) struct BuiltInFunctions {
-    pub(super) cluster: Weak<LocalNode>,
+    pub(super) local_node: Weak<LocalNode>,
     pub(super) fallback: Arc<dyn RpcHandler>,
 }
 
 impl RpcHandler for BuiltInFunctions {
-    fn run(&self, call: RpcCall, done: RpcResponder) {
-        let Some(cluster) = self.cluster.upgrade() else {
+    fn run(&self, call: RpcCall, responder: RpcResponder) {
+        let Some(local_node) = self.local_node.upgrade() else {
             return;
         };
+        let module = call.module.as_str();
+
         // Do not decode the arguments of calls to other modules. The arguments may be large, and
         // this code may run on the I/O thread.
-        if !["erlang", "net_adm", "net_kernel"].contains(&call.module.as_str()) {
-            return self.fallback.run(call, done);
+        if !BUILT_IN_MODULES.contains(&module) {
+            self.fallback.run(call, responder);
+            return;
         }
-        let arguments = match Term::decode(&call.arguments) {
-            Ok(Term::List(arguments)) => arguments,
-            _ => return done.send(RpcOutcome::error("badarg")),
+        let Ok(Term::List(arguments)) = Term::decode(&call.arguments) else {
+            responder.send(RpcOutcome::error("badarg"));
+            return;
         };
-        if let Some(answer) = run_node_function(
-            &cluster,
-            call.module.as_str(),
-            call.function.as_str(),
-            &arguments,
-        ) {
-            io_thread::spawn(async move { done.send(RpcOutcome::Returned(answer.await)) });
-        } else {
-            self.fallback.run(call, done);
+
+        match run_node_function(&local_node, module, call.function.as_str(), &arguments) {
+            Some(answer) => {
+                io_thread::spawn(async move { responder.send(RpcOutcome::Returned(answer.await)) });
+            }
+            None => self.fallback.run(call, responder),
         }
     }
 }
@@ -53,140 +55,170 @@ impl RpcHandler for BuiltInFunctions {
 /// Runs a built-in node function, such as `erlang:nodes/0`, and yields its encoded result. Returns
 /// `None` if the call is not to such a function.
 pub(super) fn run_node_function(
-    cluster: &Arc<LocalNode>,
+    local_node: &Arc<LocalNode>,
     module: &str,
     function: &str,
     arguments: &[Term],
 ) -> Option<Pin<Box<dyn Future<Output = Vec<u8>> + Send>>> {
-    let is = |yes: bool| atom(if yes { "true" } else { "false" });
     let answer = match (module, function, arguments) {
-        ("erlang", "node", []) => atom(cluster.identity.name.as_str()),
-        ("erlang", "is_alive", []) => is(true),
-        ("erlang", "get_cookie", []) => atom(&cluster.identity.cookie),
+        ("erlang", "node", []) => atom(local_node.identity.name.as_str()),
+        ("erlang", "is_alive", []) => boolean(true),
+        ("erlang", "get_cookie", []) => atom(&local_node.identity.cookie),
         ("net_kernel", "get_net_ticktime", []) => {
-            term(&Term::new(&cluster.ticktime.as_secs()).ok()?)
+            term(&Term::new(&local_node.ticktime.as_secs()).ok()?)
         }
-        ("erlang", "nodes", []) => term(&Term::new(&cluster.connected_nodes()).ok()?),
-        ("erlang", "nodes", [kinds]) => term(&nodes_of_kinds(
-            kinds,
-            &cluster.identity.name,
-            cluster.connected_nodes(),
-        )?),
+
+        ("erlang", "nodes", []) => term(&Term::new(&local_node.connected_nodes()).ok()?),
+        ("erlang", "nodes", [kinds]) => {
+            let connected = local_node.connected_nodes();
+            let nodes = nodes_of_kinds(kinds, &local_node.identity.name, connected)?;
+            term(&nodes)
+        }
+
         ("erlang", "disconnect_node", [Term::Atom(node)]) => {
-            is(cluster.disconnect(node, "another node requested the disconnect"))
+            let was_connected =
+                local_node.disconnect(node, "another node requested the disconnect");
+            boolean(was_connected)
         }
         ("net_kernel", "connect_node", [Term::Atom(node)]) => {
-            let (cluster, node) = (Arc::clone(cluster), node.clone());
-            return Some(Box::pin(
-                async move { is(cluster.connect(&node).await.is_ok()) },
-            ));
+            return Some(Box::pin(connect_node(Arc::clone(local_node), node.clone())));
         }
         ("net_adm", "ping", [Term::Atom(node)]) => {
-            let (cluster, node) = (Arc::clone(cluster), node.clone());
-            return Some(Box::pin(async move {
-                atom(if cluster.connect(&node).await.is_ok() {
-                    "pong"
-                } else {
-                    "pang"
-                })
-            }));
+            return Some(Box::pin(ping(Arc::clone(local_node), node.clone())));
         }
         _ => return None,
     };
     Some(Box::pin(std::future::ready(answer)))
 }
 
+async fn connect_node(local_node: Arc<LocalNode>, node: Atom) -> Vec<u8> {
+    let result = local_node.connect(&node).await;
+    boolean(result.is_ok())
+}
+
+async fn ping(local_node: Arc<LocalNode>, node: Atom) -> Vec<u8> {
+    match local_node.connect(&node).await {
+        Ok(()) => atom("pong"),
+        Err(_) => atom("pang"),
+    }
+}
+
+fn boolean(value: bool) -> Vec<u8> {
+    atom(if value { "true" } else { "false" })
+}
+
 /// Computes the result of `erlang:nodes/1` for a hidden node. Returns `None` if `kinds` is invalid.
-pub fn nodes_of_kinds(kinds: &Term, own: &Atom, connected: Vec<Atom>) -> Option<Term> {
-    let kinds = if let Term::List(kinds) = kinds {
-        kinds
-    } else {
-        std::slice::from_ref(kinds)
+pub fn nodes_of_kinds(kinds: &Term, own_name: &Atom, connected: Vec<Atom>) -> Option<Term> {
+    let kinds = match kinds {
+        Term::List(kinds) => kinds,
+        single_kind => std::slice::from_ref(single_kind),
     };
-    let (mut has_own, mut has_others) = (false, false);
+
+    let mut includes_self = false;
+    let mut includes_connected = false;
     for kind in kinds {
         match kind.get::<Atom>().ok()?.as_str() {
-            "this" => has_own = true,
-            "hidden" | "connected" => has_others = true,
-            "known" => (has_own, has_others) = (true, true),
+            "this" => includes_self = true,
+            "hidden" | "connected" => includes_connected = true,
+            "known" => {
+                includes_self = true;
+                includes_connected = true;
+            }
             "visible" => {}
             _ => return None,
         }
     }
-    let others = connected.into_iter().filter(|_| has_others);
-    Some(Term::List(
-        has_own
-            .then(|| own.clone())
-            .into_iter()
-            .chain(others)
-            .map(Term::Atom)
-            .collect(),
-    ))
+
+    let mut nodes = Vec::new();
+    if includes_self {
+        nodes.push(Term::Atom(own_name.clone()));
+    }
+    if includes_connected {
+        nodes.extend(connected.into_iter().map(Term::Atom));
+    }
+    Some(Term::List(nodes))
 }
 
 /// Starts two servers: `rex`, which answers `rpc`, and `net_kernel`, which answers
 /// `net_adm:ping/1`.
-pub(super) fn start_servers(cluster: &Arc<LocalNode>) {
+pub(super) fn start_servers(local_node: &Arc<LocalNode>) {
     let (inbox, mut events) = unbounded_channel();
     for name in ["rex", "net_kernel"] {
-        let pid = cluster.create_process(inbox.clone());
-        cluster.processes.lock().register(Atom::new(name), &pid);
+        let pid = local_node.create_process(inbox.clone());
+        local_node.processes.lock().register(Atom::new(name), &pid);
     }
     drop(inbox);
-    let cluster = cluster.clone();
+
+    let local_node = local_node.clone();
     io_thread::spawn(async move {
         // The loop ends when the node stops.
         while let Some(event) = events.recv().await {
             if let InboxEvent::Message(message) = event {
                 // A message that is not understood is ignored, as in Erlang.
-                let _ = handle_request(&cluster, &message);
+                let _ = handle_request(&local_node, &message);
             }
         }
     });
 }
 
-fn handle_request(cluster: &Arc<LocalNode>, message: &[u8]) -> Result<(), Problem> {
+fn handle_request(local_node: &Arc<LocalNode>, message: &[u8]) -> Result<(), Problem> {
     match GenServerRequest::read(message) {
         GenServerRequest::Call { from, tag, request } => {
-            let Some((name, mut parts)) = split_tagged_tuple(request) else {
-                return Ok(());
-            };
-            let answer = reply_sender(cluster, Caller(from, Term::decode(tag)?));
-            match name.as_str() {
-                "is_auth" => answer(&atom("yes")),
-                "call" | "block_call" => {
-                    let call = read_rpc_call(&mut parts)?;
-                    cluster.run_function(
-                        call,
-                        RpcResponder::new(move |outcome| answer(&rpc_reply(outcome))),
-                    );
-                }
-                _ => answer(&tuple(&[&atom("error"), &atom("notsup")])),
-            }
+            let caller = Caller(from, Term::decode(tag)?);
+            handle_call(local_node, caller, request)
         }
-        GenServerRequest::Cast(request) => {
-            if let Some((name, mut parts)) = split_tagged_tuple(request)
-                && name == "cast"
-            {
-                cluster.run_function(read_rpc_call(&mut parts)?, RpcResponder::new(drop));
-            }
+        GenServerRequest::Cast(request) => handle_cast(local_node, request),
+        GenServerRequest::Message(message) => handle_features_request(local_node, message),
+    }
+}
+
+fn handle_call(local_node: &Arc<LocalNode>, caller: Caller, request: &[u8]) -> Result<(), Problem> {
+    let Some((name, mut parts)) = split_tagged_tuple(request) else {
+        return Ok(());
+    };
+
+    match name.as_str() {
+        "is_auth" => send_reply(local_node, &caller, &atom("yes")),
+        "call" | "block_call" => {
+            let call = read_rpc_call(&mut parts)?;
+            let responder = RpcResponder::new({
+                let local_node = Arc::clone(local_node);
+                move |outcome| send_reply(&local_node, &caller, &rpc_reply(outcome))
+            });
+            local_node.run_function(call, responder);
         }
-        // `rpc` sends `{From, features_request}` to find out whether a node supports `erpc`.
-        GenServerRequest::Message(message) => {
-            let mut parts = Reader::new(message);
-            parts.tuple()?;
-            if let Term::Pid(from) = Term::decode(parts.skip()?)?
-                && parts.atom()? == "features_request"
-            {
-                let own = atom(cluster.identity.name.as_str());
-                let features = tuple(&[&atom("features_reply"), &own, &list(&[&atom("erpc")])]);
-                cluster.route(vec![OutgoingSignal::new(
-                    &from,
-                    DistMessage::Send { to: from.clone() },
-                    features,
-                )]);
-            }
+        _ => {
+            let error = tuple(&[&atom("error"), &atom("notsup")]);
+            send_reply(local_node, &caller, &error);
         }
+    }
+    Ok(())
+}
+
+fn handle_cast(local_node: &LocalNode, request: &[u8]) -> Result<(), Problem> {
+    if let Some((name, mut parts)) = split_tagged_tuple(request)
+        && name == "cast"
+    {
+        let call = read_rpc_call(&mut parts)?;
+        local_node.run_function(call, RpcResponder::new(|_outcome| {}));
+    }
+    Ok(())
+}
+
+/// Answers `{From, features_request}`, with which `rpc` finds out whether a node supports `erpc`.
+fn handle_features_request(local_node: &Arc<LocalNode>, message: &[u8]) -> Result<(), Problem> {
+    let mut parts = Reader::new(message);
+    parts.tuple()?;
+    let Term::Pid(from) = Term::decode(parts.skip()?)? else {
+        return Ok(());
+    };
+    let request = parts.atom()?;
+
+    if request == "features_request" {
+        let node_name = atom(local_node.identity.name.as_str());
+        let features = list(&[&atom("erpc")]);
+        let reply = tuple(&[&atom("features_reply"), &node_name, &features]);
+        local_node.route(vec![OutgoingSignal::message(&from, reply)]);
     }
     Ok(())
 }
@@ -200,18 +232,10 @@ fn read_rpc_call(parts: &mut Reader<'_>) -> Result<RpcCall, Problem> {
     Ok(call)
 }
 
-/// Returns a closure that sends an encoded reply to `caller`.
-fn reply_sender(cluster: &Arc<LocalNode>, caller: Caller) -> impl FnOnce(&[u8]) + Send + 'static {
-    let cluster = cluster.clone();
-    move |reply| {
-        // The reply needs a sender pid, and any process of this node will do.
-        cluster.route(
-            cluster
-                .user_pid
-                .get()
-                .map(|sender| caller.reply_message(sender, reply))
-                .into_iter()
-                .collect(),
-        );
+/// Sends an encoded reply to `caller`.
+fn send_reply(local_node: &Arc<LocalNode>, caller: &Caller, reply: &[u8]) {
+    // The reply needs a sender pid, and any process of this node will do.
+    if let Some(sender) = local_node.user_pid.get() {
+        local_node.route(vec![caller.reply_message(sender, reply)]);
     }
 }

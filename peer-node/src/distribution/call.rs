@@ -12,13 +12,13 @@ use peer_base::util::timeouts::{CALL_TIMEOUT, Deadline};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::encoded::atom;
-use super::functions::{RpcOutcome, decode_erpc_outcome, execute_call_arguments};
+use super::encoded::{atom, decode_or_binary, display_term};
+use super::functions::{ErlangFunction, ErpcRequest, RpcOutcome, decode_erpc_outcome};
 use super::local_node::LocalNode;
 use super::process::Process;
 use super::process_table::InboxEvent;
 use crate::diag::error::{Error, ErrorKind, Exception};
-use crate::term::{self, Atom, Pid, Term};
+use crate::term::{self, Atom, Pid};
 
 /// A call to a function on another node, created by [`Node::call`](super::Node::call). Await it to
 /// get the result.
@@ -45,7 +45,7 @@ use crate::term::{self, Atom, Pid, Term};
 /// ```
 #[must_use = "a call is not sent until it is awaited; to send without waiting, use `cast`"]
 pub struct RemoteCall<T> {
-    cluster: Arc<LocalNode>,
+    local_node: Arc<LocalNode>,
     node: Atom,
     module: String,
     function: String,
@@ -56,18 +56,16 @@ pub struct RemoteCall<T> {
 
 impl<T> RemoteCall<T> {
     pub(super) fn new(
-        cluster: Arc<LocalNode>,
+        local_node: Arc<LocalNode>,
         node: &str,
-        [module, function]: [&str; 2],
+        function: ErlangFunction<'_>,
         arguments: Result<Vec<u8>, Error>,
     ) -> Self {
-        let (module, function) = (module.to_owned(), function.to_owned());
-        let node = Atom::new(node.to_owned());
         Self {
-            cluster,
-            node,
-            module,
-            function,
+            local_node,
+            node: Atom::new(node.to_owned()),
+            module: function.module.to_owned(),
+            function: function.name.to_owned(),
             arguments,
             timeout: CALL_TIMEOUT,
             result: PhantomData,
@@ -88,56 +86,49 @@ impl<T: DeserializeOwned + 'static> IntoFuture for RemoteCall<T> {
 
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
-            let Self {
-                cluster,
-                node,
-                module,
-                function,
-                arguments,
-                timeout,
-                ..
-            } = self;
-            let operation = format!("call to `{module}:{function}`");
-            let failed = |kind, what: String| Error::new(kind, &*operation, what).on(node.as_str());
-            match erpc_call(
-                cluster,
+            let arguments = self.arguments?;
+            let function = ErlangFunction::new(&self.module, &self.function);
+            let outcome = erpc_call(
+                self.local_node,
                 None,
-                &node,
-                [&module, &function],
-                &arguments?,
-                timeout,
+                &self.node,
+                function,
+                &arguments,
+                self.timeout,
             )
-            .await?
-            {
-                RpcOutcome::Returned(value) => term::decode(&value).map_err(|problem| {
-                    let wanted = std::any::type_name::<T>();
-                    failed(
-                        ErrorKind::Codec,
-                        format!(
-                            "cannot decode the reply `{}` as `{wanted}`: {problem}",
-                            display_term(&value)
-                        ),
-                    )
-                }),
-                RpcOutcome::Raised {
-                    class,
-                    reason,
-                    stack,
-                } => {
-                    let term = |bytes: Vec<u8>| Term::decode(&bytes).unwrap_or(Term::Binary(bytes));
-                    let exception = Exception {
-                        class,
-                        reason: term(reason),
-                        stack: term(stack),
-                        text: None,
-                    };
-                    Err(failed(
-                        ErrorKind::Raised(Box::new(exception)),
-                        String::new(),
-                    ))
-                }
-            }
+            .await?;
+
+            decode_result(outcome, function).map_err(|error| error.on(self.node.as_str()))
         })
+    }
+}
+
+/// Converts the outcome of a call to `function` into the value or the error that the user gets.
+fn decode_result<T: DeserializeOwned>(
+    outcome: RpcOutcome,
+    function: ErlangFunction<'_>,
+) -> Result<T, Error> {
+    match outcome {
+        RpcOutcome::Returned(value) => term::decode(&value).map_err(|problem| {
+            let reply = display_term(&value);
+            let type_name = std::any::type_name::<T>();
+            let message = format!("cannot decode the reply `{reply}` as `{type_name}`: {problem}");
+            Error::new(ErrorKind::Codec, operation_name(function), message)
+        }),
+        RpcOutcome::Raised {
+            class,
+            reason,
+            stack,
+        } => {
+            let exception = Exception {
+                class,
+                reason: decode_or_binary(reason),
+                stack: decode_or_binary(stack),
+                text: None,
+            };
+            let kind = ErrorKind::Raised(Box::new(exception));
+            Err(Error::new(kind, operation_name(function), String::new()))
+        }
     }
 }
 
@@ -157,61 +148,64 @@ impl<T> fmt::Debug for RemoteCall<T> {
     }
 }
 
-fn display_term(term: &[u8]) -> String {
-    Term::decode(term).map_or_else(|problem| problem.to_string(), |term| term.to_string())
+/// Names a call in an error.
+fn operation_name(function: ErlangFunction<'_>) -> String {
+    format!("call to `{}:{}`", function.module, function.name)
 }
 
 /// Calls a function on `node` with an encoded argument list, like OTP's `erpc:call/5`. The
-/// function's output goes to the group leader `leader`.
+/// function's output goes to `group_leader`.
 pub(crate) async fn erpc_call(
-    cluster: Arc<LocalNode>,
-    leader: Option<Pid>,
+    local_node: Arc<LocalNode>,
+    group_leader: Option<Pid>,
     node: &Atom,
-    [module, function]: [&str; 2],
+    function: ErlangFunction<'_>,
     arguments: &[u8],
     timeout: Duration,
 ) -> Result<RpcOutcome, Error> {
     let deadline = Deadline::after_unless_debugging(timeout);
-    let operation = || format!("call to `{module}:{function}`");
-    let late = || Error::timeout(operation(), timeout, "reply").on(node.as_str());
-    io_thread::within(deadline, cluster.prepare_to_send(node))
-        .await
-        .ok_or_else(late)??;
-    let mut process = Process::new(cluster.clone());
-    let arguments = (4, execute_call_arguments(module, function, arguments));
-    cluster.request_spawn(
-        process.pid(),
-        node,
-        ["erpc", "execute_call"],
-        arguments,
-        true,
-        leader,
-    );
-    match process
-        .next(deadline, |event| matches!(event, InboxEvent::Down { .. }))
-        .await
-    {
-        Some(InboxEvent::Down { reason, .. }) if reason == atom("noconnection") => {
-            let what = "the connection to the node is lost";
-            Err(Error::new(ErrorKind::NoConnection(None), operation(), what).on(node.as_str()))
-        }
-        Some(InboxEvent::Down { reason, .. }) => Ok(decode_erpc_outcome(&reason)),
-        _ => Err(late()),
+    let timeout_error =
+        || Error::timeout(operation_name(function), timeout, "reply").on(node.as_str());
+    match io_thread::within(deadline, local_node.prepare_to_send(node)).await {
+        Some(result) => result?,
+        None => return Err(timeout_error()),
     }
+
+    let mut caller = Process::new(Arc::clone(&local_node));
+    let request = ErpcRequest::call(function, arguments);
+    local_node.request_spawn(caller.pid(), node, request, group_leader);
+
+    // The outcome arrives as the exit reason of the spawned process.
+    let is_down = |event: &InboxEvent| matches!(event, InboxEvent::Down { .. });
+    let Some(InboxEvent::Down { reason, .. }) = caller.next(deadline, is_down).await else {
+        return Err(timeout_error());
+    };
+    if reason == atom("noconnection") {
+        let error = Error::new(
+            ErrorKind::NoConnection(None),
+            operation_name(function),
+            "the connection to the node is lost",
+        );
+        return Err(error.on(node.as_str()));
+    }
+    Ok(decode_erpc_outcome(&reason))
 }
 
 /// Encodes `arguments` as an Erlang list. Also checks that the module and function names in
 /// `function` fit in an atom.
 pub(super) fn encode_arguments<T: Serialize + ?Sized>(
-    function: [&str; 2],
+    function: ErlangFunction<'_>,
     arguments: &T,
 ) -> Result<Vec<u8>, Error> {
-    let mut list = Vec::new();
-    let failed = |kind, problem| Error::new(kind, "calling an Erlang function", problem);
-    if let Some(problem) = function.into_iter().find_map(term::too_long) {
-        return Err(failed(ErrorKind::BadArg, problem));
+    let call_error = |kind, problem| Error::new(kind, "calling an Erlang function", problem);
+    for name in [function.module, function.name] {
+        if let Some(problem) = term::too_long(name) {
+            return Err(call_error(ErrorKind::BadArg, problem));
+        }
     }
+
+    let mut list = Vec::new();
     term::append_arguments(arguments, &mut list)
-        .map_err(|problem| failed(ErrorKind::Codec, problem.to_string()))?;
+        .map_err(|problem| call_error(ErrorKind::Codec, problem.to_string()))?;
     Ok(list)
 }

@@ -1,4 +1,12 @@
 //! Runs the distribution handshake over TCP, for both outgoing and incoming connections.
+//!
+//! 1. The connecting node sends its name and its capabilities.
+//! 2. The accepting node answers with a status, which settles simultaneous attempts. After the
+//!    status `alive`, the connecting node must confirm that the old connection is lost.
+//! 3. The accepting node sends its name and a random challenge.
+//! 4. The connecting node replies with the digest of that challenge and the cookie, and with a
+//!    challenge of its own.
+//! 5. The accepting node acknowledges with the digest of the second challenge.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -7,7 +15,9 @@ use peer_base::util::mutex::Mutex;
 use peer_base::util::name;
 use tokio::net::TcpStream;
 
-use super::handshake::{self, CapabilityFlags, DistIdentity, HandshakeStatus, NameMessage};
+use super::handshake::{
+    self, CapabilityFlags, DistIdentity, HandshakeRole, HandshakeStatus, NameMessage,
+};
 use super::remote_nodes::RemoteNodes;
 use super::{epmd, socket};
 use crate::diag::error::{Error, ErrorKind};
@@ -16,18 +26,22 @@ use crate::term::Atom;
 const COOKIE_MISMATCH_HINT: &str =
     "give both nodes the same cookie: `-setcookie`, or `NodeOptions::cookie`";
 
-/// Creates the error for a failed attempt to connect to `node`. `what` describes the failure.
-pub(super) fn connect_error(node: &Atom, kind: ErrorKind, what: impl Into<String>) -> Error {
-    Error::new(kind, "connecting by Erlang distribution", what).on(node.as_str())
+/// Creates the error for a failed attempt to connect to `node`. `message` describes the failure.
+pub(super) fn connect_error(node: &Atom, kind: ErrorKind, message: impl Into<String>) -> Error {
+    Error::new(kind, "connecting by Erlang distribution", message).on(node.as_str())
+}
+
+fn unreachable_error(node: &Atom, message: impl Into<String>) -> Error {
+    connect_error(node, ErrorKind::NoConnection(None), message)
 }
 
 fn handshake_io_error(node: &Atom, step: &str, error: &io::Error) -> Error {
-    let what = if error.kind() == io::ErrorKind::UnexpectedEof {
+    let message = if error.kind() == io::ErrorKind::UnexpectedEof {
         format!("it closed the connection {step}")
     } else {
         format!("{step}: {error}")
     };
-    connect_error(node, ErrorKind::NoConnection(None), what)
+    unreachable_error(node, message)
 }
 
 /// Resolves the host part of a node name to an IP address.
@@ -38,16 +52,18 @@ pub async fn resolve_host(host: &str) -> io::Result<IpAddr> {
     if let Ok(address) = host.parse() {
         return Ok(address);
     }
-    let found: Vec<_> = tokio::net::lookup_host((host, 0))
+
+    let addresses: Vec<_> = tokio::net::lookup_host((host, 0))
         .await?
         .map(|address| address.ip())
         .collect();
+
     // Prefer IPv4, which Erlang nodes use by default.
-    let first = found
+    let preferred = addresses
         .iter()
         .find(|address| address.is_ipv4())
-        .or(found.first());
-    first
+        .or(addresses.first());
+    preferred
         .copied()
         .ok_or_else(|| io::Error::other("the host has no address"))
 }
@@ -55,8 +71,8 @@ pub async fn resolve_host(host: &str) -> io::Result<IpAddr> {
 /// Looks up `node` in EPMD and connects to it. Returns `None` if the other node is connecting to
 /// this node instead.
 pub(super) async fn dial(
-    own: &DistIdentity,
-    peers: &Mutex<RemoteNodes>,
+    identity: &DistIdentity,
+    remote_nodes: &Mutex<RemoteNodes>,
     node: &Atom,
     attempt: u64,
     lookup: epmd::PortLookup,
@@ -65,142 +81,167 @@ pub(super) async fn dial(
         let hint = "write the name of a node as `name@host`";
         return Err(connect_error(node, ErrorKind::BadOption, "its name has no host").hint(hint));
     };
-    let unknown = |error| {
-        connect_error(
-            node,
-            ErrorKind::NoConnection(None),
-            format!("cannot resolve `{host}`: {error}"),
-        )
-    };
-    let address = resolve_host(host).await.map_err(unknown)?;
-    let epmd = SocketAddr::new(address, lookup.epmd_port);
-    let found = match epmd::find_port(epmd, name).await {
-        Ok(None) | Err(_) if lookup.node_port.is_some() => Ok(lookup.node_port),
-        found => found,
-    };
-    let port = found.map_err(|error| {
-        connect_error(
-            node,
-            ErrorKind::NoConnection(None),
-            format!("EPMD at {epmd} did not answer: {error}"),
-        )
-        .hint(
-            "both nodes need the same EPMD: start the other node with ERL_EPMD_PORT set to the \
-             value of `Node::epmd_port`",
-        )
-    })?;
-    let Some(port) = port else {
-        let hint = "check that the other node is running, and that its ERL_EPMD_PORT is the port \
-                    of this EPMD";
-        return Err(connect_error(
-            node,
-            ErrorKind::NoConnection(None),
-            format!("EPMD at {epmd} does not know it"),
-        )
-        .hint(hint));
-    };
-    let refused = |error| {
-        handshake_io_error(
-            node,
-            &format!("when this node connected to port {port}"),
-            &error,
-        )
-    };
-    let stream = TcpStream::connect((address, port)).await.map_err(refused)?;
-    stream.set_nodelay(true).map_err(refused)?;
-    initiate_handshake(own, peers, node, attempt, stream).await
-}
+    let address = resolve_host(host)
+        .await
+        .map_err(|error| unreachable_error(node, format!("cannot resolve `{host}`: {error}")))?;
+    let port = find_port(node, name, address, lookup).await?;
 
-/// Runs the connecting side of the handshake.
-async fn initiate_handshake(
-    own: &DistIdentity,
-    peers: &Mutex<RemoteNodes>,
-    node: &Atom,
-    attempt: u64,
-    stream: TcpStream,
-) -> Result<Option<(TcpStream, CapabilityFlags)>, Error> {
-    let send = async |message: &[u8], step: &str| {
-        socket::write_message(&stream, message)
-            .await
-            .map_err(|error| handshake_io_error(node, step, &error))
+    let tcp_error = |error| {
+        let step = format!("when this node connected to port {port}");
+        handshake_io_error(node, &step, &error)
     };
-    let receive = async |step: &str| {
-        socket::read_message(&stream)
-            .await
-            .map_err(|error| handshake_io_error(node, step, &error))
-    };
-    let strange = |what| connect_error(node, ErrorKind::Io, what);
+    let stream = TcpStream::connect((address, port))
+        .await
+        .map_err(tcp_error)?;
+    stream.set_nodelay(true).map_err(tcp_error)?;
 
-    if !peers.lock().is_current(node, attempt) {
+    let handshake = OutgoingHandshake {
+        identity,
+        node,
+        stream,
+    };
+    let may_continue = handshake.introduce(remote_nodes, attempt).await?;
+    if !may_continue {
         return Ok(None);
     }
-    send(
-        &NameMessage::encode(own, None),
-        "when this node introduced itself",
-    )
-    .await?;
-    let status = receive("when this node introduced itself").await?;
-    match HandshakeStatus::decode(&status) {
-        Some(HandshakeStatus::Ok | HandshakeStatus::OkSimultaneous)
-            if peers.lock().make_current(node, attempt) => {}
-        Some(HandshakeStatus::Ok | HandshakeStatus::OkSimultaneous | HandshakeStatus::Nok) => {
-            return Ok(None);
+    let remote = handshake.receive_challenge().await?;
+    handshake.exchange_digests(&remote).await?;
+    Ok(Some((handshake.stream, remote.capabilities)))
+}
+
+/// Asks the EPMD at `address` for the port of `node`, whose name without the host is `name`.
+async fn find_port(
+    node: &Atom,
+    name: &str,
+    address: IpAddr,
+    lookup: epmd::PortLookup,
+) -> Result<u16, Error> {
+    let epmd = SocketAddr::new(address, lookup.epmd_port);
+    let answer = epmd::find_port(epmd, name).await;
+
+    match (answer, lookup.node_port) {
+        (Ok(Some(port)), _) => Ok(port),
+        (_, Some(fixed_port)) => Ok(fixed_port),
+        (Ok(None), None) => {
+            let message = format!("EPMD at {epmd} does not know it");
+            let hint = "check that the other node is running, and that its ERL_EPMD_PORT is the \
+                        port of this EPMD";
+            Err(unreachable_error(node, message).hint(hint))
         }
-        Some(HandshakeStatus::Alive) => {
-            let is_current = peers.lock().is_current(node, attempt);
-            send(
-                handshake::encode_alive_answer(is_current),
-                "when this node replaced an old connection",
-            )
-            .await?;
-            if !is_current {
-                return Ok(None);
+        (Err(error), None) => {
+            let message = format!("EPMD at {epmd} did not answer: {error}");
+            let hint = "both nodes need the same EPMD: start the other node with ERL_EPMD_PORT \
+                        set to the value of `Node::epmd_port`";
+            Err(unreachable_error(node, message).hint(hint))
+        }
+    }
+}
+
+/// The connecting side of a handshake with `node`.
+struct OutgoingHandshake<'a> {
+    identity: &'a DistIdentity,
+    node: &'a Atom,
+    stream: TcpStream,
+}
+
+impl OutgoingHandshake<'_> {
+    /// Sends this node's name, and handles the status. Returns false if `attempt` must give way to
+    /// another attempt to connect the two nodes.
+    async fn introduce(
+        &self,
+        remote_nodes: &Mutex<RemoteNodes>,
+        attempt: u64,
+    ) -> Result<bool, Error> {
+        if !remote_nodes.lock().is_current(self.node, attempt) {
+            return Ok(false);
+        }
+
+        let step = "when this node introduced itself";
+        let name_message = NameMessage::encode(self.identity, None);
+        self.send(&name_message, step).await?;
+        let status = self.receive(step).await?;
+
+        match HandshakeStatus::decode(&status) {
+            Some(HandshakeStatus::Ok | HandshakeStatus::OkSimultaneous) => {
+                Ok(remote_nodes.lock().make_current(self.node, attempt))
+            }
+            Some(HandshakeStatus::Nok) => Ok(false),
+            Some(HandshakeStatus::Alive) => {
+                let is_current = remote_nodes.lock().is_current(self.node, attempt);
+                let answer = if is_current {
+                    handshake::REPLACE_OLD_CONNECTION
+                } else {
+                    handshake::KEEP_OLD_CONNECTION
+                };
+                self.send(answer, "when this node replaced an old connection")
+                    .await?;
+                Ok(is_current)
+            }
+            Some(HandshakeStatus::NotAllowed) => {
+                let hint = "the other node may allow certain nodes only (`net_kernel:allow/1`)";
+                Err(unreachable_error(self.node, "it does not allow this node").hint(hint))
+            }
+            None => {
+                let status = String::from_utf8_lossy(&status);
+                Err(self.protocol_error(format!("it answered `{status}`")))
             }
         }
-        Some(HandshakeStatus::NotAllowed) => {
-            let hint = "the other node may allow certain nodes only (`net_kernel:allow/1`)";
-            return Err(connect_error(
-                node,
-                ErrorKind::NoConnection(None),
-                "it does not allow this node",
-            )
-            .hint(hint));
+    }
+
+    /// Receives the other node's name and challenge, and checks that it is the expected node.
+    async fn receive_challenge(&self) -> Result<NameMessage, Error> {
+        let message = self.receive("before it sent a challenge").await?;
+        let Some(remote) = NameMessage::decode(&message, HandshakeRole::Accepting) else {
+            return Err(self.protocol_error("it sent an invalid handshake challenge"));
+        };
+
+        if let Some(problem) = remote.incompatibility() {
+            return Err(self.protocol_error(problem));
         }
-        None => {
-            return Err(strange(format!(
-                "it answered `{}`",
-                String::from_utf8_lossy(&status)
-            )));
+        if remote.name != *self.node {
+            let problem = format!("the node at its port is `{}`", remote.name.as_str());
+            return Err(self.protocol_error(problem));
         }
+        Ok(remote)
     }
-    let message = receive("before it sent a challenge").await?;
-    let Some(theirs) = NameMessage::decode(&message, true) else {
-        return Err(strange("it sent an invalid handshake challenge".to_owned()));
-    };
-    if let Some(problem) = theirs.incompatibility() {
-        return Err(strange(problem.to_owned()));
+
+    /// Proves that this node knows the cookie, and checks the proof of the other node.
+    async fn exchange_digests(&self, remote: &NameMessage) -> Result<(), Error> {
+        let cookie = self.identity.cookie_for(&remote.name);
+        let their_challenge = remote.challenge.unwrap_or_default();
+        let our_challenge = handshake::random_challenge();
+
+        let step = "when this node proved that it knows the cookie";
+        let reply = handshake::encode_reply(cookie, their_challenge, our_challenge);
+        self.send(&reply, step).await?;
+        let acknowledgement = self
+            .receive(step)
+            .await
+            .map_err(|error| error.hint(COOKIE_MISMATCH_HINT))?;
+
+        if !handshake::check_acknowledgement(cookie, our_challenge, &acknowledgement) {
+            let error = self.protocol_error("it has a different cookie");
+            return Err(error.hint(COOKIE_MISMATCH_HINT));
+        }
+        Ok(())
     }
-    if theirs.name != *node {
-        return Err(strange(format!(
-            "the node at its port is `{}`",
-            theirs.name.as_str()
-        )));
+
+    /// Sends a message. An error names `step` as the point at which the handshake failed.
+    async fn send(&self, message: &[u8], step: &str) -> Result<(), Error> {
+        socket::write_message(&self.stream, message)
+            .await
+            .map_err(|error| handshake_io_error(self.node, step, &error))
     }
-    let ours = handshake::random_challenge();
-    let reply = handshake::encode_reply(
-        own.cookie_for(&theirs.name),
-        theirs.challenge.unwrap_or_default(),
-        ours,
-    );
-    let step = "when this node proved that it knows the cookie";
-    send(&reply, step).await?;
-    let acknowledgement = receive(step)
-        .await
-        .map_err(|error| error.hint(COOKIE_MISMATCH_HINT))?;
-    if !handshake::check_acknowledgement(own.cookie_for(&theirs.name), ours, &acknowledgement) {
-        return Err(strange("it has a different cookie".to_owned()).hint(COOKIE_MISMATCH_HINT));
+
+    async fn receive(&self, step: &str) -> Result<Vec<u8>, Error> {
+        socket::read_message(&self.stream)
+            .await
+            .map_err(|error| handshake_io_error(self.node, step, &error))
     }
-    Ok(Some((stream, theirs.capabilities)))
+
+    fn protocol_error(&self, message: impl Into<String>) -> Error {
+        connect_error(self.node, ErrorKind::Io, message)
+    }
 }
 
 /// A node that has connected, and has proved that it knows the cookie.
@@ -210,24 +251,23 @@ pub(super) struct AcceptedNode {
     pub(super) attempt: u64,
     pub(super) stream: TcpStream,
     pub(super) capabilities: CapabilityFlags,
-    /// The last message of the handshake.
+    /// The last message of the handshake, which the caller still has to send.
     pub(super) acknowledgement: Vec<u8>,
 }
 
 /// A guard for an incoming connection attempt. Dropping the guard marks the attempt as failed.
 /// After a successful handshake, the guard is passed to `mem::forget`.
 struct IncomingAttemptGuard<'a> {
-    peers: &'a Mutex<RemoteNodes>,
+    remote_nodes: &'a Mutex<RemoteNodes>,
     node: &'a Atom,
     attempt: u64,
 }
 
 impl Drop for IncomingAttemptGuard<'_> {
     fn drop(&mut self) {
-        let what = "the other node connected, but did not prove that it knows the cookie";
-        let error = connect_error(self.node, ErrorKind::NoConnection(None), what)
-            .hint(COOKIE_MISMATCH_HINT);
-        self.peers
+        let message = "the other node connected, but did not prove that it knows the cookie";
+        let error = unreachable_error(self.node, message).hint(COOKIE_MISMATCH_HINT);
+        self.remote_nodes
             .lock()
             .fail_attempt(self.node, self.attempt, &error);
     }
@@ -236,64 +276,77 @@ impl Drop for IncomingAttemptGuard<'_> {
 /// Runs the accepting side of the handshake. Returns `None` if the handshake does not lead to a
 /// connection.
 pub(super) async fn accept(
-    own: &DistIdentity,
-    peers: &Mutex<RemoteNodes>,
+    identity: &DistIdentity,
+    remote_nodes: &Mutex<RemoteNodes>,
     stream: TcpStream,
 ) -> io::Result<Option<AcceptedNode>> {
     stream.set_nodelay(true)?;
-    let Some(mut theirs) = NameMessage::decode(&socket::read_message(&stream).await?, false) else {
+    let message = socket::read_message(&stream).await?;
+    let Some(mut remote) = NameMessage::decode(&message, HandshakeRole::Connecting) else {
         return Ok(None);
     };
-    let wants_name = theirs.capabilities.has(CapabilityFlags::NAME_ME);
+
+    let wants_name = remote.capabilities.has(CapabilityFlags::NAME_ME);
     if wants_name {
-        theirs.name = Atom::new(format!(
-            "{}@{}",
-            name::random_name("dynamic"),
-            theirs.name.as_str()
-        ));
+        let host = remote.name.as_str();
+        remote.name = Atom::new(format!("{}@{host}", name::random_name("dynamic")));
     }
-    let (status, attempt) = match theirs.incompatibility() {
+
+    let (status, attempt) = match remote.incompatibility() {
         Some(_) => (HandshakeStatus::NotAllowed, None),
-        None => peers.lock().admit_incoming(&own.name, &theirs.name),
+        None => remote_nodes
+            .lock()
+            .admit_incoming(&identity.name, &remote.name),
     };
-    let admitted = attempt.map(|attempt| IncomingAttemptGuard {
-        peers,
-        node: &theirs.name,
+    let Some(attempt) = attempt else {
+        socket::write_message(&stream, &status.encode()).await?;
+        return Ok(None);
+    };
+    let guard = IncomingAttemptGuard {
+        remote_nodes,
+        node: &remote.name,
         attempt,
-    });
-    let answer = if wants_name && status == HandshakeStatus::Ok {
-        handshake::encode_named_status(theirs.name.as_str())
+    };
+
+    let status_message = if wants_name && status == HandshakeStatus::Ok {
+        handshake::encode_named_status(remote.name.as_str())
     } else {
         status.encode()
     };
-    socket::write_message(&stream, &answer).await?;
-    let Some(admitted) = admitted else {
-        return Ok(None);
-    };
-    if status == HandshakeStatus::Alive
-        && socket::read_message(&stream).await? != handshake::encode_alive_answer(true)
-    {
-        return Ok(None);
+    socket::write_message(&stream, &status_message).await?;
+    if status == HandshakeStatus::Alive {
+        let answer = socket::read_message(&stream).await?;
+        if answer != handshake::REPLACE_OLD_CONNECTION {
+            return Ok(None);
+        }
     }
-    let ours = handshake::random_challenge();
-    socket::write_message(
-        &stream,
-        &NameMessage::encode(own, Some((ours, theirs.capabilities))),
-    )
-    .await?;
-    let reply = socket::read_message(&stream).await?;
-    let Some(challenge) = handshake::check_reply(own.cookie_for(&theirs.name), ours, &reply) else {
+
+    let Some(acknowledgement) = challenge_remote(identity, &remote, &stream).await? else {
         return Ok(None);
     };
-    let attempt = admitted.attempt;
-    std::mem::forget(admitted);
-    let acknowledgement =
-        handshake::encode_acknowledgement(own.cookie_for(&theirs.name), challenge);
+    std::mem::forget(guard);
     Ok(Some(AcceptedNode {
-        node: theirs.name.clone(),
+        node: remote.name.clone(),
         attempt,
         stream,
-        capabilities: theirs.capabilities,
+        capabilities: remote.capabilities,
         acknowledgement,
     }))
+}
+
+/// Sends a challenge to the connecting node, and checks the reply. Returns the acknowledgement to
+/// send, or `None` if the node does not know the cookie.
+async fn challenge_remote(
+    identity: &DistIdentity,
+    remote: &NameMessage,
+    stream: &TcpStream,
+) -> io::Result<Option<Vec<u8>>> {
+    let our_challenge = handshake::random_challenge();
+    let message = NameMessage::encode(identity, Some((our_challenge, remote.capabilities)));
+    socket::write_message(stream, &message).await?;
+
+    let reply = socket::read_message(stream).await?;
+    let cookie = identity.cookie_for(&remote.name);
+    let their_challenge = handshake::check_reply(cookie, our_challenge, &reply);
+    Ok(their_challenge.map(|challenge| handshake::encode_acknowledgement(cookie, challenge)))
 }

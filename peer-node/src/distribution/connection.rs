@@ -1,5 +1,9 @@
 //! A connection to another node, after the handshake. It reads frames, queues outgoing frames, and
 //! sends ticks (keep-alive frames).
+//!
+//! A sender appends its frame to the queue, and at once writes as much as the socket accepts.
+//! [`DistConnection::serve`] writes the rest on the I/O thread, where it also sends the ticks. The
+//! threads in [`readers`] read the socket.
 
 use std::convert::Infallible;
 use std::fmt;
@@ -14,7 +18,7 @@ use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::{self, Deadline};
 use tokio::sync::Notify;
 
-use super::control::MAX_FRAME_BYTES;
+use super::control::{LENGTH_PREFIX_BYTES, MAX_FRAME_BYTES};
 use super::handshake::CapabilityFlags;
 
 pub(crate) mod readers;
@@ -52,7 +56,7 @@ impl fmt::Display for DisconnectReason {
                     timeouts::format_duration(*ticktime)
                 )
             }
-            Self::Other(why) => f.write_str(why),
+            Self::Other(reason) => f.write_str(reason),
         }
     }
 }
@@ -70,7 +74,7 @@ pub(super) struct DistConnection {
     frame_delayed: Notify,
     /// Notified when the send queue has shrunk and is not full.
     space_available: Notify,
-    /// How many bytes have arrived since `tick` last checked for silence.
+    /// How many bytes have arrived since `tick_until_silent` last checked for silence.
     received_bytes: AtomicUsize,
 }
 
@@ -91,15 +95,15 @@ impl DistConnection {
             is_closed: false,
             last_sent: timeouts::now(),
         };
-        let (left, waits, room, heard) = Default::default();
+
         Self {
             stream: Arc::new(stream),
             capabilities,
             queue: Mutex::new(queue),
-            write_needed: left,
-            frame_delayed: waits,
-            space_available: room,
-            received_bytes: heard,
+            write_needed: Notify::new(),
+            frame_delayed: Notify::new(),
+            space_available: Notify::new(),
+            received_bytes: AtomicUsize::new(0),
         }
     }
 
@@ -108,6 +112,7 @@ impl DistConnection {
         let Some(mut queue) = self.enqueue(head, payload) else {
             return false;
         };
+
         // Ignore the result: the I/O thread writes any remaining bytes, and detects errors.
         let _ = queue.write(&self.stream);
         if !queue.bytes.is_empty() {
@@ -119,19 +124,21 @@ impl DistConnection {
         true
     }
 
-    /// Queues a frame to be sent together with the next frame, or after [`MAX_FRAME_DELAY`] if no other
-    /// frame follows. Returns false if the connection is closed.
+    /// Queues a frame to be sent together with the next frame, or after [`MAX_FRAME_DELAY`] if no
+    /// other frame follows. Returns false if the connection is closed.
     pub(super) fn send_with_next(&self, head: &[u8], payload: &[u8]) -> bool {
         let is_queued = self.enqueue(head, payload).is_some();
         self.frame_delayed.notify_one();
         is_queued
     }
 
+    /// Appends a frame, and returns the locked queue. Returns `None` if the connection is closed.
     fn enqueue(&self, head: &[u8], payload: &[u8]) -> Option<MutexGuard<'_, SendQueue>> {
         let mut queue = self.queue.lock();
         if queue.is_closed {
             return None;
         }
+
         queue.bytes.extend_from_slice(head);
         buffers::extend(&mut queue.bytes, payload);
         queue.last_sent = timeouts::now();
@@ -150,14 +157,15 @@ impl DistConnection {
 
     async fn wait_until(&self, is_met: fn(&SendQueue) -> bool) {
         loop {
-            let room = self.space_available.notified();
+            let notified = self.space_available.notified();
             // Register for notifications before checking the condition, so that none is missed.
-            tokio::pin!(room);
-            room.as_mut().enable();
+            tokio::pin!(notified);
+            notified.as_mut().enable();
+
             if is_met(&self.queue.lock()) {
                 return;
             }
-            room.await;
+            notified.await;
         }
     }
 
@@ -167,6 +175,7 @@ impl DistConnection {
         queue.is_closed = true;
         queue.bytes = Vec::new();
         queue.written = 0;
+
         // The shutdown fails if the other side has already closed the connection, which is
         // harmless.
         let _ = self.stream.shutdown(Shutdown::Both);
@@ -176,76 +185,93 @@ impl DistConnection {
 
     /// Reads frames, writes the queue and sends ticks, until the connection ends. Returns why it
     /// ended.
+    ///
+    /// `handle_frame` gets each frame except the ticks, and returns whether the frame is valid.
+    /// [`tick_until_silent`](Self::tick_until_silent) explains `probe`.
     pub(super) async fn serve(
         self: &Arc<Self>,
         ticktime: Duration,
         probe: impl Fn(),
-        handle: impl FnMut(&[u8]) -> bool + Send + 'static,
+        handle_frame: impl FnMut(&[u8]) -> bool + Send + 'static,
     ) -> DisconnectReason {
-        let mut read = std::pin::pin!(self.read_frames(handle));
-        let why = tokio::select! {
-            why = &mut read => {
+        let mut reader = std::pin::pin!(self.read_frames(handle_frame));
+        let reason = tokio::select! {
+            reason = &mut reader => {
                 self.close();
-                return DisconnectReason::Other(why);
+                return DisconnectReason::Other(reason);
             }
             Err(error) = self.write_queued() => DisconnectReason::Other(error.to_string()),
             never = self.flush_delayed_frames() => match never {},
             () = self.tick_until_silent(ticktime, probe) => DisconnectReason::Silent(ticktime),
         };
+
         self.close();
         // Let the reader finish first. Processes must receive the messages that have already
         // arrived before they learn that the connection is lost.
-        read.await;
-        why
+        reader.await;
+        reason
     }
 
+    /// Reads until the connection ends, and returns why it ended.
     async fn read_frames(
         self: &Arc<Self>,
-        mut handle: impl FnMut(&[u8]) -> bool + Send + 'static,
+        mut handle_frame: impl FnMut(&[u8]) -> bool + Send + 'static,
     ) -> String {
-        let (this, mut frames) = (Arc::clone(self), FrameSplitter::default());
+        let connection = Arc::clone(self);
+        let mut splitter = FrameSplitter::default();
         let consume = move |bytes: &[u8]| {
-            this.received_bytes
+            connection
+                .received_bytes
                 .fetch_add(bytes.len(), Ordering::Relaxed);
-            let mut take = |frame: &[u8]| {
+
+            let is_valid = splitter.add(bytes, &mut |frame| {
                 if frame.is_empty() {
-                    this.answer_tick();
+                    connection.answer_tick();
+                    true
+                } else {
+                    handle_frame(frame)
                 }
-                frame.is_empty() || handle(frame)
-            };
-            if frames.add(bytes, &mut take) {
+            });
+            if is_valid {
                 Ok(())
             } else {
                 Err("it sent an invalid message".to_owned())
             }
         };
-        let ended = readers::read_until_closed(Arc::clone(&self.stream), Box::new(consume)).await;
-        ended.unwrap_or_else(|error| format!("this node cannot read the connection: {error}"))
+
+        let reason = readers::read_until_closed(Arc::clone(&self.stream), Box::new(consume)).await;
+        reason.unwrap_or_else(|error| format!("this node cannot read the connection: {error}"))
     }
 
     /// Writes the bytes that senders have left in the queue. Returns only when a write fails.
     async fn write_queued(&self) -> io::Result<Infallible> {
-        let write = || {
-            let mut queue = self.queue.lock();
-            queue.write(&self.stream)?;
-            if !queue.is_full() {
-                self.space_available.notify_waiters();
-            }
-            io::Result::Ok(())
-        };
         loop {
             self.write_needed.notified().await;
             while !self.queue.lock().bytes.is_empty() {
-                match write() {
+                match self.write_once() {
+                    Ok(()) => {}
                     Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                        tokio::net::TcpStream::from_std(self.stream.try_clone()?)?
-                            .writable()
-                            .await?;
+                        self.wait_until_writable().await?;
                     }
-                    written => written?,
+                    Err(error) => return Err(error),
                 }
             }
         }
+    }
+
+    fn write_once(&self) -> io::Result<()> {
+        let mut queue = self.queue.lock();
+        queue.write(&self.stream)?;
+        if !queue.is_full() {
+            self.space_available.notify_waiters();
+        }
+        Ok(())
+    }
+
+    /// Registers a copy of the socket with the I/O thread, only for the time of the wait.
+    async fn wait_until_writable(&self) -> io::Result<()> {
+        let stream = tokio::net::TcpStream::from_std(self.stream.try_clone()?)?;
+        stream.writable().await
     }
 
     /// Makes sure that a frame from `send_with_next` is written after a short delay, even if no
@@ -264,20 +290,22 @@ impl DistConnection {
     /// longer ticktime. So halfway to the limit, this method calls `probe`, which sends a request
     /// that the other node must answer.
     async fn tick_until_silent(&self, ticktime: Duration, probe: impl Fn()) {
-        let mut silent = 0;
-        while silent < MAX_SILENT_CHECKS {
-            Deadline::after(ticktime / 4).wait().await;
-            // Count loop iterations instead of elapsed time. If this process was suspended, much
-            // time has passed, but data from the other node may be waiting unread.
-            silent = if self.received_bytes.swap(0, Ordering::Relaxed) == 0 {
-                silent + 1
+        // Count checks instead of elapsed time. If this process was suspended, much time has
+        // passed, but data from the other node may be waiting unread.
+        let mut silent_checks = 0;
+        while silent_checks < MAX_SILENT_CHECKS {
+            Deadline::after(ticktime / MAX_SILENT_CHECKS).wait().await;
+
+            let received_bytes = self.received_bytes.swap(0, Ordering::Relaxed);
+            if received_bytes == 0 {
+                silent_checks += 1;
             } else {
-                0
-            };
+                silent_checks = 0;
+            }
+
             self.send_tick();
-            if silent == MAX_SILENT_CHECKS / 2
-                && self.capabilities.has(CapabilityFlags::MONITOR_NAME)
-            {
+            let is_halfway = silent_checks == MAX_SILENT_CHECKS / 2;
+            if is_halfway && self.capabilities.has(CapabilityFlags::MONITOR_NAME) {
                 probe();
             }
         }
@@ -285,9 +313,8 @@ impl DistConnection {
 
     /// Answers an incoming tick, because the other node may have a shorter ticktime than this node.
     fn answer_tick(&self) {
-        if timeouts::now().saturating_duration_since(self.queue.lock().last_sent)
-            > MIN_IDLE_BEFORE_TICK_REPLY
-        {
+        let idle_time = timeouts::now().saturating_duration_since(self.queue.lock().last_sent);
+        if idle_time > MIN_IDLE_BEFORE_TICK_REPLY {
             self.send_tick();
         }
     }
@@ -310,6 +337,7 @@ impl SendQueue {
         if self.bytes.is_empty() {
             return Ok(());
         }
+
         self.written += stream.write(&self.bytes[self.written..])?;
         if self.written == self.bytes.len() {
             self.written = 0;
@@ -330,33 +358,37 @@ struct FrameSplitter {
 }
 
 impl FrameSplitter {
-    /// Consumes `bytes`, and passes each complete frame to `take`. Returns false if `take` returns
-    /// false or a frame is too long. Allocates memory only for bytes that have arrived.
-    fn add(&mut self, mut bytes: &[u8], take: &mut dyn FnMut(&[u8]) -> bool) -> bool {
+    /// Consumes `bytes`, and passes each complete frame to `handle_frame`. Returns false if that
+    /// returns false or a frame is too long. Allocates memory only for bytes that have arrived.
+    fn add(&mut self, mut bytes: &[u8], handle_frame: &mut dyn FnMut(&[u8]) -> bool) -> bool {
         loop {
-            let length = self
-                .partial
-                .first_chunk()
-                .map(|length| u32::from_be_bytes(*length) as usize);
-            if length.is_some_and(|length| length > MAX_FRAME_BYTES) {
-                return false;
-            }
-            let whole = 4 + length.unwrap_or_default();
-            let missing = whole - self.partial.len();
-            if missing == 0 && length.is_some() {
-                if !take(&self.partial[4..]) {
+            let wanted_bytes = match self.announced_length() {
+                None => LENGTH_PREFIX_BYTES,
+                Some(length) if length > MAX_FRAME_BYTES => return false,
+                Some(length) => LENGTH_PREFIX_BYTES + length,
+            };
+            let missing_bytes = wanted_bytes - self.partial.len();
+
+            if missing_bytes == 0 {
+                let is_valid = handle_frame(&self.partial[LENGTH_PREFIX_BYTES..]);
+                if !is_valid {
                     return false;
                 }
                 buffers::clear(&mut self.partial);
-                continue;
-            }
-            if bytes.is_empty() {
+            } else if bytes.is_empty() {
                 return true;
+            } else {
+                let (chunk, rest) = bytes.split_at(missing_bytes.min(bytes.len()));
+                buffers::extend(&mut self.partial, chunk);
+                bytes = rest;
             }
-            let (more, rest) = bytes.split_at(missing.min(bytes.len()));
-            buffers::extend(&mut self.partial, more);
-            bytes = rest;
         }
+    }
+
+    /// Returns the length of the current frame, or `None` if its prefix is still incomplete.
+    fn announced_length(&self) -> Option<usize> {
+        let prefix = self.partial.first_chunk()?;
+        Some(u32::from_be_bytes(*prefix) as usize)
     }
 }
 

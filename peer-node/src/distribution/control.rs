@@ -1,17 +1,30 @@
 //! The control messages that carry signals between processes on different nodes. See "Distribution
 //! Protocol" in the ERTS documentation.
+//!
+//! A frame consists of its length, the byte [`PASS_THROUGH`], a control tuple, and an optional
+//! payload. The tuple and the payload are terms, each with its own version byte. The first element
+//! of the tuple is the number of an [`operation`].
 
 use peer_base::util::buffers;
 
+use self::operation as op;
 use super::handshake::CapabilityFlags;
 use crate::term::reader::{Problem, Reader, Token};
 use crate::term::{Atom, Pid, Reference, Term, tag, writer};
+
+mod operation;
+
+/// The size of the big-endian length that precedes each frame.
+pub(super) const LENGTH_PREFIX_BYTES: usize = 4;
 
 /// The maximum size of a frame, in bytes.
 pub(crate) const MAX_FRAME_BYTES: usize = 1 << 30;
 
 /// The first byte of every frame that does not use the atom cache.
 const PASS_THROUGH: u8 = 112;
+
+/// The atom for those elements of a control tuple that the protocol does not use.
+const UNUSED_FIELD: &str = "";
 
 /// A process, by its pid or by its registered name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -100,7 +113,44 @@ pub(crate) struct DistSpawnRequest {
 impl DistSpawnRequest {
     /// Returns the flags with which the spawn reply confirms the `link` and `monitor` options.
     pub(crate) fn reply_flags(&self) -> u8 {
-        u8::from(self.is_linked) | u8::from(self.is_monitored) << 1
+        const LINKED: u8 = 1;
+        const MONITORED: u8 = 2;
+
+        let mut flags = 0;
+        if self.is_linked {
+            flags |= LINKED;
+        }
+        if self.is_monitored {
+            flags |= MONITORED;
+        }
+        flags
+    }
+
+    /// Appends the control tuple of this request.
+    fn append(&self, out: &mut Vec<u8>) {
+        begin_tuple(out, op::SPAWN_REQUEST, 5);
+        self.request.append(out);
+        self.from.append(out);
+        self.group_leader.append(out);
+
+        writer::tuple(out, 3);
+        writer::atom(out, self.module.as_str());
+        writer::atom(out, self.function.as_str());
+        writer::integer(out, self.arity.into());
+
+        let options: &[&str] = match (self.is_linked, self.is_monitored) {
+            (true, true) => &["link", "monitor"],
+            (true, false) => &["link"],
+            (false, true) => &["monitor"],
+            (false, false) => &[],
+        };
+        if !options.is_empty() {
+            writer::list(out, options.len());
+            for option in options {
+                writer::atom(out, option);
+            }
+        }
+        writer::nil(out);
     }
 }
 
@@ -137,6 +187,7 @@ pub(crate) fn decode(frame: &[u8]) -> Result<Option<(DistMessage, Vec<u8>)>, Pro
     let [PASS_THROUGH, tag::VERSION, rest @ ..] = frame else {
         return Err(Problem::Other("a control message"));
     };
+
     let mut rest = Reader::new(rest);
     let mut parts = Reader::new(rest.skip()?);
     let payload = match rest.rest() {
@@ -144,145 +195,160 @@ pub(crate) fn decode(frame: &[u8]) -> Result<Option<(DistMessage, Vec<u8>)>, Pro
         [tag::VERSION, payload @ ..] => payload,
         _ => return Err(Problem::Other("a payload")),
     };
+
     parts.tuple()?;
     let operation = parts.unsigned()?;
-    // Several operation numbers share a match arm. For example, the traced variant of an operation
-    // differs only by a trace token at the end.
-    let control = match operation {
-        1 => DistMessage::Link {
-            from: read_pid(&mut parts)?,
-            to: read_pid(&mut parts)?,
-        },
-        2 | 12 | 22 | 23 => {
-            parts.skip()?;
+    let Some(control) = read_message(operation, &mut parts)? else {
+        return Ok(None);
+    };
+
+    // The older exit operations carry the reason inside the control tuple, not in the payload.
+    let payload = match operation {
+        op::EXIT | op::EXIT2 | op::MONITOR_P_EXIT => parts.skip()?.to_vec(),
+        op::EXIT_TT | op::EXIT2_TT => {
+            let _trace_token = parts.skip()?;
+            parts.skip()?.to_vec()
+        }
+        _ => buffers::copy(payload),
+    };
+    Ok(Some((control, payload)))
+}
+
+/// Reads the elements of a control tuple that follow the operation, but not a trace token or an
+/// exit reason at its end. Returns `None` for an operation that this node ignores.
+fn read_message(operation: u64, parts: &mut Reader<'_>) -> Result<Option<DistMessage>, Problem> {
+    let message = match operation {
+        op::SEND | op::SEND_TT | op::SEND_SENDER | op::SEND_SENDER_TT => {
+            let _unused_or_sender = parts.skip()?;
             DistMessage::Send {
-                to: read_pid(&mut parts)?,
+                to: read_pid(parts)?,
             }
         }
-        // These older exit operations carry the reason inside the control tuple, not in the
-        // payload.
-        3 | 8 | 13 | 18 => {
-            let (from, to) = (read_pid(&mut parts)?, read_pid(&mut parts)?);
-            if matches!(operation, 13 | 18) {
-                let _trace_token = parts.skip()?;
-            }
-            let control = if matches!(operation, 3 | 13) {
-                DistMessage::LinkExit { from, to }
-            } else {
-                DistMessage::Exit { from, to }
-            };
-            return Ok(Some((control, parts.skip()?.to_vec())));
+        op::REG_SEND | op::REG_SEND_TT => {
+            let from = read_pid(parts)?;
+            let _unused = parts.skip()?;
+            let name = read_atom(parts)?;
+            DistMessage::SendToName { from, name }
         }
-        21 => {
-            let (item, to, reference) = (
-                read_pid_or_name(&mut parts)?,
-                read_pid(&mut parts)?,
-                read_reference(&mut parts)?,
-            );
-            return Ok(Some((
-                DistMessage::Down {
-                    item,
-                    to,
-                    reference,
-                },
-                parts.skip()?.to_vec(),
-            )));
-        }
-        6 | 16 => {
-            let from = read_pid(&mut parts)?;
-            parts.skip()?;
-            DistMessage::SendToName {
-                from,
-                name: read_atom(&mut parts)?,
-            }
-        }
-        19 => DistMessage::Monitor {
-            from: read_pid(&mut parts)?,
-            item: read_pid_or_name(&mut parts)?,
-            reference: read_reference(&mut parts)?,
+
+        op::LINK => DistMessage::Link {
+            from: read_pid(parts)?,
+            to: read_pid(parts)?,
         },
-        20 => DistMessage::Demonitor {
-            from: read_pid(&mut parts)?,
-            item: read_pid_or_name(&mut parts)?,
-            reference: read_reference(&mut parts)?,
+        op::UNLINK_ID => DistMessage::Unlink {
+            id: parts.unsigned()?,
+            from: read_pid(parts)?,
+            to: read_pid(parts)?,
         },
-        24 | 25 => DistMessage::LinkExit {
-            from: read_pid(&mut parts)?,
-            to: read_pid(&mut parts)?,
+        op::UNLINK_ID_ACK => DistMessage::UnlinkAck {
+            id: parts.unsigned()?,
+            from: read_pid(parts)?,
+            to: read_pid(parts)?,
         },
-        26 | 27 => DistMessage::Exit {
-            from: read_pid(&mut parts)?,
-            to: read_pid(&mut parts)?,
+        op::EXIT | op::EXIT_TT | op::PAYLOAD_EXIT | op::PAYLOAD_EXIT_TT => DistMessage::LinkExit {
+            from: read_pid(parts)?,
+            to: read_pid(parts)?,
         },
-        28 => DistMessage::Down {
-            item: read_pid_or_name(&mut parts)?,
-            to: read_pid(&mut parts)?,
-            reference: read_reference(&mut parts)?,
+        op::EXIT2 | op::EXIT2_TT | op::PAYLOAD_EXIT2 | op::PAYLOAD_EXIT2_TT => DistMessage::Exit {
+            from: read_pid(parts)?,
+            to: read_pid(parts)?,
         },
-        29 | 30 => DistMessage::Spawn(read_spawn_request(&mut parts)?),
-        31 | 32 => {
-            let (request, to) = (read_reference(&mut parts)?, read_pid(&mut parts)?);
-            let flags = u8::try_from(parts.unsigned()?).unwrap_or_default();
-            let result = match read_pid_or_name(&mut parts)? {
+
+        op::MONITOR_P => DistMessage::Monitor {
+            from: read_pid(parts)?,
+            item: read_pid_or_name(parts)?,
+            reference: read_reference(parts)?,
+        },
+        op::DEMONITOR_P => DistMessage::Demonitor {
+            from: read_pid(parts)?,
+            item: read_pid_or_name(parts)?,
+            reference: read_reference(parts)?,
+        },
+        op::MONITOR_P_EXIT | op::PAYLOAD_MONITOR_P_EXIT => DistMessage::Down {
+            item: read_pid_or_name(parts)?,
+            to: read_pid(parts)?,
+            reference: read_reference(parts)?,
+        },
+
+        op::SPAWN_REQUEST | op::SPAWN_REQUEST_TT => DistMessage::Spawn(read_spawn_request(parts)?),
+        op::SPAWN_REPLY | op::SPAWN_REPLY_TT => DistMessage::SpawnReply {
+            request: read_reference(parts)?,
+            to: read_pid(parts)?,
+            flags: u8::try_from(parts.unsigned()?).unwrap_or_default(),
+            result: match read_pid_or_name(parts)? {
                 PidOrName::Pid(pid) => Ok(pid),
                 PidOrName::Name(reason) => Err(reason),
-            };
-            DistMessage::SpawnReply {
-                request,
-                to,
-                flags,
-                result,
-            }
-        }
-        35 => DistMessage::Unlink {
-            id: parts.unsigned()?,
-            from: read_pid(&mut parts)?,
-            to: read_pid(&mut parts)?,
-        },
-        36 => DistMessage::UnlinkAck {
-            id: parts.unsigned()?,
-            from: read_pid(&mut parts)?,
-            to: read_pid(&mut parts)?,
+            },
         },
         _ => return Ok(None),
     };
-    Ok(Some((control, buffers::copy(payload))))
+    Ok(Some(message))
 }
 
 fn read_spawn_request(parts: &mut Reader<'_>) -> Result<DistSpawnRequest, Problem> {
-    let (request, from, leader) = (read_reference(parts)?, read_pid(parts)?, read_pid(parts)?);
+    let request = read_reference(parts)?;
+    let from = read_pid(parts)?;
+    let group_leader = read_pid(parts)?;
+
     parts.tuple()?;
-    let (module, function, arity) = (read_atom(parts)?, read_atom(parts)?, parts.unsigned()?);
-    let mut spawn = DistSpawnRequest {
-        request,
-        from,
-        group_leader: leader,
-        module,
-        function,
-        arity,
-        is_linked: false,
-        is_monitored: false,
-    };
+    let module = read_atom(parts)?;
+    let function = read_atom(parts)?;
+    let arity = parts.unsigned()?;
+
+    let mut is_linked = false;
+    let mut is_monitored = false;
     let mut options = Reader::new(parts.skip()?);
-    if let Token::List(items) = options.next()? {
-        for _ in 0..items {
-            let mut option = Reader::new(options.skip()?);
-            // An option can be a tuple such as `{monitor, ..}`. Read only its name, since its
-            // sub-options concern the other node.
-            if let Token::Tuple(_) = option.clone().next()? {
-                option.next()?;
-            }
-            match option.next()? {
-                Token::Atom(name) if name == "link" => spawn.is_linked = true,
-                Token::Atom(name) if name == "monitor" => spawn.is_monitored = true,
+    if let Token::List(option_count) = options.next()? {
+        for _ in 0..option_count {
+            match read_option_name(options.skip()?)? {
+                Token::Atom(name) if name == "link" => is_linked = true,
+                Token::Atom(name) if name == "monitor" => is_monitored = true,
                 _ => {}
             }
         }
     }
-    Ok(spawn)
+
+    Ok(DistSpawnRequest {
+        request,
+        from,
+        group_leader,
+        module,
+        function,
+        arity,
+        is_linked,
+        is_monitored,
+    })
+}
+
+/// Reads the name of a spawn option. An option can be a tuple such as `{monitor, ..}`, whose
+/// sub-options concern only the other node.
+fn read_option_name(option: &[u8]) -> Result<Token<'_>, Problem> {
+    let mut reader = Reader::new(option);
+    match reader.next()? {
+        Token::Tuple(_) => reader.next(),
+        name => Ok(name),
+    }
+}
+
+/// Writes the header and the operation of a control tuple, after which `field_count` more elements
+/// must follow.
+fn begin_tuple(out: &mut Vec<u8>, operation: u64, field_count: usize) {
+    writer::tuple(out, 1 + field_count);
+    writer::integer(out, operation.into());
+}
+
+/// Where a frame has its payload.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum PayloadPosition {
+    AfterTuple,
+    /// In the older form of an exit, the reason is the last element of the control tuple.
+    InTuple,
 }
 
 impl PidOrName {
+    /// Stands for a process whose spawn request has not been answered, so that it has no pid yet.
+    pub(super) const NOT_YET_SPAWNED: Self = Self::Name(Atom::constant(""));
+
     pub fn append(&self, out: &mut Vec<u8>) {
         match self {
             Self::Pid(pid) => pid.append(out),
@@ -292,6 +358,17 @@ impl PidOrName {
 }
 
 impl DistMessage {
+    /// Returns the control message that carries an ordinary message to the process `to`.
+    pub(super) fn send(from: &Pid, to: PidOrName) -> Self {
+        match to {
+            PidOrName::Pid(to) => Self::Send { to },
+            PidOrName::Name(name) => Self::SendToName {
+                from: from.clone(),
+                name,
+            },
+        }
+    }
+
     /// Encodes the part of this message's frame that precedes the payload. The caller must send
     /// that part and then `payload`, which is a term without the version byte. Returns `None` if
     /// the frame would exceed [`MAX_FRAME_BYTES`].
@@ -300,89 +377,103 @@ impl DistMessage {
         payload: &[u8],
         receiver: CapabilityFlags,
     ) -> Option<Vec<u8>> {
-        let mut out = vec![0, 0, 0, 0, PASS_THROUGH, tag::VERSION];
-        // In the older form of an exit, the reason is the last item of the tuple.
-        let has_reason = matches!(
+        let is_exit = matches!(
             self,
             Self::LinkExit { .. } | Self::Exit { .. } | Self::Down { .. }
-        ) && !receiver.has(CapabilityFlags::EXIT_PAYLOAD);
-        self.append(&mut out, has_reason);
-        if !payload.is_empty() && !has_reason {
-            out.push(tag::VERSION);
+        );
+        let position = if is_exit && !receiver.has(CapabilityFlags::EXIT_PAYLOAD) {
+            PayloadPosition::InTuple
+        } else {
+            PayloadPosition::AfterTuple
+        };
+
+        // The zeroes reserve the space of the length.
+        let mut head = vec![0, 0, 0, 0, PASS_THROUGH, tag::VERSION];
+        self.append(&mut head, position);
+        if position == PayloadPosition::AfterTuple && !payload.is_empty() {
+            head.push(tag::VERSION);
         }
-        let length = out.len() - 4 + payload.len();
-        let prefix = u32::try_from(length)
-            .ok()
-            .filter(|_| length <= MAX_FRAME_BYTES)?;
-        out[..4].copy_from_slice(&prefix.to_be_bytes());
-        Some(out)
+
+        let length = head.len() - LENGTH_PREFIX_BYTES + payload.len();
+        if length > MAX_FRAME_BYTES {
+            return None;
+        }
+        let prefix = u32::try_from(length).ok()?.to_be_bytes();
+        head[..LENGTH_PREFIX_BYTES].copy_from_slice(&prefix);
+        Some(head)
     }
 
-    fn append(&self, out: &mut Vec<u8>, has_reason: bool) {
-        /// Writes the tuple header and the operation number. `parts` is the number of elements that
-        /// follow.
-        fn begin(out: &mut Vec<u8>, operation: i128, parts: usize) {
-            writer::tuple(out, parts + 1);
-            writer::integer(out, operation);
-        }
-        let mut pids = |operation, first: &Pid, second: &Pid| {
-            begin(out, operation, 2 + usize::from(has_reason));
-            first.append(out);
-            second.append(out);
-        };
+    /// Appends the control tuple. If the payload belongs in the tuple, the last element is left for
+    /// the caller to write.
+    fn append(&self, out: &mut Vec<u8>, position: PayloadPosition) {
         match self {
-            Self::Link { from, to } => pids(1, from, to),
-            Self::LinkExit { from, to } => pids(if has_reason { 3 } else { 24 }, from, to),
-            Self::Exit { from, to } => pids(if has_reason { 8 } else { 26 }, from, to),
             Self::Send { to } => {
-                begin(out, 2, 2);
-                writer::atom(out, "");
+                begin_tuple(out, op::SEND, 2);
+                writer::atom(out, UNUSED_FIELD);
                 to.append(out);
             }
             Self::SendToName { from, name } => {
-                begin(out, 6, 3);
+                begin_tuple(out, op::REG_SEND, 3);
                 from.append(out);
-                writer::atom(out, "");
+                writer::atom(out, UNUSED_FIELD);
                 writer::atom(out, name.as_str());
             }
             Self::SendToAlias { from, alias } => {
-                begin(out, 33, 2);
+                begin_tuple(out, op::ALIAS_SEND, 2);
                 from.append(out);
                 alias.append(out);
             }
-            Self::Unlink { id, from, to } | Self::UnlinkAck { id, from, to } => {
-                begin(
-                    out,
-                    if matches!(self, Self::Unlink { .. }) {
-                        35
-                    } else {
-                        36
-                    },
-                    3,
-                );
+
+            Self::Link { from, to } => {
+                begin_tuple(out, op::LINK, 2);
+                from.append(out);
+                to.append(out);
+            }
+            Self::Unlink { id, from, to } => {
+                begin_tuple(out, op::UNLINK_ID, 3);
                 writer::integer(out, (*id).into());
                 from.append(out);
                 to.append(out);
             }
+            Self::UnlinkAck { id, from, to } => {
+                begin_tuple(out, op::UNLINK_ID_ACK, 3);
+                writer::integer(out, (*id).into());
+                from.append(out);
+                to.append(out);
+            }
+            Self::LinkExit { from, to } => {
+                match position {
+                    PayloadPosition::InTuple => begin_tuple(out, op::EXIT, 3),
+                    PayloadPosition::AfterTuple => begin_tuple(out, op::PAYLOAD_EXIT, 2),
+                }
+                from.append(out);
+                to.append(out);
+            }
+            Self::Exit { from, to } => {
+                match position {
+                    PayloadPosition::InTuple => begin_tuple(out, op::EXIT2, 3),
+                    PayloadPosition::AfterTuple => begin_tuple(out, op::PAYLOAD_EXIT2, 2),
+                }
+                from.append(out);
+                to.append(out);
+            }
+
             Self::Monitor {
                 from,
                 item,
                 reference,
+            } => {
+                begin_tuple(out, op::MONITOR_P, 3);
+                from.append(out);
+                item.append(out);
+                reference.append(out);
             }
-            | Self::Demonitor {
+            Self::Demonitor {
                 from,
                 item,
                 reference,
             } => {
-                begin(
-                    out,
-                    if matches!(self, Self::Monitor { .. }) {
-                        19
-                    } else {
-                        20
-                    },
-                    3,
-                );
+                begin_tuple(out, op::DEMONITOR_P, 3);
                 from.append(out);
                 item.append(out);
                 reference.append(out);
@@ -392,39 +483,23 @@ impl DistMessage {
                 to,
                 reference,
             } => {
-                begin(
-                    out,
-                    if has_reason { 21 } else { 28 },
-                    3 + usize::from(has_reason),
-                );
+                match position {
+                    PayloadPosition::InTuple => begin_tuple(out, op::MONITOR_P_EXIT, 4),
+                    PayloadPosition::AfterTuple => begin_tuple(out, op::PAYLOAD_MONITOR_P_EXIT, 3),
+                }
                 item.append(out);
                 to.append(out);
                 reference.append(out);
             }
-            Self::Spawn(spawn) => {
-                begin(out, 29, 5);
-                spawn.request.append(out);
-                spawn.from.append(out);
-                spawn.group_leader.append(out);
-                writer::tuple(out, 3);
-                writer::atom(out, spawn.module.as_str());
-                writer::atom(out, spawn.function.as_str());
-                writer::integer(out, spawn.arity.into());
-                let options = [("link", spawn.is_linked), ("monitor", spawn.is_monitored)];
-                let options: Vec<_> = options.iter().filter(|(_, is_set)| *is_set).collect();
-                if !options.is_empty() {
-                    writer::list(out, options.len());
-                    options.iter().for_each(|(name, _)| writer::atom(out, name));
-                }
-                writer::nil(out);
-            }
+
+            Self::Spawn(spawn) => spawn.append(out),
             Self::SpawnReply {
                 request,
                 to,
                 flags,
                 result,
             } => {
-                begin(out, 31, 4);
+                begin_tuple(out, op::SPAWN_REPLY, 4);
                 request.append(out);
                 to.append(out);
                 writer::integer(out, (*flags).into());
@@ -451,7 +526,7 @@ impl DistMessage {
                 reference,
             }),
             Self::Spawn(DistSpawnRequest { request, from, .. }) => Some(Self::Down {
-                item: PidOrName::Name(Atom::new("")),
+                item: PidOrName::NOT_YET_SPAWNED,
                 to: from,
                 reference: request,
             }),
@@ -473,9 +548,9 @@ mod tests {
         }
     }
 
-    #[test]
-    fn messages_survive_the_wire() {
-        let (from, to) = (some_pid(1), some_pid(u32::MAX));
+    fn sample_messages() -> Vec<DistMessage> {
+        let from = some_pid(1);
+        let to = some_pid(u32::MAX);
         let reference = Reference {
             node: Atom::new("b@localhost"),
             creation: 5,
@@ -500,7 +575,8 @@ mod tests {
             flags: 2,
             result,
         };
-        for control in [
+
+        vec![
             DistMessage::Link {
                 from: from.clone(),
                 to: to.clone(),
@@ -548,8 +624,29 @@ mod tests {
             spawn(true, true),
             spawned(Ok(from.clone())),
             spawned(Err(Atom::new("badopt"))),
-        ] {
-            let (new, old) = (CapabilityFlags::EXIT_PAYLOAD, CapabilityFlags::SPAWN);
+        ]
+    }
+
+    /// Checks only that decoding does not panic. A truncated payload is detected later, by its
+    /// receiver.
+    fn decode_damaged_copies(frame: &[u8]) {
+        for index in 0..frame.len() {
+            let _ = decode(&frame[..index]);
+            for byte in [0, 1, 97, 104, 108, 110, 131, 255] {
+                let mut broken = frame.to_vec();
+                broken[index] = byte;
+                let _ = decode(&broken);
+            }
+        }
+    }
+
+    #[test]
+    fn messages_survive_the_wire() {
+        // An old receiver lacks the flag `EXIT_PAYLOAD`.
+        let new = CapabilityFlags::EXIT_PAYLOAD;
+        let old = CapabilityFlags::SPAWN;
+
+        for control in sample_messages() {
             for (payload, receiver) in [(&[][..], new), (&[97, 5], new), (&[97, 5], old)] {
                 let mut frame = control.encode_frame_head(payload, receiver).unwrap();
                 frame.extend_from_slice(payload);
@@ -561,37 +658,25 @@ mod tests {
                     decode(&frame[4..]).unwrap().unwrap(),
                     (control.clone(), payload.to_vec())
                 );
-                for at in 4..frame.len() {
-                    // Check only that decoding does not panic. A truncated payload is detected
-                    // later, by its receiver.
-                    let _ = decode(&frame[4..at]);
-                    for byte in [0, 1, 97, 104, 108, 110, 131, 255] {
-                        let mut broken = frame.clone();
-                        broken[at] = byte;
-                        let _ = decode(&broken[4..]);
-                    }
-                }
+                decode_damaged_copies(&frame[LENGTH_PREFIX_BYTES..]);
             }
         }
     }
 
     #[test]
     fn traced_exits_have_their_reason_behind_the_token() {
-        let (from, to) = (some_pid(1), some_pid(2));
-        let linked = DistMessage::LinkExit {
+        let from = some_pid(1);
+        let to = some_pid(2);
+        let link_exit = DistMessage::LinkExit {
             from: from.clone(),
             to: to.clone(),
         };
-        for (operation, control) in [
-            (13, linked),
-            (
-                18,
-                DistMessage::Exit {
-                    from: from.clone(),
-                    to: to.clone(),
-                },
-            ),
-        ] {
+        let exit = DistMessage::Exit {
+            from: from.clone(),
+            to: to.clone(),
+        };
+
+        for (operation, control) in [(13, link_exit), (18, exit)] {
             let message = Term::new(&(operation, &from, &to, "token", 5))
                 .unwrap()
                 .to_binary();

@@ -29,6 +29,7 @@ pub(crate) fn is_flag(word: &str) -> bool {
     word.starts_with(['-', '+'])
 }
 
+/// Groups words into flags with their values. All words after `-extra` are values of that flag.
 pub fn from_words(words: impl IntoIterator<Item = String>) -> Vec<ErlFlag> {
     let mut flags: Vec<ErlFlag> = Vec::new();
     for word in words {
@@ -56,46 +57,57 @@ pub fn expand_args_files(flags: Vec<ErlFlag>) -> Result<Vec<ErlFlag>, FlagsError
     expand_within(flags, MAX_ARGS_FILE_DEPTH)
 }
 
-fn expand_within(flags: Vec<ErlFlag>, depth: usize) -> Result<Vec<ErlFlag>, FlagsError> {
-    let mut all = Vec::new();
+fn expand_within(flags: Vec<ErlFlag>, remaining_depth: usize) -> Result<Vec<ErlFlag>, FlagsError> {
+    let mut expanded = Vec::new();
     for flag in flags {
-        let Some(path) = flag.values.first().filter(|_| flag.name == "-args_file") else {
-            all.push(flag);
-            continue;
-        };
-        let depth = depth
-            .checked_sub(1)
-            .ok_or_else(|| FlagsError::Cycle(path.clone()))?;
-        let text =
-            std::fs::read(path).map_err(|error| FlagsError::Unreadable(path.clone(), error))?;
-        all.extend(expand_within(
-            parse(&String::from_utf8_lossy(&text), path)?,
-            depth,
-        )?);
+        if flag.name == "-args_file"
+            && let Some(path) = flag.values.first()
+        {
+            if remaining_depth == 0 {
+                return Err(FlagsError::Cycle(path.clone()));
+            }
+            let included = read_args_file(path)?;
+            expanded.extend(expand_within(included, remaining_depth - 1)?);
+        } else {
+            expanded.push(flag);
+        }
     }
-    Ok(all)
+    Ok(expanded)
+}
+
+fn read_args_file(path: &str) -> Result<Vec<ErlFlag>, FlagsError> {
+    let bytes =
+        std::fs::read(path).map_err(|error| FlagsError::Unreadable(path.to_owned(), error))?;
+    parse(&String::from_utf8_lossy(&bytes), path)
 }
 
 /// Formats `flags` as the content of an argument file.
 pub fn format_args_file(flags: &[ErlFlag]) -> String {
-    // `erl` reads single-quoted text as a shell does, except for backslashes. So treat a backslash
-    // like a quote character: close the quotes, write the escaped character, and reopen the quotes.
-    let quoted = |char: char| {
-        if matches!(char, '\'' | '\\') {
-            format!("'\\{char}'")
-        } else {
-            char.to_string()
+    let mut text = String::new();
+    for flag in flags {
+        push_quoted(&mut text, &flag.name);
+        for value in &flag.values {
+            text.push(' ');
+            push_quoted(&mut text, value);
         }
-    };
-    let word = |word: &String| format!("'{}'", word.chars().map(quoted).collect::<String>());
-    let line = |flag: &ErlFlag| {
-        [&flag.name]
-            .into_iter()
-            .chain(&flag.values)
-            .map(word)
-            .collect::<Vec<_>>()
-            .join(" ")
-            + "\n"
-    };
-    flags.iter().map(line).collect()
+        text.push('\n');
+    }
+    text
+}
+
+/// Appends `word` in single quotes.
+///
+/// `erl` reads single-quoted text as a shell does, except for backslashes. So a backslash is
+/// treated like a quote character: the quotes close, the escaped character follows, and the quotes
+/// reopen.
+fn push_quoted(text: &mut String, word: &str) {
+    text.push('\'');
+    for character in word.chars() {
+        match character {
+            '\'' => text.push_str(r"'\''"),
+            '\\' => text.push_str(r"'\\'"),
+            _ => text.push(character),
+        }
+    }
+    text.push('\'');
 }

@@ -1,19 +1,25 @@
-//! Function calls from other nodes: decoding the requests, and encoding their outcomes.
+//! Function calls between nodes: their requests and their outcomes.
+//!
+//! A call through `erpc` spawns a monitored process that runs
+//! `erpc:execute_call(Tag, Module, Function, Arguments)`. The exit reason of that process is the
+//! outcome: `{Tag, return | throw | exit, Value}` or `{Tag, error, Reason, Stack}`. A cast spawns
+//! `erpc:execute_cast(Module, Function, Arguments)` without a monitor.
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
+
+use peer_base::util::buffers;
 
 use super::control::{DistSpawnRequest, MAX_FRAME_BYTES};
 use super::encoded::{atom, list, tuple};
 pub use crate::diag::error::Class;
 use crate::term::reader::{Problem, Reader, Token};
 use crate::term::{Atom, Pid};
-use peer_base::util::buffers;
 
 /// The functions that other nodes can call.
 pub trait RpcHandler: Send + Sync {
     /// Starts a call. Must return without blocking, because it may run on the I/O thread.
-    fn run(&self, call: RpcCall, done: RpcResponder);
+    fn run(&self, call: RpcCall, responder: RpcResponder);
 }
 
 /// The functions that every node in this process serves.
@@ -21,7 +27,7 @@ static RPC_HANDLER: OnceLock<Arc<dyn RpcHandler>> = OnceLock::new();
 
 /// Sets the functions that nodes of this process serve. Call it before main.
 pub fn set_rpc_handler(functions: impl RpcHandler + 'static) {
-    // `serve` is called only once, so `set` cannot fail.
+    // This function is called only once, so `set` cannot fail.
     let _ = RPC_HANDLER.set(Arc::new(functions));
 }
 
@@ -36,8 +42,8 @@ pub(super) fn rpc_handler() -> Arc<dyn RpcHandler> {
 pub(super) struct NoFunctions;
 
 impl RpcHandler for NoFunctions {
-    fn run(&self, call: RpcCall, done: RpcResponder) {
-        done.send(RpcOutcome::undef(&call));
+    fn run(&self, call: RpcCall, responder: RpcResponder) {
+        responder.send(RpcOutcome::undef(&call));
     }
 }
 
@@ -73,9 +79,19 @@ impl RpcOutcome {
         }
     }
 
+    /// Creates an `exit` exception with an encoded reason and an empty stack trace.
+    fn exit(reason: Vec<u8>) -> Self {
+        Self::Raised {
+            class: Class::Exit,
+            reason,
+            stack: list(&[]),
+        }
+    }
+
     /// Creates the `undef` error for a call to a function that this node does not have.
     pub(crate) fn undef(call: &RpcCall) -> Self {
-        let [module, function] = [&call.module, &call.function].map(|name| atom(name.as_str()));
+        let module = atom(call.module.as_str());
+        let function = atom(call.function.as_str());
         let frame = tuple(&[&module, &function, &call.arguments, &list(&[])]);
         Self::Raised {
             class: Class::Error,
@@ -90,25 +106,21 @@ impl RpcOutcome {
 pub struct RpcResponder(Option<Box<dyn FnOnce(RpcOutcome) + Send>>);
 
 impl RpcResponder {
-    pub fn new(done: impl FnOnce(RpcOutcome) + Send + 'static) -> Self {
-        Self(Some(Box::new(done)))
+    pub fn new(callback: impl FnOnce(RpcOutcome) + Send + 'static) -> Self {
+        Self(Some(Box::new(callback)))
     }
 
     pub fn send(mut self, outcome: RpcOutcome) {
-        if let Some(done) = self.0.take() {
-            done(outcome);
+        if let Some(callback) = self.0.take() {
+            callback(outcome);
         }
     }
 }
 
 impl Drop for RpcResponder {
     fn drop(&mut self) {
-        if let Some(done) = self.0.take() {
-            done(RpcOutcome::Raised {
-                class: Class::Exit,
-                reason: atom("killed"),
-                stack: list(&[]),
-            });
+        if let Some(callback) = self.0.take() {
+            callback(RpcOutcome::exit(atom("killed")));
         }
     }
 }
@@ -125,66 +137,48 @@ pub(super) struct SpawnTask {
     pub(super) call: RpcCall,
     /// Set for an `erpc` call. `erpc` receives the outcome as the exit reason of the process, and
     /// that reason is a tuple that starts with this tag.
-    erpc_tag: Option<Vec<u8>>,
+    pub(super) erpc_tag: Option<Vec<u8>>,
 }
 
 impl SpawnTask {
+    /// Reads the call from a spawn request. For a request of `erpc`, that is the wrapped call.
     pub(super) fn new(spawn: &DistSpawnRequest, arguments: Vec<u8>) -> Result<Self, Problem> {
-        let leader = Some(spawn.group_leader.clone());
-        let parts = match (spawn.module.as_str(), spawn.function.as_str(), spawn.arity) {
-            ("erpc", "execute_call", 4) => 4,
-            ("erpc", "execute_cast", 3) => 3,
-            _ => {
-                let (module, function) = (spawn.module.clone(), spawn.function.clone());
-                return Ok(Self {
-                    call: RpcCall {
-                        module,
-                        function,
-                        arguments,
-                        group_leader: leader,
-                    },
-                    erpc_tag: None,
-                });
-            }
+        let group_leader = Some(spawn.group_leader.clone());
+        let Some(kind) = ErpcKind::of(spawn) else {
+            let call = RpcCall {
+                module: spawn.module.clone(),
+                function: spawn.function.clone(),
+                arguments,
+                group_leader,
+            };
+            return Ok(Self {
+                call,
+                erpc_tag: None,
+            });
         };
+
         let mut reader = Reader::new(&arguments);
-        if reader.next()? != Token::List(parts) {
+        let list_header = reader.next()?;
+        if list_header != Token::List(kind.arity().into()) {
             return Err(Problem::Other("the list of arguments of `erpc`"));
         }
-        let tag = if parts == 4 {
-            Some(reader.skip()?.to_vec())
-        } else {
-            None
+        let erpc_tag = match kind {
+            ErpcKind::Call => Some(reader.skip()?.to_vec()),
+            ErpcKind::Cast => None,
         };
-        let call = read_call(&mut reader, leader)?;
+        let call = read_call(&mut reader, group_leader)?;
+
         buffers::recycle(arguments);
-        Ok(Self {
-            call,
-            erpc_tag: tag,
-        })
+        Ok(Self { call, erpc_tag })
     }
 
     /// Encodes `outcome` as the exit reason of the spawned process.
     pub(super) fn encode_exit_reason(tag: Option<Vec<u8>>, outcome: RpcOutcome) -> Vec<u8> {
-        let reason = match (&tag, outcome) {
-            (Some(tag), RpcOutcome::Returned(value)) => {
-                let reason = tuple(&[tag, &atom("return"), &value]);
-                buffers::recycle(value);
-                reason
-            }
-            (
-                Some(tag),
-                RpcOutcome::Raised {
-                    class: Class::Error,
-                    reason,
-                    stack,
-                },
-            ) => tuple(&[tag, &atom("error"), &reason, &stack]),
-            (Some(tag), RpcOutcome::Raised { class, reason, .. }) => {
-                tuple(&[tag, &atom(class.name()), &reason])
-            }
-            (None, outcome) => exit_reason(outcome),
+        let reason = match tag {
+            Some(tag) => erpc_exit_reason(&tag, outcome),
+            None => exit_reason(outcome),
         };
+
         // The other node could not read an oversized reason, so send `system_limit` instead.
         if reason.len() < MAX_FRAME_BYTES / 2 {
             reason
@@ -192,22 +186,36 @@ impl SpawnTask {
             atom("system_limit")
         }
     }
-
-    pub(super) fn into_parts(self) -> (RpcCall, Option<Vec<u8>>) {
-        (self.call, self.erpc_tag)
-    }
 }
 
 /// Reads a module, a function and a list of arguments.
-pub(super) fn read_call(reader: &mut Reader<'_>, leader: Option<Pid>) -> Result<RpcCall, Problem> {
-    let mut name = || Ok(Atom::new(reader.atom()?.into_owned()));
-    let (module, function) = (name()?, name()?);
+pub(super) fn read_call(
+    reader: &mut Reader<'_>,
+    group_leader: Option<Pid>,
+) -> Result<RpcCall, Problem> {
     Ok(RpcCall {
-        module,
-        function,
+        module: Atom::new(reader.atom()?.into_owned()),
+        function: Atom::new(reader.atom()?.into_owned()),
         arguments: buffers::copy(reader.skip()?),
-        group_leader: leader,
+        group_leader,
     })
+}
+
+/// Converts the outcome of a function to the exit reason that `erpc` expects.
+fn erpc_exit_reason(tag: &[u8], outcome: RpcOutcome) -> Vec<u8> {
+    match outcome {
+        RpcOutcome::Returned(value) => {
+            let reason = tuple(&[tag, &atom("return"), &value]);
+            buffers::recycle(value);
+            reason
+        }
+        RpcOutcome::Raised {
+            class: Class::Error,
+            reason,
+            stack,
+        } => tuple(&[tag, &atom("error"), &reason, &stack]),
+        RpcOutcome::Raised { class, reason, .. } => tuple(&[tag, &atom(class.name()), &reason]),
+    }
 }
 
 /// Converts the outcome of a function to the exit reason of the process that was spawned to run it,
@@ -253,49 +261,111 @@ pub(super) fn rpc_reply(outcome: RpcOutcome) -> Vec<u8> {
 /// integer 0.
 const ERPC_TAG: [u8; 2] = [97, 0];
 
-/// The arguments of `erpc:execute_call/4`.
-pub(super) fn execute_call_arguments(module: &str, function: &str, arguments: &[u8]) -> Vec<u8> {
-    list(&[&ERPC_TAG, &atom(module), &atom(function), arguments])
+/// The function of the module `erpc` that a spawned process runs.
+#[derive(Clone, Copy)]
+pub(super) enum ErpcKind {
+    Call,
+    Cast,
 }
 
-/// The arguments of `erpc:execute_cast/3`.
-pub(super) fn execute_cast_arguments(module: &str, function: &str, arguments: &[u8]) -> Vec<u8> {
-    list(&[&atom(module), &atom(function), arguments])
+impl ErpcKind {
+    /// Returns `None` if the request spawns any other function.
+    fn of(spawn: &DistSpawnRequest) -> Option<Self> {
+        if spawn.module != "erpc" {
+            return None;
+        }
+        [Self::Call, Self::Cast].into_iter().find(|kind| {
+            spawn.function == kind.function() && spawn.arity == u64::from(kind.arity())
+        })
+    }
+
+    pub(super) fn function(self) -> &'static str {
+        match self {
+            Self::Call => "execute_call",
+            Self::Cast => "execute_cast",
+        }
+    }
+
+    pub(super) fn arity(self) -> u8 {
+        match self {
+            Self::Call => 4,
+            Self::Cast => 3,
+        }
+    }
+}
+
+/// The name of a function on another node.
+#[derive(Clone, Copy, Debug)]
+pub struct ErlangFunction<'a> {
+    pub(super) module: &'a str,
+    pub(super) name: &'a str,
+}
+
+impl<'a> ErlangFunction<'a> {
+    pub fn new(module: &'a str, name: &'a str) -> Self {
+        Self { module, name }
+    }
+}
+
+/// A call or a cast that this node sends to another node.
+pub(super) struct ErpcRequest {
+    pub(super) kind: ErpcKind,
+    /// The encoded argument list for the function that `kind` names.
+    pub(super) arguments: Vec<u8>,
+}
+
+impl ErpcRequest {
+    pub(super) fn call(function: ErlangFunction<'_>, arguments: &[u8]) -> Self {
+        let ErlangFunction { module, name } = function;
+        Self {
+            kind: ErpcKind::Call,
+            arguments: list(&[&ERPC_TAG, &atom(module), &atom(name), arguments]),
+        }
+    }
+
+    pub(super) fn cast(function: ErlangFunction<'_>, arguments: &[u8]) -> Self {
+        let ErlangFunction { module, name } = function;
+        Self {
+            kind: ErpcKind::Cast,
+            arguments: list(&[&atom(module), &atom(name), arguments]),
+        }
+    }
 }
 
 /// Decodes the outcome of `erpc:execute_call/4` from the exit reason of the process that ran it.
 pub(super) fn decode_erpc_outcome(reason: &[u8]) -> RpcOutcome {
-    let read = || {
-        let mut reader = Reader::new(reason);
-        let parts = reader.tuple()?;
-        if reader.unsigned()? != 0 {
-            return Err(Problem::Other("an outcome"));
-        }
-        let kind = reader.atom()?;
-        let value = reader.skip()?.to_vec();
-        let class = match &*kind {
-            "return" => return Ok(RpcOutcome::Returned(value)),
-            "throw" => Class::Throw,
-            "exit" => Class::Exit,
-            "error" => Class::Error,
-            _ => return Err(Problem::Other("an outcome")),
-        };
-        let stack = if parts == 4 {
-            reader.skip()?.to_vec()
-        } else {
-            list(&[])
-        };
-        Ok(RpcOutcome::Raised {
-            class,
-            reason: value,
-            stack,
-        })
+    // An exit reason that is no outcome means that the process was killed.
+    read_erpc_outcome(reason).unwrap_or_else(|_| RpcOutcome::exit(reason.to_vec()))
+}
+
+/// Reads `{0, Kind, Value}` or `{0, Kind, Value, Stack}`, where 0 is [`ERPC_TAG`].
+fn read_erpc_outcome(reason: &[u8]) -> Result<RpcOutcome, Problem> {
+    let mut reader = Reader::new(reason);
+    let tuple_size = reader.tuple()?;
+    let tag = reader.unsigned()?;
+    if tag != 0 {
+        return Err(Problem::Other("an outcome"));
+    }
+
+    let kind = reader.atom()?;
+    let value = reader.skip()?.to_vec();
+    let class = match &*kind {
+        "return" => return Ok(RpcOutcome::Returned(value)),
+        "throw" => Class::Throw,
+        "exit" => Class::Exit,
+        "error" => Class::Error,
+        _ => return Err(Problem::Other("an outcome")),
     };
-    // An exit reason of any other shape means that the process was killed.
-    read().unwrap_or_else(|_| RpcOutcome::Raised {
-        class: Class::Exit,
-        reason: reason.to_vec(),
-        stack: list(&[]),
+
+    let stack = if tuple_size == 4 {
+        reader.skip()?.to_vec()
+    } else {
+        list(&[])
+    };
+    Ok(RpcOutcome::Raised {
+        class,
+        reason: value,
+        stack,
     })
 }
 
@@ -305,12 +375,14 @@ mod tests {
 
     #[test]
     fn outcomes_survive_the_way_back() {
-        let (reason, stack) = (atom("badarg"), list(&[]));
+        let reason = atom("badarg");
+        let stack = list(&[]);
         let raised = |class| RpcOutcome::Raised {
             class,
             reason: reason.clone(),
             stack: stack.clone(),
         };
+
         for expected in [
             RpcOutcome::Returned(atom("ok")),
             raised(Class::Throw),

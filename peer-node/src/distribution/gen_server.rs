@@ -1,4 +1,7 @@
 //! Messages of `gen_server`: calls, casts and replies.
+//!
+//! A call is `{'$gen_call', {Pid, Tag}, Request}`, and its reply is `{Tag, Answer}`. A cast is
+//! `{'$gen_cast', Request}`.
 
 use serde::{Deserialize, Serialize};
 
@@ -63,7 +66,7 @@ fn alias_in_tag(tag: &Term) -> Option<&Reference> {
 /// A message to a server.
 #[derive(Debug, PartialEq, Eq)]
 pub enum GenServerRequest<'a> {
-    /// A call. The caller expects an answer that is built with [`reply`].
+    /// A call. The caller expects an answer that is built with [`encode_reply`].
     Call {
         from: Pid,
         tag: &'a [u8],
@@ -81,8 +84,10 @@ impl<'a> GenServerRequest<'a> {
 
     fn read_call_or_cast(message: &'a [u8]) -> Result<Self, Problem> {
         let mut reader = Reader::new(message);
-        let parts = reader.tuple()?;
-        match (parts, &*reader.atom()?) {
+        let tuple_size = reader.tuple()?;
+        let kind = reader.atom()?;
+
+        match (tuple_size, &*kind) {
             (3, "$gen_call") => {
                 reader.tuple()?;
                 let Term::Pid(from) = Term::decode(reader.skip()?)? else {
@@ -105,23 +110,28 @@ pub fn encode_reply(tag: &[u8], reply: &[u8]) -> Vec<u8> {
     tuple(&[tag, reply])
 }
 
-/// Encodes a `gen_server` call from the process `from`. Use [`answer`] to read the server's reply.
+/// Encodes a `gen_server` call from the process `from`. Use [`match_reply`] to read the reply.
 pub fn encode_call(from: &Pid, reference: &Reference, request: &[u8]) -> Vec<u8> {
-    let (mut pid, mut tag) = (Vec::new(), Vec::new());
+    let mut pid = Vec::new();
     from.append(&mut pid);
+    let mut tag = Vec::new();
     reference.append(&mut tag);
+
     tuple(&[&atom("$gen_call"), &tuple(&[&pid, &tag]), request])
 }
 
 /// Extracts the answer from `message`, if the message is the reply to the call with this reference.
 pub fn match_reply<'a>(reference: &Reference, message: &'a [u8]) -> Option<&'a [u8]> {
     let mut reader = Reader::new(message);
-    if reader.next().ok()? != Token::Tuple(2) {
+    let Token::Tuple(2) = reader.next().ok()? else {
         return None;
+    };
+
+    let tag = reader.skip().ok()?;
+    match Term::decode(tag) {
+        Ok(Term::Reference(tag)) if tag == *reference => reader.skip().ok(),
+        _ => None,
     }
-    let is_ours =
-        matches!(Term::decode(reader.skip().ok()?), Ok(Term::Reference(tag)) if tag == *reference);
-    if is_ours { reader.skip().ok() } else { None }
 }
 
 /// Splits a tagged tuple such as `{is_auth, Node}` into its tag and a reader for the other
@@ -152,6 +162,7 @@ mod tests {
             creation: 3,
             numbers: vec![4],
         };
+
         let message = encode_call(&from, &reference, &atom("group_leader"));
         let GenServerRequest::Call {
             from: caller,
@@ -173,6 +184,7 @@ mod tests {
             match_reply(&reference, &encode_reply(&atom("other"), &atom("yes"))),
             None
         );
+
         for cut in 0..message.len() {
             assert_eq!(
                 GenServerRequest::read(&message[..cut]),

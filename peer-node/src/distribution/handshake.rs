@@ -10,7 +10,7 @@ use crate::term::Atom;
 
 /// The individual capability flags that OTP 25 and later require.
 const MANDATORY_FLAGS: u64 = 0x0107_0F94;
-/// A single flag that stands for all `MANDATORY_FLAGS` flags. Newer OTP releases may send only this flag.
+/// A single flag that stands for all `MANDATORY_FLAGS`. Newer OTP releases may send only this flag.
 const MANDATORY_DIGEST: u64 = 0x0400_0000;
 /// The optional capabilities that this node supports: monitors (by pid and by name), Unicode I/O,
 /// small atoms, trace labels, exit payloads, unlink IDs, spawn requests, large pids, aliases and
@@ -115,10 +115,16 @@ impl HandshakeStatus {
     }
 }
 
-/// Encodes the answer to [`HandshakeStatus::Alive`]. If `is_lost` is true, the old connection is dead and
-/// the new one replaces it.
-pub(crate) fn encode_alive_answer(is_lost: bool) -> &'static [u8] {
-    if is_lost { b"strue" } else { b"sfalse" }
+/// The answer to [`HandshakeStatus::Alive`] if the old connection is dead.
+pub(crate) const REPLACE_OLD_CONNECTION: &[u8] = b"strue";
+/// The answer to [`HandshakeStatus::Alive`] that abandons the new connection.
+pub(crate) const KEEP_OLD_CONNECTION: &[u8] = b"sfalse";
+
+/// The side that a node has in a handshake.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum HandshakeRole {
+    Connecting,
+    Accepting,
 }
 
 /// The handshake message in which a node states its name. The accepting node also includes its
@@ -134,43 +140,55 @@ pub(crate) struct NameMessage {
 impl NameMessage {
     /// Encodes the handshake message in which this node states its name. On the accepting side,
     /// `challenge` holds this node's challenge and the connecting node's capabilities.
-    pub(crate) fn encode(own: &DistIdentity, challenge: Option<(u32, CapabilityFlags)>) -> Vec<u8> {
-        let mut out = vec![b'N'];
+    pub(crate) fn encode(
+        identity: &DistIdentity,
+        challenge: Option<(u32, CapabilityFlags)>,
+    ) -> Vec<u8> {
+        let mut flags = MANDATORY_FLAGS | MANDATORY_DIGEST | OPTIONAL_FLAGS;
         // A connecting node accepts its assigned name only if the `NAME_ME` flag is echoed back.
-        let echoed = challenge.map_or(0, |(_, caller)| caller.0 & CapabilityFlags::NAME_ME.0);
-        out.extend((MANDATORY_FLAGS | MANDATORY_DIGEST | OPTIONAL_FLAGS | echoed).to_be_bytes());
-        out.extend(
-            challenge
-                .iter()
-                .flat_map(|(challenge, _)| challenge.to_be_bytes()),
-        );
-        out.extend(own.creation.to_be_bytes());
-        let name = own.name.as_str().as_bytes();
+        if let Some((_, capabilities)) = challenge
+            && capabilities.has(CapabilityFlags::NAME_ME)
+        {
+            flags |= CapabilityFlags::NAME_ME.0;
+        }
+
+        let mut out = vec![b'N'];
+        out.extend(flags.to_be_bytes());
+        if let Some((challenge, _)) = challenge {
+            out.extend(challenge.to_be_bytes());
+        }
+        out.extend(identity.creation.to_be_bytes());
+
+        let name = identity.name.as_str().as_bytes();
         out.extend(u16::try_from(name.len()).unwrap_or(u16::MAX).to_be_bytes());
         out.extend(name);
         out
     }
 
-    /// Parses the other node's introduction. `is_accepting` is true if the other node is the
-    /// accepting side.
-    pub(crate) fn decode(message: &[u8], is_accepting: bool) -> Option<Self> {
+    /// Parses the introduction of another node, which has the role `sender`.
+    pub(crate) fn decode(message: &[u8], sender: HandshakeRole) -> Option<Self> {
         let (flags, mut rest) = message.strip_prefix(b"N")?.split_first_chunk()?;
         let flags = u64::from_be_bytes(*flags);
-        let challenge;
-        (challenge, rest) = match rest.split_first_chunk() {
-            Some((challenge, rest)) if is_accepting => (Some(u32::from_be_bytes(*challenge)), rest),
-            _ => (None, rest),
-        };
-        let (_creation, rest) = rest.split_first_chunk::<4>()?;
-        let (length, rest) = rest.split_first_chunk()?;
-        let name = std::str::from_utf8(rest.get(..u16::from_be_bytes(*length).into())?).ok()?;
-        let is_complete =
+        let has_mandatory_flags =
             flags & MANDATORY_DIGEST != 0 || flags & MANDATORY_FLAGS == MANDATORY_FLAGS;
+
+        let mut challenge = None;
+        if sender == HandshakeRole::Accepting {
+            let (bytes, after_challenge) = rest.split_first_chunk()?;
+            challenge = Some(u32::from_be_bytes(*bytes));
+            rest = after_challenge;
+        }
+
+        let (_creation, rest) = rest.split_first_chunk::<4>()?;
+        let (name_length, rest) = rest.split_first_chunk()?;
+        let name_length = usize::from(u16::from_be_bytes(*name_length));
+        let name = std::str::from_utf8(rest.get(..name_length)?).ok()?;
+
         Some(Self {
             name: Atom::new(name.to_owned()),
             challenge,
             capabilities: CapabilityFlags(flags),
-            has_mandatory_flags: is_complete,
+            has_mandatory_flags,
         })
     }
 
@@ -200,37 +218,43 @@ fn digest(cookie: &str, challenge: u32) -> [u8; 16] {
         .into()
 }
 
-/// Encodes the reply to the accepting node's challenge `theirs`. The reply also carries this node's
-/// challenge `ours`.
-pub(crate) fn encode_reply(cookie: &str, theirs: u32, ours: u32) -> Vec<u8> {
-    [&b"r"[..], &ours.to_be_bytes(), &digest(cookie, theirs)].concat()
+/// Encodes the reply to the accepting node's challenge. The reply also carries this node's own
+/// challenge.
+pub(crate) fn encode_reply(cookie: &str, their_challenge: u32, our_challenge: u32) -> Vec<u8> {
+    [
+        &b"r"[..],
+        &our_challenge.to_be_bytes(),
+        &digest(cookie, their_challenge),
+    ]
+    .concat()
 }
 
-/// Checks the reply to this node's challenge `ours`. Returns the other node's challenge if the
+/// Checks the reply to this node's challenge. Returns the other node's challenge if the
 /// digest is correct.
-pub(crate) fn check_reply(cookie: &str, ours: u32, message: &[u8]) -> Option<u32> {
-    let (theirs, proof) = message.strip_prefix(b"r")?.split_first_chunk()?;
-    constant_time_eq(proof, &digest(cookie, ours)).then(|| u32::from_be_bytes(*theirs))
+pub(crate) fn check_reply(cookie: &str, our_challenge: u32, message: &[u8]) -> Option<u32> {
+    let (their_challenge, proof) = message.strip_prefix(b"r")?.split_first_chunk()?;
+    constant_time_eq(proof, &digest(cookie, our_challenge))
+        .then(|| u32::from_be_bytes(*their_challenge))
 }
 
 /// Answers the challenge of the connecting node.
-pub(crate) fn encode_acknowledgement(cookie: &str, theirs: u32) -> Vec<u8> {
-    [&b"a"[..], &digest(cookie, theirs)].concat()
+pub(crate) fn encode_acknowledgement(cookie: &str, their_challenge: u32) -> Vec<u8> {
+    [&b"a"[..], &digest(cookie, their_challenge)].concat()
 }
 
-pub(crate) fn check_acknowledgement(cookie: &str, ours: u32, message: &[u8]) -> bool {
+pub(crate) fn check_acknowledgement(cookie: &str, our_challenge: u32, message: &[u8]) -> bool {
     message
         .strip_prefix(b"a")
-        .is_some_and(|proof| constant_time_eq(proof, &digest(cookie, ours)))
+        .is_some_and(|proof| constant_time_eq(proof, &digest(cookie, our_challenge)))
 }
 
 /// Compares the received digest `proof` with the expected `digest`, in constant time.
 fn constant_time_eq(proof: &[u8], digest: &[u8; 16]) -> bool {
-    let differs = proof
+    let differing_bits = proof
         .iter()
         .zip(digest)
-        .fold(0, |differs, (a, b)| differs | (a ^ b));
-    proof.len() == digest.len() && std::hint::black_box(differs) == 0
+        .fold(0, |differing_bits, (a, b)| differing_bits | (a ^ b));
+    proof.len() == digest.len() && std::hint::black_box(differing_bits) == 0
 }
 
 #[cfg(test)]
@@ -239,23 +263,22 @@ mod tests {
 
     #[test]
     fn both_sides_agree() {
-        let own = DistIdentity {
+        let identity = DistIdentity {
             name: Atom::new("a@localhost"),
             creation: 9,
             cookie: "monster".to_owned(),
             cookies: Vec::new(),
         };
-        let read = NameMessage::decode(&NameMessage::encode(&own, None), false).unwrap();
+        let message = NameMessage::encode(&identity, None);
+        let read = NameMessage::decode(&message, HandshakeRole::Connecting).unwrap();
         assert_eq!(
             (read.name.clone(), read.challenge, read.incompatibility()),
-            (own.name.clone(), None, None)
+            (identity.name.clone(), None, None)
         );
-        let read = NameMessage::decode(
-            &NameMessage::encode(&own, Some((17, read.capabilities))),
-            true,
-        )
-        .unwrap();
-        assert_eq!((read.name, read.challenge), (own.name, Some(17)));
+
+        let message = NameMessage::encode(&identity, Some((17, read.capabilities)));
+        let read = NameMessage::decode(&message, HandshakeRole::Accepting).unwrap();
+        assert_eq!((read.name, read.challenge), (identity.name, Some(17)));
 
         let reply = encode_reply("monster", 17, 18);
         assert_eq!(check_reply("monster", 17, &reply), Some(18));
@@ -270,6 +293,7 @@ mod tests {
             18,
             &encode_acknowledgement("other", 18)
         ));
+
         for (status, _) in STATUS_NAMES {
             assert_eq!(HandshakeStatus::decode(&status.encode()), Some(status));
         }
@@ -284,15 +308,18 @@ mod tests {
 
     #[test]
     fn no_bytes_break_it() {
-        let own = DistIdentity {
+        let identity = DistIdentity {
             name: Atom::new("a@b"),
             creation: 9,
             cookie: String::new(),
             cookies: Vec::new(),
         };
-        let whole = NameMessage::encode(&own, Some((1, CapabilityFlags::SPAWN)));
+        let whole = NameMessage::encode(&identity, Some((1, CapabilityFlags::SPAWN)));
         for cut in 0..whole.len() {
-            assert_eq!(NameMessage::decode(&whole[..cut], true), None);
+            assert_eq!(
+                NameMessage::decode(&whole[..cut], HandshakeRole::Accepting),
+                None
+            );
             assert_eq!(check_reply("", 1, &whole[..cut]), None);
             assert!(!check_acknowledgement("", 1, &whole[..cut]));
         }

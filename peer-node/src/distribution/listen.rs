@@ -35,17 +35,20 @@ impl ListenOptions {
             .interface
             .or(loopback)
             .unwrap_or(Ipv4Addr::UNSPECIFIED.into());
-        let ports = self
-            .node_port
-            .map(|port| port..=port)
-            .or_else(|| self.ports.clone())
-            .unwrap_or(0..=0);
+
+        let ports = match (self.node_port, &self.ports) {
+            (Some(port), _) => port..=port,
+            (None, Some(ports)) => ports.clone(),
+            // With port 0, the kernel chooses a free port.
+            (None, None) => 0..=0,
+        };
         for port in ports.clone() {
             match TcpListener::bind((ip, port)).await {
                 Err(error) if error.kind() == io::ErrorKind::AddrInUse => {}
-                bound => return bound,
+                result => return result,
             }
         }
+
         Err(io::Error::other(format!(
             "{ip} has no free port from {} to {}",
             ports.start(),

@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 use std::fmt;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -12,19 +12,20 @@ use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::{self, Deadline};
 use tokio::net::TcpStream;
-use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
 use super::connect::{self, connect_error};
 use super::connection::{DisconnectReason, DistConnection};
 use super::control::{self, DistMessage, DistSpawnRequest, PidOrName};
 use super::encoded::atom;
-use super::functions::{RpcCall, RpcHandler, RpcResponder, SpawnTask};
+use super::functions::{ErpcKind, ErpcRequest, RpcCall, RpcHandler, RpcResponder, SpawnTask};
 use super::handshake::{CapabilityFlags, DistIdentity};
+use super::node_monitor::{NodeChange, NodeEvent, NodeMonitor};
 use super::process_table::{ErlangProcessTable, InboxEvent, OutgoingSignal};
 use super::remote_nodes::{ConnectAction, RemoteNodes};
 use super::{epmd, socket};
 use crate::diag::error::{Error, ErrorKind};
-use crate::term::{Atom, Pid, Reference};
+use crate::term::{Atom, Pid};
 
 /// The time limit for connecting to a node. It runs from the first attempt until both sides have
 /// proved that they know the cookie. OTP has the same limit.
@@ -47,77 +48,25 @@ pub(super) struct LocalNode {
     monitors: Mutex<Vec<UnboundedSender<NodeChange>>>,
 }
 
-/// An event that says that another node has connected to this node, or has disconnected.
-/// [`NodeMonitor`] reports these events.
-///
-/// Needs the feature `erlang`.
-///
-/// ```
-/// use peer::erlang::{self, NodeEvent};
-/// # use std::time::Duration;
-/// # #[tokio::main] async fn main() -> peer::Result {
-/// let node = erlang::node().start().await?;
-/// let other = erlang::node().cookie(node.cookie()).start().await?;
-/// let name = other.name().clone();
-/// node.connect(name.as_str()).await?;
-/// let mut monitor = node.monitor_node(name.as_str());
-/// drop(other);
-/// let NodeEvent::Down { node, reason } = monitor.next(Duration::from_secs(5)).await? else {
-///     panic!()
-/// };
-/// assert_eq!((node, &*reason), (name, "it closed the connection"));
-/// # Ok(()) }
-/// ```
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum NodeEvent {
-    /// A connection to the named node was established. OTP's `nodeup`.
-    #[doc(alias = "nodeup")]
-    Up(Atom),
-    /// The connection to a node is lost. OTP's `nodedown`.
-    #[doc(alias = "nodedown")]
-    Down {
-        /// The full name of the node.
-        node: Atom,
-        /// A human-readable description of why the connection ended.
-        reason: String,
-    },
-}
-
-/// A [`NodeEvent`], and a flag that says whether the other node timed out. `NodeEvent` itself
-/// mentions a time-out only in its `reason` text.
-#[derive(Clone, Debug)]
-pub struct NodeChange {
-    /// The event that [`NodeMonitor::next`] returns.
-    pub event: NodeEvent,
-    /// Whether the node counts as down because it sent nothing, not even a keep-alive tick, for the
-    /// whole ticktime.
-    pub was_silent: bool,
-}
-
 impl LocalNode {
     /// Creates the node. The closure `functions` receives a weak reference to the new node, and
     /// returns the functions that the node serves.
     pub(super) fn new(
-        own: DistIdentity,
+        identity: DistIdentity,
         lookup: epmd::PortLookup,
         ticktime: Duration,
         functions: impl FnOnce(Weak<Self>) -> Box<dyn RpcHandler>,
     ) -> Arc<Self> {
-        Arc::new_cyclic(|this| {
-            let table = Mutex::new(ErlangProcessTable::new(own.name.clone(), own.creation));
-            let (peers, monitors) = Default::default();
-            let user = OnceLock::new();
-            Self {
-                identity: own,
-                lookup,
-                ticktime,
-                processes: table,
-                user_pid: user,
-                remote_nodes: peers,
-                functions: functions(this.clone()),
-                monitors,
-            }
+        let processes = ErlangProcessTable::new(identity.name.clone(), identity.creation);
+        Arc::new_cyclic(|this| Self {
+            identity,
+            lookup,
+            ticktime,
+            processes: Mutex::new(processes),
+            user_pid: OnceLock::new(),
+            remote_nodes: Mutex::default(),
+            functions: functions(Weak::clone(this)),
+            monitors: Mutex::default(),
         })
     }
 
@@ -146,40 +95,41 @@ impl LocalNode {
         if *node == self.identity.name {
             return Ok(());
         }
-        let next = self.remote_nodes.lock().begin_outgoing(node);
-        let waiter = match next {
+
+        let action = self.remote_nodes.lock().begin_outgoing(node);
+        let waiter = match action {
             ConnectAction::AlreadyConnected => return Ok(()),
             ConnectAction::Wait(waiter) => waiter,
             ConnectAction::Dial(attempt, waiter) => {
-                let (this, node) = (self.clone(), node.clone());
+                let this = Arc::clone(self);
+                let node = node.clone();
                 io_thread::spawn(async move { this.dial(&node, attempt).await });
                 waiter
             }
         };
-        let stopped = || {
-            Err(connect_error(
-                node,
-                ErrorKind::NoConnection(None),
-                "this process has stopped its own node",
-            ))
-        };
-        waiter.await.unwrap_or_else(|_| stopped())
+
+        waiter.await.unwrap_or_else(|_| {
+            let message = "this process has stopped its own node";
+            Err(connect_error(node, ErrorKind::NoConnection(None), message))
+        })
     }
 
+    /// Makes an outgoing attempt to connect. After a success, serves the connection until it ends.
     async fn dial(self: Arc<Self>, node: &Atom, attempt: u64) {
         let deadline = Deadline::after(HANDSHAKE_TIMEOUT);
-        let dialled = connect::dial(
+        let handshake = connect::dial(
             &self.identity,
             &self.remote_nodes,
             node,
             attempt,
             self.lookup,
         );
-        let error = match io_thread::within(deadline, dialled).await {
+
+        let error = match io_thread::within(deadline, handshake).await {
             Some(Ok(Some((stream, capabilities)))) => {
-                return self
-                    .serve_connection(node, attempt, stream, capabilities)
+                self.serve_connection(node, attempt, stream, capabilities)
                     .await;
+                return;
             }
             Some(Err(error)) => error,
             // The other node is connecting to this node at the same time, and its attempt has
@@ -193,34 +143,34 @@ impl LocalNode {
                 )
             }
             None => {
-                let what = format!(
+                let message = format!(
                     "the handshake took longer than {}",
                     timeouts::format_duration(HANDSHAKE_TIMEOUT)
                 );
-                connect_error(node, ErrorKind::Timeout, what)
+                connect_error(node, ErrorKind::Timeout, message)
             }
         };
         self.remote_nodes.lock().fail_attempt(node, attempt, &error);
     }
 
-    /// Accepts the connection of another node.
+    /// Accepts the connection of another node, and serves it until it ends.
     pub(super) async fn accept(self: Arc<Self>, stream: TcpStream) {
-        let accepted = io_thread::within(
-            Deadline::after(HANDSHAKE_TIMEOUT),
-            connect::accept(&self.identity, &self.remote_nodes, stream),
-        );
-        // Ignore incoming connections that do not complete the handshake.
-        if let Some(Ok(Some(accepted))) = accepted.await {
-            // Ignore a write error: the next read from the connection fails, too.
-            let _ = socket::write_message(&accepted.stream, &accepted.acknowledgement).await;
-            self.serve_connection(
-                &accepted.node,
-                accepted.attempt,
-                accepted.stream,
-                accepted.capabilities,
-            )
-            .await;
-        }
+        let deadline = Deadline::after(HANDSHAKE_TIMEOUT);
+        let handshake = connect::accept(&self.identity, &self.remote_nodes, stream);
+        let Some(Ok(Some(accepted))) = io_thread::within(deadline, handshake).await else {
+            // The handshake has timed out, has failed, or has refused the node.
+            return;
+        };
+
+        // Ignore a write error: the next read from the connection fails, too.
+        let _ = socket::write_message(&accepted.stream, &accepted.acknowledgement).await;
+        self.serve_connection(
+            &accepted.node,
+            accepted.attempt,
+            accepted.stream,
+            accepted.capabilities,
+        )
+        .await;
     }
 
     /// Runs a connection until it ends.
@@ -234,41 +184,59 @@ impl LocalNode {
         let connection = match stream.into_std() {
             Ok(stream) => Arc::new(DistConnection::new(stream, capabilities)),
             Err(error) => {
-                return self.remote_nodes.lock().fail_attempt(
-                    node,
-                    attempt,
-                    &connect_error(node, ErrorKind::Io, error.to_string()),
-                );
+                let error = connect_error(node, ErrorKind::Io, error.to_string());
+                self.remote_nodes.lock().fail_attempt(node, attempt, &error);
+                return;
             }
         };
+        let is_registered = self.register_connection(node, attempt, &connection);
+        if !is_registered {
+            return;
+        }
+
+        let this = Arc::clone(&self);
+        let handle_frame = move |frame: &[u8]| this.handle_frame(frame);
+        let probe = || self.probe(node);
+        let reason = connection.serve(self.ticktime, probe, handle_frame).await;
+
+        self.close_connection(node, Some(&connection), &reason);
+    }
+
+    /// Makes `connection` the current one to `node`, and reports the node as up. Returns false if
+    /// `attempt` is no longer the current attempt.
+    fn register_connection(
+        &self,
+        node: &Atom,
+        attempt: u64,
+        connection: &Arc<DistConnection>,
+    ) -> bool {
         if self.remote_nodes.lock().is_current(node, attempt) {
             // An old connection to this node may still be recorded. The other node has already
             // given it up, so close it.
             self.disconnect(node, "the node has connected again");
         }
-        {
-            let mut peers = self.remote_nodes.lock();
-            if !peers.complete_attempt(node, attempt, &connection) {
-                return;
-            }
+
+        let mut remote_nodes = self.remote_nodes.lock();
+        let is_registered = remote_nodes.complete_attempt(node, attempt, connection);
+        if is_registered {
             self.notify_monitors(&NodeChange {
                 event: NodeEvent::Up(node.clone()),
                 was_silent: false,
             });
         }
-        let this = Arc::clone(&self);
-        let receive = move |frame: &[u8]| {
-            let received = control::decode(frame);
-            if let Ok(Some((control, payload))) = received {
-                this.route(this.receive(control, payload));
-                return true;
-            }
-            received.is_ok()
+        is_registered
+    }
+
+    /// Handles a frame from another node. Returns whether the frame is valid.
+    fn handle_frame(self: &Arc<Self>, frame: &[u8]) -> bool {
+        let Ok(message) = control::decode(frame) else {
+            return false;
         };
-        let reason = connection
-            .serve(self.ticktime, || self.probe(node), receive)
-            .await;
-        self.close_connection(node, Some(&connection), &reason);
+        if let Some((control, payload)) = message {
+            let replies = self.receive(control, payload);
+            self.route(replies);
+        }
+        true
     }
 
     /// Checks that `node` is alive by monitoring a name that is not registered there. A live node
@@ -277,20 +245,14 @@ impl LocalNode {
         let Some(from) = self.user_pid.get().cloned() else {
             return;
         };
-        let (item, reference) = (
-            PidOrName::Name(Atom::new("$peer_probe")),
-            self.processes.lock().new_reference(),
-        );
-        let control = DistMessage::Monitor {
+
+        let reference = self.processes.lock().new_reference();
+        let monitor = DistMessage::Monitor {
             from,
-            item,
+            item: PidOrName::Name(Atom::new("$peer_probe")),
             reference,
         };
-        self.route(vec![OutgoingSignal {
-            node: node.clone(),
-            control,
-            payload: Vec::new(),
-        }]);
+        self.route_to(node, monitor, Vec::new());
     }
 
     /// Closes the connection to a node. Returns whether there was one.
@@ -299,7 +261,7 @@ impl LocalNode {
     }
 
     /// Closes the connection to `node`. If `only` holds a connection, does nothing unless that
-    /// connection is still the current one to `node`.
+    /// connection is still the current one to `node`. Returns whether a connection was closed.
     fn close_connection(
         &self,
         node: &Atom,
@@ -307,8 +269,8 @@ impl LocalNode {
         reason: &DisconnectReason,
     ) -> bool {
         let connection = {
-            let mut peers = self.remote_nodes.lock();
-            let Some(connection) = peers.take_connection(node, only) else {
+            let mut remote_nodes = self.remote_nodes.lock();
+            let Some(connection) = remote_nodes.take_connection(node, only) else {
                 return false;
             };
             let event = NodeEvent::Down {
@@ -321,6 +283,7 @@ impl LocalNode {
             });
             connection
         };
+
         // Close the connection before notifying the processes. Otherwise a signal that they send in
         // response could be queued on this connection, and be lost.
         connection.close();
@@ -332,61 +295,77 @@ impl LocalNode {
         self.remote_nodes.lock().connection(node)
     }
 
-    /// Sends an event to all node monitors. The caller must hold the `peers` lock, so that each
-    /// monitor sees every change exactly once.
+    /// Sends an event to all node monitors, and forgets those that were dropped. The caller must
+    /// hold the `remote_nodes` lock, so that each monitor sees every change exactly once.
     fn notify_monitors(&self, change: &NodeChange) {
-        self.monitors
-            .lock()
-            .retain(|monitor| monitor.send(change.clone()).is_ok());
+        let mut monitors = self.monitors.lock();
+        for monitor in monitors.iter() {
+            // The send fails only if the monitor was dropped.
+            let _ = monitor.send(change.clone());
+        }
+        monitors.retain(|monitor| !monitor.is_closed());
     }
 
     /// Delivers each message to its destination node, and also routes any replies that this node
     /// generates.
-    pub(super) fn route(self: &Arc<Self>, sent: Vec<OutgoingSignal>) {
-        let mut left = VecDeque::from(sent);
-        while let Some(OutgoingSignal {
-            node,
-            control,
-            payload,
-        }) = left.pop_front()
-        {
-            if node == self.identity.name {
-                left.extend(self.receive(control, payload));
+    pub(super) fn route(self: &Arc<Self>, signals: Vec<OutgoingSignal>) {
+        let mut pending = VecDeque::from(signals);
+        while let Some(signal) = pending.pop_front() {
+            if signal.node == self.identity.name {
+                let replies = self.receive(signal.control, signal.payload);
+                pending.extend(replies);
                 continue;
             }
-            let connection = self.connection(&node);
-            // Hold back the spawn reply (`SpawnReply`), and send it together with the next frame. The
-            // result of the spawned function often follows within microseconds.
-            let is_start = matches!(control, DistMessage::SpawnReply { .. });
-            let send = if is_start {
-                DistConnection::send_with_next
-            } else {
-                DistConnection::send
-            };
-            let is_supported = !matches!(control, DistMessage::Spawn(_))
-                || connection
-                    .as_ref()
-                    .is_none_or(|connection| connection.capabilities.has(CapabilityFlags::SPAWN));
-            let is_sent = is_supported
-                && connection.is_some_and(|connection| {
-                    control
-                        .encode_frame_head(&payload, connection.capabilities)
-                        .is_some_and(|head| send(&connection, &head, &payload))
-                });
-            buffers::recycle(payload);
-            if !is_sent && let Some(answer) = control.reply_if_unreachable() {
-                left.extend(self.receive(
-                    answer,
-                    atom(if is_supported {
-                        "noconnection"
-                    } else {
-                        "notsup"
-                    }),
-                ));
+
+            let result = self.send_to_remote(&signal);
+            buffers::recycle(signal.payload);
+            if let Err(reason) = result
+                && let Some(exit) = signal.control.reply_if_unreachable()
+            {
+                let replies = self.receive(exit, atom(reason));
+                pending.extend(replies);
             }
         }
     }
 
+    /// Routes a single message to `node`.
+    pub(super) fn route_to(self: &Arc<Self>, node: &Atom, control: DistMessage, payload: Vec<u8>) {
+        self.route(vec![OutgoingSignal {
+            node: node.clone(),
+            control,
+            payload,
+        }]);
+    }
+
+    /// Queues a signal on the connection to its node. The error is the exit reason for the link or
+    /// monitor that the signal was to create.
+    fn send_to_remote(&self, signal: &OutgoingSignal) -> Result<(), &'static str> {
+        const NO_CONNECTION: &str = "noconnection";
+
+        let connection = self.connection(&signal.node).ok_or(NO_CONNECTION)?;
+        let is_spawn = matches!(signal.control, DistMessage::Spawn(_));
+        if is_spawn && !connection.capabilities.has(CapabilityFlags::SPAWN) {
+            return Err("notsup");
+        }
+
+        let head = signal
+            .control
+            .encode_frame_head(&signal.payload, connection.capabilities)
+            .ok_or(NO_CONNECTION)?;
+        let is_queued = match signal.control {
+            // Hold back a spawn reply, and send it together with the next frame. The result of the
+            // spawned function often follows within microseconds.
+            DistMessage::SpawnReply { .. } => connection.send_with_next(&head, &signal.payload),
+            _ => connection.send(&head, &signal.payload),
+        };
+        if is_queued {
+            Ok(())
+        } else {
+            Err(NO_CONNECTION)
+        }
+    }
+
+    /// Handles a message for this node, and returns the replies that the caller must route.
     fn receive(self: &Arc<Self>, control: DistMessage, payload: Vec<u8>) -> Vec<OutgoingSignal> {
         match control {
             DistMessage::Spawn(spawn) => {
@@ -400,68 +379,63 @@ impl LocalNode {
     /// Handles a spawn request by starting a process that runs one function.
     fn handle_spawn_request(self: &Arc<Self>, spawn: DistSpawnRequest, arguments: Vec<u8>) {
         let task = SpawnTask::new(&spawn, arguments);
-        let flags = spawn.reply_flags();
-        let DistSpawnRequest {
-            request,
-            from,
-            is_linked,
-            is_monitored,
-            ..
-        } = spawn;
-        let pid = {
-            let mut table = self.processes.lock();
-            let pid = table.create(unbounded_channel().0);
-            if is_linked {
-                table.receive(
-                    DistMessage::Link {
-                        from: from.clone(),
-                        to: pid.clone(),
-                    },
-                    Vec::new(),
-                );
-            }
-            if is_monitored {
-                let (item, reference) = (PidOrName::Pid(pid.clone()), request.clone());
-                table.receive(
-                    DistMessage::Monitor {
-                        from: from.clone(),
-                        item,
-                        reference,
-                    },
-                    Vec::new(),
-                );
-            }
-            pid
-        };
-        let spawned = DistMessage::SpawnReply {
-            request,
-            to: from.clone(),
-            flags,
+        let pid = self.create_spawned_process(&spawn);
+
+        let reply = DistMessage::SpawnReply {
+            flags: spawn.reply_flags(),
+            request: spawn.request,
+            to: spawn.from.clone(),
             result: Ok(pid.clone()),
         };
-        self.route(vec![OutgoingSignal::new(&from, spawned, Vec::new())]);
-        let Ok(task) = task else {
-            return self.end_process(&pid, &atom("badarg"));
+        self.route_to(&spawn.from.node, reply, Vec::new());
+
+        let Ok(SpawnTask { call, erpc_tag }) = task else {
+            self.end_process(&pid, &atom("badarg"));
+            return;
         };
-        let (call, tag) = task.into_parts();
-        let this = self.clone();
-        let done = RpcResponder::new(move |outcome| {
-            let reason = SpawnTask::encode_exit_reason(tag, outcome);
+        let this = Arc::clone(self);
+        let responder = RpcResponder::new(move |outcome| {
+            let reason = SpawnTask::encode_exit_reason(erpc_tag, outcome);
             this.end_process(&pid, &reason);
             buffers::recycle(reason);
         });
-        self.run_function(call, done);
+        self.run_function(call, responder);
+    }
+
+    /// Creates the process for a spawn request, with the link and the monitor that it asks for.
+    fn create_spawned_process(&self, spawn: &DistSpawnRequest) -> Pid {
+        // The process only runs one function, so nothing reads its inbox.
+        let (closed_inbox, _) = unbounded_channel();
+        let mut processes = self.processes.lock();
+        let pid = processes.create(closed_inbox);
+
+        if spawn.is_linked {
+            let link = DistMessage::Link {
+                from: spawn.from.clone(),
+                to: pid.clone(),
+            };
+            processes.receive(link, Vec::new());
+        }
+        if spawn.is_monitored {
+            let monitor = DistMessage::Monitor {
+                from: spawn.from.clone(),
+                item: PidOrName::Pid(pid.clone()),
+                reference: spawn.request.clone(),
+            };
+            processes.receive(monitor, Vec::new());
+        }
+        pid
     }
 
     /// Runs a function of this node.
-    pub(super) fn run_function(&self, call: RpcCall, done: RpcResponder) {
-        self.functions.run(call, done);
+    pub(super) fn run_function(&self, call: RpcCall, responder: RpcResponder) {
+        self.functions.run(call, responder);
     }
 
     /// Ends a process of this node.
     pub(super) fn end_process(self: &Arc<Self>, pid: &Pid, reason: &[u8]) {
-        let sent = self.processes.lock().end(pid, reason);
-        self.route(sent);
+        let signals = self.processes.lock().end(pid, reason);
+        self.route(signals);
     }
 
     /// Creates a process of this node, whose events arrive at `inbox`.
@@ -469,93 +443,87 @@ impl LocalNode {
         self.processes.lock().create(inbox)
     }
 
-    /// Asks a connected node to spawn a process. If `is_monitored` is set, `pid` monitors the new
-    /// process.
+    /// Asks a connected node to spawn the process for a call or a cast. For a call, `caller`
+    /// monitors the new process. Without a `group_leader`, the output goes to the `user` process.
     pub(super) fn request_spawn(
         self: &Arc<Self>,
-        pid: &Pid,
+        caller: &Pid,
         node: &Atom,
-        [module, function]: [&'static str; 2],
-        (arity, arguments): (u64, Vec<u8>),
-        is_monitored: bool,
-        leader: Option<Pid>,
-    ) -> Reference {
-        let request = {
-            let mut table = self.processes.lock();
-            if is_monitored {
-                table.add_monitor(pid, node, PidOrName::Name(Atom::new("")))
-            } else {
-                table.new_reference()
-            }
+        erpc: ErpcRequest,
+        group_leader: Option<Pid>,
+    ) {
+        let is_monitored = matches!(erpc.kind, ErpcKind::Call);
+        let request = if is_monitored {
+            self.processes
+                .lock()
+                .add_monitor(caller, node, PidOrName::NOT_YET_SPAWNED)
+        } else {
+            self.processes.lock().new_reference()
         };
+        let group_leader =
+            group_leader.unwrap_or_else(|| self.user_pid.get().unwrap_or(caller).clone());
+
         let spawn = DistSpawnRequest {
-            request: request.clone(),
-            from: pid.clone(),
-            group_leader: leader
-                .or_else(|| self.user_pid.get().cloned())
-                .unwrap_or_else(|| pid.clone()),
-            module: Atom::new(module),
-            function: Atom::new(function),
-            arity,
+            request,
+            from: caller.clone(),
+            group_leader,
+            module: Atom::new("erpc"),
+            function: Atom::new(erpc.kind.function()),
+            arity: erpc.kind.arity().into(),
             is_linked: false,
             is_monitored,
         };
-        self.route(vec![OutgoingSignal {
-            node: node.clone(),
-            control: DistMessage::Spawn(spawn),
-            payload: arguments,
-        }]);
-        request
+        self.route_to(node, DistMessage::Spawn(spawn), erpc.arguments);
     }
 
     /// Connects to `node` if necessary, and then waits until the connection's send queue has space.
     pub(super) async fn prepare_to_send(self: &Arc<Self>, node: &Atom) -> Result<(), Error> {
         self.connect(node).await?;
-        if let Some(connection) = self.connection(node)
-            && io_thread::within(
-                Deadline::after(QUEUE_SPACE_TIMEOUT),
-                connection.wait_for_space(),
-            )
-            .await
-            .is_none()
-        {
-            let what = format!(
-                "the node has read no message from this process for {}",
-                timeouts::format_duration(QUEUE_SPACE_TIMEOUT)
-            );
-            return Err(Error::new(ErrorKind::Timeout, "sending a message", what).on(node.as_str()));
+        let Some(connection) = self.connection(node) else {
+            return Ok(());
+        };
+
+        let deadline = Deadline::after(QUEUE_SPACE_TIMEOUT);
+        match io_thread::within(deadline, connection.wait_for_space()).await {
+            Some(()) => Ok(()),
+            None => {
+                let limit = timeouts::format_duration(QUEUE_SPACE_TIMEOUT);
+                let message = format!("the node has read no message from this process for {limit}");
+                Err(Error::new(ErrorKind::Timeout, "sending a message", message).on(node.as_str()))
+            }
         }
-        Ok(())
     }
 
     /// Returns the node names that are registered with this node's EPMD.
     pub(super) async fn epmd_names(&self) -> Result<Vec<String>, Error> {
-        let address = SocketAddr::from(([127, 0, 0, 1], self.lookup.epmd_port));
-        let names = io_thread::run(async move { epmd::names(address).await }).await;
-        let failed = |error| {
-            Error::new(
-                ErrorKind::Io,
-                "asking EPMD for its names",
-                format!("{address}: {error}"),
-            )
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, self.lookup.epmd_port));
+        let result = match io_thread::run(epmd::names(address)).await {
+            Some(result) => result,
+            // The I/O thread has stopped.
+            None => Err(std::io::ErrorKind::BrokenPipe.into()),
         };
-        names
-            .unwrap_or_else(|| Err(std::io::ErrorKind::BrokenPipe.into()))
-            .map_err(failed)
+
+        result.map_err(|error| {
+            let message = format!("{address}: {error}");
+            Error::new(ErrorKind::Io, "asking EPMD for its names", message)
+        })
     }
 
     /// Creates a monitor for all nodes, or only for the node `only`. If `only` is not connected,
     /// the monitor reports it as down at once.
     pub(super) fn monitor_nodes(&self, only: Option<Atom>) -> NodeMonitor {
         let (monitor, events) = unbounded_channel();
-        let peers = self.remote_nodes.lock();
+        let remote_nodes = self.remote_nodes.lock();
         self.monitors.lock().push(monitor.clone());
-        if let Some(node) = only.clone().filter(|node| peers.connection(node).is_none()) {
+
+        if let Some(node) = &only
+            && remote_nodes.connection(node).is_none()
+        {
             let event = NodeEvent::Down {
-                node,
+                node: node.clone(),
                 reason: "the node is not connected".to_owned(),
             };
-            // Cannot fail: the receiver `events` still exists.
+            // The send cannot fail, because the receiver `events` still exists.
             let _ = monitor.send(NodeChange {
                 event,
                 was_silent: false,
@@ -570,63 +538,5 @@ impl fmt::Debug for LocalNode {
         f.debug_struct("Cluster")
             .field("name", &self.identity.name)
             .finish_non_exhaustive()
-    }
-}
-
-/// Reports when nodes connect and disconnect. [`Node::monitor_node`](super::Node::monitor_node) and
-/// [`Node::monitor_nodes`](super::Node::monitor_nodes) create it.
-///
-/// Needs the feature `erlang`.
-///
-/// ```no_run
-/// use peer::erlang::{self, NodeEvent};
-/// # use std::time::Duration;
-/// # #[tokio::main] async fn main() -> peer::Result {
-/// let node = erlang::node().start().await?;
-/// let mut nodes = node.monitor_nodes();
-/// node.connect("store@localhost").await?;
-/// assert!(
-///     matches!(nodes.next(Duration::from_secs(5)).await?, NodeEvent::Up(name) if name == "store@localhost")
-/// );
-/// # Ok(()) }
-/// ```
-#[derive(Debug)]
-pub struct NodeMonitor {
-    only: Option<Atom>,
-    events: UnboundedReceiver<NodeChange>,
-}
-
-impl NodeMonitor {
-    /// Waits until a monitored node connects or disconnects.
-    ///
-    /// # Errors
-    /// Fails if no event occurs within `timeout`, or if the local node has stopped.
-    pub async fn next(&mut self, timeout: Duration) -> Result<NodeEvent, Error> {
-        Ok(self.next_change(timeout).await?.event)
-    }
-
-    /// Like [`next`](Self::next), but also returns whether a node went down because it sent nothing
-    /// for the whole ticktime.
-    #[doc(hidden)]
-    pub async fn next_change(&mut self, timeout: Duration) -> Result<NodeChange, Error> {
-        let deadline = Deadline::after_unless_debugging(timeout);
-        let waited_for = "node event";
-        loop {
-            let event = io_thread::within(deadline, self.events.recv()).await;
-            let event =
-                event.ok_or_else(|| Error::timeout("monitoring nodes", timeout, waited_for))?;
-            let stopped = || {
-                Error::new(
-                    ErrorKind::NoConnection(None),
-                    "monitoring nodes",
-                    "the local node has stopped",
-                )
-            };
-            let change = event.ok_or_else(stopped)?;
-            let (NodeEvent::Up(node) | NodeEvent::Down { node, .. }) = &change.event;
-            if self.only.as_ref().is_none_or(|only| only == node) {
-                return Ok(change);
-            }
-        }
     }
 }

@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use super::control::DistMessage;
 use super::epmd::server;
-use super::functions::{RpcOutcome, execute_cast_arguments};
-use super::local_node::{LocalNode, NodeMonitor};
+use super::functions::{ErlangFunction, ErpcRequest, RpcOutcome};
+use super::local_node::LocalNode;
+use super::node_monitor::NodeMonitor;
 use super::process::Process;
 use super::process_table::OutgoingSignal;
 use super::{built_in, call};
@@ -73,19 +74,19 @@ impl LocalNodeHandle {
         let _ = self.0.connect(&Atom::new(node.to_owned())).await;
     }
 
-    /// Calls a function on `node` with an encoded argument list. The function's output goes to the
-    /// group leader `leader`.
+    /// Calls a function on `node` with an encoded argument list. The function's output goes to
+    /// `group_leader`.
     pub async fn call(
         &self,
-        leader: Pid,
+        group_leader: Pid,
         node: &Atom,
-        function: [&str; 2],
+        function: ErlangFunction<'_>,
         arguments: &[u8],
         timeout: Duration,
     ) -> Result<RpcOutcome, Error> {
         call::erpc_call(
             Arc::clone(&self.0),
-            Some(leader),
+            Some(group_leader),
             node,
             function,
             arguments,
@@ -94,23 +95,19 @@ impl LocalNodeHandle {
         .await
     }
 
-    /// Calls a function of a connected node, and does not wait for it.
+    /// Calls a function of a connected node, and does not wait for it. The function's output goes
+    /// to `process`.
     pub fn cast(
         &self,
         process: &Process,
         node: &Atom,
-        [module, function]: [&str; 2],
+        function: ErlangFunction<'_>,
         arguments: &[u8],
     ) {
-        let arguments = (3, execute_cast_arguments(module, function, arguments));
-        self.0.request_spawn(
-            process.pid(),
-            node,
-            ["erpc", "execute_cast"],
-            arguments,
-            false,
-            Some(process.pid().clone()),
-        );
+        let request = ErpcRequest::cast(function, arguments);
+        let group_leader = Some(process.pid().clone());
+        self.0
+            .request_spawn(process.pid(), node, request, group_leader);
     }
 
     /// Sends an encoded message. As in Erlang, the message is silently lost if its node is
@@ -123,36 +120,26 @@ impl LocalNodeHandle {
     /// Sends an encoded message to a connected node, and waits until it is written or the
     /// connection has ended.
     pub(crate) async fn send_and_flush(&self, to: &Pid, message: Vec<u8>) {
-        self.0.route(vec![OutgoingSignal::new(
-            to,
-            DistMessage::Send { to: to.clone() },
-            message,
-        )]);
+        self.0.route(vec![OutgoingSignal::message(to, message)]);
         if let Some(connection) = self.0.connection(&to.node) {
             connection.flush().await;
         }
     }
 
     pub async fn send_to_name(&self, node: &Atom, name: &Atom, message: Vec<u8>) {
+        // The message needs a sender pid. The process that provides it ends at once.
         let from = self.create_process().pid().clone();
-        self.route(
-            node,
-            DistMessage::SendToName {
-                from,
-                name: name.clone(),
-            },
-            message,
-        )
-        .await;
+        let control = DistMessage::SendToName {
+            from,
+            name: name.clone(),
+        };
+        self.route(node, control, message).await;
     }
 
+    /// Connects to `node` if necessary, and sends a signal. The signal is lost after an error.
     async fn route(&self, node: &Atom, control: DistMessage, payload: Vec<u8>) {
-        if self.0.prepare_to_send(node).await.is_ok() {
-            self.0.route(vec![OutgoingSignal {
-                node: node.clone(),
-                control,
-                payload,
-            }]);
+        if let Ok(()) = self.0.prepare_to_send(node).await {
+            self.0.route_to(node, control, payload);
         }
     }
 }

@@ -11,10 +11,10 @@ use serde::de::DeserializeOwned;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 use super::control::{DistMessage, PidOrName};
-use super::encoded::atom;
+use super::encoded::{atom, decode_or_binary, display_term};
 use super::gen_server::{self, Caller, GenServerRequest};
 use super::local_node::LocalNode;
-use super::process_table::{InboxEvent, OutgoingSignal};
+use super::process_table::InboxEvent;
 use crate::diag::error::{Error, ErrorKind};
 use crate::term::{self, Atom, Pid, Reference, Term};
 
@@ -50,6 +50,7 @@ use crate::term::{self, Atom, Pid, Reference, Term};
 /// ```
 #[derive(Debug)]
 pub struct Process {
+    /// The node on which this process runs, with its connections to the rest of the cluster.
     cluster: Arc<LocalNode>,
     pid: Pid,
     events: UnboundedReceiver<InboxEvent>,
@@ -125,14 +126,12 @@ impl Process {
     /// Fails if another process of this node has the name
     /// ([`is_name_in_use`](Error::is_name_in_use)).
     pub fn register(&self, name: &str) -> Result<(), Error> {
-        if self
-            .cluster
-            .processes
-            .lock()
-            .register(Atom::new(name.to_owned()), &self.pid)
-        {
+        let name_atom = Atom::new(name.to_owned());
+        let is_registered = self.cluster.processes.lock().register(name_atom, &self.pid);
+        if is_registered {
             return Ok(());
         }
+
         let operation = format!("registering the name `{name}`");
         Err(Error::new(
             ErrorKind::NameInUse,
@@ -148,11 +147,11 @@ impl Process {
     /// ([`is_codec`](Error::is_codec)). A message that is not a `T` is lost, so receive a [`Term`]
     /// if messages can have several shapes.
     pub async fn receive<T: DeserializeOwned>(&mut self, timeout: Duration) -> Result<T, Error> {
-        let message = self
-            .message(Deadline::after_unless_debugging(timeout))
-            .await
-            .ok_or_else(|| self.nothing_received_error(timeout, "message"))?;
-        self.decode(&message)
+        let deadline = Deadline::after_unless_debugging(timeout);
+        match self.message(deadline).await {
+            Some(message) => self.decode(&message),
+            None => Err(self.nothing_received_error(timeout, "message")),
+        }
     }
 
     /// Waits for the next `gen_server:call` or `GenServer.call`, and returns its caller and its
@@ -173,14 +172,13 @@ impl Process {
             ),
             _ => false,
         };
-        let Some(InboxEvent::Message(message)) = self
-            .next(Deadline::after_unless_debugging(timeout), is_call)
-            .await
-        else {
+        let deadline = Deadline::after_unless_debugging(timeout);
+        let Some(InboxEvent::Message(message)) = self.next(deadline, is_call).await else {
             return Err(self.nothing_received_error(timeout, "call"));
         };
-        self.decode(&message)
-            .map(|(_, caller, request): (Atom, _, _)| (caller, request))
+
+        let (_gen_call, caller, request): (Atom, Caller, T) = self.decode(&message)?;
+        Ok((caller, request))
     }
 
     /// Answers a call. A caller that has timed out receives nothing. OTP's `gen_server:reply/2`.
@@ -201,14 +199,14 @@ impl Process {
     }
 
     fn decode<T: DeserializeOwned>(&self, message: &[u8]) -> Result<T, Error> {
-        let wanted = std::any::type_name::<T>();
         term::decode(message).map_err(|problem| {
-            let shown = Term::decode(message)
-                .map_or_else(|problem| problem.to_string(), |term| format!("`{term}`"));
-            self.receive_error(
-                ErrorKind::Codec,
-                format!("cannot decode the message {shown} as `{wanted}`: {problem}"),
-            )
+            let type_name = std::any::type_name::<T>();
+            let content = match Term::decode(message) {
+                Ok(term) => format!("`{term}`"),
+                Err(invalid_term) => invalid_term.to_string(),
+            };
+            let text = format!("cannot decode the message {content} as `{type_name}`: {problem}");
+            self.receive_error(ErrorKind::Codec, text)
         })
     }
 
@@ -220,40 +218,39 @@ impl Process {
     pub async fn signal(&mut self, timeout: Duration) -> Result<Signal, Error> {
         let is_signal =
             |event: &InboxEvent| matches!(event, InboxEvent::Exit { .. } | InboxEvent::Down { .. });
-        let event = self
-            .next(Deadline::after_unless_debugging(timeout), is_signal)
-            .await;
-        let reason = |reason: Vec<u8>| Term::decode(&reason).unwrap_or(Term::Binary(reason));
-        match event {
-            Some(InboxEvent::Exit { from, reason: why }) => Ok(Signal::Exit {
+        let deadline = Deadline::after_unless_debugging(timeout);
+
+        match self.next(deadline, is_signal).await {
+            Some(InboxEvent::Exit { from, reason }) => Ok(Signal::Exit {
                 from,
-                reason: reason(why),
+                reason: decode_or_binary(reason),
             }),
             Some(InboxEvent::Down {
-                reference,
-                reason: why,
-                ..
+                reference, reason, ..
             }) => Ok(Signal::Down {
                 reference,
-                reason: reason(why),
+                reason: decode_or_binary(reason),
             }),
             _ => Err(self.nothing_received_error(timeout, "exit")),
         }
     }
 
-    fn receive_error(&self, kind: ErrorKind, what: impl Into<String>) -> Error {
-        Error::new(kind, format!("receiving at the process {}", self.pid), what)
+    fn receive_error(&self, kind: ErrorKind, text: impl Into<String>) -> Error {
+        Error::new(kind, format!("receiving at the process {}", self.pid), text)
     }
 
-    fn nothing_received_error(&self, timeout: Duration, what: &str) -> Error {
+    /// Explains why no `event_name` has arrived: the process has ended, or the wait has timed out.
+    fn nothing_received_error(&self, timeout: Duration, event_name: &str) -> Error {
         if !self.cluster.processes.lock().is_alive(&self.pid) {
-            let what =
+            let text =
                 "the process has ended: its node has stopped, or another process has killed it";
-            return self.receive_error(ErrorKind::NoProcess(None), what);
+            return self.receive_error(ErrorKind::NoProcess(None), text);
         }
+
+        let limit = timeouts::format_duration(timeout);
         self.receive_error(
             ErrorKind::Timeout,
-            format!("no {what} within {}", timeouts::format_duration(timeout)),
+            format!("no {event_name} within {limit}"),
         )
     }
 
@@ -265,15 +262,15 @@ impl Process {
     /// Fails if the node of `other` is unreachable.
     pub async fn link(&self, other: &Pid) -> Result<(), Error> {
         self.cluster.prepare_to_send(&other.node).await?;
-        let sent = self.cluster.processes.lock().link(&self.pid, other);
-        self.cluster.route(sent);
+        let signals = self.cluster.processes.lock().link(&self.pid, other);
+        self.cluster.route(signals);
         Ok(())
     }
 
     /// Removes a link. OTP's `unlink/1`.
     pub fn unlink(&self, other: &Pid) {
-        let sent = self.cluster.processes.lock().unlink(&self.pid, other);
-        self.cluster.route(sent);
+        let signals = self.cluster.processes.lock().unlink(&self.pid, other);
+        self.cluster.route(signals);
     }
 
     /// Monitors `other`, which can be on any node. When `other` exits, this process receives
@@ -298,6 +295,7 @@ impl Process {
         .await
     }
 
+    /// Connects to `node` if necessary, and monitors the process `item` there.
     #[doc(hidden)]
     pub async fn watch(&self, node: &Atom, item: PidOrName) -> Result<Reference, Error> {
         self.cluster.prepare_to_send(node).await?;
@@ -313,27 +311,24 @@ impl Process {
             .processes
             .lock()
             .add_monitor(&self.pid, node, item.clone());
+
         let control = DistMessage::Monitor {
             from: self.pid.clone(),
             item,
             reference: reference.clone(),
         };
-        self.cluster.route(vec![OutgoingSignal {
-            node: node.clone(),
-            control,
-            payload: Vec::new(),
-        }]);
+        self.cluster.route_to(node, control, Vec::new());
         reference
     }
 
     /// Removes a monitor. A signal that has already arrived is not discarded. OTP's `demonitor/1`.
     pub fn demonitor(&self, reference: &Reference) {
-        let sent = self
+        let signals = self
             .cluster
             .processes
             .lock()
             .demonitor(&self.pid, reference);
-        self.cluster.route(sent);
+        self.cluster.route(signals);
     }
 
     /// Sends an exit signal to another process, which exits unless it traps exits. The reason
@@ -345,12 +340,12 @@ impl Process {
     pub async fn exit<T: Serialize + ?Sized>(&self, other: &Pid, reason: &T) -> Result<(), Error> {
         let reason = encode_term(reason)?;
         self.cluster.prepare_to_send(&other.node).await?;
+
         let exit = DistMessage::Exit {
             from: self.pid.clone(),
             to: other.clone(),
         };
-        self.cluster
-            .route(vec![OutgoingSignal::new(other, exit, reason)]);
+        self.cluster.route_to(&other.node, exit, reason);
         Ok(())
     }
 
@@ -364,14 +359,13 @@ impl Process {
         Ok(())
     }
 
-    /// Waits for the next encoded message.
+    /// Waits for the next encoded message. Returns `None` if the deadline passes or the process has
+    /// ended.
     #[doc(hidden)]
     pub async fn message(&mut self, deadline: Deadline) -> Option<Vec<u8>> {
-        match self
-            .next(deadline, |event| matches!(event, InboxEvent::Message(_)))
-            .await
-        {
-            Some(InboxEvent::Message(message)) => Some(message),
+        let is_message = |event: &InboxEvent| matches!(event, InboxEvent::Message(_));
+        match self.next(deadline, is_message).await? {
+            InboxEvent::Message(message) => Some(message),
             _ => None,
         }
     }
@@ -384,9 +378,10 @@ impl Process {
         deadline: Deadline,
         wanted: impl Fn(&InboxEvent) -> bool,
     ) -> Option<InboxEvent> {
-        if let Some(at) = self.held.iter().position(&wanted) {
-            return self.held.remove(at);
+        if let Some(index) = self.held.iter().position(&wanted) {
+            return self.held.remove(index);
         }
+
         loop {
             let event = io_thread::within(deadline, self.events.recv()).await??;
             if wanted(&event) {
@@ -407,48 +402,35 @@ impl Process {
         request: &[u8],
         timeout: Duration,
     ) -> Result<Vec<u8>, Error> {
-        let failed =
-            |kind, what: String| Error::new(kind, "calling a server", what).on(node.as_str());
+        // The reference of the monitor is also the tag of the call.
         let monitor = self.watch(node, server.clone()).await?;
-        let from = self.pid.clone();
-        let control = match server.clone() {
-            PidOrName::Pid(to) => DistMessage::Send { to },
-            PidOrName::Name(name) => DistMessage::SendToName {
-                from: from.clone(),
-                name,
-            },
-        };
-        let payload = gen_server::encode_call(&from, &monitor, request);
-        self.cluster.route(vec![OutgoingSignal {
-            node: node.clone(),
-            control,
-            payload,
-        }]);
+        let control = DistMessage::send(&self.pid, server.clone());
+        let payload = gen_server::encode_call(&self.pid, &monitor, request);
+        self.cluster.route_to(node, control, payload);
+
         let is_answer = |event: &InboxEvent| match event {
             InboxEvent::Message(message) => gen_server::match_reply(&monitor, message).is_some(),
             InboxEvent::Down { reference, .. } => *reference == monitor,
             _ => false,
         };
-        let answer = self
-            .next(Deadline::after_unless_debugging(timeout), is_answer)
-            .await;
+        let deadline = Deadline::after_unless_debugging(timeout);
+        let answer = self.next(deadline, is_answer).await;
         self.demonitor(&monitor);
+
+        let call_error = |kind, text| Error::new(kind, "calling a server", text).on(node.as_str());
         match answer {
-            Some(InboxEvent::Message(message)) => Ok(gen_server::match_reply(&monitor, &message)
-                .unwrap_or_default()
-                .to_vec()),
-            Some(InboxEvent::Down { reason, .. }) => {
-                let reason = Term::decode(&reason)
-                    .map_or_else(|problem| problem.to_string(), |term| term.to_string());
-                Err(failed(
-                    ErrorKind::NoConnection(None),
-                    format!("the server is gone: {reason}"),
-                ))
+            Some(InboxEvent::Message(message)) => {
+                let reply = gen_server::match_reply(&monitor, &message).unwrap_or_default();
+                Ok(reply.to_vec())
             }
-            _ => Err(failed(
-                ErrorKind::Timeout,
-                format!("no reply within {}", timeouts::format_duration(timeout)),
-            )),
+            Some(InboxEvent::Down { reason, .. }) => {
+                let text = format!("the server is gone: {}", display_term(&reason));
+                Err(call_error(ErrorKind::NoConnection(None), text))
+            }
+            _ => {
+                let text = format!("no reply within {}", timeouts::format_duration(timeout));
+                Err(call_error(ErrorKind::Timeout, text))
+            }
         }
     }
 }

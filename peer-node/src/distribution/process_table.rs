@@ -50,6 +50,43 @@ impl OutgoingSignal {
             payload,
         }
     }
+
+    /// Creates the signal that sends an encoded message to a process.
+    pub(super) fn message(to: &Pid, message: Vec<u8>) -> Self {
+        Self::new(to, DistMessage::Send { to: to.clone() }, message)
+    }
+}
+
+/// The part of a pid that differs between the processes of one node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct ProcessKey {
+    id: u32,
+    serial: u32,
+}
+
+impl ProcessKey {
+    fn of(pid: &Pid) -> Self {
+        Self {
+            id: pid.id,
+            serial: pid.serial,
+        }
+    }
+}
+
+/// A monitor that another process has on a local process.
+#[derive(Debug)]
+struct IncomingMonitor {
+    watcher: Pid,
+    /// The pid or name that the monitor request used for the local process.
+    item: PidOrName,
+}
+
+/// A monitor that a local process has on the process `item` of `node`.
+#[derive(Debug)]
+struct OutgoingMonitor {
+    node: Atom,
+    /// It is [`PidOrName::NOT_YET_SPAWNED`] while a spawn request is pending.
+    item: PidOrName,
 }
 
 #[derive(Debug)]
@@ -58,12 +95,8 @@ struct ProcessEntry {
     links: HashSet<Pid>,
     /// The ID of each unlink request that the other process has not yet acknowledged.
     pending_unlinks: HashMap<Pid, u64>,
-    /// The processes that monitor this process. Each entry holds the pid of the monitoring process,
-    /// and the pid or name that its monitor request used for this process.
-    monitored_by: HashMap<Reference, (Pid, PidOrName)>,
-    /// The processes that this process monitors. A process whose spawn request is still pending is
-    /// recorded with an empty name.
-    monitors: HashMap<Reference, (Atom, PidOrName)>,
+    monitored_by: HashMap<Reference, IncomingMonitor>,
+    monitors: HashMap<Reference, OutgoingMonitor>,
 }
 
 #[derive(Debug)]
@@ -72,22 +105,21 @@ pub(super) struct ErlangProcessTable {
     creation: u32,
     last_process: u64,
     last_reference: u64,
-    processes: HashMap<(u32, u32), ProcessEntry>,
-    names: HashMap<Atom, (u32, u32)>,
+    processes: HashMap<ProcessKey, ProcessEntry>,
+    names: HashMap<Atom, ProcessKey>,
     /// Whether the node has stopped. No new processes are added after that.
     is_closed: bool,
 }
 
 impl ErlangProcessTable {
     pub(super) fn new(node: Atom, creation: u32) -> Self {
-        let (processes, names) = Default::default();
         Self {
             node,
             creation,
             last_process: 0,
             last_reference: 0,
-            processes,
-            names,
+            processes: HashMap::new(),
+            names: HashMap::new(),
             is_closed: false,
         }
     }
@@ -99,24 +131,29 @@ impl ErlangProcessTable {
         // Split the counter into `id` (low half) and `serial` (high half). Since OTP 24, both have
         // 32 bits in the distribution protocol.
         #[expect(clippy::cast_possible_truncation, reason = "it splits the number")]
-        let (id, serial) = (number as u32, (number >> 32) as u32);
+        let key = ProcessKey {
+            id: number as u32,
+            serial: (number >> 32) as u32,
+        };
+
         if !self.is_closed {
-            let (links, unlinks, watchers, watched) = Default::default();
-            self.processes.insert(
-                (id, serial),
-                ProcessEntry {
-                    inbox,
-                    links,
-                    pending_unlinks: unlinks,
-                    monitored_by: watchers,
-                    monitors: watched,
-                },
-            );
+            let process = ProcessEntry {
+                inbox,
+                links: HashSet::new(),
+                pending_unlinks: HashMap::new(),
+                monitored_by: HashMap::new(),
+                monitors: HashMap::new(),
+            };
+            self.processes.insert(key, process);
         }
+        self.pid_of(key)
+    }
+
+    fn pid_of(&self, key: ProcessKey) -> Pid {
         Pid {
             node: self.node.clone(),
-            id,
-            serial,
+            id: key.id,
+            serial: key.serial,
             creation: self.creation,
         }
     }
@@ -124,6 +161,7 @@ impl ErlangProcessTable {
     pub(super) fn new_reference(&mut self) -> Reference {
         self.last_reference += 1;
         let number = self.last_reference;
+
         // An Erlang reference consists of several numbers, and the first of them holds only 18
         // bits. So split the counter across three numbers.
         let parts = [
@@ -135,6 +173,7 @@ impl ErlangProcessTable {
             .iter()
             .map(|part| u32::try_from(*part).unwrap_or_default())
             .collect();
+
         Reference {
             node: self.node.clone(),
             creation: self.creation,
@@ -144,32 +183,27 @@ impl ErlangProcessTable {
 
     /// Gives a process a name. Returns whether the name was free and the process exists.
     pub(super) fn register(&mut self, name: Atom, pid: &Pid) -> bool {
-        let is_free = !self.names.contains_key(&name) && self.find(pid).is_some();
-        if is_free {
-            self.names.insert(name, (pid.id, pid.serial));
+        if self.names.contains_key(&name) || !self.is_alive(pid) {
+            return false;
         }
-        is_free
+        self.names.insert(name, ProcessKey::of(pid));
+        true
     }
 
     pub(super) fn whereis(&self, name: &Atom) -> Option<Pid> {
-        let (id, serial) = *self.names.get(name)?;
-        Some(Pid {
-            node: self.node.clone(),
-            id,
-            serial,
-            creation: self.creation,
-        })
+        self.names.get(name).map(|key| self.pid_of(*key))
     }
 
     pub(super) fn is_alive(&mut self, pid: &Pid) -> bool {
         self.find(pid).is_some()
     }
 
+    /// Returns `None` if the process has ended, or belongs to another node or an earlier run.
     fn find(&mut self, pid: &Pid) -> Option<&mut ProcessEntry> {
-        let is_ours = pid.node == self.node && pid.creation == self.creation;
-        self.processes
-            .get_mut(&(pid.id, pid.serial))
-            .filter(|_| is_ours)
+        if pid.node != self.node || pid.creation != self.creation {
+            return None;
+        }
+        self.processes.get_mut(&ProcessKey::of(pid))
     }
 
     fn find_by_pid_or_name(&mut self, item: &PidOrName) -> Option<&mut ProcessEntry> {
@@ -188,77 +222,35 @@ impl ErlangProcessTable {
         }
     }
 
-    /// Handles a control message for a process of this node.
+    /// Handles a control message for a process of this node. Returns the signals that result.
     pub(super) fn receive(
         &mut self,
         control: DistMessage,
         payload: Vec<u8>,
     ) -> Vec<OutgoingSignal> {
         match control {
+            DistMessage::Link { from, to } => return self.handle_link(from, to),
+            DistMessage::Unlink { id, from, to } => return self.handle_unlink(id, &from, to),
+            DistMessage::LinkExit { from, to } => return self.handle_link_exit(from, &to, payload),
+            DistMessage::Exit { from, to } => return self.handle_exit(from, &to, payload),
+            DistMessage::Monitor {
+                from,
+                item,
+                reference,
+            } => return self.handle_monitor(from, item, reference),
+            DistMessage::SpawnReply {
+                request,
+                to,
+                result,
+                ..
+            } => return self.handle_spawn_reply(request, to, result),
+
+            // The remaining messages never cause a signal.
             DistMessage::Send { to } => self.deliver(&to, InboxEvent::Message(payload)),
             DistMessage::SendToName { name, .. } => {
                 if let Some(pid) = self.whereis(&name) {
                     self.deliver(&pid, InboxEvent::Message(payload));
                 }
-            }
-            DistMessage::Link { from, to } => {
-                let Some(process) = self.find(&to) else {
-                    let exit = DistMessage::LinkExit {
-                        from: to,
-                        to: from.clone(),
-                    };
-                    return vec![OutgoingSignal::new(&from, exit, atom("noproc"))];
-                };
-                // Ignore the link request if the local process has sent an unlink request that is
-                // not acknowledged yet. That unlink request will remove the link on the other side.
-                if !process.pending_unlinks.contains_key(&from) {
-                    process.links.insert(from);
-                }
-            }
-            DistMessage::Unlink { id, from, to } => {
-                if let Some(process) = self.find(&to) {
-                    process.links.remove(&from);
-                }
-                let answer = DistMessage::UnlinkAck {
-                    id,
-                    from: to,
-                    to: from.clone(),
-                };
-                return vec![OutgoingSignal::new(&from, answer, Vec::new())];
-            }
-            DistMessage::LinkExit { from, to } => {
-                if self
-                    .find(&to)
-                    .is_some_and(|process| process.links.remove(&from))
-                {
-                    return self.deliver_exit(from, &to, payload);
-                }
-            }
-            DistMessage::Exit { from, to } if is_atom(&payload, "kill") => {
-                self.deliver(
-                    &to,
-                    InboxEvent::Exit {
-                        from,
-                        reason: atom("killed"),
-                    },
-                );
-                return self.end(&to, &atom("killed"));
-            }
-            DistMessage::Exit { from, to } => return self.deliver_exit(from, &to, payload),
-            DistMessage::Monitor {
-                from,
-                item,
-                reference,
-            } => {
-                let Some(process) = self.find_by_pid_or_name(&item) else {
-                    let down = DistMessage::Down {
-                        item,
-                        to: from.clone(),
-                        reference,
-                    };
-                    return vec![OutgoingSignal::new(&from, down, atom("noproc"))];
-                };
-                process.monitored_by.insert(reference, (from, item));
             }
             DistMessage::Demonitor {
                 item, reference, ..
@@ -271,91 +263,168 @@ impl ErlangProcessTable {
                 item,
                 to,
                 reference,
-            } => {
-                if self
-                    .find(&to)
-                    .is_some_and(|process| process.monitors.remove(&reference).is_some())
-                {
-                    self.deliver(
-                        &to,
-                        InboxEvent::Down {
-                            reference,
-                            item,
-                            reason: payload,
-                        },
-                    );
-                }
-            }
-            DistMessage::SpawnReply {
-                request,
-                to,
-                result,
-                ..
-            } => return self.handle_spawn_reply(request, to, result),
+            } => self.fire_monitor(&to, reference, item, payload),
             DistMessage::UnlinkAck { id, from, to } => {
-                if let Some(process) = self
-                    .find(&to)
-                    .filter(|process| process.pending_unlinks.get(&from) == Some(&id))
+                if let Some(process) = self.find(&to)
+                    && process.pending_unlinks.get(&from) == Some(&id)
                 {
                     process.pending_unlinks.remove(&from);
                 }
             }
-            // The table handles neither: `Cluster` handles spawn requests, and local processes have
-            // no aliases.
+            // `LocalNode` handles spawn requests, and local processes have no aliases.
             DistMessage::Spawn(_) | DistMessage::SendToAlias { .. } => {}
         }
         Vec::new()
+    }
+
+    fn handle_link(&mut self, sender: Pid, local: Pid) -> Vec<OutgoingSignal> {
+        let Some(process) = self.find(&local) else {
+            let exit = DistMessage::LinkExit {
+                from: local,
+                to: sender.clone(),
+            };
+            return vec![OutgoingSignal::new(&sender, exit, atom("noproc"))];
+        };
+
+        // Ignore the link request if the local process has sent an unlink request that is not
+        // acknowledged yet. That unlink request will remove the link on the other side.
+        if !process.pending_unlinks.contains_key(&sender) {
+            process.links.insert(sender);
+        }
+        Vec::new()
+    }
+
+    fn handle_unlink(&mut self, id: u64, sender: &Pid, local: Pid) -> Vec<OutgoingSignal> {
+        if let Some(process) = self.find(&local) {
+            process.links.remove(sender);
+        }
+
+        let acknowledgement = DistMessage::UnlinkAck {
+            id,
+            from: local,
+            to: sender.clone(),
+        };
+        vec![OutgoingSignal::new(sender, acknowledgement, Vec::new())]
+    }
+
+    fn handle_link_exit(&mut self, from: Pid, to: &Pid, reason: Vec<u8>) -> Vec<OutgoingSignal> {
+        let Some(process) = self.find(to) else {
+            return Vec::new();
+        };
+
+        let was_linked = process.links.remove(&from);
+        if was_linked {
+            self.deliver_exit(from, to, reason)
+        } else {
+            Vec::new()
+        }
+    }
+
+    /// Handles an explicit exit signal. The reason `kill` ends any process, with the reason
+    /// `killed`.
+    fn handle_exit(&mut self, from: Pid, to: &Pid, reason: Vec<u8>) -> Vec<OutgoingSignal> {
+        if !is_atom(&reason, "kill") {
+            return self.deliver_exit(from, to, reason);
+        }
+
+        let event = InboxEvent::Exit {
+            from,
+            reason: atom("killed"),
+        };
+        self.deliver(to, event);
+        self.end(to, &atom("killed"))
+    }
+
+    fn handle_monitor(
+        &mut self,
+        watcher: Pid,
+        item: PidOrName,
+        reference: Reference,
+    ) -> Vec<OutgoingSignal> {
+        let Some(process) = self.find_by_pid_or_name(&item) else {
+            let down = DistMessage::Down {
+                item,
+                to: watcher.clone(),
+                reference,
+            };
+            return vec![OutgoingSignal::new(&watcher, down, atom("noproc"))];
+        };
+
+        let monitor = IncomingMonitor { watcher, item };
+        process.monitored_by.insert(reference, monitor);
+        Vec::new()
+    }
+
+    /// Tells the local process `watcher` that `item` has ended, unless it has removed the monitor.
+    fn fire_monitor(
+        &mut self,
+        watcher: &Pid,
+        reference: Reference,
+        item: PidOrName,
+        reason: Vec<u8>,
+    ) {
+        let Some(process) = self.find(watcher) else {
+            return;
+        };
+
+        let monitor = process.monitors.remove(&reference);
+        if monitor.is_some() {
+            let event = InboxEvent::Down {
+                reference,
+                item,
+                reason,
+            };
+            self.deliver(watcher, event);
+        }
     }
 
     /// Delivers an exit signal to the inbox of the process `to`. A process that was spawned to run
     /// one function is an exception, because nothing reads its inbox. The signal ends such a
     /// process, unless the reason is `normal`.
     fn deliver_exit(&mut self, from: Pid, to: &Pid, reason: Vec<u8>) -> Vec<OutgoingSignal> {
-        if self
-            .find(to)
-            .is_some_and(|process| process.inbox.is_closed())
+        if let Some(process) = self.find(to)
+            && process.inbox.is_closed()
             && !is_atom(&reason, "normal")
         {
             return self.end(to, &reason);
         }
+
         self.deliver(to, InboxEvent::Exit { from, reason });
         Vec::new()
     }
 
+    /// Handles the answer to a spawn request, whose reference also identifies the monitor on the
+    /// new process.
     fn handle_spawn_reply(
         &mut self,
         request: Reference,
-        to: Pid,
+        requester: Pid,
         result: Result<Pid, Atom>,
     ) -> Vec<OutgoingSignal> {
-        let watched = self
-            .find(&to)
-            .and_then(|process| process.monitors.get_mut(&request));
-        match (watched, result) {
-            (Some((_, item)), Ok(pid)) => {
-                *item = PidOrName::Pid(pid);
-                self.deliver(&to, InboxEvent::Spawned { request });
+        let new_pid = match result {
+            Ok(pid) => pid,
+            Err(reason) => {
+                let reason = atom(reason.as_str());
+                self.fire_monitor(&requester, request, PidOrName::NOT_YET_SPAWNED, reason);
+                return Vec::new();
             }
-            // The process that sent the spawn request has ended, so remove its monitor on the new
-            // process.
-            (None, Ok(pid)) => {
-                let demonitor = DistMessage::Demonitor {
-                    from: to,
-                    item: PidOrName::Pid(pid.clone()),
-                    reference: request,
-                };
-                return vec![OutgoingSignal::new(&pid, demonitor, Vec::new())];
-            }
-            (_, Err(reason)) => {
-                let down = DistMessage::Down {
-                    item: PidOrName::Name(Atom::new("")),
-                    to,
-                    reference: request,
-                };
-                return self.receive(down, atom(reason.as_str()));
-            }
+        };
+
+        if let Some(process) = self.find(&requester)
+            && let Some(monitor) = process.monitors.get_mut(&request)
+        {
+            monitor.item = PidOrName::Pid(new_pid);
+            self.deliver(&requester, InboxEvent::Spawned { request });
+            return Vec::new();
         }
-        Vec::new()
+
+        // The requester has ended or has no such monitor, so remove the monitor on the other node.
+        let demonitor = DistMessage::Demonitor {
+            from: requester,
+            item: PidOrName::Pid(new_pid.clone()),
+            reference: request,
+        };
+        vec![OutgoingSignal::new(&new_pid, demonitor, Vec::new())]
     }
 
     /// Links the local process `pid` to the process `other`.
@@ -365,14 +434,12 @@ impl ErlangProcessTable {
         };
         process.pending_unlinks.remove(other);
         process.links.insert(other.clone());
-        vec![OutgoingSignal::new(
-            other,
-            DistMessage::Link {
-                from: pid.clone(),
-                to: other.clone(),
-            },
-            Vec::new(),
-        )]
+
+        let link = DistMessage::Link {
+            from: pid.clone(),
+            to: other.clone(),
+        };
+        vec![OutgoingSignal::new(other, link, Vec::new())]
     }
 
     pub(super) fn unlink(&mut self, pid: &Pid, other: &Pid) -> Vec<OutgoingSignal> {
@@ -380,12 +447,15 @@ impl ErlangProcessTable {
         // processes.
         self.last_reference += 1;
         let id = self.last_reference;
+
         let Some(process) = self.find(pid) else {
             return Vec::new();
         };
-        if !process.links.remove(other) {
+        let was_linked = process.links.remove(other);
+        if !was_linked {
             return Vec::new();
         }
+
         process.pending_unlinks.insert(other.clone(), id);
         let unlink = DistMessage::Unlink {
             id,
@@ -400,54 +470,58 @@ impl ErlangProcessTable {
     pub(super) fn add_monitor(&mut self, pid: &Pid, node: &Atom, item: PidOrName) -> Reference {
         let reference = self.new_reference();
         if let Some(process) = self.find(pid) {
-            process
-                .monitors
-                .insert(reference.clone(), (node.clone(), item));
+            let monitor = OutgoingMonitor {
+                node: node.clone(),
+                item,
+            };
+            process.monitors.insert(reference.clone(), monitor);
         }
         reference
     }
 
     pub(super) fn demonitor(&mut self, pid: &Pid, reference: &Reference) -> Vec<OutgoingSignal> {
-        let watched = self
-            .find(pid)
-            .and_then(|process| process.monitors.remove(reference));
-        watched
-            .and_then(|watched| demonitor_signal(pid, reference.clone(), watched))
-            .into_iter()
-            .collect()
+        let Some(process) = self.find(pid) else {
+            return Vec::new();
+        };
+        let Some(monitor) = process.monitors.remove(reference) else {
+            return Vec::new();
+        };
+        Vec::from_iter(demonitor_signal(pid, reference.clone(), monitor))
     }
 
     /// Ends a process: its links and monitors receive the reason.
     pub(super) fn end(&mut self, pid: &Pid, reason: &[u8]) -> Vec<OutgoingSignal> {
-        if self.find(pid).is_none() {
+        if !self.is_alive(pid) {
             return Vec::new();
         }
-        let Some(process) = self.processes.remove(&(pid.id, pid.serial)) else {
+        let key = ProcessKey::of(pid);
+        let Some(process) = self.processes.remove(&key) else {
             return Vec::new();
         };
-        self.names.retain(|_, named| *named != (pid.id, pid.serial));
-        let exits = process.links.into_iter().map(|to| {
+        self.names.retain(|_, owner| *owner != key);
+
+        let mut signals = Vec::new();
+        for linked in process.links {
             let exit = DistMessage::LinkExit {
                 from: pid.clone(),
-                to: to.clone(),
+                to: linked.clone(),
             };
-            OutgoingSignal::new(&to, exit, reason.to_vec())
-        });
-        let downs = process
-            .monitored_by
-            .into_iter()
-            .map(|(reference, (to, item))| {
-                let down = DistMessage::Down {
-                    item,
-                    to: to.clone(),
-                    reference,
-                };
-                OutgoingSignal::new(&to, down, buffers::copy(reason))
-            });
-        let watched = process.monitors.into_iter();
-        let others =
-            watched.filter_map(|(reference, watched)| demonitor_signal(pid, reference, watched));
-        exits.chain(downs).chain(others).collect()
+            signals.push(OutgoingSignal::new(&linked, exit, reason.to_vec()));
+        }
+        for (reference, IncomingMonitor { watcher, item }) in process.monitored_by {
+            let down = DistMessage::Down {
+                item,
+                to: watcher.clone(),
+                reference,
+            };
+            signals.push(OutgoingSignal::new(&watcher, down, buffers::copy(reason)));
+        }
+        for (reference, monitor) in process.monitors {
+            if let Some(demonitor) = demonitor_signal(pid, reference, monitor) {
+                signals.push(demonitor);
+            }
+        }
+        signals
     }
 
     /// Handles the loss of `node`: every link and monitor to a process on that node fires with the
@@ -456,24 +530,25 @@ impl ErlangProcessTable {
         for process in self.processes.values_mut() {
             process
                 .monitored_by
-                .retain(|_, (watcher, _)| watcher.node != *node);
+                .retain(|_, monitor| monitor.watcher.node != *node);
             process
                 .pending_unlinks
                 .retain(|other, _| other.node != *node);
-            let links = process.links.extract_if(|link| link.node == *node);
-            let exits = links.map(|from| InboxEvent::Exit {
-                from,
-                reason: atom("noconnection"),
-            });
-            let watched = process.monitors.extract_if(|_, (on, _)| on == node);
-            let downs = watched.map(|(reference, (_, item))| InboxEvent::Down {
-                reference,
-                item,
-                reason: atom("noconnection"),
-            });
-            for event in exits.chain(downs) {
-                // The send fails if nothing reads the process's inbox, which is harmless.
-                let _ = process.inbox.send(event);
+
+            // The sends fail if nothing reads the process's inbox, which is harmless.
+            for from in process.links.extract_if(|linked| linked.node == *node) {
+                let reason = atom("noconnection");
+                let _ = process.inbox.send(InboxEvent::Exit { from, reason });
+            }
+            let lost_monitors = process
+                .monitors
+                .extract_if(|_, monitor| monitor.node == *node);
+            for (reference, monitor) in lost_monitors {
+                let _ = process.inbox.send(InboxEvent::Down {
+                    reference,
+                    item: monitor.item,
+                    reason: atom("noconnection"),
+                });
             }
         }
     }
@@ -495,18 +570,21 @@ fn is_atom(term: &[u8], name: &str) -> bool {
 /// Builds the `Demonitor` message for a monitor. Returns `None` if the monitored process has not
 /// been spawned yet.
 fn demonitor_signal(
-    pid: &Pid,
+    watcher: &Pid,
     reference: Reference,
-    (node, item): (Atom, PidOrName),
+    monitor: OutgoingMonitor,
 ) -> Option<OutgoingSignal> {
-    let is_known = item != PidOrName::Name(Atom::new(""));
+    if monitor.item == PidOrName::NOT_YET_SPAWNED {
+        return None;
+    }
+
     let control = DistMessage::Demonitor {
-        from: pid.clone(),
-        item,
+        from: watcher.clone(),
+        item: monitor.item,
         reference,
     };
-    is_known.then(|| OutgoingSignal {
-        node,
+    Some(OutgoingSignal {
+        node: monitor.node,
         control,
         payload: Vec::new(),
     })
@@ -540,6 +618,7 @@ mod tests {
         assert!(
             table.register(Atom::new("name"), &pid) && !table.register(Atom::new("name"), &pid)
         );
+
         let reference = Reference {
             node: Atom::new("other@host"),
             creation: 1,
@@ -559,6 +638,7 @@ mod tests {
             reference: reference.clone(),
         };
         table.receive(monitor, Vec::new());
+
         let sent: Vec<_> = table
             .end(&pid, &atom("bye"))
             .into_iter()
@@ -585,6 +665,7 @@ mod tests {
             ]
         );
         assert_eq!(table.whereis(&Atom::new("name")), None);
+
         // The process has ended, so a new link fails with `noproc`.
         let sent = table.receive(
             DistMessage::Link {
@@ -601,6 +682,7 @@ mod tests {
         let (mut table, pid, mut events) = table();
         table.link(&pid, &other(1));
         let reference = table.add_monitor(&pid, &Atom::new("other@host"), PidOrName::Pid(other(2)));
+
         table.handle_node_down(&Atom::new("third@host"));
         assert!(events.try_recv().is_err());
         table.handle_node_down(&Atom::new("other@host"));
@@ -637,6 +719,7 @@ mod tests {
             atom("late"),
         );
         assert!(events.try_recv().is_err());
+
         let sent = table.receive(
             DistMessage::Exit {
                 from: other(1),
@@ -669,6 +752,7 @@ mod tests {
             atom("old"),
         );
         assert!(events.try_recv().is_err());
+
         table.receive(DistMessage::Send { to: pid }, atom("new"));
         assert_eq!(events.try_recv().unwrap(), InboxEvent::Message(atom("new")));
     }

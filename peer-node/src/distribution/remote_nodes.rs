@@ -1,5 +1,9 @@
 //! Tracks which other nodes are connected or connecting, and decides which attempt wins when two
 //! nodes connect to each other at the same time.
+//!
+//! Each attempt to connect gets a number. At most one attempt per node is current, and only the
+//! current attempt can establish a connection or report a failure. An incoming attempt replaces the
+//! current one, unless that is outgoing and this node has the greater name.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -48,68 +52,80 @@ pub(super) enum ConnectAction {
 }
 
 impl RemoteNodes {
-    fn next_attempt(&mut self, is_ours: bool) -> ConnectAttempt {
+    fn next_attempt_number(&mut self) -> u64 {
         self.last_attempt += 1;
-        ConnectAttempt {
-            number: self.last_attempt,
-            is_outgoing: is_ours,
-        }
+        self.last_attempt
     }
 
     /// Begins an attempt to connect, unless the node is connected or about to be.
     pub(super) fn begin_outgoing(&mut self, node: &Atom) -> ConnectAction {
         if self.is_closed {
             // Return a waiter whose sender is already dropped, so that awaiting it fails.
-            return ConnectAction::Wait(oneshot::channel().1);
+            let (_, waiter) = oneshot::channel();
+            return ConnectAction::Wait(waiter);
         }
-        let attempt = self.next_attempt(true);
-        let number = attempt.number;
-        let peer = self.nodes.entry(node.clone()).or_default();
-        if peer.connection.is_some() {
+
+        let number = self.next_attempt_number();
+        let state = self.nodes.entry(node.clone()).or_default();
+        if state.connection.is_some() {
             return ConnectAction::AlreadyConnected;
         }
-        let (waiter, result) = oneshot::channel();
-        peer.waiters.push(waiter);
-        if peer.attempt.is_some() {
-            return ConnectAction::Wait(result);
+
+        let (result_sender, waiter) = oneshot::channel();
+        state.waiters.push(result_sender);
+        if state.attempt.is_some() {
+            return ConnectAction::Wait(waiter);
         }
-        peer.attempt = Some(attempt);
-        ConnectAction::Dial(number, result)
+
+        state.attempt = Some(ConnectAttempt {
+            number,
+            is_outgoing: true,
+        });
+        ConnectAction::Dial(number, waiter)
     }
 
     /// Decides how to answer an incoming connection from `node`. Returns the status, and the
     /// attempt number unless the attempt is rejected.
     pub(super) fn admit_incoming(
         &mut self,
-        own: &Atom,
+        own_name: &Atom,
         node: &Atom,
     ) -> (HandshakeStatus, Option<u64>) {
-        if self.is_closed || own == node {
+        if self.is_closed || own_name == node {
             return (HandshakeStatus::NotAllowed, None);
         }
-        let attempt = self.next_attempt(false);
-        let number = attempt.number;
-        let peer = self.nodes.entry(node.clone()).or_default();
-        let status = match &peer.attempt {
-            _ if peer.connection.is_some() => HandshakeStatus::Alive,
+
+        let number = self.next_attempt_number();
+        let state = self.nodes.entry(node.clone()).or_default();
+        let is_simultaneous = state
+            .attempt
+            .as_ref()
+            .is_some_and(|attempt| attempt.is_outgoing);
+        let status = if state.connection.is_some() {
+            HandshakeStatus::Alive
+        } else if is_simultaneous {
             // Both nodes compare the two names, so they agree on which attempt wins.
-            Some(ConnectAttempt {
-                is_outgoing: true, ..
-            }) if own.as_str() > node.as_str() => {
+            if own_name.as_str() > node.as_str() {
                 return (HandshakeStatus::Nok, None);
             }
-            Some(ConnectAttempt {
-                is_outgoing: true, ..
-            }) => HandshakeStatus::OkSimultaneous,
-            _ => HandshakeStatus::Ok,
+            HandshakeStatus::OkSimultaneous
+        } else {
+            HandshakeStatus::Ok
         };
-        peer.attempt = Some(attempt);
+
+        state.attempt = Some(ConnectAttempt {
+            number,
+            is_outgoing: false,
+        });
         (status, Some(number))
     }
 
     /// Whether attempt `number` is still the current attempt for `node`.
     pub(super) fn is_current(&self, node: &Atom, number: u64) -> bool {
-        let attempt = self.nodes.get(node).and_then(|peer| peer.attempt.as_ref());
+        let attempt = self
+            .nodes
+            .get(node)
+            .and_then(|state| state.attempt.as_ref());
         attempt.is_some_and(|attempt| attempt.number == number)
     }
 
@@ -119,15 +135,14 @@ impl RemoteNodes {
     /// Call this when the other node has accepted attempt `number`. That node refuses all other
     /// attempts until the accepted attempt ends.
     pub(super) fn make_current(&mut self, node: &Atom, number: u64) -> bool {
-        let attempt = self
-            .nodes
-            .get_mut(node)
-            .and_then(|peer| peer.attempt.as_mut());
-        let Some(attempt) = attempt.filter(|attempt| attempt.is_outgoing) else {
-            return false;
-        };
-        attempt.number = number;
-        true
+        if let Some(state) = self.nodes.get_mut(node)
+            && let Some(attempt) = &mut state.attempt
+            && attempt.is_outgoing
+        {
+            attempt.number = number;
+            return true;
+        }
+        false
     }
 
     /// Records that attempt `number` has established `connection`. Returns false if that attempt is
@@ -141,10 +156,11 @@ impl RemoteNodes {
         if !self.is_current(node, number) {
             return false;
         }
-        let peer = self.nodes.entry(node.clone()).or_default();
-        peer.attempt = None;
-        peer.connection = Some(connection.clone());
-        for waiter in peer.waiters.drain(..) {
+
+        let state = self.nodes.entry(node.clone()).or_default();
+        state.attempt = None;
+        state.connection = Some(connection.clone());
+        for waiter in state.waiters.drain(..) {
             // The send fails if the waiter has given up, which is harmless.
             let _ = waiter.send(Ok(()));
         }
@@ -157,11 +173,12 @@ impl RemoteNodes {
         if !self.is_current(node, number) {
             return;
         }
-        let Some(peer) = self.nodes.get_mut(node) else {
+        let Some(state) = self.nodes.get_mut(node) else {
             return;
         };
-        peer.attempt = None;
-        for waiter in peer.waiters.drain(..) {
+
+        state.attempt = None;
+        for waiter in state.waiters.drain(..) {
             // The send fails if the waiter has given up, which is harmless.
             let _ = waiter.send(Err(error.clone()));
         }
@@ -175,20 +192,18 @@ impl RemoteNodes {
         node: &Atom,
         only: Option<&Arc<DistConnection>>,
     ) -> Option<Arc<DistConnection>> {
-        let peer = self.nodes.get_mut(node)?;
-        let is_meant = |connection: &mut Arc<DistConnection>| {
-            only.is_none_or(|only| Arc::ptr_eq(only, connection))
-        };
-        let taken = peer.connection.take_if(is_meant);
+        let state = self.nodes.get_mut(node)?;
+        let connection = state
+            .connection
+            .take_if(|current| only.is_none_or(|expected| Arc::ptr_eq(expected, current)));
         self.remove_if_unused(node);
-        taken
+        connection
     }
 
     fn remove_if_unused(&mut self, node: &Atom) {
-        if self
-            .nodes
-            .get(node)
-            .is_some_and(|peer| peer.connection.is_none() && peer.attempt.is_none())
+        if let Some(state) = self.nodes.get(node)
+            && state.connection.is_none()
+            && state.attempt.is_none()
         {
             self.nodes.remove(node);
         }
@@ -201,7 +216,7 @@ impl RemoteNodes {
     pub(super) fn connections(&self) -> Vec<Arc<DistConnection>> {
         self.nodes
             .values()
-            .filter_map(|peer| peer.connection.clone())
+            .filter_map(|state| state.connection.clone())
             .collect()
     }
 
@@ -210,7 +225,7 @@ impl RemoteNodes {
         let connected = self
             .nodes
             .iter()
-            .filter(|(_, peer)| peer.connection.is_some());
+            .filter(|(_, state)| state.connection.is_some());
         let mut names: Vec<_> = connected.map(|(name, _)| name.clone()).collect();
         names.sort();
         names
@@ -219,8 +234,8 @@ impl RemoteNodes {
     /// Closes all connections, and refuses new ones.
     pub(super) fn close(&mut self) {
         self.is_closed = true;
-        for (_, peer) in self.nodes.drain() {
-            if let Some(connection) = peer.connection {
+        for (_, state) in self.nodes.drain() {
+            if let Some(connection) = state.connection {
                 connection.close();
             }
         }
@@ -239,7 +254,8 @@ mod tests {
     #[test]
     fn of_two_simultaneous_attempts_the_greater_name_wins() {
         let [small_name, large_name] = names();
-        let (mut small, mut large) = (RemoteNodes::default(), RemoteNodes::default());
+        let mut small = RemoteNodes::default();
+        let mut large = RemoteNodes::default();
         assert!(matches!(
             small.begin_outgoing(&large_name),
             ConnectAction::Dial(1, _)
@@ -256,6 +272,7 @@ mod tests {
             large.admit_incoming(&large_name, &small_name),
             (HandshakeStatus::Nok, None)
         );
+
         let (status, number) = small.admit_incoming(&small_name, &large_name);
         assert_eq!(status, HandshakeStatus::OkSimultaneous);
         assert!(
@@ -267,44 +284,47 @@ mod tests {
     #[test]
     fn an_accepted_attempt_replaces_a_later_one() {
         let [_, name] = names();
-        let mut peers = RemoteNodes::default();
-        let connection = |peers: &mut RemoteNodes| match peers.begin_outgoing(&name) {
+        let mut remote_nodes = RemoteNodes::default();
+        let dial = |remote_nodes: &mut RemoteNodes| match remote_nodes.begin_outgoing(&name) {
             ConnectAction::Dial(number, _) => number,
             next => panic!("{next:?}"),
         };
-        let first = connection(&mut peers);
-        peers.fail_attempt(&name, first, &Error::new(ErrorKind::Io, "", ""));
-        assert!(!peers.make_current(&name, first));
-        let second = connection(&mut peers);
-        assert!(peers.make_current(&name, first) && !peers.is_current(&name, second));
+
+        let first = dial(&mut remote_nodes);
+        remote_nodes.fail_attempt(&name, first, &Error::new(ErrorKind::Io, "", ""));
+        assert!(!remote_nodes.make_current(&name, first));
+
+        let second = dial(&mut remote_nodes);
+        assert!(remote_nodes.make_current(&name, first) && !remote_nodes.is_current(&name, second));
     }
 
     #[test]
     fn a_failure_reaches_all_who_wait() {
         let [_, name] = names();
-        let mut peers = RemoteNodes::default();
-        let ConnectAction::Dial(number, first) = peers.begin_outgoing(&name) else {
+        let mut remote_nodes = RemoteNodes::default();
+        let ConnectAction::Dial(number, first) = remote_nodes.begin_outgoing(&name) else {
             panic!()
         };
-        let ConnectAction::Wait(second) = peers.begin_outgoing(&name) else {
+        let ConnectAction::Wait(second) = remote_nodes.begin_outgoing(&name) else {
             panic!()
         };
-        peers.fail_attempt(
+        remote_nodes.fail_attempt(
             &name,
             number + 1,
             &Error::new(ErrorKind::Io, "", "another attempt"),
         );
-        peers.fail_attempt(
+        remote_nodes.fail_attempt(
             &name,
             number,
             &Error::new(ErrorKind::Io, "", "this attempt"),
         );
+
         for waiter in [first, second] {
             let error = peer_base::util::threads::block_on(waiter)
                 .unwrap()
                 .unwrap_err();
             assert!(error.to_string().contains("this attempt"));
         }
-        assert!(peers.nodes.is_empty());
+        assert!(remote_nodes.nodes.is_empty());
     }
 }

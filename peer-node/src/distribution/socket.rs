@@ -16,7 +16,7 @@ pub(super) async fn read_exact(stream: &TcpStream, bytes: &mut [u8]) -> io::Resu
         stream.readable().await?;
         match stream.try_read(&mut bytes[filled..]) {
             Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
-            Ok(more) => filled += more,
+            Ok(byte_count) => filled += byte_count,
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
             Err(error) => return Err(error),
         }
@@ -24,26 +24,32 @@ pub(super) async fn read_exact(stream: &TcpStream, bytes: &mut [u8]) -> io::Resu
     Ok(())
 }
 
+pub(super) async fn read_array<const N: usize>(stream: &TcpStream) -> io::Result<[u8; N]> {
+    let mut bytes = [0; N];
+    read_exact(stream, &mut bytes).await?;
+    Ok(bytes)
+}
+
 pub(super) async fn read_message(stream: &TcpStream) -> io::Result<Vec<u8>> {
-    let mut length = [0; 2];
-    read_exact(stream, &mut length).await?;
-    let length = usize::from(u16::from_be_bytes(length));
+    let prefix = read_array(stream).await?;
+    let length = usize::from(u16::from_be_bytes(prefix));
     if length > MAX_MESSAGE_BYTES {
         return Err(io::Error::new(
             io::ErrorKind::InvalidData,
             format!("it sent a message of {length} bytes"),
         ));
     }
+
     let mut bytes = vec![0; length];
     read_exact(stream, &mut bytes).await?;
     Ok(bytes)
 }
 
-/// Reads until the other side closes the connection, at most `longest` bytes.
-pub(super) async fn read_to_end(stream: &TcpStream, longest: usize) -> io::Result<Vec<u8>> {
+/// Reads until the other side closes the connection, at most `max_length` bytes.
+pub(super) async fn read_to_end(stream: &TcpStream, max_length: usize) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let mut byte = [0];
-    while bytes.len() < longest {
+    while bytes.len() < max_length {
         match read_exact(stream, &mut byte).await {
             Ok(()) => bytes.push(byte[0]),
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => break,

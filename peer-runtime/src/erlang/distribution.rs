@@ -1,98 +1,140 @@
 //! Uses Erlang distribution, the protocol between Erlang nodes, as the control connection of an
 //! Erlang node. The origin acts as an Erlang node itself. One of its Erlang processes plays the
 //! role of the control process in OTP's `peer` module.
+//!
+//! The rest of the origin speaks the same protocol as with any other Erlang node, over one end of a
+//! socket pair. A bridge at the other end turns these control messages into calls and messages of
+//! the distribution, and writes the replies and the node's own messages back to the socket.
 
 use std::io;
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use peer_base::util::io_thread::{self, PendingFutures};
 use peer_base::util::name;
 use peer_base::util::timeouts::{Deadline, UNLIMITED};
 use peer_node::diag::error::Error;
 use peer_node::distribution::gen_server::{self, GenServerRequest};
-use peer_node::distribution::{self, InboxEvent, NodeChange, NodeEvent, Process, RpcOutcome};
+use peer_node::distribution::{
+    self, ErlangFunction, InboxEvent, NodeChange, NodeEvent, Process, RpcOutcome,
+};
 use peer_node::protocol::erlang::term_socket::TermSocket;
-use peer_node::term::reader::Reader;
+use peer_node::term::reader::{Problem, Reader};
 use peer_node::term::{Atom, Pid, Term, writer};
 use tokio::sync::Mutex;
 
 use crate::calls::connection::{ConnectionContext, ConnectionEvent};
+
+/// The type of a node's name. Nodes with different types cannot connect.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum NameType {
+    Short,
+    Long,
+}
+
+/// An Erlang node that the origin runs, with the settings for which it was started.
+struct OriginNode {
+    cookie: Option<String>,
+    name_type: NameType,
+    node: distribution::Node,
+}
 
 /// Returns the Erlang node that the origin itself runs for peers whose options name no cluster.
 /// There is one such node for each combination of cookie and name type (short or long). The default
 /// cookie is random.
 pub(super) async fn origin_node(
     cookie: Option<&str>,
-    is_long: bool,
+    name_type: NameType,
 ) -> Result<distribution::LocalNodeHandle, Error> {
-    static NODES: Mutex<Vec<(Option<String>, bool, distribution::Node)>> =
-        Mutex::const_new(Vec::new());
+    static NODES: Mutex<Vec<OriginNode>> = Mutex::const_new(Vec::new());
+
     let mut nodes = NODES.lock().await;
-    if let Some((.., node)) = nodes
-        .iter()
-        .find(|node| (node.0.as_deref(), node.1) == (cookie, is_long))
-    {
-        return Ok(node.member());
+    for running in nodes.iter() {
+        if running.cookie.as_deref() == cookie && running.name_type == name_type {
+            return Ok(running.node.member());
+        }
     }
-    let name = format!(
-        "{}@{}",
-        name::random_name(None),
-        if is_long { "127.0.0.1" } else { "localhost" }
-    );
-    let options = cookie.map_or_else(distribution::node, |cookie| {
-        distribution::node().cookie(cookie)
+
+    let node = start_origin_node(cookie, name_type).await?;
+    let handle = node.member();
+    nodes.push(OriginNode {
+        cookie: cookie.map(str::to_owned),
+        name_type,
+        node,
     });
+    Ok(handle)
+}
+
+async fn start_origin_node(
+    cookie: Option<&str>,
+    name_type: NameType,
+) -> Result<distribution::Node, Error> {
+    let host = match name_type {
+        NameType::Short => "localhost",
+        NameType::Long => "127.0.0.1",
+    };
+    let name = format!("{}@{host}", name::random_name(None));
+
     // Disable the timeout for ticks, which are Erlang's heartbeats. These peers run on this
     // machine, so the kernel reports when one exits. A peer that stops sending ticks is merely
     // paused.
-    let node = options.name(name).ticktime(UNLIMITED).start().await?;
-    let member = node.member();
-    nodes.push((cookie.map(str::to_owned), is_long, node));
-    Ok(member)
+    let mut options = distribution::node().name(name).ticktime(UNLIMITED);
+    if let Some(cookie) = cookie {
+        options = options.cookie(cookie);
+    }
+    options.start().await
 }
 
 /// Forwards control messages between `socket` and an Erlang node, until the socket is closed. The
 /// node sends its messages to `process`, whose pid it was given at startup.
 pub(super) fn spawn_bridge(
-    member: distribution::LocalNodeHandle,
+    local_node: distribution::LocalNodeHandle,
     mut process: Process,
     socket: UnixStream,
     context: ConnectionContext,
 ) -> io::Result<()> {
     let mut socket = TermSocket::new(socket)?;
-    let mut nodes = member.monitor_nodes();
+    let mut node_monitor = local_node.monitor_nodes();
+
     io_thread::spawn(async move {
-        let mut control = DistributionBridge {
-            member: Arc::new(member),
+        let mut bridge = DistributionBridge {
+            local_node: Arc::new(local_node),
             node: None,
             calls: PendingFutures::new(),
         };
+
+        // Returning drops `process`, which makes the Erlang node exit.
         loop {
-            let answer = tokio::select! {
-                sent = socket.next() => match sent {
-                    Some(term) => {
-                        control.handle_control_message(&process, &term).await;
-                        None
-                    }
-                    // Returning drops `process`, which makes the Erlang node exit.
-                    None => return,
-                },
-                Some(reply) = io_thread::next_completed(&mut control.calls), if !control.calls.is_empty() => Some(reply),
-                Ok(change) = nodes.next_change(UNLIMITED) => {
-                    control.report_silence(change, &context);
+            let has_calls = !bridge.calls.is_empty();
+            let to_control_process = tokio::select! {
+                message = socket.next() => {
+                    let Some(message) = message else { return };
+                    // A malformed message is ignored.
+                    let _ = bridge.handle_control_message(&process, &message).await;
+                    None
+                }
+                Some(reply) = io_thread::next_completed(&mut bridge.calls), if has_calls => {
+                    Some(reply)
+                }
+                Ok(change) = node_monitor.next_change(UNLIMITED) => {
+                    bridge.report_silence(change, &context);
                     None
                 }
                 event = process.next(Deadline::at(None), |_| true) => match event {
-                    Some(InboxEvent::Message(message)) => control.handle_node_message(&process, message).await,
+                    Some(InboxEvent::Message(message)) => {
+                        bridge.handle_node_message(&process, message).await
+                    }
                     Some(_) => None,
                     None => return,
                 },
             };
-            if let Some(answer) = answer
-                && socket.send(&answer).await.is_err()
-            {
-                return;
+
+            if let Some(message) = to_control_process {
+                let result = socket.send(&message).await;
+                if result.is_err() {
+                    return;
+                }
             }
         }
     });
@@ -100,7 +142,7 @@ pub(super) fn spawn_bridge(
 }
 
 struct DistributionBridge {
-    member: Arc<distribution::LocalNodeHandle>,
+    local_node: Arc<distribution::LocalNodeHandle>,
     /// The name of the Erlang node, known once the node has started.
     node: Option<Atom>,
     /// The calls in flight. Each future resolves to the encoded reply.
@@ -112,16 +154,12 @@ impl DistributionBridge {
     /// origin then kills the node. Without this report, the node would exit with status 0, as if it
     /// had finished normally.
     fn report_silence(&self, change: NodeChange, context: &ConnectionContext) {
-        if let NodeChange {
-            event: NodeEvent::Down { node, reason },
-            was_silent: true,
-        } = change
+        if change.was_silent
+            && let NodeEvent::Down { node, reason } = change.event
             && self.node == Some(node)
         {
-            context
-                .peer
-                .console
-                .note(&format!("lost the control connection: {reason}"));
+            let note = format!("lost the control connection: {reason}");
+            context.peer.console.note(&note);
             context.report(ConnectionEvent::HeartbeatsMissed);
         }
     }
@@ -141,11 +179,12 @@ impl DistributionBridge {
                 // The request is `{starting, Node}`, which OTP 27 and later send.
                 _ => writer::atom(&mut answer, "ok"),
             }
-            self.member
+            self.local_node
                 .send(&from, gen_server::encode_reply(tag, &answer))
                 .await;
             return None;
         }
+
         let mut parts = Reader::new(&message);
         parts.tuple().ok()?;
         match &*parts.atom().ok()? {
@@ -158,98 +197,111 @@ impl DistributionBridge {
         }
     }
 
-    /// Handles a message from the control process.
-    async fn handle_control_message(&mut self, process: &Process, term: &[u8]) -> Option<()> {
-        let mut parts = Reader::new(term);
-        parts.tuple().ok()?;
-        match &*parts.atom().ok()? {
-            "call" => {
-                let seq = parts.skip().ok()?.to_vec();
-                let (module, function) = (
-                    parts.atom().ok()?.into_owned(),
-                    parts.atom().ok()?.into_owned(),
-                );
-                let (member, node, arguments) = (
-                    Arc::clone(&self.member),
-                    self.node.clone()?,
-                    parts.rest().to_vec(),
-                );
-                let leader = process.pid().clone();
-                self.calls.push(Box::pin(async move {
-                    let outcome = member
-                        .call(leader, &node, [&module, &function], &arguments, UNLIMITED)
-                        .await;
-                    if outcome.as_ref().is_err_and(Error::is_noconnection) {
-                        // Never reply here: when the node goes down, all its calls are answered
-                        // with the reason.
-                        return std::future::pending().await;
-                    }
-                    encode_reply(&seq, outcome)
-                }));
-            }
+    /// Handles a message from the control process. A call or a cast is dropped if the node has not
+    /// started yet.
+    async fn handle_control_message(
+        &mut self,
+        process: &Process,
+        message: &[u8],
+    ) -> Result<(), Problem> {
+        let mut parts = Reader::new(message);
+        parts.tuple()?;
+
+        match &*parts.atom()? {
+            "call" => self.start_call(process, &mut parts)?,
+            // `{cast, Module, Function, Arguments}`
             "cast" => {
-                let (module, function) = (
-                    parts.atom().ok()?.into_owned(),
-                    parts.atom().ok()?.into_owned(),
-                );
-                self.member.cast(
-                    process,
-                    self.node.as_ref()?,
-                    [&module, &function],
-                    parts.rest(),
-                );
+                let module = parts.atom()?;
+                let function = parts.atom()?;
+                if let Some(node) = &self.node {
+                    let function = ErlangFunction::new(&module, &function);
+                    self.local_node.cast(process, node, function, parts.rest());
+                }
             }
+            // `{message, To, Message}`
             "message" => {
-                let to = Term::decode(parts.skip().ok()?).ok()?;
+                let to = Term::decode(parts.skip()?)?;
                 self.deliver(to, parts.rest().to_vec()).await;
             }
+            // `{io_reply, To, Reference, Reply}`, which the recipient gets without `To`.
             "io_reply" => {
-                let to = Term::decode(parts.skip().ok()?).ok()?;
-                let mut answer = Vec::new();
-                writer::tuple(&mut answer, 3);
-                writer::atom(&mut answer, "io_reply");
-                answer.extend_from_slice(parts.rest());
-                self.deliver(to, answer).await;
+                let to = Term::decode(parts.skip()?)?;
+                let mut reply = Vec::new();
+                writer::tuple(&mut reply, 3);
+                writer::atom(&mut reply, "io_reply");
+                reply.extend_from_slice(parts.rest());
+                self.deliver(to, reply).await;
             }
             _ => {}
         }
-        Some(())
+        Ok(())
     }
 
-    /// Sends a message. A message to a third node is sent in a separate task, so that a slow
-    /// connection attempt does not delay this peer.
-    async fn deliver(&mut self, to: Term, message: Vec<u8>) {
-        let node = match &to {
-            Term::Pid(to) => Some(&to.node),
-            _ => self.node.as_ref(),
+    /// Reads the rest of `{call, Seq, Module, Function, Arguments}`, and adds the call to `calls`.
+    fn start_call(&mut self, process: &Process, parts: &mut Reader<'_>) -> Result<(), Problem> {
+        let Some(node) = self.node.clone() else {
+            return Ok(());
         };
-        let (is_own, member) = (node == self.node.as_ref(), Arc::clone(&self.member));
+        let seq = parts.skip()?.to_vec();
+        let module = parts.atom()?.into_owned();
+        let function = parts.atom()?.into_owned();
+        let arguments = parts.rest().to_vec();
+
+        let local_node = Arc::clone(&self.local_node);
+        let group_leader = process.pid().clone();
+        self.calls.push(Box::pin(async move {
+            let function = ErlangFunction::new(&module, &function);
+            let outcome = local_node
+                .call(group_leader, &node, function, &arguments, UNLIMITED)
+                .await;
+            if outcome.as_ref().is_err_and(Error::is_noconnection) {
+                // Never reply here: when the node goes down, all its calls are answered with the
+                // reason.
+                return std::future::pending().await;
+            }
+            encode_reply(&seq, outcome)
+        }));
+        Ok(())
+    }
+
+    /// Sends a message. A message to a pid of a third node is sent in a separate task, so that a
+    /// slow connection attempt does not delay this peer.
+    async fn deliver(&mut self, to: Term, message: Vec<u8>) {
+        let is_pid_of_third_node = match &to {
+            Term::Pid(pid) => self.node.as_ref() != Some(&pid.node),
+            _ => false,
+        };
+
+        let local_node = Arc::clone(&self.local_node);
         let send = async move {
             match to {
-                Term::Pid(to) => member.send(&to, message).await,
+                Term::Pid(to) => local_node.send(&to, message).await,
                 // The recipient is a `{Name, Node}` tuple.
                 Term::Tuple(parts) => {
                     if let [Term::Atom(name), Term::Atom(node)] = &parts[..] {
-                        member.send_to_name(node, name, message).await;
+                        local_node.send_to_name(node, name, message).await;
                     }
                 }
                 _ => {}
             }
         };
-        if is_own {
-            send.await;
-        } else {
+
+        if is_pid_of_third_node {
             io_thread::spawn(send);
+        } else {
+            send.await;
         }
     }
 }
 
-/// Encodes the reply to a call in the format of OTP's `peer` module.
+/// Encodes the reply to a call in the format of OTP's `peer` module: `{reply, Seq, ok, Value}` or
+/// `{reply, Seq, Class, {Reason, Stack}}`.
 fn encode_reply(seq: &[u8], outcome: Result<RpcOutcome, Error>) -> Vec<u8> {
     let mut reply = Vec::new();
     writer::tuple(&mut reply, 4);
     writer::atom(&mut reply, "reply");
     reply.extend_from_slice(seq);
+
     match outcome {
         Ok(RpcOutcome::Returned(value)) => {
             writer::atom(&mut reply, "ok");
@@ -277,6 +329,5 @@ fn encode_reply(seq: &[u8], outcome: Result<RpcOutcome, Error>) -> Vec<u8> {
 
 /// Returns the value of the `-origin` flag that identifies the process `pid`.
 pub(super) fn origin_flag_value(pid: &Pid) -> String {
-    use base64::prelude::{BASE64_STANDARD, Engine as _};
     BASE64_STANDARD.encode(Term::Pid(pid.clone()).to_binary())
 }

@@ -1,48 +1,49 @@
 //! Preparations before spawning an Erlang node, or a Rust node that joins an Erlang cluster.
 
+use std::path::{Path, PathBuf};
+
 use peer_base::util::mutex::Mutex;
 use peer_node::diag::error::Error;
+use peer_node::distribution::LocalNodeHandle;
 
 use super::command::{self, OriginFlag, StartFlags};
-use super::{distribution, setup};
+use super::distribution::{self, NameType};
+use super::setup::{self, ErlangNodeSetup};
 use crate::link::tcp::ControlListener;
-use crate::options::Connection;
 use crate::options::resolved::ResolvedOptions;
+use crate::options::{Connection, Erlang};
 use crate::process::client::SpawnRequest;
 use crate::state::erlang_peer::ErlangPeer;
 use crate::state::handle::LaunchSpec;
 
+/// Whether the options ask for a distributed node, other than by naming its cluster.
 fn is_distributed(options: &ResolvedOptions) -> bool {
+    let erlang = options.erlang.as_ref();
     options.connection == Connection::Distribution
-        || options
-            .erlang
-            .as_ref()
-            .is_some_and(|erlang| erlang.cookie.is_some() || erlang.is_distributed)
+        || erlang.is_some_and(|erlang| erlang.cookie.is_some() || erlang.is_distributed)
+}
+
+/// Returns the node of this process whose cluster the user has asked the peer to join.
+fn given_cluster(options: &ResolvedOptions) -> Option<&LocalNodeHandle> {
+    options.erlang.as_ref()?.cluster.as_ref()
 }
 
 /// Refuses a node that cannot join the cluster that its options ask for.
 pub(crate) fn verify(name: &str, options: &ResolvedOptions) -> Result<(), Error> {
-    if !is_distributed(options)
-        && options
-            .erlang
-            .as_ref()
-            .is_none_or(|erlang| erlang.cluster.is_none())
-    {
+    if !is_distributed(options) && given_cluster(options).is_none() {
         return Ok(());
     }
+
     if options.endpoint().is_some() {
-        return Err(Error::bad_option(
-            "a peer in a `network` cannot join the Erlang cluster of the process that starts it"
-                .to_owned(),
-        )
-        .hint(
-            "start `erl -sname NAME` with the option `program`, or add the option `network: None`",
-        ));
+        let problem =
+            "a peer in a `network` cannot join the Erlang cluster of the process that starts it";
+        let hint =
+            "start `erl -sname NAME` with the option `program`, or add the option `network: None`";
+        return Err(Error::bad_option(problem.to_owned()).hint(hint));
     }
-    if !name
-        .chars()
-        .all(|char| char.is_ascii_alphanumeric() || matches!(char, '_' | '-'))
-    {
+
+    let is_allowed = |char: char| char.is_ascii_alphanumeric() || matches!(char, '_' | '-');
+    if !name.chars().all(is_allowed) {
         let problem =
             "in an Erlang cluster, a name may contain only the characters a-z, A-Z, 0-9, _ and -";
         return Err(Error::option("name", name, problem));
@@ -57,80 +58,118 @@ pub(crate) async fn prepare(
     listener: Option<&ControlListener>,
     request: &mut SpawnRequest,
 ) -> Result<ErlangPeer, Error> {
-    let LaunchSpec {
-        name, id, options, ..
-    } = launch_spec;
-    let is_control = options.connection == Connection::Distribution;
-    let erlang = options.erlang.as_ref();
-    let is_here = command::launcher(options).is_none();
-    let cookie = erlang.and_then(|erlang| erlang.cookie.as_deref());
-    let is_distributed = is_distributed(options);
-    let is_long = erlang.is_some() && setup::has_long_name(options) == Some(true);
-    let member = match erlang.and_then(|erlang| erlang.cluster.clone()) {
-        None if is_distributed && is_here => {
-            Some(distribution::origin_node(cookie, is_long).await?)
+    let options = &launch_spec.options;
+    let cluster = choose_cluster(options).await?;
+    let control = match &cluster {
+        Some(local_node) if options.connection == Connection::Distribution => {
+            Some((local_node.clone(), local_node.create_process()))
         }
-        member => member,
+        _ => None,
     };
-    let control = member
-        .as_ref()
-        .filter(|_| is_control)
-        .map(|member| (member.clone(), member.create_process()));
-    let Some(erlang) = erlang else {
+
+    let Some(erlang) = &options.erlang else {
+        // The peer is no Erlang node, so its command line is complete.
         return Ok(ErlangPeer {
             control: Mutex::new(control),
             ..ErlangPeer::default()
         });
     };
-    let is_none_nil = erlang.is_none_nil;
-    if !is_here {
-        let name = is_distributed.then(|| setup::remote_node_name(name, options));
-        *request = StartFlags {
-            name,
-            ..StartFlags::default()
-        }
-        .spawn_request(request);
-        return Ok(ErlangPeer {
-            is_none_nil,
-            ..ErlangPeer::default()
-        });
+    if command::launcher(options).is_some() {
+        return Ok(prepare_on_other_machine(launch_spec, erlang, request));
     }
-    let directory = launch_spec.owner.make_dir(&id.name)?;
-    // Choose an unused file name, so that the crash dump of an earlier process is not overwritten.
-    let dumps = (1..).map(|number| directory.join(format!("erl_crash.{number}.dump")));
-    let dump = dumps
-        .into_iter()
-        .find(|dump| !dump.exists())
-        .unwrap_or_default();
+
     let origin = match &control {
-        Some((_, process)) => Some(OriginFlag::Process(distribution::origin_flag_value(
-            process.pid(),
-        ))),
+        Some((_, process)) => {
+            let encoded_pid = distribution::origin_flag_value(process.pid());
+            Some(OriginFlag::Process(encoded_pid))
+        }
         None => listener.map(|listener| OriginFlag::Tcp(listener.addresses.clone())),
     };
-    let start = StartFlags {
-        crash_dump: Some(dump.clone()),
-        origin,
-        ..StartFlags::default()
+    let mut peer = prepare_on_this_machine(launch_spec, erlang, cluster, origin, request).await?;
+    peer.control = Mutex::new(control);
+    Ok(peer)
+}
+
+/// Returns the node of this process whose cluster the peer joins, and starts it if necessary.
+/// Returns `None` if the peer joins no cluster of this process.
+async fn choose_cluster(options: &ResolvedOptions) -> Result<Option<LocalNodeHandle>, Error> {
+    if let Some(local_node) = given_cluster(options) {
+        return Ok(Some(local_node.clone()));
+    }
+    let is_remote = command::launcher(options).is_some();
+    if is_remote || !is_distributed(options) {
+        return Ok(None);
+    }
+
+    let erlang = options.erlang.as_ref();
+    let cookie = erlang.and_then(|erlang| erlang.cookie.as_deref());
+    let name_type = if erlang.is_some() && setup::has_long_name(options) == Some(true) {
+        NameType::Long
+    } else {
+        NameType::Short
     };
-    let invalid = |problem| Error::option("erlang", erlang, problem);
-    let mut setup = setup::ErlangNodeSetup {
-        name,
-        options,
+    distribution::origin_node(cookie, name_type).await.map(Some)
+}
+
+fn prepare_on_other_machine(
+    launch_spec: &LaunchSpec,
+    erlang: &Erlang,
+    request: &mut SpawnRequest,
+) -> ErlangPeer {
+    let options = &launch_spec.options;
+    let mut start_flags = StartFlags::default();
+    if is_distributed(options) {
+        start_flags.name = Some(setup::remote_node_name(&launch_spec.name, options));
+    }
+
+    *request = start_flags.spawn_request(request);
+    ErlangPeer {
+        is_none_nil: erlang.is_none_nil,
+        ..ErlangPeer::default()
+    }
+}
+
+/// Writes the files that an Erlang node needs, and completes its command line in `request`.
+async fn prepare_on_this_machine(
+    launch_spec: &LaunchSpec,
+    erlang: &Erlang,
+    cluster: Option<LocalNodeHandle>,
+    origin: Option<OriginFlag>,
+    request: &mut SpawnRequest,
+) -> Result<ErlangPeer, Error> {
+    let directory = launch_spec.owner.make_dir(&launch_spec.id.name)?;
+    let crash_dump_path = unused_crash_dump_path(&directory);
+    let mut setup = ErlangNodeSetup {
+        name: &launch_spec.name,
+        options: &launch_spec.options,
         directory: &directory,
         base: request,
-        start_flags: start,
+        start_flags: StartFlags {
+            crash_dump: Some(crash_dump_path.clone()),
+            origin,
+            ..StartFlags::default()
+        },
     };
-    let booted = setup.add_code(erlang).await.map_err(invalid)?;
-    if let Some(member) = member {
-        setup.join_cluster(&member).await.map_err(invalid)?;
+
+    let invalid_option = |problem| Error::option("erlang", erlang, problem);
+    let boot_applications = setup.add_code(erlang).await.map_err(invalid_option)?;
+    if let Some(cluster) = &cluster {
+        setup.join_cluster(cluster).await.map_err(invalid_option)?;
     }
+
     *request = setup.start_flags.spawn_request(request);
     Ok(ErlangPeer {
-        crash_dump_path: Some(dump),
-        boot_applications: booted,
-        is_none_nil,
-        control: Mutex::new(control),
+        crash_dump_path: Some(crash_dump_path),
+        boot_applications,
+        is_none_nil: erlang.is_none_nil,
         ..ErlangPeer::default()
     })
+}
+
+/// Chooses an unused file name, so that the crash dump of an earlier process is not overwritten.
+fn unused_crash_dump_path(directory: &Path) -> PathBuf {
+    (1..)
+        .map(|number| directory.join(format!("erl_crash.{number}.dump")))
+        .find(|path| !path.exists())
+        .unwrap_or_default()
 }

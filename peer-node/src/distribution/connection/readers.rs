@@ -23,7 +23,9 @@ const READ_BUFFER_SIZE: usize = 64 << 10;
 pub(crate) type ByteConsumer = Box<dyn FnMut(&[u8]) -> Result<(), String> + Send>;
 
 thread_local! {
+    /// Whether this thread is consuming bytes, holds `ReaderThreads::busy`, and has no call yet.
     static MAY_DEFER: Cell<bool> = const { Cell::new(false) };
+    /// The call that this thread runs after it has consumed the bytes.
     static DEFERRED: Cell<Option<Box<dyn FnOnce()>>> = const { Cell::new(None) };
 }
 
@@ -39,12 +41,17 @@ pub(crate) fn run_after_reading(call: Box<dyn FnOnce()>) {
     DEFERRED.set(Some(call));
 }
 
+struct OpenConnection {
+    consumer: ByteConsumer,
+    /// Reports why the connection ended.
+    reason_sender: oneshot::Sender<String>,
+}
+
 struct ReaderThreads {
     stream: Arc<TcpStream>,
-    arrivals: StreamReadiness,
-    /// The consumer, and the channel that reports why the connection ended. `None` after the
-    /// connection has ended.
-    consumer: Mutex<Option<(ByteConsumer, oneshot::Sender<String>)>>,
+    readiness: StreamReadiness,
+    /// `None` after the connection has ended.
+    state: Mutex<Option<OpenConnection>>,
     /// A lock that a reader thread holds while it runs a function.
     busy: Mutex<()>,
 }
@@ -54,38 +61,50 @@ pub(crate) async fn read_until_closed(
     stream: Arc<TcpStream>,
     consumer: ByteConsumer,
 ) -> io::Result<String> {
-    let arrivals = StreamReadiness::new(&stream)?;
-    let (ended, why) = oneshot::channel();
+    let readiness = StreamReadiness::new(&stream)?;
+    let (reason_sender, reason_receiver) = oneshot::channel();
     let readers = Arc::new(ReaderThreads {
         stream,
-        arrivals,
-        consumer: Mutex::new(Some((consumer, ended))),
+        readiness,
+        state: Mutex::new(Some(OpenConnection {
+            consumer,
+            reason_sender,
+        })),
         busy: Mutex::new(()),
     });
+
     for readers in [Arc::clone(&readers), readers] {
         threads::spawn_for_calls("peer-dist", move || readers.run())?;
     }
-    why.await.map_err(io::Error::other)
+    reason_receiver.await.map_err(io::Error::other)
 }
 
 impl ReaderThreads {
     fn run(&self) {
         let mut chunk = vec![0; READ_BUFFER_SIZE];
         loop {
-            let Ok(is_ending) = self.arrivals.wait(&self.stream) else {
+            let Ok(is_ending) = self.readiness.wait(&self.stream) else {
                 continue;
             };
-            let busy = self.busy.try_lock();
-            MAY_DEFER.set(busy.is_some());
-            let read = self.consume(&mut chunk);
+
+            // The guard lives until the deferred call below has returned.
+            let busy_guard = self.busy.try_lock();
+            MAY_DEFER.set(busy_guard.is_some());
+            let byte_count = self.consume(&mut chunk);
             MAY_DEFER.set(false);
-            if read.is_none_or(|bytes| bytes == READ_BUFFER_SIZE) || is_ending {
-                self.arrivals.rearm(&self.stream);
+
+            // An arrival wakes only one thread, once. Wake a thread again if data may be left, or
+            // if the other thread has to see the end of the connection.
+            let has_ended = byte_count.is_none();
+            let is_buffer_full = byte_count == Some(READ_BUFFER_SIZE);
+            if is_buffer_full || is_ending || has_ended {
+                self.readiness.rearm(&self.stream);
             }
+
             if let Some(call) = DEFERRED.take() {
                 panic::ignore_drop_panic(call);
             }
-            if read.is_none() {
+            if has_ended {
                 return;
             }
         }
@@ -94,19 +113,21 @@ impl ReaderThreads {
     /// Reads once, and passes the bytes to the consumer. Returns the number of bytes, or `None` if
     /// the connection has ended.
     fn consume(&self, chunk: &mut [u8]) -> Option<usize> {
-        let mut state = self.consumer.lock();
-        let (consumer, _) = state.as_mut()?;
-        let why = match (&*self.stream).read(chunk) {
+        let mut state = self.state.lock();
+        let consumer = &mut state.as_mut()?.consumer;
+        let reason = match (&*self.stream).read(chunk) {
             Ok(0) => "it closed the connection".to_owned(),
-            Ok(bytes) => match consumer(&chunk[..bytes]) {
-                Ok(()) => return Some(bytes),
-                Err(why) => why,
+            Ok(byte_count) => match consumer(&chunk[..byte_count]) {
+                Ok(()) => return Some(byte_count),
+                Err(reason) => reason,
             },
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Some(0),
             Err(error) => error.to_string(),
         };
+
+        let connection = state.take()?;
         // The send fails if the connection has already ended for another reason.
-        let _ = state.take()?.1.send(why);
+        let _ = connection.reason_sender.send(reason);
         None
     }
 }

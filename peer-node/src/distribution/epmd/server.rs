@@ -5,6 +5,7 @@
 //! interfaces. Unlike `erl`, the Rust peer of an Erlang origin does not start it either.
 
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Weak};
@@ -16,8 +17,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 use super::{
-    HANDSHAKE_VERSION, NAMES_REQUEST, PORT_REQUEST, PORT_RESPONSE, REGISTER_REQUEST,
-    REGISTER_RESPONSE, SHORT_REGISTER_RESPONSE,
+    FAILURE, HANDSHAKE_VERSION, NAMES_REQUEST, PORT_REQUEST, PORT_RESPONSE, REGISTER_REQUEST,
+    REGISTER_RESPONSE, SHORT_REGISTER_RESPONSE, SUCCESS,
 };
 use crate::distribution::{handshake, socket};
 
@@ -28,6 +29,7 @@ pub(crate) struct Server {
     names: RegisteredNodes,
     /// The IP addresses on which the server listens.
     addresses: tokio::sync::Mutex<Vec<IpAddr>>,
+    /// Dropping this sender ends all tasks of the server.
     stop: watch::Sender<bool>,
 }
 
@@ -39,6 +41,18 @@ struct RegisteredNode {
     rest: Vec<u8>,
 }
 
+/// The positions of two big-endian `u16` fields in [`RegisteredNode::rest`].
+const HIGHEST_VERSION_OFFSET: usize = 2;
+const NAME_LENGTH_OFFSET: usize = 6;
+
+impl RegisteredNode {
+    /// Whether the node is recent enough to read a creation number of four bytes.
+    fn supports_long_creation(&self) -> bool {
+        read_u16(&self.rest, HIGHEST_VERSION_OFFSET)
+            .is_some_and(|version| version >= HANDSHAKE_VERSION)
+    }
+}
+
 type RegisteredNodes = Arc<Mutex<HashMap<Vec<u8>, RegisteredNode>>>;
 
 static SHARED_SERVER: Mutex<Weak<Server>> = Mutex::new(Weak::new());
@@ -46,16 +60,17 @@ static SHARED_SERVER: Mutex<Weak<Server>> = Mutex::new(Weak::new());
 /// Makes the shared EPMD also listen on `ip`, because Erlang looks for a node's EPMD at the address
 /// of the node's host. Does nothing if `port` is not the port of the shared EPMD.
 pub(crate) async fn also_listen_on(port: u16, ip: IpAddr) -> io::Result<()> {
-    let Some(server) = SHARED_SERVER
-        .lock()
-        .upgrade()
-        .filter(|server| server.port == port)
-    else {
+    let Some(server) = SHARED_SERVER.lock().upgrade() else {
         return Ok(());
     };
+    if server.port != port {
+        return Ok(());
+    }
+
     let mut addresses = server.addresses.lock().await;
     if !addresses.contains(&ip) {
-        spawn_accept_loop(&server, TcpListener::bind((ip, port)).await?);
+        let listener = TcpListener::bind((ip, port)).await?;
+        spawn_accept_loop(&server, listener);
         addresses.push(ip);
     }
     Ok(())
@@ -67,40 +82,40 @@ pub(crate) async fn get_or_start_shared() -> io::Result<Arc<Server>> {
     if let Some(server) = SHARED_SERVER.lock().upgrade() {
         return Ok(server);
     }
-    let started = Arc::new(start().await?);
+    let new_server = Arc::new(start().await?);
+
     let mut shared = SHARED_SERVER.lock();
     // Another node may have started a shared EPMD in the meantime.
-    Ok(shared.upgrade().unwrap_or_else(|| {
-        *shared = Arc::downgrade(&started);
-        started
-    }))
+    if let Some(server) = shared.upgrade() {
+        return Ok(server);
+    }
+    *shared = Arc::downgrade(&new_server);
+    Ok(new_server)
 }
 
 pub(crate) async fn start() -> io::Result<Server> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
-    let port = listener.local_addr()?.port();
-    let addresses = vec![Ipv4Addr::LOCALHOST.into()].into();
+    let (stop, _) = watch::channel(false);
     let server = Server {
-        port,
+        port: listener.local_addr()?.port(),
         names: RegisteredNodes::default(),
-        addresses,
-        stop: watch::channel(false).0,
+        addresses: tokio::sync::Mutex::new(vec![Ipv4Addr::LOCALHOST.into()]),
+        stop,
     };
+
     spawn_accept_loop(&server, listener);
     Ok(server)
 }
 
 fn spawn_accept_loop(server: &Server, listener: TcpListener) {
-    let (port, names, stopped) = (
-        server.port,
-        Arc::clone(&server.names),
-        server.stop.subscribe(),
-    );
+    let port = server.port;
+    let names = Arc::clone(&server.names);
+    let mut stopped = server.stop.subscribe();
+
     io_thread::spawn(async move {
-        let mut until = stopped.clone();
         loop {
             let accepted = tokio::select! {
-                () = io_thread::wait_until_set(&mut until) => return,
+                () = io_thread::wait_until_set(&mut stopped) => return,
                 accepted = listener.accept() => accepted,
             };
             let Ok((stream, _)) = accepted else {
@@ -109,10 +124,12 @@ fn spawn_accept_loop(server: &Server, listener: TcpListener) {
                 Deadline::after(ACCEPT_RETRY_DELAY).wait().await;
                 continue;
             };
-            let (names, mut until) = (names.clone(), stopped.clone());
+
+            let names = Arc::clone(&names);
+            let mut stopped = stopped.clone();
             io_thread::spawn(async move {
                 tokio::select! {
-                    () = io_thread::wait_until_set(&mut until) => {}
+                    () = io_thread::wait_until_set(&mut stopped) => {}
                     // Ignore errors: a client that has disconnected needs no answer.
                     _ = serve(&stream, port, &names) => {}
                 }
@@ -121,44 +138,42 @@ fn spawn_accept_loop(server: &Server, listener: TcpListener) {
     });
 }
 
-async fn serve(stream: &TcpStream, port: u16, names: &RegisteredNodes) -> io::Result<()> {
-    let Some(request) =
-        io_thread::within(Deadline::after(EPMD_TIMEOUT), socket::read_message(stream)).await
-    else {
-        return Ok(());
+/// Answers the one request of a client. `epmd_port` is the port of this server.
+async fn serve(stream: &TcpStream, epmd_port: u16, names: &RegisteredNodes) -> io::Result<()> {
+    let deadline = Deadline::after(EPMD_TIMEOUT);
+    let request = match io_thread::within(deadline, socket::read_message(stream)).await {
+        Some(request) => request?,
+        None => return Ok(()),
     };
-    let request = request?;
-    match request.split_first() {
-        Some((&REGISTER_REQUEST, registration)) => {
-            return register(stream, registration, names).await;
-        }
-        Some((&PORT_REQUEST, name)) => {
-            let answer = names.lock().get(name).map(|node| {
-                [
-                    &[PORT_RESPONSE, 0][..],
-                    &node.port.to_be_bytes(),
-                    &node.rest,
-                ]
-                .concat()
-            });
-            socket::write_all(stream, &answer.unwrap_or_else(|| vec![PORT_RESPONSE, 1])).await
-        }
-        Some((&NAMES_REQUEST, _)) => {
-            let mut answer = u32::from(port).to_be_bytes().to_vec();
-            for (name, node) in &*names.lock() {
-                answer.extend(
-                    format!(
-                        "name {} at port {}\n",
-                        String::from_utf8_lossy(name),
-                        node.port
-                    )
-                    .bytes(),
-                );
-            }
-            socket::write_all(stream, &answer).await
-        }
+
+    match request.as_slice() {
+        [REGISTER_REQUEST, registration @ ..] => register(stream, registration, names).await,
+        [PORT_REQUEST, name @ ..] => socket::write_all(stream, &port_response(name, names)).await,
+        [NAMES_REQUEST, ..] => socket::write_all(stream, &names_response(epmd_port, names)).await,
         _ => Ok(()),
     }
+}
+
+fn port_response(name: &[u8], names: &RegisteredNodes) -> Vec<u8> {
+    let names = names.lock();
+    let Some(node) = names.get(name) else {
+        return vec![PORT_RESPONSE, FAILURE];
+    };
+
+    let mut response = vec![PORT_RESPONSE, SUCCESS];
+    response.extend(node.port.to_be_bytes());
+    response.extend(&node.rest);
+    response
+}
+
+fn names_response(epmd_port: u16, names: &RegisteredNodes) -> Vec<u8> {
+    let mut response = u32::from(epmd_port).to_be_bytes().to_vec();
+    for (name, node) in names.lock().iter() {
+        let name = String::from_utf8_lossy(name);
+        let line = format!("name {name} at port {}\n", node.port);
+        response.extend(line.bytes());
+    }
+    response
 }
 
 /// Registers a node name, and keeps it registered until the client closes the connection.
@@ -171,45 +186,59 @@ async fn register(
         return Ok(());
     };
     let creation = handshake::random_creation();
-    let is_long = node
-        .rest
-        .get(2..4)
-        .is_some_and(|highest| highest >= &HANDSHAKE_VERSION.to_be_bytes()[..]);
-    let is_free = {
-        let mut names = names.lock();
-        let is_free = !names.contains_key(&name);
-        if is_free {
-            names.insert(name.clone(), node);
+    let supports_long_creation = node.supports_long_creation();
+
+    let result_code = match names.lock().entry(name.clone()) {
+        Entry::Occupied(_) => FAILURE,
+        Entry::Vacant(entry) => {
+            entry.insert(node);
+            SUCCESS
         }
-        is_free
     };
-    let result = u8::from(!is_free);
-    let answer = if is_long {
-        [&[REGISTER_RESPONSE, result][..], &creation.to_be_bytes()].concat()
+    let response = if supports_long_creation {
+        [
+            &[REGISTER_RESPONSE, result_code][..],
+            &creation.to_be_bytes(),
+        ]
+        .concat()
     } else {
-        vec![SHORT_REGISTER_RESPONSE, result, 0, 1]
+        // An older node always gets the creation number 1.
+        vec![SHORT_REGISTER_RESPONSE, result_code, 0, 1]
     };
-    let mut ended = socket::write_all(stream, &answer).await;
-    while is_free && ended.is_ok() {
-        ended = socket::read_exact(stream, &mut [0]).await;
-    }
-    if is_free {
+    let mut io_result = socket::write_all(stream, &response).await;
+
+    if result_code == SUCCESS {
+        // Discard all input until the connection ends.
+        while io_result.is_ok() {
+            io_result = socket::read_exact(stream, &mut [0]).await;
+        }
         names.lock().remove(&name);
     }
-    ended
+    io_result
 }
 
+/// Returns the name and the record of a node, or `None` if the registration is invalid.
 fn parse_registration(registration: &[u8]) -> Option<(Vec<u8>, RegisteredNode)> {
     let (port, rest) = registration.split_first_chunk()?;
-    let (length, name) = rest.get(6..)?.split_first_chunk()?;
-    let name = name.get(..u16::from_be_bytes(*length).into())?;
+    let name_length = usize::from(read_u16(rest, NAME_LENGTH_OFFSET)?);
+    let name_start = NAME_LENGTH_OFFSET + size_of::<u16>();
+    let name = rest.get(name_start..name_start + name_length)?;
+
     // Reject whitespace in names, because EPMD's name list has one line per name.
-    let is_plain = !name.is_empty() && !name.iter().any(u8::is_ascii_whitespace);
+    if name.is_empty() || name.iter().any(u8::is_ascii_whitespace) {
+        return None;
+    }
+
     let node = RegisteredNode {
         port: u16::from_be_bytes(*port),
         rest: rest.to_vec(),
     };
-    is_plain.then(|| (name.to_vec(), node))
+    Some((name.to_vec(), node))
+}
+
+fn read_u16(bytes: &[u8], offset: usize) -> Option<u16> {
+    let field = bytes.get(offset..)?.first_chunk()?;
+    Some(u16::from_be_bytes(*field))
 }
 
 #[cfg(test)]
@@ -224,12 +253,14 @@ mod tests {
         let test = async {
             let server = start().await?;
             let address = SocketAddr::from((Ipv4Addr::LOCALHOST, server.port));
+
             let first = epmd::register(address, "first", 1234).await?.unwrap();
             assert!(first.creation > 3);
             assert!(epmd::register(address, "first", 1235).await?.is_none());
             assert_eq!(epmd::find_port(address, "first").await?, Some(1234));
             assert_eq!(epmd::find_port(address, "second").await?, None);
             assert_eq!(epmd::names(address).await?, ["first"]);
+
             drop(first);
             while epmd::find_port(address, "first").await?.is_some() {}
             assert!(epmd::register(address, "first", 1235).await?.is_some());
