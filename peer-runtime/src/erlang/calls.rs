@@ -23,33 +23,31 @@ const FORMAT_EXCEPTION_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) async fn start_applications(peer: &Incarnation, node: String) -> bool {
     // This cannot fail, because a node starts only once.
     let _ = peer.erlang.node.set(node);
+
     match ensure_applications_run(peer).await {
-        Some(Ok(())) => {}
-        Some(Err(problem)) => {
+        Ok(()) => {}
+        Err(ApplicationError::NotStarted(problem)) => {
             peer.console.note(&problem);
             // This cannot fail, because no application is started after the first problem.
             let _ = peer.erlang.problem.set(problem);
             return false;
         }
-        None => {
-            // The node is exiting. Wait for the exit, because the exit status and the crash dump
-            // give the reason.
+        Err(ApplicationError::NodeExiting) => {
+            // Wait for the exit, because the exit status and the crash dump give the reason.
             peer.lifecycle.wait_gone().await;
             return false;
         }
     }
+
     let node = peer.erlang.node.get().cloned().unwrap_or_default();
-    if let Some(member) = peer
-        .identity
-        .options
-        .erlang
-        .as_ref()
-        .and_then(|erlang| erlang.cluster.as_ref())
+    if let Some(erlang) = &peer.identity.options.erlang
+        && let Some(local_node) = &erlang.cluster
     {
         // Connect the cluster to the node, so that node monitors will report the node's exit.
         // Connecting fails if the node has already exited.
-        member.connect(&node).await;
+        local_node.connect(&node).await;
     }
+
     // Every non-distributed node is named `nonode@nohost`, so reports use the peer's name instead.
     let name = if node.starts_with("nonode@") {
         peer.identity.node()
@@ -60,61 +58,93 @@ pub(super) async fn start_applications(peer: &Incarnation, node: String) -> bool
     true
 }
 
+/// Why the applications of a node do not run.
+enum ApplicationError {
+    /// An application has failed to start. The text is for the user.
+    NotStarted(String),
+    NodeExiting,
+}
+
 /// Checks that the release's applications are running, then starts the applications listed in the
-/// options. Returns `None` if the node is exiting.
-async fn ensure_applications_run(peer: &Incarnation) -> Option<Result<(), String>> {
+/// options. The calls need no deadline, because `wait_boot` limits the whole start.
+async fn ensure_applications_run(peer: &Incarnation) -> Result<(), ApplicationError> {
+    let Some(erlang) = &peer.identity.options.erlang else {
+        return Err(ApplicationError::NodeExiting);
+    };
+
+    check_boot_applications(peer).await?;
+    for app in &erlang.apps {
+        start_application(peer, app).await?;
+    }
+    Ok(())
+}
+
+async fn check_boot_applications(peer: &Incarnation) -> Result<(), ApplicationError> {
     #[derive(serde::Deserialize)]
     struct Applications {
         running: Vec<(Atom, Term)>,
     }
-    let erlang = peer.identity.options.erlang.as_ref()?;
-    // No deadline is needed here, because `wait_boot` limits the whole start.
-    let deadline = Deadline::at(None);
+
     // OTP reports a successful start even if a permanent application has failed. Calling
     // `application:info/0` detects that case, because the application controller then no longer
     // answers.
-    let info = match call_encoded(peer, "application", "info", &encoded::list(&[]), deadline).await
-    {
-        CallAnswer::Reply(info) => term::decode(&info).ok(),
+    let no_args = encoded::list(&[]);
+    let info = match call_encoded(peer, "application", "info", &no_args, Deadline::at(None)).await {
+        CallAnswer::Reply(info) => info,
         // The application controller has answered, but the answer exceeds a small `frame_limit`.
-        CallAnswer::Refused(..) => None,
-        _ => return None,
+        CallAnswer::Refused(..) => return Ok(()),
+        _ => return Err(ApplicationError::NodeExiting),
     };
-    if let Some(Applications { running }) = info
-        && let Some(app) = peer
-            .erlang
-            .boot_applications
-            .iter()
-            .find(|app| !running.iter().any(|(name, _)| name == *app))
-    {
-        return Some(Err(format!(
-            "the application `{app}` of the release did not start"
-        )));
+    let Ok(Applications { running }) = term::decode(&info) else {
+        return Ok(());
+    };
+
+    for app in &peer.erlang.boot_applications {
+        if !running.iter().any(|(name, _)| name == app) {
+            let message = format!("the application `{app}` of the release did not start");
+            return Err(ApplicationError::NotStarted(message));
+        }
     }
-    for app in &erlang.apps {
-        // Start the application as permanent, so that the node exits if the application stops, as
-        // it would in a release.
-        let args = (Atom::new(app.clone()), Atom::constant("permanent"));
-        let problem = match call(peer, "application", "ensure_all_started", &args, deadline).await?
-        {
-            Ok(result) => match result.get::<Result<Term, Term>>() {
-                Ok(Ok(_)) => continue,
-                Ok(Err(reason)) => reason.to_string(),
-                Err(_) => result.to_string(),
-            },
-            Err(exception) => exception.to_string(),
-        };
-        let help = match &problem {
-            problem if !problem.contains("no such file") => "",
-            problem if !problem.contains("elixir.app") => "; add its directory with `.pa(..)`",
-            _ if erlang.is_elixir => "; install Elixir, or add its directories with `.pa(..)`",
-            _ => "; add `.elixir()`",
-        };
-        return Some(Err(format!(
-            "the application `{app}` did not start: {problem}{help}"
-        )));
+    Ok(())
+}
+
+async fn start_application(peer: &Incarnation, app: &str) -> Result<(), ApplicationError> {
+    // Start the application as permanent, so that the node exits if the application stops, as it
+    // would in a release.
+    let args = (Atom::new(app.to_owned()), Atom::constant("permanent"));
+    let deadline = Deadline::at(None);
+    let answer = call(peer, "application", "ensure_all_started", &args, deadline).await;
+
+    let problem = match answer.ok_or(ApplicationError::NodeExiting)? {
+        Ok(result) => match result.get::<Result<Term, Term>>() {
+            Ok(Ok(_started_apps)) => return Ok(()),
+            Ok(Err(reason)) => reason.to_string(),
+            Err(_unexpected_shape) => result.to_string(),
+        },
+        Err(exception) => exception.to_string(),
+    };
+    let hint = missing_application_hint(peer, &problem);
+    let message = format!("the application `{app}` did not start: {problem}{hint}");
+    Err(ApplicationError::NotStarted(message))
+}
+
+/// Returns the hint to append to `problem`. It is empty unless an application was not found.
+fn missing_application_hint(peer: &Incarnation, problem: &str) -> &'static str {
+    if !problem.contains("no such file") {
+        ""
+    } else if !problem.contains("elixir.app") {
+        "; add its directory with `.pa(..)`"
+    } else if has_elixir(peer) {
+        "; install Elixir, or add its directories with `.pa(..)`"
+    } else {
+        "; add `.elixir()`"
     }
-    Some(Ok(()))
+}
+
+/// Whether the node was started with Elixir.
+pub(super) fn has_elixir(peer: &Incarnation) -> bool {
+    let erlang = peer.identity.options.erlang.as_ref();
+    erlang.is_some_and(|erlang| erlang.is_elixir)
 }
 
 /// Makes an internal call to a function in the node. Returns `None` if no answer arrives.
@@ -127,16 +157,21 @@ pub(super) async fn call<A: serde::Serialize>(
 ) -> Option<Result<Term, Box<Exception>>> {
     let mut payload = Vec::new();
     term::append_arguments(args, &mut payload).ok()?;
+
     match call_encoded(peer, module, name, &payload, deadline).await {
-        CallAnswer::Reply(result) => Some(
-            Term::decode(&result)
-                .map_err(|problem| Box::new(undecodable_term_exception(&problem.to_string()))),
-        ),
+        CallAnswer::Reply(bytes) => match Term::decode(&bytes) {
+            Ok(value) => Some(Ok(value)),
+            Err(problem) => {
+                let exception = undecodable_term_exception(&problem.to_string());
+                Some(Err(Box::new(exception)))
+            }
+        },
         CallAnswer::Raised(exception) => Some(Err(exception)),
         _ => None,
     }
 }
 
+/// Like [`call`], but the argument list and the reply are encoded terms.
 pub(super) async fn call_encoded(
     peer: &Incarnation,
     module: &str,
@@ -157,6 +192,7 @@ pub(super) async fn call_encoded(
     if let Err(error) = message::append(&mut frame, peer.link.frame_limit, &head, arguments) {
         return CallAnswer::Refused(CallRefusal::TooLarge, error.to_string());
     }
+
     let answer = peer.link.calls.add(
         seq,
         CallName::new(INTERNAL_QUERY),
@@ -164,6 +200,7 @@ pub(super) async fn call_encoded(
         deadline,
     );
     peer.link.outbox.send(&frame);
+
     // The fallback should never be needed, because every pending call is answered before its sender
     // is dropped.
     answer
@@ -189,38 +226,14 @@ pub(super) fn complete_with_exception(
     class: &str,
     payload: &[u8],
 ) {
-    // The class `crash` means that the Erlang process running the call was killed. Such a reason
-    // has no stack trace.
-    let was_killed = class == "crash";
-    let class = Class::of(class);
-    let (reason, stack) = match Term::decode(payload) {
-        Ok(Term::Tuple(mut items)) if items.len() == 2 && !was_killed => {
-            let mut stack = items.pop().unwrap_or_else(|| Term::List(Vec::new()));
-            if let Term::List(frames) = &mut stack {
-                // Drop the last frame, which belongs to the process that OTP spawns for each call.
-                frames.pop_if(
-                    |frame| matches!(frame, Term::Tuple(parts) if parts.first() == Some(&PEER_MODULE)),
-                );
-            }
-            (items.pop().unwrap_or_else(|| Term::List(Vec::new())), stack)
-        }
-        Ok(reason) => (reason, Term::List(Vec::new())),
-        Err(problem) => (
-            Term::Binary(problem.to_string().into_bytes()),
-            Term::List(Vec::new()),
-        ),
-    };
-    let mut exception = Box::new(Exception {
-        class,
-        reason,
-        stack,
-        text: None,
-    });
+    let mut exception = Box::new(decode_exception(class, payload));
     if peer.link.calls.is_internal_query(seq) {
         // Do not format exceptions of internal calls. Otherwise a failed formatting call would
         // trigger another formatting call, without end.
-        return connection::complete_call(peer, seq, CallAnswer::Raised(exception));
+        connection::complete_call(peer, seq, CallAnswer::Raised(exception));
+        return;
     }
+
     let peer = Arc::clone(peer);
     io_thread::spawn(async move {
         exception.text = format_exception(&peer, &exception).await;
@@ -228,34 +241,51 @@ pub(super) fn complete_with_exception(
     });
 }
 
+/// Decodes an exception, whose `payload` is usually `{Reason, Stack}`.
+fn decode_exception(class: &str, payload: &[u8]) -> Exception {
+    // The class `crash` means that the Erlang process running the call was killed. Such a reason
+    // has no stack trace.
+    let was_killed = class == "crash";
+    let mut stack = Term::List(Vec::new());
+    let reason = match Term::decode(payload) {
+        Ok(Term::Tuple(mut pair)) if pair.len() == 2 && !was_killed => {
+            stack = pair.remove(1);
+            pair.remove(0)
+        }
+        Ok(reason) => reason,
+        Err(problem) => Term::Binary(problem.to_string().into_bytes()),
+    };
+
+    // Drop the last frame, which belongs to the process that OTP spawns for each call.
+    if let Term::List(frames) = &mut stack
+        && let Some(Term::Tuple(last_frame)) = frames.last()
+        && last_frame.first() == Some(&PEER_MODULE)
+    {
+        frames.pop();
+    }
+
+    Exception {
+        class: Class::of(class),
+        reason,
+        stack,
+        text: None,
+    }
+}
+
 /// The OTP module that runs the calls in the node.
 const PEER_MODULE: Term = Term::Atom(Atom::constant("peer"));
 
+/// Asks the node to format an exception. Returns `None` if that fails or takes too long.
 async fn format_exception(peer: &Incarnation, exception: &Exception) -> Option<String> {
-    let args = (
-        Atom::new(exception.class.to_string()),
-        &exception.reason,
-        &exception.stack,
-    );
-    let has_elixir = peer
-        .identity
-        .options
-        .erlang
-        .as_ref()
-        .is_some_and(|erlang| erlang.is_elixir);
-    let (module, name) = if has_elixir {
+    let (module, name) = if has_elixir(peer) {
         ("Exception", "format")
     } else {
         ("erl_error", "format_exception")
     };
-    let text = call(
-        peer,
-        module,
-        name,
-        &args,
-        Deadline::after(FORMAT_EXCEPTION_TIMEOUT),
-    )
-    .await?
-    .ok()?;
+    let class = Atom::new(exception.class.to_string());
+    let args = (class, &exception.reason, &exception.stack);
+
+    let deadline = Deadline::after(FORMAT_EXCEPTION_TIMEOUT);
+    let text = call(peer, module, name, &args, deadline).await?.ok()?;
     Some(text.characters()?.trim().to_owned())
 }

@@ -1,5 +1,5 @@
-//! Builds the command line of an Erlang node. [`base_spawn_request`] runs once and builds the part that
-//! depends only on the options. [`StartFlags`] adds the values that differ for each start.
+//! Builds the command line of an Erlang node. [`base_spawn_request`] runs once and builds the part
+//! that depends only on the options. [`StartFlags`] adds the values that differ for each start.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -43,9 +43,11 @@ pub(crate) fn base_spawn_request(
     erlang: &Erlang,
     options: &ResolvedOptions,
 ) -> Result<SpawnRequest, Error> {
-    let command = check_conflicts(erlang, options).and_then(|()| erl_command(erlang, options));
-    let command = command.map_err(|problem| Error::option("erlang", erlang, problem))?;
+    let invalid_option = |problem| Error::option("erlang", erlang, problem);
+    check_conflicts(erlang, options).map_err(invalid_option)?;
+    let command = erl_command(erlang, options).map_err(invalid_option)?;
     let program = program_path(&command, options);
+
     let mut args = command.args;
     if !options.given.args.is_empty() {
         // The node can read the arguments after `-extra` with `init:get_plain_arguments()`.
@@ -55,23 +57,24 @@ pub(crate) fn base_spawn_request(
     if let Some(post_process) = &options.given.post_process_args {
         args = post_process(args);
     }
-    let (mut env, current_dir) = (options.env_changes(), options.current_dir.clone());
-    if let Some(ssh) = options
-        .exec
-        .as_ref()
-        .filter(|exec| exec.launcher() == Some("ssh"))
+
+    let mut env = options.env_changes();
+    if let Some(exec) = &options.exec
+        && exec.launcher() == Some("ssh")
     {
         if options.given.post_process_args.is_none() {
-            // Quote the arguments, because `ssh` joins them into one command for the remote shell.
-            args[ssh.args.len()..]
-                .iter_mut()
-                .for_each(|arg| *arg = shell_quote(arg));
+            // Quote the arguments of `erl`, which follow those of `exec`, because `ssh` joins them
+            // into one command for the remote shell.
+            for arg in &mut args[exec.args.len()..] {
+                *arg = shell_quote(arg);
+            }
         }
         // Do not let other `ssh` sessions share this connection, because it closes when this peer
         // exits.
         args.insert(0, "-oControlMaster=no".into());
         env.extend(proxy_shell::ssh_environment());
     }
+
     let output = if options.connection == Connection::StandardIo {
         OutputPipes::Separate
     } else {
@@ -79,7 +82,7 @@ pub(crate) fn base_spawn_request(
     };
     Ok(SpawnRequest {
         env,
-        current_dir,
+        current_dir: options.current_dir.clone(),
         stdin: StdinMode::Pipe,
         output,
         ..SpawnRequest::new(program, args)
@@ -92,84 +95,58 @@ pub(crate) fn launcher(options: &ResolvedOptions) -> Option<&'static str> {
     options.exec.as_ref()?.launcher()
 }
 
+/// Rejects options that exclude each other.
 fn check_conflicts(erlang: &Erlang, options: &ResolvedOptions) -> Result<(), ErlangSetupError> {
-    let has = |name: &str| erlang.flags.iter().any(|flag| flag == name);
-    let is_here = launcher(options).is_none();
-    let faults = [
-        (
-            has("-name") || has("-sname"),
-            "the flags `-name` and `-sname` cannot set the node's name: use the option `name` with \
-             `.distributed()` or `.cluster(&node)`",
-        ),
-        (
-            is_here && has("-setcookie"),
-            "other users could read `-setcookie` and its value in the process list: use \
-             `.distributed()` or `.cookie(..)`",
-        ),
-        (
-            erlang.cookie.is_some() && erlang.cluster.is_some(),
-            "the cluster has its own cookie: set the cluster's cookie with \
-             `erlang::node().cookie(..)`",
-        ),
-        (
-            options.exec.is_some() && erlang.install.is_some(),
-            "`exec` and `.install(..)` both select the Erlang installation: remove one of them",
-        ),
-        (
-            !is_here && options.connection != Connection::StandardIo,
-            "an Erlang node on another machine can be controlled only over standard I/O: remove \
-             `connection`",
-        ),
-        (
-            !is_here && (erlang.cookie.is_some() || erlang.cluster.is_some()),
-            "`.cookie(..)` and `.cluster(..)` work only on this machine: for a node on another \
-             machine, use `.distributed()`",
-        ),
-        (
-            !is_here && erlang.release.is_some(),
-            "`.release(..)` works only on this machine: for another machine, add the flag `-boot` \
-             to the arguments of `exec`",
-        ),
-    ];
-    faults
-        .into_iter()
-        .find(|(is_so, _)| *is_so)
-        .map_or(Ok(()), |(_, problem)| {
-            Err(ErlangSetupError::Conflict(problem))
-        })
+    let has_flag = |name: &str| erlang.flags.iter().any(|flag| flag == name);
+    let is_remote = launcher(options).is_some();
+
+    let problem = if has_flag("-name") || has_flag("-sname") {
+        "the flags `-name` and `-sname` cannot set the node's name: use the option `name` with \
+         `.distributed()` or `.cluster(&node)`"
+    } else if !is_remote && has_flag("-setcookie") {
+        "other users could read `-setcookie` and its value in the process list: use \
+         `.distributed()` or `.cookie(..)`"
+    } else if erlang.cookie.is_some() && erlang.cluster.is_some() {
+        "the cluster has its own cookie: set the cluster's cookie with \
+         `erlang::node().cookie(..)`"
+    } else if options.exec.is_some() && erlang.install.is_some() {
+        "`exec` and `.install(..)` both select the Erlang installation: remove one of them"
+    } else if is_remote && options.connection != Connection::StandardIo {
+        "an Erlang node on another machine can be controlled only over standard I/O: remove \
+         `connection`"
+    } else if is_remote && (erlang.cookie.is_some() || erlang.cluster.is_some()) {
+        "`.cookie(..)` and `.cluster(..)` work only on this machine: for a node on another \
+         machine, use `.distributed()`"
+    } else if is_remote && erlang.release.is_some() {
+        "`.release(..)` works only on this machine: for another machine, add the flag `-boot` \
+         to the arguments of `exec`"
+    } else {
+        return Ok(());
+    };
+    Err(ErlangSetupError::Conflict(problem))
 }
 
 /// Builds the `erl` command with all its flags, but without the arguments from the option `args`.
 /// If an emulator flag appears twice, the later value wins.
 fn erl_command(erlang: &Erlang, options: &ResolvedOptions) -> Result<Exec, ErlangSetupError> {
     let release = read_release(erlang, options)?;
-    let mut args: Vec<OsString> = ["-noshell"]
-        .into_iter()
-        .chain(start_flags::ANCHOR_ARGS)
-        .map(Into::into)
-        .collect();
+
+    let mut args = vec![OsString::from("-noshell")];
+    args.extend(start_flags::ANCHOR_ARGS.map(OsString::from));
     if options.connection != Connection::StandardIo {
         // Without this flag, newer OTP releases use the node's own standard I/O instead of sending
         // I/O through the control connection.
         args.push("-peer_detached".into());
     }
-    args.extend(release.iter().flat_map(OtpRelease::boot_flags));
+    if let Some(release) = &release {
+        args.extend(release.boot_flags());
+    }
     for directory in &erlang.code_paths {
-        let is_own = launcher(options).is_some()
-            || options
-                .current_dir
-                .as_ref()
-                .is_some_and(|own| own.join(directory).exists());
-        args.extend([
-            "-pa".into(),
-            if is_own {
-                directory.into()
-            } else {
-                absolute(directory)?.into()
-            },
-        ]);
+        args.push("-pa".into());
+        args.push(resolve_code_path(directory, options)?.into());
     }
     args.extend(erlang.flags.iter().cloned());
+
     if let Some(exec) = &options.exec {
         // Add no default flags with `exec`, because a script or a container image may set its own
         // flags.
@@ -178,28 +155,60 @@ fn erl_command(erlang: &Erlang, options: &ResolvedOptions) -> Result<Exec, Erlan
             args: [exec.args.clone(), args].concat(),
         });
     }
-    let given = given_flags(&args, &options.given.env);
-    // Normalize the flag names before comparing them. `+S4` means `+S 4`, so drop the digits. `+SP`
-    // sets the same value as `+S`, but as a percentage, so drop the `P`.
-    let is_given = |name| {
-        given
-            .iter()
-            .any(|flag| flag.name.replace('P', "").split(char::is_numeric).next() == Some(name))
+
+    let defaults = missing_default_flags(&given_flags(&args, &options.given.env));
+    let program = if let Some(root) = &erlang.install {
+        root.join("bin/erl")
+    } else if let Some(release) = release
+        && let Some(bundled_erl) = release.erl
+    {
+        bundled_erl
+    } else {
+        "erl".into()
     };
-    let defaults = DEFAULT_FLAGS
-        .into_iter()
-        .filter(|[name, _]| !is_given(name))
-        .flatten()
-        .map(OsString::from);
-    let program = erlang
-        .install
-        .as_ref()
-        .map(|root| root.join("bin/erl"))
-        .or_else(|| release?.erl);
     Ok(Exec {
-        program: program.unwrap_or_else(|| "erl".into()),
-        args: defaults.chain(args).collect(),
+        program,
+        args: [defaults, args].concat(),
     })
+}
+
+/// Returns the path under which the node finds a directory of code. A relative path is resolved
+/// against the origin's working directory, unless the node is on another machine or has the path in
+/// its own working directory.
+fn resolve_code_path(
+    directory: &Path,
+    options: &ResolvedOptions,
+) -> Result<PathBuf, ErlangSetupError> {
+    let is_remote = launcher(options).is_some();
+    let has_directory = |working_dir: &Path| working_dir.join(directory).exists();
+
+    if is_remote || options.current_dir.as_deref().is_some_and(has_directory) {
+        Ok(directory.to_owned())
+    } else {
+        absolute(directory)
+    }
+}
+
+/// Returns the arguments for those [`DEFAULT_FLAGS`] that none of the `given` flags replaces.
+fn missing_default_flags(given: &[ErlFlag]) -> Vec<OsString> {
+    let mut args = Vec::new();
+    for [name, value] in DEFAULT_FLAGS {
+        if !given.iter().any(|flag| normalized_name(flag) == name) {
+            args.extend([name.into(), value.into()]);
+        }
+    }
+    args
+}
+
+/// Returns the name that is common to all spellings of a flag.
+fn normalized_name(flag: &ErlFlag) -> String {
+    flag.name
+        .chars()
+        // `+S4` means `+S 4`.
+        .take_while(|character| !character.is_numeric())
+        // `+SP` sets the same value as `+S`, but as a percentage.
+        .filter(|character| *character != 'P')
+        .collect()
 }
 
 fn absolute(path: &Path) -> Result<PathBuf, ErlangSetupError> {
@@ -214,6 +223,7 @@ pub(crate) fn read_release(
     let Some(directory) = &erlang.release else {
         return Ok(None);
     };
+
     let release = OtpRelease::read(absolute(directory)?)?;
     if options.connection != Connection::StandardIo && release.reboots_after_config() {
         let problem = "the release has `reboot_system_after_config` set, and `peer` can control \
@@ -228,15 +238,12 @@ pub(crate) fn read_release(
 pub(crate) fn given_flags(args: &[OsString], env: &[(OsString, EnvValue)]) -> Vec<ErlFlag> {
     let mut given = flags::from_words(args.iter().map(|arg| arg.to_string_lossy().into_owned()));
     for name in flags::FLAG_VARIABLES {
-        given.extend(
-            flags::parse(
-                &node_env_var(env, name)
-                    .unwrap_or_default()
-                    .to_string_lossy(),
-                name,
-            )
-            .unwrap_or_default(),
-        );
+        if let Some(value) = node_env_var(env, name)
+            && let Ok(variable_flags) = flags::parse(&value.to_string_lossy(), name)
+        {
+            given.extend(variable_flags);
+        }
     }
+
     flags::expand_args_files(given.clone()).unwrap_or(given)
 }

@@ -20,7 +20,10 @@ use crate::link::handshake::NodeHello;
 use crate::link::tcp::ControlListener;
 use crate::options::Connection;
 
-/// Attaches the origin's ends of the node's pipes.
+/// Attaches the origin's ends of the node's pipes, and starts to read its control connection.
+///
+/// That connection is Erlang distribution if the node was prepared for it, TCP if there is a
+/// `listener`, and otherwise the pair of `stdin` and `frames`.
 pub(crate) fn attach(
     context: ConnectionContext,
     stdin: OwnedFd,
@@ -34,6 +37,7 @@ pub(crate) fn attach(
         ..context
     };
     context.spawn_console_reader(console, tasks)?;
+
     let peer = &context.peer;
     let is_standard_io = peer.identity.options.connection == Connection::StandardIo;
     let framing = if is_standard_io {
@@ -45,83 +49,89 @@ pub(crate) fn attach(
         framing,
         translate: write_to_peer,
     });
+
     // An Erlang node sends no hello message, so create one on its behalf.
-    connection::record_hello(
-        peer,
-        NodeHello {
-            build: 0,
-            os_pid: peer.identity.os_pid(),
-            host: name::short_host_name(),
-            home: 0,
-        },
-    );
-    let stream = FrameStream::translated(
-        OtpDecoder::new(framing, read_to_origin).with_substitute(substitute_oversized),
-        peer.link.frame_limit,
-    );
-    if let Some((member, process)) = peer.erlang.take_control() {
-        let (ours, carried) = TermSocket::pair()?;
-        distribution::spawn_bridge(member, process, carried, context.clone())?;
-        rustix::io::ioctl_fionbio(&ours, true)?;
-        peer.link.outbox.open(ours.try_clone()?)?;
-        tasks.push(io_thread::spawn(
-            FrameReader {
-                reader: AsyncFdReader::new(ours)?,
-                stream,
-                context,
-            }
-            .run(),
-        ));
+    let hello = NodeHello {
+        build: 0,
+        os_pid: peer.identity.os_pid(),
+        host: name::short_host_name(),
+        home: 0,
+    };
+    connection::record_hello(peer, hello);
+
+    let decoder = OtpDecoder::new(framing, read_to_origin).with_substitute(substitute_oversized);
+    let stream = FrameStream::translated(decoder, peer.link.frame_limit);
+    if let Some((local_node, process)) = peer.erlang.take_control() {
+        let (origin_end, bridge_end) = TermSocket::pair()?;
+        distribution::spawn_bridge(local_node, process, bridge_end, context.clone())?;
+        rustix::io::ioctl_fionbio(&origin_end, true)?;
+        peer.link.outbox.open(origin_end.try_clone()?)?;
+        tasks.push(spawn_frame_reader(context, origin_end, stream)?);
     } else if let Some(listener) = listener {
         tasks.push(io_thread::spawn(accept_and_read(context, listener, stream)));
     } else if let Some(frames) = frames {
         peer.link.outbox.open(stdin)?;
-        tasks.push(io_thread::spawn(
-            FrameReader {
-                reader: AsyncFdReader::new(frames)?,
-                stream,
-                context,
-            }
-            .run(),
-        ));
+        tasks.push(spawn_frame_reader(context, frames, stream)?);
     }
     Ok(())
 }
 
+fn spawn_frame_reader(
+    context: ConnectionContext,
+    input: OwnedFd,
+    stream: FrameStream,
+) -> io::Result<JoinHandle<()>> {
+    let frame_reader = FrameReader {
+        reader: AsyncFdReader::new(input)?,
+        stream,
+        context,
+    };
+    Ok(io_thread::spawn(frame_reader.run()))
+}
+
+/// Waits until the node connects over TCP, and then reads its frames.
 async fn accept_and_read(
     context: ConnectionContext,
     listener: ControlListener,
     stream: FrameStream,
 ) {
-    let mut ending = context.process_exited.clone();
-    let caller = tokio::select! {
-        caller = listener.accept_process(context.peer.identity.os_pid()) => caller,
-        () = io_thread::wait_until_set(&mut ending) => return,
+    let mut process_exited = context.process_exited.clone();
+    let accepted = tokio::select! {
+        accepted = accept(&context, listener) => accepted,
+        () = io_thread::wait_until_set(&mut process_exited) => return,
     };
-    let opened =
-        caller.and_then(|(reader, write)| context.peer.link.outbox.open(write).map(|()| reader));
-    match opened {
+
+    match accepted {
         Ok(reader) => {
-            FrameReader {
+            let frame_reader = FrameReader {
                 reader,
                 stream,
                 context,
-            }
-            .run()
-            .await
+            };
+            frame_reader.run().await;
         }
         Err(error) => context.report_read_error(&error),
     }
+}
+
+/// Accepts the node's connection, gives its writing half to the outbox, and returns the other half.
+async fn accept(
+    context: &ConnectionContext,
+    listener: ControlListener,
+) -> io::Result<AsyncFdReader> {
+    let peer = &context.peer;
+    let (reader, writer) = listener.accept_process(peer.identity.os_pid()).await?;
+    peer.link.outbox.open(writer)?;
+    Ok(reader)
 }
 
 /// Handles the messages that only Erlang nodes send, or that mean something else when an Erlang
 /// node sends them. Returns `false` for all other messages.
 fn intercept(context: &ConnectionContext, message: &ToOrigin<'_>, payload: &[u8]) -> bool {
     match *message {
-        ToOrigin::Started { node } => drop(io_thread::spawn(finish_boot(
-            context.clone(),
-            node.to_owned(),
-        ))),
+        ToOrigin::Started { node } => {
+            io_thread::spawn(finish_boot(context.clone(), node.to_owned()));
+        }
         ToOrigin::Raised { seq, class } => {
             calls::complete_with_exception(&context.peer, seq, class, payload)
         }
@@ -133,10 +143,10 @@ fn intercept(context: &ConnectionContext, message: &ToOrigin<'_>, payload: &[u8]
 
 async fn finish_boot(context: ConnectionContext, node: String) {
     let has_started = calls::start_applications(&context.peer, node).await;
-    let failed = ConnectionEvent::Ended(Some(Reason::ConnectionClosed));
-    context.report(if has_started {
+    let event = if has_started {
         ConnectionEvent::Started
     } else {
-        failed
-    });
+        ConnectionEvent::Ended(Some(Reason::ConnectionClosed))
+    };
+    context.report(event);
 }

@@ -7,7 +7,7 @@ use peer_base::util::name;
 use peer_node::distribution::flags::{self, FlagsError};
 use peer_node::term::InvalidTerm;
 
-/// The start reports it as a problem of the option `erlang`.
+/// An error in preparing an Erlang node. The user sees it as a problem of the option `erlang`.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ErlangSetupError {
     /// Options that exclude each other, and what to change.
@@ -31,9 +31,9 @@ pub(crate) enum ErlangSetupError {
     BootScript(PathBuf, InvalidTerm),
     #[error(
         "nodes with long and short names cannot connect: set `host` and `longnames` to match \
-         `{member}`"
+         `{cluster_node}`"
     )]
-    MixedNames { member: String },
+    MixedNames { cluster_node: String },
     #[error(
         "`-setcookie` would replace the cookie of the cluster: remove it from {} or `exec`",
         flags::FLAG_VARIABLES.join(", ")

@@ -15,11 +15,13 @@ use peer_node::term::{Atom, Charlist, Term};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::calls::has_elixir;
 use crate::calls::call::Call;
 use crate::calls::send;
 use crate::link::pending_calls::CallName;
 use crate::state::incarnation::Incarnation;
 
+/// The name of the operation in errors and reports.
 const EVAL: &str = "eval";
 
 /// Source code that is evaluated in an Erlang node when this value is awaited.
@@ -67,89 +69,90 @@ impl<R> Eval<R> {
         self
     }
 
+    /// Calls a function that returns a tuple, and returns the elements of that tuple.
     async fn call(
         &self,
         module: &str,
         name: &str,
         args: impl Serialize,
     ) -> Result<Vec<Term>, Error> {
-        let frame = send::encode_named_call(
-            &self.peer,
-            FunctionRef::Named {
-                module,
-                name,
-                signature: "",
-            },
-            Encoding::Term,
-            &args,
-        );
+        let function = FunctionRef::Named {
+            module,
+            name,
+            signature: "",
+        };
+        let frame = send::encode_named_call(&self.peer, function, Encoding::Term, &args);
         let decode =
             |bytes: &[u8]| Term::decode(bytes).map_err(|problem| CodecError::Term(problem.into()));
         let call = Call::new(Arc::clone(&self.peer), CallName::new(EVAL), frame, decode);
+
         match call.timeout(self.timeout).await? {
             Term::Tuple(items) => Ok(items),
             other => Err(self.invalid_source_error(&other)),
         }
     }
 
-    fn invalid_source_error(&self, what: &Term) -> Error {
+    fn invalid_source_error(&self, answer: &Term) -> Error {
         self.peer.error(
             ErrorKind::BadArg,
             EVAL,
-            format!("the source code is not valid: {what}"),
+            format!("the source code is not valid: {answer}"),
         )
     }
 
     /// Evaluates the code as Elixir if the node was started with Elixir, and otherwise as Erlang.
     async fn run(&self) -> Result<Term, Error> {
-        if self
-            .peer
-            .identity
-            .options
-            .erlang
-            .as_ref()
-            .is_some_and(|erlang| erlang.is_elixir)
-        {
-            // `eval_string` returns the value together with all variable bindings. Run the user's
-            // code in a nested `eval_string` and keep only its value, so that its variables are not
-            // sent back.
-            let args = (
-                "elem(Code.eval_string(code), 0)",
-                [(Atom::new("code"), &self.code)],
-            );
-            return Ok(self.call("Code", "eval_string", args).await?.swap_remove(0));
+        if has_elixir(&self.peer) {
+            self.run_elixir().await
+        } else {
+            self.run_erlang().await
         }
-        let mut tokens = self.ok_value(
-            self.call("erl_scan", "string", (Charlist::new(&self.code),))
-                .await?,
-        )?;
+    }
+
+    async fn run_elixir(&self) -> Result<Term, Error> {
+        // `eval_string` returns `{Value, Bindings}`. Run the user's code in a nested `eval_string`
+        // and keep only its value, so that its variables are not sent back.
+        let wrapper = "elem(Code.eval_string(code), 0)";
+        let bindings = [(Atom::new("code"), &self.code)];
+
+        let mut result = self
+            .call("Code", "eval_string", (wrapper, bindings))
+            .await?;
+        Ok(result.swap_remove(0))
+    }
+
+    async fn run_erlang(&self) -> Result<Term, Error> {
+        let source = Charlist::new(&self.code);
+        let scan_result = self.call("erl_scan", "string", (source,)).await?;
+        let mut tokens = self.ok_value(scan_result)?;
+        if let Term::List(tokens) = &mut tokens {
+            self.add_missing_dot(tokens);
+        }
+
+        let parse_result = self.call("erl_parse", "parse_exprs", (tokens,)).await?;
+        let body = self.ok_value(parse_result)?;
+
+        // `exprs` returns `{value, Value, Bindings}`. Wrap the code in a function, so that its
+        // variables are not sent back.
+        let expressions = [wrap_in_function_call(body)];
+        let bindings = Term::List(Vec::new());
+        let mut result = self
+            .call("erl_eval", "exprs", (expressions, bindings))
+            .await?;
+        Ok(result.swap_remove(1))
+    }
+
+    /// Appends the token of the final full stop, which the parser needs and the user may omit.
+    fn add_missing_dot(&self, tokens: &mut Vec<Term>) {
         let dot = Term::Atom(Atom::new("dot"));
-        if let Term::List(tokens) = &mut tokens
-            && !matches!(tokens.last(), Some(Term::Tuple(last)) if last.first() == Some(&dot))
+        if let Some(Term::Tuple(last_token)) = tokens.last()
+            && last_token.first() == Some(&dot)
         {
-            let line = Term::Integer(self.code.lines().count().try_into().unwrap_or_default());
-            tokens.push(Term::Tuple(vec![dot, line]));
+            return;
         }
-        let body = self.ok_value(self.call("erl_parse", "parse_exprs", (tokens,)).await?)?;
-        // `exprs` returns `{value, Value, Variables}`. Wrap the code in `(fun() -> Body end)()`, so
-        // that its variables are not sent back.
-        let none = &Term::List(Vec::new());
-        let function = (
-            Atom::new("fun"),
-            1,
-            (
-                Atom::new("clauses"),
-                [(Atom::new("clause"), 1, none, none, body)],
-            ),
-        );
-        Ok(self
-            .call(
-                "erl_eval",
-                "exprs",
-                ([(Atom::new("call"), 1, function, none)], none),
-            )
-            .await?
-            .swap_remove(1))
+
+        let last_line = self.code.lines().count().try_into().unwrap_or_default();
+        tokens.push(Term::Tuple(vec![dot, Term::Integer(last_line)]));
     }
 
     /// Returns the second element of a tuple that begins with `ok`, and an error for any other
@@ -160,6 +163,18 @@ impl<R> Eval<R> {
             _ => Err(self.invalid_source_error(&Term::Tuple(items))),
         }
     }
+}
+
+/// Builds the syntax tree of `(fun() -> Body end)()`, in Erlang's abstract format.
+fn wrap_in_function_call(body: Term) -> impl Serialize {
+    let line = 1;
+    let parameters = Term::List(Vec::new());
+    let guards = Term::List(Vec::new());
+    let arguments = Term::List(Vec::new());
+
+    let clause = (Atom::new("clause"), line, parameters, guards, body);
+    let function = (Atom::new("fun"), line, (Atom::new("clauses"), [clause]));
+    (Atom::new("call"), line, function, arguments)
 }
 
 impl<R: DeserializeOwned + 'static> IntoFuture for Eval<R> {

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 
 use peer_base::util::io_thread;
 use peer_base::util::timeouts::{CALL_TIMEOUT, Deadline};
+use peer_node::distribution::encoded;
 use peer_node::protocol::wire::message::{self, ToPeer};
 use peer_node::term::printed::Printed;
 use peer_node::term::reader::Reader;
@@ -30,38 +31,46 @@ fn error_term(reason: &'static str) -> Term {
 /// request itself.
 pub(super) fn handle_request(peer: &Arc<Incarnation>, payload: &[u8]) {
     let mut reader = Reader::new(payload);
-    let (Ok(from), Ok(reference)) = (reader.skip(), reader.skip()) else {
-        return peer
-            .console
+    let Some(id) = read_request_id(&mut reader) else {
+        peer.console
             .note("dropped an invalid I/O request of the node");
+        return;
     };
-    let id = [from, reference].concat();
+
     // Fast path: most requests only print text, which does not need a separate task.
     if let Ok(_printing) = peer.erlang.io.print_lock.try_lock()
         && let Some(Printed::Text(chars)) = Printed::of(reader.rest())
         && let Some(text) = term::characters(chars)
     {
         peer.console.print(OutputSource::Console, text.as_bytes());
-        return send_reply(peer, id, &atom("ok"));
+        send_reply(peer, id, &atom("ok"));
+        return;
     }
-    let (peer, request) = (Arc::clone(peer), reader.rest().to_vec());
+
+    let peer = Arc::clone(peer);
+    let request = reader.rest().to_vec();
     io_thread::spawn(async move {
         let answer = serve(&peer, &request).await;
         send_reply(&peer, id, &answer);
     });
 }
 
-fn send_reply(peer: &Incarnation, mut payload: Vec<u8>, answer: &Term) {
+/// Reads the sender and the reference of a request, which the reply must repeat.
+fn read_request_id(reader: &mut Reader<'_>) -> Option<Vec<u8>> {
+    let from = reader.skip().ok()?;
+    let reference = reader.skip().ok()?;
+    Some([from, reference].concat())
+}
+
+/// Sends the reply to a request, unless it exceeds the frame limit.
+fn send_reply(peer: &Incarnation, request_id: Vec<u8>, answer: &Term) {
+    let mut payload = request_id;
     answer.append(&mut payload);
+
     let mut frame = Vec::new();
-    if message::append(
-        &mut frame,
-        peer.link.frame_limit,
-        &ToPeer::IoReply,
-        &payload,
-    )
-    .is_ok()
-    {
+    let limit = peer.link.frame_limit;
+    let result = message::append(&mut frame, limit, &ToPeer::IoReply, &payload);
+    if result.is_ok() {
         peer.link.outbox.send(&frame);
     }
 }
@@ -78,6 +87,7 @@ fn split_request(request: &Term) -> Option<(&str, &[Term])> {
     }
 }
 
+/// Serves an output request, and returns the reply.
 async fn print(peer: &Incarnation, printed: Printed<'_>) -> Term {
     let _printing = peer.erlang.io.print_lock.lock().await;
     let text = match printed {
@@ -86,33 +96,38 @@ async fn print(peer: &Incarnation, printed: Printed<'_>) -> Term {
             module,
             function,
             arguments,
-        } => {
-            match call_encoded(
-                peer,
-                &module,
-                &function,
-                arguments,
-                Deadline::after(CALL_TIMEOUT),
-            )
-            .await
-            {
-                CallAnswer::Reply(chars) => term::characters(&chars),
-                CallAnswer::Raised(_) => None,
-                // The node has exited and cannot format the text, so print the function name and
-                // its arguments instead.
-                _ => Term::decode(arguments)
-                    .ok()
-                    .map(|arguments| format!("{module}:{function}{arguments}\n")),
-            }
-        }
+        } => format_in_node(peer, &module, &function, arguments).await,
     };
     let Some(text) = text else {
         return error_term("badarg");
     };
+
     peer.console.print(OutputSource::Console, text.as_bytes());
     atom("ok")
 }
 
+/// Calls the function that makes the text of an output request, such as `io_lib:format`. Returns
+/// `None` if it raises an exception or returns no text.
+async fn format_in_node(
+    peer: &Incarnation,
+    module: &str,
+    function: &str,
+    arguments: &[u8],
+) -> Option<String> {
+    let deadline = Deadline::after(CALL_TIMEOUT);
+    match call_encoded(peer, module, function, arguments, deadline).await {
+        CallAnswer::Reply(chars) => term::characters(&chars),
+        CallAnswer::Raised(_) => None,
+        // The node has exited and cannot format the text, so print the function name and its
+        // arguments instead.
+        _ => {
+            let arguments = Term::decode(arguments).ok()?;
+            Some(format!("{module}:{function}{arguments}\n"))
+        }
+    }
+}
+
+/// Serves an encoded request, and returns the reply.
 async fn serve(peer: &Arc<Incarnation>, request: &[u8]) -> Term {
     if let Some(printed) = Printed::of(request) {
         return print(peer, printed).await;
@@ -120,76 +135,80 @@ async fn serve(peer: &Arc<Incarnation>, request: &[u8]) -> Term {
     let Ok(request) = Term::decode(request) else {
         return error_term("request");
     };
-    let io = &peer.erlang.io;
-    if let Term::Tuple(items) = &request
-        && let [Term::Atom(name), Term::List(requests)] = &items[..]
-        && name == "requests"
-    {
-        let mut answer = atom("ok");
-        for request in requests {
-            let mut encoded = Vec::new();
-            request.append(&mut encoded);
-            answer = Box::pin(serve(peer, &encoded)).await;
-            if matches!(split_request(&answer), Some(("error", _))) {
-                break;
-            }
+    let Some((name, parameters)) = split_request(&request) else {
+        return error_term("request");
+    };
+
+    // The first parameter of an input request is its encoding, which is ignored.
+    match (name, parameters) {
+        ("requests", [Term::List(requests)]) => serve_batch(peer, requests).await,
+        ("setopts", [Term::List(options)]) => set_options(peer, options),
+        ("getopts", _) => get_options(peer),
+        ("get_line" | "get_password", _) => {
+            let prompt = parameters.get(1);
+            read_input(peer, prompt, take_line).await
         }
-        return answer;
-    }
-    match split_request(&request) {
-        Some(("setopts", [Term::List(options)])) => {
-            let is_binary = |option: &Term| match option {
-                Term::Atom(name) if name == "binary" || name == "list" => Some(name == "binary"),
-                Term::Tuple(pair) if pair.first() == Some(&atom("binary")) => {
-                    Some(pair.last() == Some(&atom("true")))
-                }
-                _ => None,
-            };
-            options
-                .iter()
-                .filter_map(is_binary)
-                .for_each(|binary| io.binary.store(binary, Ordering::Relaxed));
-            atom("ok")
-        }
-        Some(("getopts", _)) => {
-            let binary = if io.binary.load(Ordering::Relaxed) {
-                "true"
-            } else {
-                "false"
-            };
-            let option = |name, value| Term::Tuple(vec![atom(name), atom(value)]);
-            Term::List(vec![
-                option("binary", binary),
-                option("encoding", "unicode"),
-                option("echo", "false"),
-            ])
-        }
-        Some(("get_line" | "get_password", parameters)) => {
-            read_input(peer, parameters.get(1), take_line).await
-        }
-        Some(("get_chars", [_, prompt, Term::Integer(count)])) => {
+        ("get_chars", [_, prompt, Term::Integer(count)]) => {
             let count = usize::try_from(*count).unwrap_or_default();
-            let take = move |text: &mut VecDeque<char>| {
-                (text.len() >= count).then(|| text.drain(..count).collect())
+            read_input(peer, Some(prompt), move |text| take_chars(text, count)).await
+        }
+        ("get_until", [_, prompt, callback @ ..]) => {
+            let [Term::Atom(module), Term::Atom(function), Term::List(args)] = callback else {
+                return error_term("request");
             };
-            read_input(peer, Some(prompt), take).await
+            print_prompt(peer, prompt);
+            get_until(peer, module.as_str(), function.as_str(), args).await
         }
-        Some((
-            "get_until",
-            [
-                _,
-                prompt,
-                Term::Atom(module),
-                Term::Atom(name),
-                Term::List(args),
-            ],
-        )) => {
-            print_prompt(peer, Some(prompt));
-            get_until(peer, module.as_str(), name.as_str(), args).await
-        }
-        Some(("get_geometry", _)) => error_term("enotsup"),
+        ("get_geometry", _) => error_term("enotsup"),
         _ => error_term("request"),
     }
+}
+
+/// Serves requests up to the first error, and returns the last reply.
+async fn serve_batch(peer: &Arc<Incarnation>, requests: &[Term]) -> Term {
+    let mut reply = atom("ok");
+    for request in requests {
+        let request = encoded::term(request);
+        reply = Box::pin(serve(peer, &request)).await;
+        if matches!(split_request(&reply), Some(("error", _))) {
+            break;
+        }
+    }
+    reply
+}
+
+/// Applies the options that choose between binaries and lists for input, and ignores all others.
+fn set_options(peer: &Incarnation, options: &[Term]) -> Term {
+    for option in options {
+        let is_binary = match option {
+            Term::Atom(name) if name == "binary" => true,
+            Term::Atom(name) if name == "list" => false,
+            Term::Tuple(pair) if pair.first() == Some(&atom("binary")) => {
+                pair.last() == Some(&atom("true"))
+            }
+            _ => continue,
+        };
+        peer.erlang.io.binary.store(is_binary, Ordering::Relaxed);
+    }
+    atom("ok")
+}
+
+fn get_options(peer: &Incarnation) -> Term {
+    let is_binary = peer.erlang.io.binary.load(Ordering::Relaxed);
+    let option = |name, value| Term::Tuple(vec![atom(name), atom(value)]);
+    Term::List(vec![
+        option("binary", if is_binary { "true" } else { "false" }),
+        option("encoding", "unicode"),
+        option("echo", "false"),
+    ])
+}
+
+/// Removes the first `count` characters from `text` and returns them, if there are that many.
+fn take_chars(text: &mut VecDeque<char>, count: usize) -> Option<String> {
+    if text.len() < count {
+        return None;
+    }
+    Some(text.drain(..count).collect())
 }
 
 /// Removes the first complete line from `text` and returns it, including its line break.
@@ -198,31 +217,44 @@ fn take_line(text: &mut VecDeque<char>) -> Option<String> {
     Some(text.drain(..=end).collect())
 }
 
-/// Prints the prompt of an input request. Returns `false` if the test does not feed input to the
-/// node.
-fn print_prompt(peer: &Incarnation, prompt: Option<&Term>) -> bool {
-    if let Some(prompt) = prompt
-        .and_then(Term::characters)
-        .filter(|prompt| !prompt.is_empty())
+/// Prints the prompt of an input request, if the prompt is text.
+fn print_prompt(peer: &Incarnation, prompt: &Term) {
+    if let Some(text) = prompt.characters()
+        && !text.is_empty()
     {
-        peer.console.print(OutputSource::Console, prompt.as_bytes());
+        peer.console.print(OutputSource::Console, text.as_bytes());
     }
-    peer.identity.options.given.input == Input::Fed
 }
 
+/// Waits until `take` can remove what it needs from the node's input. Returns `None` at the end of
+/// the input, and if the test does not feed input to the node.
+async fn take_input(
+    peer: &Incarnation,
+    take: impl FnMut(&mut VecDeque<char>) -> Option<String>,
+) -> Option<String> {
+    if peer.identity.options.given.input != Input::Fed {
+        return None;
+    }
+    peer.erlang.io.read(take).await
+}
+
+/// Serves an input request, and returns the reply. `take` is as for [`take_input`].
 async fn read_input(
     peer: &Incarnation,
     prompt: Option<&Term>,
     take: impl FnMut(&mut VecDeque<char>) -> Option<String>,
 ) -> Term {
-    let io = &peer.erlang.io;
-    if !print_prompt(peer, prompt) {
-        return atom("eof");
+    if let Some(prompt) = prompt {
+        print_prompt(peer, prompt);
     }
-    match io.read(take).await {
-        Some(text) if io.binary.load(Ordering::Relaxed) => Term::Binary(text.into_bytes()),
-        Some(text) => to_charlist(&text),
-        None => atom("eof"),
+    let Some(text) = take_input(peer, take).await else {
+        return atom("eof");
+    };
+
+    if peer.erlang.io.binary.load(Ordering::Relaxed) {
+        Term::Binary(text.into_bytes())
+    } else {
+        to_charlist(&text)
     }
 }
 
@@ -234,35 +266,41 @@ fn to_charlist(text: &str) -> Term {
     )
 }
 
-/// Reads input until the function `module:name` in the node reports that it has received enough.
-async fn get_until(peer: &Incarnation, module: &str, name: &str, extra: &[Term]) -> Term {
-    let io = &peer.erlang.io;
+/// Reads input until a function in the node reports that it has received enough.
+///
+/// The function is called for each line, with its earlier state, the line and `extra_args`. It
+/// returns `{more, State}` or `{done, Result, UnusedChars}`.
+async fn get_until(peer: &Incarnation, module: &str, function: &str, extra_args: &[Term]) -> Term {
     let mut state = Term::List(Vec::new());
     loop {
-        let read = if peer.identity.options.given.input == Input::Fed {
-            io.read(take_line).await
-        } else {
-            None
+        let chars = match take_input(peer, take_line).await {
+            Some(line) => to_charlist(&line),
+            None => atom("eof"),
         };
-        let chars = read.as_deref().map_or_else(|| atom("eof"), to_charlist);
-        let args = [&[state, chars], extra].concat();
-        let Some(Ok(Term::Tuple(mut answer))) =
-            call(peer, module, name, &args, Deadline::after(CALL_TIMEOUT)).await
-        else {
+
+        let args = [&[state, chars], extra_args].concat();
+        let answer = call(peer, module, function, &args, Deadline::after(CALL_TIMEOUT)).await;
+        let Some(Ok(Term::Tuple(mut answer))) = answer else {
             return error_term("badarg");
         };
-        match (&answer[..], answer.len()) {
-            ([Term::Atom(done), _, rest], _) if done == "done" => {
-                if let Some(rest) = rest.characters() {
-                    let mut input = io.input.lock();
-                    rest.chars()
-                        .rev()
-                        .for_each(|char| input.text.push_front(char));
+
+        match &answer[..] {
+            [Term::Atom(tag), _state] if tag == "more" => state = answer.swap_remove(1),
+            [Term::Atom(tag), _result, unused] if tag == "done" => {
+                if let Some(unused) = unused.characters() {
+                    unread(peer, &unused);
                 }
                 return answer.swap_remove(1);
             }
-            ([Term::Atom(more), _], _) if more == "more" => state = answer.swap_remove(1),
             _ => return error_term("badarg"),
         }
+    }
+}
+
+/// Puts `text` back at the start of the node's input.
+fn unread(peer: &Incarnation, text: &str) {
+    let mut input = peer.erlang.io.input.lock();
+    for character in text.chars().rev() {
+        input.text.push_front(character);
     }
 }

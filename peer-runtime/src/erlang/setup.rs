@@ -1,6 +1,7 @@
 //! Gathers what an Erlang node needs before each start: its code, the configuration of its release,
 //! its name and its cookie.
 
+use std::ffi::OsString;
 use std::io::{self, Write};
 use std::net::IpAddr;
 use std::os::unix::fs::OpenOptionsExt;
@@ -10,9 +11,7 @@ use peer_node::distribution::flags::{self, ErlFlag};
 use peer_node::distribution::{self, LocalNodeHandle};
 use peer_node::term::Atom;
 
-use super::command::{
-    self as launch, ClusterSettings, ErlangNodeName, OtpRelease, StartFlags, node_env_var,
-};
+use super::command::{self, ClusterSettings, ErlangNodeName, OtpRelease, StartFlags, node_env_var};
 use super::error::ErlangSetupError;
 use super::tools;
 use crate::options::Erlang;
@@ -21,25 +20,25 @@ use crate::process::client::SpawnRequest;
 
 /// Whether the node uses a long name. `None` if its options do not determine that.
 pub(super) fn has_long_name(options: &ResolvedOptions) -> Option<bool> {
-    options
-        .given
-        .longnames
-        .or_else(|| Some(options.given.host.as_ref()?.contains('.')))
+    if let Some(is_long) = options.given.longnames {
+        return Some(is_long);
+    }
+    let host = options.given.host.as_ref()?;
+    Some(host.contains('.'))
 }
 
 /// Builds the name of a node that runs on another machine, in the same way as OTP's `peer` module.
 pub(super) fn remote_node_name(name: &str, options: &ResolvedOptions) -> ErlangNodeName {
+    let host = options.given.host.as_deref();
+    let text = match host {
+        Some(host) => format!("{name}@{host}"),
+        None => name.to_owned(),
+    };
+
     ErlangNodeName {
-        text: options
-            .given
-            .host
-            .as_ref()
-            .map_or_else(|| name.to_owned(), |host| format!("{name}@{host}")),
+        text,
         is_long: has_long_name(options) == Some(true),
-        needs_loopback_flag: matches!(
-            options.given.host.as_deref(),
-            Some("localhost" | "127.0.0.1")
-        ),
+        needs_loopback_flag: matches!(host, Some("localhost" | "127.0.0.1")),
     }
 }
 
@@ -65,7 +64,8 @@ impl ErlangNodeSetup<'_> {
         if self.base.program == Path::new("erl") {
             self.start_flags.erl = tools::erl_behind_shim(self.options).await?;
         }
-        if let Some(release) = launch::read_release(erlang, self.options)? {
+
+        if let Some(release) = command::read_release(erlang, self.options)? {
             self.configure_release(&release).await?;
             return Ok(release.applications());
         }
@@ -75,166 +75,194 @@ impl ErlangNodeSetup<'_> {
         Ok(Vec::new())
     }
 
+    /// Does the work of the release's start script: sets its variables, runs `env.sh`, and writes
+    /// the node's configuration files.
     async fn configure_release(&mut self, release: &OtpRelease) -> Result<(), ErlangSetupError> {
-        self.start_flags.release.default_variables = release
-            .start_script_variables(self.name, self.directory)
-            .into();
+        let variables = release.start_script_variables(self.name, self.directory);
+        self.start_flags.release.default_variables = variables.into();
+
         let script = release.version_file("env.sh");
         let script_flags = if script.exists() {
             self.source_env_script(&script).await?
         } else {
             Vec::new()
         };
-        let SpawnRequest { program, env, .. } = self.start_flags.spawn_request(self.base);
-        let given = launch::given_flags(&self.base.args, &self.options.given.env);
-        let vm_args = release.vm_args(script_flags, &given, &env)?;
-        self.start_flags.release.vm_args =
-            Some(self.write_file("peer_vm.args", vm_args.as_bytes())?);
+
+        let SpawnRequest { program, env, .. } = self.request_so_far();
+        let user_flags = command::given_flags(&self.base.args, &self.options.given.env);
+        let vm_args = release.vm_args(script_flags, &user_flags, &env)?;
+        let vm_args_path = self.write_file("peer_vm.args", vm_args.as_bytes())?;
+        self.start_flags.release.vm_args = Some(vm_args_path);
+
         // Give the node a copy of `sys.config`, because Elixir may write the result of
         // `config/runtime.exs` into that file.
-        self.start_flags.release.config = release
-            .read_sys_config(&env)?
-            .map(|text| self.write_file("sys.config", &text))
-            .transpose()?;
-        let erl = if self.options.exec.is_some() {
-            "erl".as_ref()
-        } else {
-            &*program
-        };
-        let is_included = release.erl.as_deref() == Some(erl);
-        self.start_flags.release.system_libraries = tools::installation_root(erl, self.options)
-            .map(|root| {
-                if is_included {
-                    root.with_file_name("lib")
-                } else {
-                    root.join("lib")
-                }
-            });
+        if let Some(config) = release.read_sys_config(&env)? {
+            let config_path = self.write_file("sys.config", &config)?;
+            self.start_flags.release.config = Some(config_path);
+        }
+
+        self.start_flags.release.system_libraries = self.system_libraries(release, &program);
         Ok(())
+    }
+
+    /// Returns the directory of OTP's own libraries, for a node that `program` starts.
+    fn system_libraries(&self, release: &OtpRelease, program: &Path) -> Option<PathBuf> {
+        let erl = if self.options.exec.is_some() {
+            Path::new("erl")
+        } else {
+            program
+        };
+        let root = tools::installation_root(erl, self.options)?;
+
+        let is_bundled = release.erl.as_deref() == Some(erl);
+        if is_bundled {
+            // `root` is the release's directory `erts-VERSION`, and `lib` is beside it.
+            Some(root.with_file_name("lib"))
+        } else {
+            Some(root.join("lib"))
+        }
+    }
+
+    /// Returns the spawn request with the start parameters that have been collected so far.
+    fn request_so_far(&self) -> SpawnRequest {
+        self.start_flags.spawn_request(self.base)
     }
 
     /// Runs the `env.sh` of a release, and records the variables that the script exports. Returns
     /// the `erl` flags that the script sets.
     async fn source_env_script(&mut self, script: &Path) -> Result<Vec<ErlFlag>, ErlangSetupError> {
+        let variables = tools::exported_variables(script, &self.request_so_far()).await?;
+
         let mut script_flags = Vec::new();
-        for (name, value) in
-            tools::exported_variables(script, &self.start_flags.spawn_request(self.base)).await?
-        {
-            if self.has_variable(&name) || launch::REPLACED_KEYS.contains(&&*name) {
+        for (name, value) in variables {
+            if self.has_variable(&name) || command::REPLACED_KEYS.contains(&name.as_str()) {
                 continue;
             }
-            if flags::FLAG_VARIABLES.contains(&&*name) {
+            if flags::FLAG_VARIABLES.contains(&name.as_str()) {
                 script_flags.extend(flags::parse(&value.to_string_lossy(), &name)?);
             } else {
-                self.start_flags
-                    .release
-                    .exported_variables
-                    .push((name, value));
+                let release = &mut self.start_flags.release;
+                release.exported_variables.push((name, value));
             }
         }
+
         // Only the `elixir` script reads this variable. `erl` does not, so convert its value to
         // flags.
-        const ELIXIR: &str = "ELIXIR_ERL_OPTIONS";
-        if let Some(value) = node_env_var(&self.start_flags.spawn_request(self.base).env, ELIXIR) {
-            script_flags.extend(flags::parse(&value.to_string_lossy(), ELIXIR)?);
+        let elixir_variable = "ELIXIR_ERL_OPTIONS";
+        if let Some(value) = node_env_var(&self.request_so_far().env, elixir_variable) {
+            script_flags.extend(flags::parse(&value.to_string_lossy(), elixir_variable)?);
         }
         Ok(script_flags)
     }
 
-    /// Configures the node to join the cluster that `member` belongs to.
+    /// Configures the node to join the cluster that `local_node` belongs to.
     pub(super) async fn join_cluster(
         &mut self,
-        member: &LocalNodeHandle,
+        local_node: &LocalNodeHandle,
     ) -> Result<(), ErlangSetupError> {
-        self.check_cluster(member)?;
-        let of_cluster = member
+        self.check_cluster(local_node)?;
+
+        let cluster_host = local_node
             .name()
             .split_once('@')
             .map_or("localhost", |(_, host)| host);
-        let is_long = of_cluster.contains('.');
-        if has_long_name(self.options).is_some_and(|own| own != is_long) {
+        let is_long = cluster_host.contains('.');
+        if has_long_name(self.options).is_some_and(|wants_long| wants_long != is_long) {
             return Err(ErlangSetupError::MixedNames {
-                member: member.name().to_owned(),
+                cluster_node: local_node.name().to_owned(),
             });
         }
-        let host = self.options.given.host.as_deref().unwrap_or(of_cluster);
-        let interface = match self.listen_address(host, member).await? {
-            Some(IpAddr::V4(ip)) => Some(self.write_file(
-                "peer_interface.config",
-                launch::interface_config(ip).as_bytes(),
-            )?),
+
+        let host = self.options.given.host.as_deref().unwrap_or(cluster_host);
+        let interface_config_file = match self.listen_address(host, local_node).await? {
+            Some(IpAddr::V4(ip)) => {
+                let config = command::interface_config(ip);
+                Some(self.write_file("peer_interface.config", config.as_bytes())?)
+            }
             _ => None,
         };
         // Pass the cookie in a file, because other processes can read a command line or an
         // environment.
-        self.write_file(".erlang.cookie", member.cookie().as_bytes())?;
-        let home =
-            node_env_var(&self.options.given.env, "HOME").filter(|_| self.has_variable("HOME"));
-        let (epmd_port, cookie_home) = (member.epmd_port(), self.directory.to_owned());
+        self.write_file(".erlang.cookie", local_node.cookie().as_bytes())?;
+
         self.start_flags.name = Some(ErlangNodeName {
             text: format!("{}@{host}", self.name),
             is_long,
             needs_loopback_flag: false,
         });
         self.start_flags.cluster = Some(ClusterSettings {
-            epmd_port,
-            interface_config_file: interface,
-            cookie_home,
-            user_home: home,
+            epmd_port: local_node.epmd_port(),
+            interface_config_file,
+            cookie_home: self.directory.to_owned(),
+            user_home: self.given_variable("HOME"),
         });
         Ok(())
     }
 
     /// Rejects user settings that would prevent the node from joining its cluster.
-    fn check_cluster(&self, member: &LocalNodeHandle) -> Result<(), ErlangSetupError> {
-        let env = &self.options.given.env;
-        if self.has_variable("ERL_EPMD_PORT")
-            && node_env_var(env, "ERL_EPMD_PORT")
-                .is_some_and(|port| port != *member.epmd_port().to_string())
+    fn check_cluster(&self, local_node: &LocalNodeHandle) -> Result<(), ErlangSetupError> {
+        let cluster_port = local_node.epmd_port().to_string();
+        if let Some(given_port) = self.given_variable("ERL_EPMD_PORT")
+            && given_port != cluster_port.as_str()
         {
             return Err(ErlangSetupError::Conflict(
                 "the option `env` sets ERL_EPMD_PORT to a port that the cluster does not use: to \
                  choose the port, use `.cluster(&node)` with `erlang::node().epmd_port(..)`",
             ));
         }
-        let cookies = launch::given_flags(&self.base.args, env)
-            .into_iter()
-            .filter(|flag| flag.name == "-setcookie");
-        if cookies
-            .into_iter()
-            .any(|flag| matches!(&flag.values[..], [cookie] if cookie != member.cookie()))
-        {
-            return Err(ErlangSetupError::OtherCookie);
+
+        for flag in command::given_flags(&self.base.args, &self.options.given.env) {
+            if flag.name == "-setcookie"
+                && let [cookie] = &flag.values[..]
+                && cookie != local_node.cookie()
+            {
+                return Err(ErlangSetupError::OtherCookie);
+            }
         }
         Ok(())
     }
 
     /// Returns the address on which the node listens. Returns `None` if the cluster listens on all
-    /// interfaces and the node has no `host` option.
+    /// interfaces and the node has no `host` option. With that option, also makes the cluster's
+    /// EPMD listen on the address.
     async fn listen_address(
         &self,
         host: &str,
-        member: &LocalNodeHandle,
+        local_node: &LocalNodeHandle,
     ) -> Result<Option<IpAddr>, ErlangSetupError> {
         let address = distribution::resolve_host(host).await;
         if self.options.given.host.is_none() {
             return Ok(address.ok().filter(IpAddr::is_loopback));
         }
-        let unknown = |error| ErlangSetupError::ForeignHost {
+
+        let foreign_host_error = |error| ErlangSetupError::ForeignHost {
             host: host.to_owned(),
             error,
         };
-        let ip = address.map_err(unknown)?;
+        let ip = address.map_err(foreign_host_error)?;
         if ip.is_ipv6() {
             return Err(ErlangSetupError::NoIpv4 {
                 host: host.to_owned(),
             });
         }
-        member.serve_epmd_on(ip).await.map_err(unknown)?;
+
+        local_node
+            .serve_epmd_on(ip)
+            .await
+            .map_err(foreign_host_error)?;
         Ok(Some(ip))
     }
 
-    /// Whether the option `env` has this variable.
+    /// Returns the value to which the option `env` sets a variable. An inherited value does not
+    /// count.
+    fn given_variable(&self, name: &str) -> Option<OsString> {
+        if !self.has_variable(name) {
+            return None;
+        }
+        node_env_var(&self.options.given.env, name)
+    }
+
+    /// Whether the option `env` sets or removes this variable.
     fn has_variable(&self, name: &str) -> bool {
         self.options
             .given
@@ -246,24 +274,25 @@ impl ErlangNodeSetup<'_> {
     /// Writes a file into the node's directory, and returns its path.
     fn write_file(&self, name: &str, content: &[u8]) -> Result<PathBuf, ErlangSetupError> {
         let path = self.directory.join(name);
-        write_private(&path, content).map(|()| path)
+        match write_private(&path, content) {
+            Ok(()) => Ok(path),
+            Err(error) => Err(ErlangSetupError::Write(path, error)),
+        }
     }
 }
 
 /// Writes a file that only this user can read.
-fn write_private(path: &Path, content: &[u8]) -> Result<(), ErlangSetupError> {
-    let write = || {
-        match std::fs::remove_file(path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            // Either there was no file, or the file from before a restart has now been removed.
-            _ => {}
-        }
-        std::fs::OpenOptions::new()
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(path)?
-            .write_all(content)
-    };
-    write().map_err(|error| ErlangSetupError::Write(path.to_owned(), error))
+fn write_private(path: &Path, content: &[u8]) -> io::Result<()> {
+    match std::fs::remove_file(path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+        // Either there was no file, or the file from before a restart has now been removed.
+        _ => {}
+    }
+
+    let mut file = std::fs::OpenOptions::new()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path)?;
+    file.write_all(content)
 }

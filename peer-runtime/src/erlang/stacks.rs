@@ -1,7 +1,7 @@
 //! Finds where the calls of an Erlang node are blocked, from the stack of each call's process and
 //! the stacks of the processes that it waits for.
 
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 
 use peer_base::util::threads;
 use peer_base::util::timeouts::{Deadline, PORT_CONNECT_TIMEOUT};
@@ -78,10 +78,16 @@ impl ErlangStackFrame {
             Some(module) => format!("in {module}.{}/{arity}", function.as_str()),
             None => format!("in {module}:{function}/{arity}"),
         };
-        file.as_ref().zip(*line).map_or_else(
-            || function.clone(),
-            |(file, line)| format!("at {file}:{line} {function}"),
-        )
+
+        match (file, line) {
+            (Some(file), Some(line)) => format!("at {file}:{line} {function}"),
+            _ => function,
+        }
+    }
+
+    fn is_user_code(&self) -> bool {
+        let Self(module, ..) = self;
+        !FORWARDING_MODULES.contains(&module.as_str())
     }
 }
 
@@ -89,30 +95,41 @@ impl ErlangProcessInfo {
     /// Whether the process is waiting for a reply from another process, which it monitors during
     /// the wait.
     fn is_calling(&self) -> bool {
-        self.current_stacktrace
-            .first()
-            .is_some_and(
-                |ErlangStackFrame(module, function, ..)| match module.as_str() {
-                    "gen" => function == "do_call",
-                    "erpc" => function == "call",
-                    "Elixir.Task" => function.as_str().starts_with("await"),
-                    _ => false,
-                },
-            )
+        let Some(ErlangStackFrame(module, function, ..)) = self.current_stacktrace.first() else {
+            return false;
+        };
+
+        match module.as_str() {
+            "gen" => function == "do_call",
+            "erpc" => function == "call",
+            "Elixir.Task" => function.as_str().starts_with("await"),
+            _ => false,
+        }
+    }
+
+    /// Names the process `pid` by its registered name, if it has one. The name is followed by the
+    /// process's node, unless that is `home_node`.
+    fn display_name(&self, pid: &Pid, home_node: &Atom) -> String {
+        match self.registered_name.trim_start_matches("Elixir.") {
+            "" => pid.to_string(),
+            name if pid.node == *home_node => format!("`{name}`"),
+            name => format!("`{name}` on {}", pid.node.as_str()),
+        }
     }
 
     /// Formats the innermost frame of user code, followed by all frames of the stack.
     fn format_stack(&self) -> String {
         let frames = &self.current_stacktrace;
-        let own = frames
-            .iter()
-            .find(|frame| !FORWARDING_MODULES.contains(&frame.0.as_str()))
-            .or(frames.first());
-        let all = frames.iter().map(|frame| format!("\n    {}", frame.text()));
-        own.map(ErlangStackFrame::text)
-            .into_iter()
-            .chain(all)
-            .collect()
+        let Some(innermost_frame) = frames.first() else {
+            return String::new();
+        };
+        let user_frame = frames.iter().find(|frame| frame.is_user_code());
+
+        let mut text = user_frame.unwrap_or(innermost_frame).text();
+        for frame in frames {
+            text += &format!("\n    {}", frame.text());
+        }
+        text
     }
 }
 
@@ -122,7 +139,9 @@ pub(crate) fn blocked_call_stacks(peer: &Incarnation, deadline: Deadline) -> Vec
     if peer.pause.is_paused() || peer.process.is_stopped() {
         return Vec::new();
     }
-    threads::block_on(ErlangInspector { peer, deadline }.blocked_call_stacks()).unwrap_or_default()
+
+    let inspector = ErlangInspector { peer, deadline };
+    threads::block_on(inspector.blocked_call_stacks()).unwrap_or_default()
 }
 
 struct ErlangInspector<'a> {
@@ -131,17 +150,17 @@ struct ErlangInspector<'a> {
 }
 
 impl ErlangInspector<'_> {
+    /// Calls a function in the peer. Returns `None` if the call fails, or does not return a `T`.
     async fn call<T: DeserializeOwned>(
         &self,
         module: &str,
         function: &str,
         args: impl Serialize,
     ) -> Option<T> {
-        call(self.peer, module, function, &args, self.deadline)
-            .await?
-            .ok()?
-            .get()
-            .ok()
+        match call(self.peer, module, function, &args, self.deadline).await? {
+            Ok(value) => value.get().ok(),
+            Err(_exception) => None,
+        }
     }
 
     /// Calls a function of the module `erlang` on any node of the peer's cluster.
@@ -151,58 +170,47 @@ impl ErlangInspector<'_> {
         function: &'static str,
         args: Vec<Term>,
     ) -> Option<T> {
-        self.call(
-            "erpc",
-            "call",
-            (
-                node,
-                Atom::new("erlang"),
-                Atom::new(function),
-                args,
-                PORT_CONNECT_TIMEOUT.as_millis(),
-            ),
-        )
-        .await
+        let module = Atom::new("erlang");
+        let timeout_millis = PORT_CONNECT_TIMEOUT.as_millis();
+        let erpc_args = (node, module, Atom::new(function), args, timeout_millis);
+        self.call("erpc", "call", erpc_args).await
     }
 
     async fn blocked_call_stacks(&self) -> Option<Vec<(String, String)>> {
-        let (_, tokens, _): (Atom, Term, Term) = self
-            .call(
-                "erl_scan",
-                "string",
-                (Charlist::new(LIST_CALL_PROCESSES_CODE),),
-            )
-            .await?;
-        let (_, code): (Atom, Term) = self.call("erl_parse", "parse_exprs", (tokens,)).await?;
-        let (_, pids, _): (Atom, Vec<Pid>, Term) = self
-            .call("erl_eval", "exprs", (code, Term::List(Vec::new())))
-            .await?;
+        let pids = self.list_call_processes().await?;
         let mut calls = self.peer.link.calls.in_flight();
         // Processes can be matched to calls only by their order, so the two counts must be equal.
         if calls.len() != pids.len() {
             return None;
         }
         calls.sort_by_key(|call| std::cmp::Reverse(call.elapsed));
-        let mut places = Vec::new();
+
+        let mut stacks = Vec::new();
         for (call, pid) in calls.iter().zip(pids).take(MAX_DESCRIBED) {
-            places.extend(
-                self.describe_wait_chain(pid)
-                    .await
-                    .map(|chain| (call.name.function.to_string(), chain)),
-            );
+            if let Some(chain) = self.describe_wait_chain(pid).await {
+                stacks.push((call.name.function.to_string(), chain));
+            }
         }
-        Some(places)
+        Some(stacks)
+    }
+
+    /// Returns the processes that run the calls in flight, oldest first.
+    async fn list_call_processes(&self) -> Option<Vec<Pid>> {
+        let source = Charlist::new(LIST_CALL_PROCESSES_CODE);
+        let (_, tokens, _): (Atom, Term, Term) = self.call("erl_scan", "string", (source,)).await?;
+        let (_, code): (Atom, Term) = self.call("erl_parse", "parse_exprs", (tokens,)).await?;
+
+        let bindings = Term::List(Vec::new());
+        let (_, pids, _): (Atom, Vec<Pid>, Term) =
+            self.call("erl_eval", "exprs", (code, bindings)).await?;
+        Some(pids)
     }
 
     async fn process_info(&self, pid: &Pid) -> Option<ErlangProcessInfo> {
         let items = ["registered_name", "current_stacktrace", "monitors"]
             .map(|item| Term::Atom(Atom::new(item)));
-        self.call_on_node(
-            &pid.node,
-            "process_info",
-            vec![Term::Pid(pid.clone()), Term::List(items.into())],
-        )
-        .await
+        let args = vec![Term::Pid(pid.clone()), Term::List(items.into())];
+        self.call_on_node(&pid.node, "process_info", args).await
     }
 
     /// Resolves the target of a monitor, which is a pid or `{Name, Node}`, to a pid.
@@ -220,56 +228,60 @@ impl ErlangInspector<'_> {
         waiter: &ErlangProcessInfo,
         count: usize,
     ) -> Vec<(Pid, Option<ErlangProcessInfo>)> {
-        let mut others = Vec::new();
+        let mut blockers = Vec::new();
         for (_, item) in waiter.monitors.iter().take(MAX_INSPECTED_MONITORS) {
             if let Some(pid) = self.resolve_monitor_target(item).await {
                 let info = self.process_info(&pid).await;
-                others.push((pid, info));
+                blockers.push((pid, info));
             }
         }
-        others.sort_by_key(|(_, info)| !info.as_ref().is_some_and(ErlangProcessInfo::is_calling));
-        others.truncate(count);
-        others
+
+        blockers.sort_by_key(|(_, info)| !info.as_ref().is_some_and(ErlangProcessInfo::is_calling));
+        blockers.truncate(count);
+        blockers
     }
 
     /// Describes the process that runs a call, and then the processes that it monitors,
     /// transitively.
-    async fn describe_wait_chain(&self, first: Pid) -> Option<String> {
-        let info = self.process_info(&first).await?;
-        let mut text = info.format_stack();
-        let mut seen = vec![(first, "the call".to_owned())];
-        let mut left = VecDeque::from([("the call".to_owned(), info)]);
-        // Whether each process so far waits for exactly one other.
-        let mut is_chain = true;
-        while let Some((waiter, info)) = left.pop_front() {
-            let is_certain = info.is_calling() && info.monitors.len() == 1;
-            is_chain &= is_certain;
-            let verb = if is_certain { "waits for" } else { "monitors" };
-            let others = self
-                .likely_blockers(&info, MAX_DESCRIBED.saturating_sub(seen.len()))
-                .await;
-            let omitted = info.monitors.len() - others.len();
-            for (pid, info) in others {
-                if let Some((_, name)) = seen.iter().find(|(known, _)| *known == pid) {
-                    text += &format!(
-                        "\n  {waiter} {verb} {name}{}",
-                        if is_chain { ": a deadlock" } else { "" }
-                    );
-                    continue;
-                }
-                let Some(info) = info else {
-                    text += &format!("\n  {waiter} {verb} {pid}, whose stack is unknown");
-                    continue;
-                };
-                let name = match info.registered_name.trim_start_matches("Elixir.") {
-                    "" => pid.to_string(),
-                    name if pid.node == seen[0].0.node => format!("`{name}`"),
-                    name => format!("`{name}` on {}", pid.node.as_str()),
-                };
-                text += &format!("\n  {waiter} {verb} {name}, {}", info.format_stack());
-                seen.push((pid, name.clone()));
-                if info.is_calling() {
-                    left.push_back((name, info));
+    async fn describe_wait_chain(&self, call_pid: Pid) -> Option<String> {
+        let call_info = self.process_info(&call_pid).await?;
+        let mut text = call_info.format_stack();
+
+        // The search is breadth-first. `names` has all processes that `text` already describes.
+        let mut names = HashMap::from([(call_pid.clone(), "the call".to_owned())]);
+        let mut waiters = VecDeque::from([("the call".to_owned(), call_info)]);
+        // A cycle proves a deadlock only while each process waits for exactly one other.
+        let mut are_all_waits_certain = true;
+
+        while let Some((waiter, waiter_info)) = waiters.pop_front() {
+            let is_wait_certain = waiter_info.is_calling() && waiter_info.monitors.len() == 1;
+            are_all_waits_certain &= is_wait_certain;
+            let verb = if is_wait_certain {
+                "waits for"
+            } else {
+                "monitors"
+            };
+
+            let max_count = MAX_DESCRIBED.saturating_sub(names.len());
+            let blockers = self.likely_blockers(&waiter_info, max_count).await;
+            let omitted = waiter_info.monitors.len() - blockers.len();
+
+            for (pid, info) in blockers {
+                text += &format!("\n  {waiter} {verb} ");
+                if let Some(name) = names.get(&pid) {
+                    text += name;
+                    if are_all_waits_certain {
+                        text += ": a deadlock";
+                    }
+                } else if let Some(info) = info {
+                    let name = info.display_name(&pid, &call_pid.node);
+                    text += &format!("{name}, {}", info.format_stack());
+                    names.insert(pid, name.clone());
+                    if info.is_calling() {
+                        waiters.push_back((name, info));
+                    }
+                } else {
+                    text += &format!("{pid}, whose stack is unknown");
                 }
             }
             if omitted > 0 {

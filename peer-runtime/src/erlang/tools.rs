@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use peer_base::diag::reason::Reason;
-use peer_base::util::io_thread;
 use peer_base::util::timeouts::{self, Deadline};
+use peer_base::util::{io_thread, search_path};
 use peer_node::protocol::link::reader::AsyncFdReader;
 
 use super::command::node_env_var;
@@ -25,31 +25,25 @@ const TOOL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Maximum number of bytes to keep from each output stream of a helper command.
 const MAX_OUTPUT_BYTES: usize = 4 << 20;
+const READ_BUFFER_SIZE: usize = 4 << 10;
 
 /// Searches for a program in the node's `PATH`, and then in the origin's `PATH`.
 fn find_in_path(program: &Path, options: &ResolvedOptions) -> Option<PathBuf> {
-    let paths = [
-        node_env_var(&options.given.env, "PATH"),
-        std::env::var_os("PATH"),
-    ];
-    paths
-        .iter()
-        .flatten()
-        .flat_map(std::env::split_paths)
-        .map(|directory| directory.join(program))
-        .find(|file| file.is_file())
+    if let Some(node_path) = node_env_var(&options.given.env, "PATH")
+        && let Some(file) = search_path::find_file(&node_path, program)
+    {
+        return Some(file);
+    }
+
+    let origin_path = std::env::var_os("PATH")?;
+    search_path::find_file(&origin_path, program)
 }
 
 /// Returns the root directory of the installation that contains `program`.
 pub(super) fn installation_root(program: &Path, options: &ResolvedOptions) -> Option<PathBuf> {
-    Some(
-        find_in_path(program, options)?
-            .canonicalize()
-            .ok()?
-            .ancestors()
-            .nth(2)?
-            .to_owned(),
-    )
+    let executable = find_in_path(program, options)?.canonicalize().ok()?;
+    let bin_directory = executable.parent()?;
+    bin_directory.parent().map(Path::to_owned)
 }
 
 /// If the `erl` in `PATH` is a version manager's shim, returns the real `erl` behind it. The node
@@ -58,16 +52,14 @@ pub(super) fn installation_root(program: &Path, options: &ResolvedOptions) -> Op
 pub(super) async fn erl_behind_shim(
     options: &ResolvedOptions,
 ) -> Result<Option<PathBuf>, ErlangSetupError> {
-    let Some(shim) = find_in_path("erl".as_ref(), options).filter(|erl| erl.ends_with("shims/erl"))
-    else {
-        return Ok(None);
+    let shim = match find_in_path(Path::new("erl"), options) {
+        Some(erl) if erl.ends_with("shims/erl") => erl,
+        _ => return Ok(None),
     };
-    let print = "io:format(\"~n~ts\", [code:root_dir()]), halt().";
-    let root = run_for_path(
-        (shim, ["-noshell", "-boot", "no_dot_erlang", "-eval", print]).into(),
-        options,
-    )
-    .await?;
+
+    let print_root = "io:format(\"~n~ts\", [code:root_dir()]), halt().";
+    let args = ["-noshell", "-boot", "no_dot_erlang", "-eval", print_root];
+    let root = run_for_path(Exec::from((shim, args)), options).await?;
     Ok(Some(root.join("bin/erl")))
 }
 
@@ -79,22 +71,18 @@ pub(super) async fn elixir_libraries(
     let Some(elixir) = find_in_path("elixir".as_ref(), options) else {
         return Ok(Vec::new());
     };
-    let home = match installation_root(&elixir, options).map(|root| root.join("lib")) {
-        Some(home) if home.join("elixir/ebin").is_dir() => home,
+
+    let lib_dir = match installation_root(&elixir, options) {
+        Some(root) if root.join("lib/elixir/ebin").is_dir() => root.join("lib"),
+        // The program is outside its installation, as a shim is. Ask it for the directory.
         _ => {
-            run_for_path(
-                (
-                    elixir,
-                    ["-e", "IO.write([10, Path.dirname(:code.lib_dir(:elixir))])"],
-                )
-                    .into(),
-                options,
-            )
-            .await?
+            let print_lib_dir = "IO.write([10, Path.dirname(:code.lib_dir(:elixir))])";
+            run_for_path(Exec::from((elixir, ["-e", print_lib_dir])), options).await?
         }
     };
+
     let libraries =
-        std::fs::read_dir(&home).map_err(|error| ErlangSetupError::Read(home, error))?;
+        std::fs::read_dir(&lib_dir).map_err(|error| ErlangSetupError::Read(lib_dir, error))?;
     Ok(libraries
         .flatten()
         .map(|entry| entry.path().join("ebin"))
@@ -110,15 +98,14 @@ async fn run_for_path(
     let mut request = launch::helper_request(&command, options);
     // Do not run in the peer's own directory, because a version manager finds the user's project
     // from the working directory.
-    request.current_dir.take_if(|_| options.own_dir);
-    let printed = run_tool(request, &command.program).await?;
-    Ok(OsStr::from_bytes(
-        printed
-            .rsplit(|byte| *byte == b'\n')
-            .next()
-            .unwrap_or_default(),
-    )
-    .into())
+    if options.own_dir {
+        request.current_dir = None;
+    }
+
+    let output = run_tool(request, &command.program).await?;
+    let mut lines = output.split(|byte| *byte == b'\n');
+    let last_line = lines.next_back().unwrap_or_default();
+    Ok(OsStr::from_bytes(last_line).into())
 }
 
 /// Runs a shell script in the environment of `node`, and returns the variables that the script
@@ -127,84 +114,86 @@ pub(super) async fn exported_variables(
     script: &Path,
     node: &SpawnRequest,
 ) -> Result<Vec<(String, OsString)>, ErlangSetupError> {
-    const SOURCE: &str = r#"REL_VSN_DIR=${0%/*}; . "$0" >&2; exec /usr/bin/env -0"#;
-    let args = vec!["-ec".into(), SOURCE.into(), script.into(), "start".into()];
-    let printed = run_tool(
-        SpawnRequest {
-            program: "/bin/sh".into(),
-            args,
-            ..node.clone()
-        },
-        script,
-    )
-    .await?;
-    let changed = |line: &[u8]| {
-        let mut parts = line.splitn(2, |byte| *byte == b'=');
-        let (name, value) = (
-            str::from_utf8(parts.next()?).ok()?,
-            OsStr::from_bytes(parts.next()?),
-        );
-        (node_env_var(&node.env, name).as_deref() != Some(value))
-            .then(|| (name.to_owned(), value.to_owned()))
+    // The shell sources the script `$0`, whose output goes to standard error. Then it prints the
+    // environment, with a NUL byte after each entry.
+    const COMMAND: &str = r#"REL_VSN_DIR=${0%/*}; . "$0" >&2; exec /usr/bin/env -0"#;
+    let request = SpawnRequest {
+        program: "/bin/sh".into(),
+        args: vec!["-ec".into(), COMMAND.into(), script.into(), "start".into()],
+        ..node.clone()
     };
-    Ok(printed
-        .split(|byte| *byte == 0)
-        .filter_map(changed)
-        .collect())
+    let environment = run_tool(request, script).await?;
+
+    let mut changed = Vec::new();
+    for entry in environment.split(|byte| *byte == 0) {
+        if let Some((name, value)) = split_env_entry(entry)
+            && node_env_var(&node.env, name).as_deref() != Some(value)
+        {
+            changed.push((name.to_owned(), value.to_owned()));
+        }
+    }
+    Ok(changed)
+}
+
+/// Splits `NAME=value`. Returns `None` if there is no `=`, or if the name is not UTF-8.
+fn split_env_entry(entry: &[u8]) -> Option<(&str, &OsStr)> {
+    let mut parts = entry.splitn(2, |byte| *byte == b'=');
+    let name = str::from_utf8(parts.next()?).ok()?;
+    let value = OsStr::from_bytes(parts.next()?);
+    Some((name, value))
 }
 
 /// Runs a command and returns its standard output. Error messages refer to the command as `name`.
-async fn run_tool(request: SpawnRequest, name: &Path) -> Result<Vec<u8>, ErlangSetupError> {
-    let failed = |why| ErlangSetupError::Tool {
+async fn run_tool(mut request: SpawnRequest, name: &Path) -> Result<Vec<u8>, ErlangSetupError> {
+    let tool_error = |why| ErlangSetupError::Tool {
         program: name.to_owned(),
         why,
     };
-    let spawned = client::spawn(
-        SpawnRequest {
-            output: OutputPipes::Separate,
-            ..request
-        },
-        None,
-    )
-    .await;
+
+    request.output = OutputPipes::Separate;
+    let spawned = client::spawn(request, None).await;
     let SpawnedProcess {
         process,
         stdin,
-        frames,
-        console,
-    } = spawned.map_err(|error| failed(error.to_string()))?;
+        frames: stdout,
+        console: stderr,
+    } = spawned.map_err(|error| tool_error(error.to_string()))?;
     drop(stdin);
-    let ended = async {
+
+    let exit = async {
         let reason = process.ended().await;
         // Kill any remaining child processes, which would keep the pipes open.
         process.kill();
         reason
     };
-    let ran = async { tokio::join!(ended, read_output(frames), read_output(console)) };
-    match io_thread::within(Deadline::after(TOOL_TIMEOUT), ran).await {
-        Some((Reason::Exited(0), printed, _)) => Ok(printed),
-        Some((reason, _, errors)) => Err(failed(format!(
-            "{reason}\n{}",
-            String::from_utf8_lossy(&errors).trim()
-        ))),
-        None => {
-            process.kill();
-            Err(failed(format!(
-                "it did not end within {}",
-                timeouts::format_duration(TOOL_TIMEOUT)
-            )))
-        }
+    let completion = async { tokio::join!(exit, read_output(stdout), read_output(stderr)) };
+    let deadline = Deadline::after(TOOL_TIMEOUT);
+    let Some((reason, output, errors)) = io_thread::within(deadline, completion).await else {
+        process.kill();
+        let limit = timeouts::format_duration(TOOL_TIMEOUT);
+        return Err(tool_error(format!("it did not end within {limit}")));
+    };
+
+    if !matches!(reason, Reason::Exited(0)) {
+        let errors = String::from_utf8_lossy(&errors);
+        return Err(tool_error(format!("{reason}\n{}", errors.trim())));
     }
+    Ok(output)
 }
 
+/// Reads a pipe until its end, until an error, or until [`MAX_OUTPUT_BYTES`] have arrived.
 async fn read_output(pipe: Option<OwnedFd>) -> Vec<u8> {
-    let (mut all, mut buffer) = (Vec::new(), vec![0; 4 << 10]);
-    if let Some(Ok(reader)) = pipe.map(AsyncFdReader::new) {
-        while all.len() < MAX_OUTPUT_BYTES
-            && let Ok(bytes @ 1..) = reader.read(&mut buffer).await
-        {
-            all.extend_from_slice(&buffer[..bytes]);
+    let Some(Ok(reader)) = pipe.map(AsyncFdReader::new) else {
+        return Vec::new();
+    };
+
+    let mut output = Vec::new();
+    let mut buffer = vec![0; READ_BUFFER_SIZE];
+    while output.len() < MAX_OUTPUT_BYTES {
+        match reader.read(&mut buffer).await {
+            Ok(0) | Err(_) => break,
+            Ok(byte_count) => output.extend_from_slice(&buffer[..byte_count]),
         }
     }
-    all
+    output
 }

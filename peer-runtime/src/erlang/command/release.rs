@@ -8,7 +8,7 @@ use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use peer_node::distribution::flags::{self, ErlFlag};
+use peer_node::distribution::flags::{self, ErlFlag, FlagsError};
 use peer_node::term::{Atom, Term};
 
 use super::variables::node_env_var;
@@ -46,6 +46,13 @@ pub(crate) const REPLACED_KEYS: [&str; 6] = [
     "ERL_CRASH_DUMP",
 ];
 
+/// `{script, {Name, Version}, Steps}`.
+type BootScript = (Atom, (String, Term), Vec<Term>);
+/// The boot step `{path, Directories}`.
+type PathStep = (Atom, Vec<String>);
+/// The boot step `{apply, {application, start_boot, [Name, RestartType]}}`.
+type ApplyStep = (Atom, (Atom, Atom, (Atom, Atom)));
+
 pub(crate) struct OtpRelease {
     root: PathBuf,
     name: String,
@@ -62,25 +69,28 @@ fn read_file(path: &Path) -> Result<Vec<u8>, ErlangSetupError> {
 
 impl OtpRelease {
     pub(super) fn read(root: PathBuf) -> Result<Self, ErlangSetupError> {
-        let path = root.join("releases/start_erl.data");
-        let found =
-            read_file(&path).map_err(|problem| ErlangSetupError::NoRelease(Box::new(problem)))?;
-        let found = String::from_utf8_lossy(&found);
-        let mut versions = found.split_whitespace();
-        let (Some(emulator), Some(version)) = (versions.next(), versions.next()) else {
-            return Err(ErlangSetupError::NoVersions(path));
+        let versions_path = root.join("releases/start_erl.data");
+        let bytes = read_file(&versions_path)
+            .map_err(|problem| ErlangSetupError::NoRelease(Box::new(problem)))?;
+        let text = String::from_utf8_lossy(&bytes);
+        let versions: Vec<_> = text.split_whitespace().collect();
+        let [erts_version, version, ..] = versions[..] else {
+            return Err(ErlangSetupError::NoVersions(versions_path));
         };
-        let path = root.join(format!("releases/{version}/start.boot"));
-        let script = Term::from_binary(&read_file(&path)?).and_then(|script| script.get());
-        let (_, (name, _), steps): (Atom, (String, Term), _) =
-            script.map_err(|problem| ErlangSetupError::BootScript(path, problem))?;
-        let erl = Some(root.join(format!("erts-{emulator}/bin/erl"))).filter(|erl| erl.exists());
+
+        let script_path = root.join(format!("releases/{version}/start.boot"));
+        let script: BootScript = Term::from_binary(&read_file(&script_path)?)
+            .and_then(|script| script.get())
+            .map_err(|problem| ErlangSetupError::BootScript(script_path, problem))?;
+        let (_script, (name, _version), boot_steps) = script;
+
+        let erl = root.join(format!("erts-{erts_version}/bin/erl"));
         Ok(Self {
             root,
             name,
             version: version.to_owned(),
-            boot_steps: steps,
-            erl,
+            boot_steps,
+            erl: erl.exists().then_some(erl),
         })
     }
 
@@ -89,6 +99,7 @@ impl OtpRelease {
         self.root.join("releases").join(&self.version).join(name)
     }
 
+    /// Returns the arguments that make `erl` boot this release.
     pub(super) fn boot_flags(&self) -> Vec<OsString> {
         let mut args: Vec<OsString> = vec!["-boot".into(), self.version_file("start").into()];
         for name in ["RELEASE_LIB", "ERTS_LIB_DIR"] {
@@ -98,34 +109,41 @@ impl OtpRelease {
                 self.root.join("lib").into(),
             ]);
         }
+
         // In a rebar3 boot script, `$ROOT` means the release directory, but an installed `erl`
         // resolves it to the OTP installation. So add the release's code paths explicitly.
-        let paths = self
-            .boot_steps
-            .iter()
-            .filter_map(|step| step.get::<(Atom, Vec<String>)>().ok())
-            .flat_map(|(_, paths)| paths);
-        let own: BTreeSet<_> = paths
-            .filter_map(|path| Some(self.root.join(path.strip_prefix("$ROOT/")?)))
-            .collect();
-        for directory in own
-            .into_iter()
-            .filter(|directory| self.erl.is_none() && directory.exists())
-        {
-            args.extend(["-pz".into(), directory.into()]);
+        if self.erl.is_none() {
+            for directory in self.code_paths_below_root() {
+                if directory.exists() {
+                    args.extend(["-pz".into(), directory.into()]);
+                }
+            }
         }
         args
     }
 
+    /// Returns the boot script's code paths that begin with `$ROOT`, as paths in this release.
+    fn code_paths_below_root(&self) -> BTreeSet<PathBuf> {
+        self.boot_steps
+            .iter()
+            .filter_map(|step| step.get::<PathStep>().ok())
+            .flat_map(|(_, paths)| paths)
+            .filter_map(|path| Some(self.root.join(path.strip_prefix("$ROOT/")?)))
+            .collect()
+    }
+
     /// Returns the applications that the release's boot script starts.
     pub(crate) fn applications(&self) -> Vec<Atom> {
-        let calls = self
-            .boot_steps
-            .iter()
-            .filter_map(|step| step.get::<(Atom, (Atom, Atom, (Atom, Atom)))>().ok());
-        calls
-            .filter_map(|(_, (_, function, (name, _)))| (function == "start_boot").then_some(name))
-            .collect()
+        let mut applications = Vec::new();
+        for step in &self.boot_steps {
+            if let Ok((_apply, (_module, function, arguments))) = step.get::<ApplyStep>()
+                && function == "start_boot"
+            {
+                let (name, _restart_type) = arguments;
+                applications.push(name);
+            }
+        }
+        applications
     }
 
     pub(super) fn reboots_after_config(&self) -> bool {
@@ -154,102 +172,119 @@ impl OtpRelease {
         ]
     }
 
-    /// The content of `sys.config`.
+    /// Returns the content of `sys.config`, or `None` if the release has none.
     pub(crate) fn read_sys_config(
         &self,
         env: &[(OsString, EnvValue)],
     ) -> Result<Option<Vec<u8>>, ErlangSetupError> {
-        let of_mix = node_env_var(env, "RELEASE_SYS_CONFIG")
-            .map(|path| OsString::from_iter([path, ".config".into()]));
-        self.read_config_file(
-            "sys.config",
-            of_mix.or_else(|| node_env_var(env, "RELX_CONFIG_PATH")),
-            env,
-        )
+        // The variable of `mix` has a path without the extension. The other variable is rebar3's.
+        let chosen_path = match node_env_var(env, "RELEASE_SYS_CONFIG") {
+            Some(stem) => Some(OsString::from_iter([stem, ".config".into()])),
+            None => node_env_var(env, "RELX_CONFIG_PATH"),
+        };
+        self.read_config_file("sys.config", chosen_path, env)
     }
 
-    /// Builds the content of the node's `vm.args`. The content begins with the flags from `env.sh`,
-    /// which the caller passes in `all`, and continues with the release's own `vm.args`. Omits the
-    /// [`REPLACED_FLAGS`] flags, and any application parameter that the user's flags in `given` already
-    /// set.
+    /// Builds the content of the node's `vm.args`: the `script_flags` from `env.sh`, followed by
+    /// the release's own `vm.args`. Omits the [`REPLACED_FLAGS`], the [`REPLACED_KEYS`], and any
+    /// application parameter that `user_flags` already set.
     pub(crate) fn vm_args(
         &self,
-        mut all: Vec<ErlFlag>,
-        given: &[ErlFlag],
+        script_flags: Vec<ErlFlag>,
+        user_flags: &[ErlFlag],
         env: &[(OsString, EnvValue)],
     ) -> Result<String, ErlangSetupError> {
-        let path =
+        let chosen_path =
             node_env_var(env, "RELEASE_VM_ARGS").or_else(|| node_env_var(env, "VMARGS_PATH"));
         let text = self
-            .read_config_file("vm.args", path, env)?
+            .read_config_file("vm.args", chosen_path, env)?
             .unwrap_or_default();
-        all.extend(flags::parse(&String::from_utf8_lossy(&text), "vm.args")?);
-        for path in all
-            .iter_mut()
-            .filter(|flag| flag.name == "-args_file")
-            .flat_map(|flag| &mut flag.values)
-        {
-            *path = self.root.join(&path).to_string_lossy().into_owned();
-        }
-        let mut all = flags::expand_args_files(all)?;
-        all.retain(|flag| !REPLACED_FLAGS.contains(&&*flag.name));
-        let is_replaced = |pair: &[String]| {
-            pair.first()
-                .is_some_and(|key| REPLACED_KEYS.contains(&&**key))
-        };
-        all.retain(|flag| flag.name != "-env" || !is_replaced(&flag.values));
-        // Drop the release's value of each application parameter that the user has also set. If a
-        // parameter appears twice, `erl` may use the first value instead of the user's.
+        let file_flags = flags::parse(&String::from_utf8_lossy(&text), "vm.args")?;
+
+        let mut release_flags = self.expand_args_files([script_flags, file_flags].concat())?;
+        release_flags.retain(|flag| !is_replaced_flag(flag));
+
         let applications = self.applications();
-        for ErlFlag { name, values } in &mut all {
-            if applications
-                .iter()
-                .any(|application| name.strip_prefix('-') == Some(application.as_str()))
+        for flag in &mut release_flags {
+            if let Some(name) = flag.name.strip_prefix('-')
+                && applications.iter().any(|application| application == name)
             {
-                let keys = || {
-                    given
-                        .iter()
-                        .filter(|flag| flag.name == *name)
-                        .flat_map(|flag| flag.values.iter().step_by(2))
-                };
-                *values = values
-                    .chunks(2)
-                    .filter(|pair| !is_replaced(pair) && !keys().any(|key| *key == pair[0]))
-                    .flatten()
-                    .cloned()
-                    .collect();
+                remove_overridden_parameters(flag, user_flags);
             }
         }
-        Ok(flags::format_args_file(&all))
+        Ok(flags::format_args_file(&release_flags))
     }
 
-    /// Reads the release's file `name`, or the path `chosen` if the user has set one. A rebar3
-    /// template (`.src`) of that file takes precedence.
+    /// Replaces each `-args_file` by the flags in its file, whose path is relative to the release.
+    fn expand_args_files(&self, mut erl_flags: Vec<ErlFlag>) -> Result<Vec<ErlFlag>, FlagsError> {
+        for flag in &mut erl_flags {
+            if flag.name == "-args_file" {
+                for path in &mut flag.values {
+                    *path = self.root.join(&path).to_string_lossy().into_owned();
+                }
+            }
+        }
+        flags::expand_args_files(erl_flags)
+    }
+
+    /// Reads the release's file `name`, or `chosen_path` if the user has set one. A rebar3 template
+    /// (`.src`) of that file takes precedence. Returns `None` if the release lacks the file.
     fn read_config_file(
         &self,
         name: &str,
-        chosen: Option<OsString>,
+        chosen_path: Option<OsString>,
         env: &[(OsString, EnvValue)],
     ) -> Result<Option<Vec<u8>>, ErlangSetupError> {
-        let path = chosen
-            .as_ref()
-            .map_or_else(|| self.version_file(name), PathBuf::from);
-        let template = PathBuf::from(OsString::from_iter([path.as_os_str(), ".src".as_ref()]));
-        let filled = |path| {
-            read_file(path).map(|text| {
-                Some(substitute_variables(&String::from_utf8_lossy(&text), env).into_bytes())
-            })
+        let path = match &chosen_path {
+            Some(path) => PathBuf::from(path),
+            None => self.version_file(name),
         };
-        if template.exists() {
-            filled(&template)
-        } else if chosen.is_none() && !path.exists() {
-            Ok(None)
+        let template = PathBuf::from(OsString::from_iter([path.as_os_str(), ".src".as_ref()]));
+
+        let content = if template.exists() {
+            read_template(&template, env)?
+        } else if chosen_path.is_none() && !path.exists() {
+            return Ok(None);
         } else if node_env_var(env, "RELX_REPLACE_OS_VARS").is_some_and(|value| !value.is_empty()) {
-            filled(&path)
+            read_template(&path, env)?
         } else {
-            read_file(&path).map(Some)
+            read_file(&path)?
+        };
+        Ok(Some(content))
+    }
+}
+
+/// Whether `flag` is one of the [`REPLACED_FLAGS`], or sets a variable of the [`REPLACED_KEYS`].
+fn is_replaced_flag(flag: &ErlFlag) -> bool {
+    match (flag.name.as_str(), flag.values.first()) {
+        ("-env", Some(variable)) => REPLACED_KEYS.contains(&variable.as_str()),
+        (name, _) => REPLACED_FLAGS.contains(&name),
+    }
+}
+
+/// Removes from the flag `-Application Key Value ..` the [`REPLACED_KEYS`], and the keys that the
+/// user has also set. If a key appears twice, `erl` may use the first value instead of the user's.
+fn remove_overridden_parameters(flag: &mut ErlFlag, user_flags: &[ErlFlag]) {
+    let user_keys: Vec<&String> = user_flags
+        .iter()
+        .filter(|user_flag| user_flag.name == flag.name)
+        .flat_map(|user_flag| user_flag.values.iter().step_by(2))
+        .collect();
+
+    let parameters = std::mem::take(&mut flag.values);
+    for key_and_value in parameters.chunks(2) {
+        let key = &key_and_value[0];
+        if !REPLACED_KEYS.contains(&key.as_str()) && !user_keys.contains(&key) {
+            flag.values.extend_from_slice(key_and_value);
         }
     }
+}
+
+/// Reads a file, and fills in the node's environment variables.
+fn read_template(path: &Path, env: &[(OsString, EnvValue)]) -> Result<Vec<u8>, ErlangSetupError> {
+    let template = read_file(path)?;
+    let text = substitute_variables(&String::from_utf8_lossy(&template), env);
+    Ok(text.into_bytes())
 }
 
 /// Replaces `${NAME}` and `${NAME:-default}`.
@@ -259,10 +294,12 @@ fn substitute_variables(mut text: &str, env: &[(OsString, EnvValue)]) -> String 
         && let Some((name, rest)) = rest.split_once('}')
     {
         let (name, default) = name.split_once(":-").unwrap_or((name, ""));
-        let value = node_env_var(env, name)
-            .filter(|value| !value.is_empty())
-            .unwrap_or_else(|| default.into());
-        result.extend([before, &value.to_string_lossy()]);
+
+        result.push_str(before);
+        match node_env_var(env, name) {
+            Some(value) if !value.is_empty() => result.push_str(&value.to_string_lossy()),
+            _ => result.push_str(default),
+        }
         text = rest;
     }
     result + text

@@ -80,10 +80,9 @@ pub(crate) struct ClusterSettings {
 
 /// The configuration that makes a node listen on one address.
 pub(crate) fn interface_config(ip: Ipv4Addr) -> String {
-    format!(
-        "[{{kernel, [{{inet_dist_use_interface, {{{}}}}}]}}].\n",
-        ip.to_string().replace('.', ",")
-    )
+    let [a, b, c, d] = ip.octets();
+    let address = format!("{{{a},{b},{c},{d}}}");
+    format!("[{{kernel, [{{inet_dist_use_interface, {address}}}]}}].\n")
 }
 
 impl StartFlags {
@@ -97,140 +96,158 @@ impl StartFlags {
         }
     }
 
-    fn flags(&self, given: &[OsString]) -> Vec<OsString> {
-        let mut all = Vec::new();
-        let mut add = |words: &[&dyn AsRef<OsStr>]| {
-            all.extend(words.iter().map(|word| word.as_ref().to_owned()))
-        };
-        let (cluster, release) = (self.cluster.as_ref(), &self.release);
+    /// Returns the arguments that this start adds to `base_args`.
+    fn flags(&self, base_args: &[OsString]) -> Vec<OsString> {
+        let mut args = Vec::new();
+        self.add_distribution_flags(&mut args, base_args);
+        self.add_release_flags(&mut args);
+        for directory in &self.elixir_libraries {
+            args.extend(["-pa".into(), directory.into()]);
+        }
+        self.add_origin_flag(&mut args);
+        args
+    }
+
+    fn add_distribution_flags(&self, args: &mut Vec<OsString>, base_args: &[OsString]) {
         // `erl` is started with `HOME` set to the directory of the cookie file. Restore the user's
         // `HOME` with `-env`, which takes effect only after `erl` has read the cookie.
-        if let Some(home) = cluster.and_then(|cluster| cluster.user_home.as_ref()) {
-            add(&[&"-env", &"HOME", home]);
+        if let Some(cluster) = &self.cluster
+            && let Some(home) = &cluster.user_home
+        {
+            args.extend(["-env".into(), "HOME".into(), home.clone()]);
         }
+
         if let Some(name) = &self.name {
-            if name.needs_loopback_flag && !given.iter().any(|arg| arg == "inet_dist_use_interface")
-            {
-                add(&[&"-kernel", &"inet_dist_use_interface", &"loopback"]);
+            let has_interface = base_args.iter().any(|arg| arg == "inet_dist_use_interface");
+            if name.needs_loopback_flag && !has_interface {
+                args.extend(["-kernel", "inet_dist_use_interface", "loopback"].map(OsString::from));
             }
-            add(&[&if name.is_long { "-name" } else { "-sname" }, &name.text]);
+            let name_flag = if name.is_long { "-name" } else { "-sname" };
+            args.extend([name_flag, &name.text].map(OsString::from));
         }
-        if let Some(cluster) = cluster {
-            add(&[&"-start_epmd", &"false"]);
+
+        if let Some(cluster) = &self.cluster {
+            args.extend(["-start_epmd".into(), "false".into()]);
             // Pass this as the first configuration file, so that all of the user's configuration
             // overrides it.
-            cluster
-                .interface_config_file
-                .iter()
-                .for_each(|file| add(&[&"-config", file]));
+            if let Some(file) = &cluster.interface_config_file {
+                args.extend(["-config".into(), file.into()]);
+            }
         }
-        release
-            .system_libraries
-            .iter()
-            .for_each(|directory| add(&[&"-boot_var", &"SYSTEM_LIB_DIR", directory]));
-        release
-            .config
-            .iter()
-            .for_each(|file| add(&[&"-config", file]));
-        release
-            .vm_args
-            .iter()
-            .for_each(|file| add(&[&"-args_file", file]));
-        self.elixir_libraries
-            .iter()
-            .for_each(|directory| add(&[&"-pa", directory]));
+    }
+
+    fn add_release_flags(&self, args: &mut Vec<OsString>) {
+        if let Some(path) = &self.release.system_libraries {
+            args.extend(["-boot_var".into(), "SYSTEM_LIB_DIR".into(), path.into()]);
+        }
+        if let Some(file) = &self.release.config {
+            args.extend(["-config".into(), file.into()]);
+        }
+        if let Some(file) = &self.release.vm_args {
+            args.extend(["-args_file".into(), file.into()]);
+        }
+    }
+
+    fn add_origin_flag(&self, args: &mut Vec<OsString>) {
         match &self.origin {
-            Some(OriginFlag::Process(pid)) => add(&[&"-origin", pid]),
+            Some(OriginFlag::Process(pid)) => args.extend(["-origin".into(), pid.into()]),
             Some(OriginFlag::Tcp(addresses)) => {
+                let Some(first_address) = addresses.first() else {
+                    return;
+                };
+                let port = first_address.port().to_string();
                 let ips: Vec<_> = addresses
                     .iter()
                     .map(|address| address.ip().to_string())
                     .collect();
-                addresses.iter().take(1).for_each(|first| {
-                    add(&[&"-origin", &ips.join(","), &first.port().to_string()])
-                });
+                args.extend(["-origin".into(), ips.join(",").into(), port.into()]);
             }
             None => {}
         }
-        all
     }
 
     /// Returns the changes to the node's environment. If a variable appears twice, the later value
     /// wins.
-    fn env_changes(&self, given: &[(OsString, EnvValue)]) -> Vec<(OsString, EnvValue)> {
-        let set = |name: &str, value: &dyn AsRef<OsStr>| {
-            (name.into(), EnvValue::Set(value.as_ref().to_owned()))
-        };
-        let release = &self.release;
-        let mut all: Vec<_> = release
-            .default_variables
-            .iter()
-            .map(|(name, value)| set(name, value))
-            .collect();
-        all.extend(
-            self.crash_dump
-                .iter()
-                .map(|file| set("ERL_CRASH_DUMP", file)),
-        );
-        all.extend(
-            release
-                .exported_variables
-                .iter()
-                .map(|(name, value)| set(name, value)),
-        );
-        all.extend_from_slice(given);
-        all.extend(
-            release
-                .config
-                .iter()
-                .map(|file| set("RELEASE_SYS_CONFIG", &file.with_extension(""))),
-        );
-        if let Some(cluster) = &self.cluster {
-            all.extend([
-                set("ERL_EPMD_PORT", &cluster.epmd_port.to_string()),
-                set("HOME", &cluster.cookie_home),
-            ]);
+    fn env_changes(&self, user_changes: &[(OsString, EnvValue)]) -> Vec<(OsString, EnvValue)> {
+        let mut changes = Vec::new();
+        for (name, value) in &self.release.default_variables {
+            changes.push(set_variable(name, value));
         }
-        all
+        if let Some(file) = &self.crash_dump {
+            changes.push(set_variable("ERL_CRASH_DUMP", file));
+        }
+        for (name, value) in &self.release.exported_variables {
+            changes.push(set_variable(name, value));
+        }
+
+        changes.extend_from_slice(user_changes);
+
+        // The user cannot override the remaining variables.
+        if let Some(file) = &self.release.config {
+            changes.push(set_variable("RELEASE_SYS_CONFIG", file.with_extension("")));
+        }
+        if let Some(cluster) = &self.cluster {
+            changes.push(set_variable("ERL_EPMD_PORT", cluster.epmd_port.to_string()));
+            changes.push(set_variable("HOME", &cluster.cookie_home));
+        }
+        changes
     }
 }
 
-/// Returns `args` with `flags` inserted after [`ANCHOR_ARGS`], or appended if `post_process_args` has
-/// removed the anchor.
+/// Returns `args` with `flags` inserted after [`ANCHOR_ARGS`], or appended if `post_process_args`
+/// has removed the anchor.
 fn insert_after_anchor(args: &[OsString], flags: Vec<OsString>) -> Vec<OsString> {
-    if let Some(at) = args
+    let anchor_start = args
         .windows(ANCHOR_ARGS.len())
-        .position(|words| words == ANCHOR_ARGS)
-    {
-        let (before, after) = args.split_at(at + ANCHOR_ARGS.len());
+        .position(|words| words == ANCHOR_ARGS);
+    if let Some(anchor_start) = anchor_start {
+        let (before, after) = args.split_at(anchor_start + ANCHOR_ARGS.len());
         return [before, &flags, after].concat();
     }
+
     // `post_process_args` may have joined the arguments into one shell command, so also search
     // inside each argument.
-    let (mut args, joined) = (args.to_vec(), ANCHOR_ARGS.join(" "));
-    for line in &mut args {
-        if let Some(at) = line
-            .as_bytes()
-            .windows(joined.len())
-            .position(|text| text == joined.as_bytes())
-        {
-            let (before, after) = line.as_bytes().split_at(at + joined.len());
-            let words: Vec<u8> = flags
-                .iter()
-                .flat_map(|flag| [b" ", shell_quote(flag).as_bytes()].concat())
-                .collect();
-            *line = OsString::from_vec([before, &words, after].concat());
+    let mut args = args.to_vec();
+    for arg in &mut args {
+        if let Some(command) = insert_into_shell_command(arg, &flags) {
+            *arg = command;
             return args;
         }
     }
-    [args, flags].concat()
+
+    args.extend(flags);
+    args
+}
+
+/// Returns `command` with the quoted `flags` after [`ANCHOR_ARGS`], or `None` if it has no anchor.
+fn insert_into_shell_command(command: &OsStr, flags: &[OsString]) -> Option<OsString> {
+    let command = command.as_bytes();
+    let anchor = ANCHOR_ARGS.join(" ");
+    let anchor_start = command
+        .windows(anchor.len())
+        .position(|text| text == anchor.as_bytes())?;
+    let (before, after) = command.split_at(anchor_start + anchor.len());
+
+    let mut result = before.to_vec();
+    for flag in flags {
+        result.push(b' ');
+        result.extend_from_slice(shell_quote(flag).as_bytes());
+    }
+    result.extend_from_slice(after);
+    Some(OsString::from_vec(result))
+}
+
+fn set_variable(name: &str, value: impl Into<OsString>) -> (OsString, EnvValue) {
+    (name.into(), EnvValue::Set(value.into()))
 }
 
 /// Quotes `word` as a single shell word. A word with a NUL byte is returned unchanged, because
 /// spawning rejects it later.
 pub(super) fn shell_quote(word: &OsStr) -> OsString {
-    shlex::bytes::try_quote(word.as_bytes())
-        .map_or_else(|_| word.into(), |word| OsStr::from_bytes(&word).into())
+    match shlex::bytes::try_quote(word.as_bytes()) {
+        Ok(quoted) => OsStr::from_bytes(&quoted).to_owned(),
+        Err(_) => word.to_owned(),
+    }
 }
 
 #[cfg(test)]
@@ -256,6 +273,7 @@ mod tests {
             .join(OsStr::new(" "))
     }
 
+    /// The start of a node that runs a release and joins a cluster.
     fn of_release() -> StartFlags {
         StartFlags {
             erl: Some("/otp/erl".into()),
@@ -314,6 +332,7 @@ mod tests {
             ("HOME", "/home"),
             ("RELEASE_SYS_CONFIG", "own"),
         ];
+
         let request = of_release().spawn_request(&base(&[], &given));
         let value = |name| request.effective_variable(name, None).unwrap();
         assert_eq!(
@@ -376,9 +395,10 @@ mod tests {
             line(&start, &ANCHOR_ARGS),
             "-user peer -kernel inet_dist_use_interface loopback -name n@127.0.0.1"
         );
-        let own = ["-user", "peer", "-kernel", "inet_dist_use_interface", "any"];
+
+        let user_args = ["-user", "peer", "-kernel", "inet_dist_use_interface", "any"];
         assert_eq!(
-            line(&start, &own),
+            line(&start, &user_args),
             "-user peer -name n@127.0.0.1 -kernel inet_dist_use_interface any"
         );
     }

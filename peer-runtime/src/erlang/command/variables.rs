@@ -9,7 +9,7 @@ use crate::options::EnvValue;
 pub(crate) fn node_env_var(changes: &[(OsString, EnvValue)], name: &str) -> Option<OsString> {
     match changes.iter().rfind(|(changed, _)| changed == name) {
         Some((_, EnvValue::Set(value))) => Some(value.clone()),
-        Some(_) => None,
+        Some((_, EnvValue::Remove)) => None,
         None => std::env::var_os(name),
     }
 }
