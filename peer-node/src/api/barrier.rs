@@ -6,7 +6,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use peer_base::text::truncate;
@@ -66,9 +66,9 @@ pub struct BrokenBarrier {
 }
 
 impl BrokenBarrier {
-    pub fn new(why: BarrierBreakCause, text: impl Into<String>) -> Self {
+    pub fn new(cause: BarrierBreakCause, text: impl Into<String>) -> Self {
         Self {
-            cause: why,
+            cause,
             text: text.into(),
             hint: None,
             node: None,
@@ -83,27 +83,22 @@ impl BrokenBarrier {
         }
     }
 
-    fn into_error(self, name: &str) -> Error {
-        let Self {
-            cause: why,
-            text,
-            hint,
-            node,
-            output,
-        } = self;
+    fn into_error(self, barrier_name: &str) -> Error {
+        let kind = ErrorKind::Barrier(self.cause);
         let mut error =
-            Error::new(ErrorKind::Barrier(why), operation_name(name), text).output(output);
-        if let Some(hint) = hint {
+            Error::new(kind, operation_name(barrier_name), self.text).output(self.output);
+
+        if let Some(hint) = self.hint {
             error = error.hint(hint);
         }
-        match node {
-            Some(node) => error.on(node),
-            None => error,
+        if let Some(node) = self.node {
+            error = error.on(node);
         }
+        error
     }
 }
 
-/// A callback that receives the verdict of a barrier wait.
+/// A callback that receives the outcome of a barrier wait.
 pub type BarrierCallback = Box<dyn FnOnce(BarrierOutcome) + Send>;
 
 pub struct BarrierArrival {
@@ -115,11 +110,14 @@ pub struct BarrierArrival {
     pub on_outcome: BarrierCallback,
 }
 
+/// Takes the arrivals at barriers. In an origin, the gate belongs to the scope. In a node, it
+/// forwards the arrivals to the origin, and ignores the argument `participant`.
 pub trait BarrierGate: Send + Sync {
-    /// Registers the arrival of `who`. The callback `arrival.answer` receives the verdict.
-    fn arrive(&self, who: BarrierParticipant, arrival: BarrierArrival);
+    /// Registers an arrival. The callback `arrival.on_outcome` receives the outcome.
+    fn arrive(&self, participant: BarrierParticipant, arrival: BarrierArrival);
 
-    fn withdraw(&self, who: &BarrierParticipant, id: u64);
+    /// Cancels the arrival `id`, because its participant has stopped waiting.
+    fn withdraw(&self, participant: &BarrierParticipant, id: u64);
 }
 
 /// A `'static` future that waits at a barrier. The caller arrives at the barrier when the future is
@@ -177,12 +175,13 @@ pub struct Barrier {
 }
 
 enum BarrierWaitState {
-    Failed(Option<Error>),
+    /// The barrier cannot be used. The first poll returns this error.
+    Failed(Error),
     NotArrived(Arc<dyn BarrierGate>),
     Waiting {
         gate: Arc<dyn BarrierGate>,
         id: u64,
-        verdict: oneshot::Receiver<BarrierOutcome>,
+        receiver: oneshot::Receiver<BarrierOutcome>,
     },
     Done,
 }
@@ -190,10 +189,11 @@ enum BarrierWaitState {
 impl Barrier {
     #[doc(hidden)]
     pub fn new(name: &str, gate: Result<Arc<dyn BarrierGate>, Error>) -> Self {
-        let state = match gate.and_then(|gate| check_name(name).map(|()| gate)) {
-            Ok(gate) => BarrierWaitState::NotArrived(gate),
-            Err(error) => BarrierWaitState::Failed(Some(error)),
+        let state = match (gate, check_name(name)) {
+            (Ok(gate), Ok(())) => BarrierWaitState::NotArrived(gate),
+            (Err(error), _) | (Ok(_), Err(error)) => BarrierWaitState::Failed(error),
         };
+
         Self {
             name: name.to_owned(),
             members: BarrierMembers::All,
@@ -232,12 +232,11 @@ impl Barrier {
         // Saturating is harmless, because there cannot be more than `u32::MAX` participants.
         self.members = BarrierMembers::Count(u32::try_from(parties).unwrap_or(u32::MAX));
         if parties == 0 {
-            let what = "`.parties(0)`: no participant would ever arrive";
-            self.state = BarrierWaitState::Failed(Some(Error::new(
+            self.state = BarrierWaitState::Failed(Error::new(
                 ErrorKind::BadOption,
                 operation_name(&self.name),
-                what,
-            )));
+                "`.parties(0)`: no participant would ever arrive",
+            ));
         }
         self
     }
@@ -258,46 +257,51 @@ impl Barrier {
         threads::block_on(self)
     }
 
-    /// Registers the arrival with the `BarrierGate`. Returns that gate and the arrival's id.
-    fn arrive(&mut self, answer: BarrierCallback) -> Result<(Arc<dyn BarrierGate>, u64), Error> {
-        static NEXT: AtomicU64 = AtomicU64::new(1);
-        let again = || {
-            Error::new(
-                ErrorKind::Io,
-                operation_name(&self.name),
-                "it was polled after completion",
-            )
-        };
-        match std::mem::replace(&mut self.state, BarrierWaitState::Done) {
-            BarrierWaitState::NotArrived(gate) => {
-                let id = NEXT.fetch_add(1, Ordering::Relaxed);
-                let (name, members, timeout) = (self.name.clone(), self.members, self.timeout);
-                gate.arrive(
-                    BarrierParticipant::Origin,
-                    BarrierArrival {
-                        id,
-                        name,
-                        members,
-                        timeout,
-                        on_outcome: answer,
-                    },
-                );
-                Ok((gate, id))
+    /// Registers the arrival with the gate, and changes the state to `Waiting`. After an error, the
+    /// state is `Done`.
+    fn arrive(&mut self) -> Result<(), Error> {
+        static NEXT_ID: AtomicU64 = AtomicU64::new(1);
+
+        let gate = match std::mem::replace(&mut self.state, BarrierWaitState::Done) {
+            BarrierWaitState::NotArrived(gate) => gate,
+            BarrierWaitState::Failed(error) => return Err(error),
+            BarrierWaitState::Waiting { .. } | BarrierWaitState::Done => {
+                let problem = "it was polled after completion";
+                return Err(Error::new(
+                    ErrorKind::Io,
+                    operation_name(&self.name),
+                    problem,
+                ));
             }
-            BarrierWaitState::Failed(error) => Err(error.unwrap_or_else(again)),
-            BarrierWaitState::Waiting { .. } | BarrierWaitState::Done => Err(again()),
-        }
+        };
+
+        let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
+        let (sender, receiver) = oneshot::channel();
+        let arrival = BarrierArrival {
+            id,
+            name: self.name.clone(),
+            members: self.members,
+            timeout: self.timeout,
+            on_outcome: Box::new(move |outcome| {
+                // Sending fails only if the `Barrier` future was dropped.
+                let _ = sender.send(outcome);
+            }),
+        };
+        gate.arrive(BarrierParticipant::Origin, arrival);
+
+        self.state = BarrierWaitState::Waiting { gate, id, receiver };
+        Ok(())
     }
 
-    fn finish(&self, verdict: Option<BarrierOutcome>) -> Result<(), Error> {
-        match verdict {
-            Some(BarrierOutcome::Passed) => Ok(()),
-            Some(BarrierOutcome::Broken(broken)) => Err(broken.into_error(&self.name)),
-            None => Err(
-                BrokenBarrier::new(BarrierBreakCause::Ended, "its scope has ended")
-                    .into_error(&self.name),
-            ),
-        }
+    /// Converts the outcome of the wait to its result. `None` means that the gate has dropped the
+    /// arrival without an answer.
+    fn finish(&self, outcome: Option<BarrierOutcome>) -> Result<(), Error> {
+        let broken = match outcome {
+            Some(BarrierOutcome::Passed) => return Ok(()),
+            Some(BarrierOutcome::Broken(broken)) => broken,
+            None => BrokenBarrier::new(BarrierBreakCause::Ended, "its scope has ended"),
+        };
+        Err(broken.into_error(&self.name))
     }
 }
 
@@ -312,33 +316,27 @@ pub fn check_name(name: &str) -> Result<(), Error> {
         length if length > MAX_NAME_BYTES => "the name of a barrier must not exceed 256 bytes",
         _ => return Ok(()),
     };
-    let short = truncate::prefix(name, MAX_NAME_BYTES);
-    Err(Error::new(
-        ErrorKind::BadOption,
-        operation_name(short),
-        problem,
-    ))
+
+    let operation = operation_name(truncate::prefix(name, MAX_NAME_BYTES));
+    Err(Error::new(ErrorKind::BadOption, operation, problem))
 }
 
 impl Future for Barrier {
     type Output = Result<(), Error>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let this = &mut *self;
-        if !matches!(this.state, BarrierWaitState::Waiting { .. }) {
-            let (answer, verdict) = oneshot::channel();
-            // Sending fails only if the `Barrier` future was dropped.
-            let (gate, id) = this.arrive(Box::new(move |passed| drop(answer.send(passed))))?;
-            this.state = BarrierWaitState::Waiting { gate, id, verdict };
-        }
-        let BarrierWaitState::Waiting { verdict, .. } = &mut this.state else {
-            return Poll::Pending;
+        let received = loop {
+            match &mut self.state {
+                BarrierWaitState::Waiting { receiver, .. } => {
+                    break ready!(Pin::new(receiver).poll(cx));
+                }
+                // The first poll arrives, and the next iteration then finds the state `Waiting`.
+                _ => self.arrive()?,
+            }
         };
-        let Poll::Ready(verdict) = Pin::new(verdict).poll(cx) else {
-            return Poll::Pending;
-        };
-        this.state = BarrierWaitState::Done;
-        Poll::Ready(this.finish(verdict.ok()))
+
+        self.state = BarrierWaitState::Done;
+        Poll::Ready(self.finish(received.ok()))
     }
 }
 
@@ -352,16 +350,10 @@ impl Drop for Barrier {
 
 impl fmt::Debug for Barrier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            name,
-            members,
-            timeout,
-            ..
-        } = self;
         f.debug_struct("Barrier")
-            .field("name", name)
-            .field("members", members)
-            .field("timeout", timeout)
+            .field("name", &self.name)
+            .field("members", &self.members)
+            .field("timeout", &self.timeout)
             .finish_non_exhaustive()
     }
 }

@@ -84,11 +84,14 @@ impl Encoding {
 // Callers that know the encoding use the functions below directly. The compiler then generates code
 // for their types in that encoding only.
 
+/// Appends `value` to `out`; an error leaves `out` unchanged.
 pub fn to_postcard<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), CodecError> {
-    let before = out.len();
-    postcard::serialize_with_flavor(value, AppendFlavor(out))
-        .inspect_err(|_| out.truncate(before))
-        .map_err(CodecError::from)
+    let original_length = out.len();
+    let result = postcard::serialize_with_flavor(value, AppendFlavor(out));
+    if result.is_err() {
+        out.truncate(original_length);
+    }
+    result.map_err(CodecError::from)
 }
 
 /// Encodes a value with postcard. The value must have one of this crate's own types, whose encoding
@@ -101,15 +104,18 @@ pub fn to_postcard_vec<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
     out
 }
 
+/// Appends `value` to `out`; an error leaves `out` unchanged.
 pub fn to_message_pack<T: Serialize + ?Sized>(
     value: &T,
     out: &mut Vec<u8>,
 ) -> Result<(), CodecError> {
-    let before = out.len();
-    value
-        .serialize(&mut rmp_serde::Serializer::new(&mut *out).with_struct_map())
-        .inspect_err(|_| out.truncate(before))
-        .map_err(CodecError::from)
+    let original_length = out.len();
+    let mut serializer = rmp_serde::Serializer::new(&mut *out).with_struct_map();
+    let result = value.serialize(&mut serializer);
+    if result.is_err() {
+        out.truncate(original_length);
+    }
+    result.map_err(CodecError::from)
 }
 
 pub fn from_postcard<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
@@ -129,8 +135,11 @@ pub fn from_term<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
 /// Whether `T` is a `Result`, and `bytes` encode its `Err` variant as a [`value`] or in
 /// MessagePack. The leading bytes are checked first, because that check rules out most values.
 pub fn is_err<T>(bytes: &[u8]) -> bool {
-    (value::is_err(bytes) || bytes.starts_with(b"\x81\xa3Err"))
-        && std::any::type_name::<T>().starts_with("core::result::Result<")
+    /// A map with one entry, whose key is the string "Err".
+    const MESSAGE_PACK_ERR: &[u8] = b"\x81\xa3Err";
+
+    let starts_with_err = value::is_err(bytes) || bytes.starts_with(MESSAGE_PACK_ERR);
+    starts_with_err && std::any::type_name::<T>().starts_with("core::result::Result<")
 }
 
 fn reject_extra_bytes<T>(value: T, rest: &[u8]) -> Result<T, CodecError> {
@@ -170,6 +179,7 @@ mod tests {
     #[test]
     fn an_older_release_neither_reads_nor_relays_a_value() {
         let own = os::build_id();
+        // The low bits of a build id mark the releases that know the value encoding.
         let other = own ^ (1 << 127);
         let older = own ^ 1;
 

@@ -32,7 +32,7 @@ pub(crate) use address::ROOT_TABLE_ID;
 pub use address::{Address, Destination, Recipient};
 
 /// The maximum number of messages queued in one mailbox. In a full mailbox, each new message
-/// replaces the oldest one, which is a warning.
+/// replaces the oldest one, and the test gets a warning.
 const MAX_QUEUED_MESSAGES: usize = 65_536;
 /// The maximum total payload size of the messages queued in one mailbox, in bytes.
 const MAX_QUEUED_BYTES: usize = 256 << 20;
@@ -54,6 +54,7 @@ impl MailboxMessage {
     ) -> Result<Self, CodecError> {
         let mut payload = Vec::new();
         encoding.append(message, &mut payload)?;
+
         let type_name = owned_type_name(std::any::type_name::<M>());
         Ok(Self {
             to,
@@ -63,22 +64,25 @@ impl MailboxMessage {
         })
     }
 
-    /// The error says why the message is no `T`.
+    /// Decodes the payload. The error says why the message is not a `T`.
     fn decode<T: DeserializeOwned>(&self) -> Result<T, String> {
-        let sent = &self.type_name;
-        let wanted = std::any::type_name::<T>();
-        let mismatch =
-            |problem: &str| format!("the message is a `{sent}`, not a `{wanted}` ({problem})");
-        if matches!(self.encoding, Encoding::Postcard | Encoding::TypedValue) && sent != wanted {
-            return Err(mismatch("it was sent as another type"));
+        let sent_type = &self.type_name;
+        let wanted_type = std::any::type_name::<T>();
+        let describe_mismatch = |problem: &str| {
+            format!("the message is a `{sent_type}`, not a `{wanted_type}` ({problem})")
+        };
+
+        let needs_same_type = matches!(self.encoding, Encoding::Postcard | Encoding::TypedValue);
+        if needs_same_type && sent_type != wanted_type {
+            return Err(describe_mismatch("it was sent as another type"));
         }
 
         match self.encoding.decode(&self.payload) {
             Ok(message) => Ok(message),
-            Err(problem) if sent == wanted => Err(format!(
-                "cannot decode the message as `{wanted}`: {problem}"
+            Err(problem) if sent_type == wanted_type => Err(format!(
+                "cannot decode the message as `{wanted_type}`: {problem}"
             )),
-            Err(problem) => Err(mismatch(&problem.to_string())),
+            Err(problem) => Err(describe_mismatch(&problem.to_string())),
         }
     }
 }
@@ -126,14 +130,18 @@ impl DeliveryProblem {
 /// and slices arrive as owned types.
 fn owned_type_name(name: &str) -> String {
     let name = name.trim_start_matches('&');
-    match name
-        .strip_prefix('[')
-        .and_then(|rest| rest.strip_suffix(']'))
-    {
-        Some(item) if !item.contains(';') => format!("alloc::vec::Vec<{item}>"),
-        None if name == "str" => "alloc::string::String".to_owned(),
-        _ => name.to_owned(),
+    if name == "str" {
+        return "alloc::string::String".to_owned();
     }
+
+    // A slice is named `[T]`, and an array `[T; N]`.
+    if let Some(rest) = name.strip_prefix('[')
+        && let Some(item) = rest.strip_suffix(']')
+        && !item.contains(';')
+    {
+        return format!("alloc::vec::Vec<{item}>");
+    }
+    name.to_owned()
 }
 
 /// The random id that identifies this process in mailbox addresses.
@@ -170,9 +178,33 @@ struct WaitingMessages {
     messages: VecDeque<MailboxMessage>,
     /// Whether the mailbox was ever opened.
     opened: bool,
+    /// The total size of the payloads in `messages`.
     bytes: usize,
+    /// How many messages newer ones have replaced.
     dropped: u64,
+    /// The reason why the mailbox was closed, if it was.
     closed: Option<String>,
+}
+
+impl WaitingMessages {
+    /// Appends `message`, after dropping as many of the oldest messages as the limits require.
+    fn push(&mut self, message: MailboxMessage) {
+        self.bytes += message.payload.len();
+        while self.messages.len() >= MAX_QUEUED_MESSAGES || self.bytes > MAX_QUEUED_BYTES {
+            match self.pop() {
+                Some(_oldest) => self.dropped += 1,
+                // The new message is kept even if it exceeds the size limit by itself.
+                None => break,
+            }
+        }
+        self.messages.push_back(message);
+    }
+
+    fn pop(&mut self) -> Option<MailboxMessage> {
+        let message = self.messages.pop_front()?;
+        self.bytes -= message.payload.len();
+        Some(message)
+    }
 }
 
 impl MailboxQueue {
@@ -181,24 +213,33 @@ impl MailboxQueue {
     async fn next(&self, timeout: Duration) -> Option<Result<MailboxMessage, String>> {
         io_thread::within(Deadline::after_unless_debugging(timeout), async {
             loop {
+                // Create the future before looking at the queue, so that it misses no notification.
                 let arrived = self.arrived.notified();
-                {
-                    let mut waiting = self.waiting.lock();
-                    if let Some(message) = waiting.messages.pop_front() {
-                        waiting.bytes -= message.payload.len();
-                        if !waiting.messages.is_empty() {
-                            self.arrived.notify_one();
-                        }
-                        return Ok(message);
-                    }
-                    if let Some(why) = &waiting.closed {
-                        return Err(why.clone());
-                    }
+                if let Some(message) = self.try_next()? {
+                    return Ok(message);
                 }
                 arrived.await;
             }
         })
         .await
+    }
+
+    /// Takes the oldest message, if there is one. Returns `Err` with the reason if the mailbox is
+    /// closed and empty.
+    fn try_next(&self) -> Result<Option<MailboxMessage>, String> {
+        let mut waiting = self.waiting.lock();
+        if let Some(message) = waiting.pop() {
+            if !waiting.messages.is_empty() {
+                // Another receiver of this mailbox can take the next message.
+                self.arrived.notify_one();
+            }
+            return Ok(Some(message));
+        }
+
+        match &waiting.closed {
+            Some(reason) => Err(reason.clone()),
+            None => Ok(None),
+        }
     }
 }
 
@@ -216,6 +257,8 @@ impl Mailboxes {
         self.id
     }
 
+    /// Returns the queue of the mailbox `name`, and creates it if necessary. The queue is closed if
+    /// the table is.
     fn queue(&self, name: &str) -> Arc<MailboxQueue> {
         let mut table = self.table.lock();
         let QueueTable { queues, closed } = &mut *table;
@@ -228,6 +271,7 @@ impl Mailboxes {
     pub fn open<T>(&self, name: &str) -> Mailbox<T> {
         let queue = self.queue(name);
         queue.waiting.lock().opened = true;
+
         Mailbox {
             address: Address {
                 home: own_home_id(),
@@ -254,6 +298,7 @@ impl Mailboxes {
                 ..
             }
         );
+
         let queue = self.queue(&name);
         let mut waiting = queue.waiting.lock();
         if let Some(why) = &waiting.closed {
@@ -262,23 +307,23 @@ impl Mailboxes {
                 why: why.clone(),
             });
         }
-        waiting.bytes += message.payload.len();
-        let before = waiting.dropped;
-        while (waiting.messages.len() >= MAX_QUEUED_MESSAGES || waiting.bytes > MAX_QUEUED_BYTES)
-            && let Some(oldest) = waiting.messages.pop_front()
-        {
-            waiting.bytes -= oldest.payload.len();
-            waiting.dropped += 1;
-        }
-        let first_dropped = before == 0 && waiting.dropped > 0;
-        waiting.messages.push_back(message);
-        let first_unclaimed = !may_be_early && !waiting.opened && waiting.messages.len() == 1;
-        let waits = waiting.messages.len();
+
+        let dropped_before = waiting.dropped;
+        waiting.push(message);
+
+        // Only the first message that meets a problem reports it.
+        let queue_length = waiting.messages.len();
+        let is_first_overflow = dropped_before == 0 && waiting.dropped > 0;
+        let is_first_before_open = !waiting.opened && queue_length == 1;
         drop(waiting);
         queue.arrived.notify_one();
-        if first_dropped {
-            Err(DeliveryProblem::Full { name, waits })
-        } else if first_unclaimed {
+
+        if is_first_overflow {
+            Err(DeliveryProblem::Full {
+                name,
+                waits: queue_length,
+            })
+        } else if is_first_before_open && !may_be_early {
             Err(DeliveryProblem::NotOpen(name))
         } else {
             Ok(())
@@ -289,11 +334,12 @@ impl Mailboxes {
         self.table.lock().closed.is_some()
     }
 
-    pub fn close(&self, why: &str) {
+    /// Closes all mailboxes, and wakes their receivers. Queued messages can still be received.
+    pub fn close(&self, reason: &str) {
         let mut table = self.table.lock();
-        table.closed = Some(why.to_owned());
+        table.closed = Some(reason.to_owned());
         for queue in table.queues.values() {
-            queue.waiting.lock().closed = Some(why.to_owned());
+            queue.waiting.lock().closed = Some(reason.to_owned());
             queue.arrived.notify_waiters();
             queue.arrived.notify_one();
         }
@@ -359,10 +405,10 @@ impl<T: DeserializeOwned> Mailbox<T> {
         let operation = format!("receiving from mailbox `{}`", self.name());
         match self.queue.next(timeout).await {
             None => Err(Error::timeout(operation, timeout, "message")),
-            Some(Err(why)) => Err(Error::new(ErrorKind::NoConnection(None), operation, why)),
+            Some(Err(reason)) => Err(Error::new(ErrorKind::NoConnection(None), operation, reason)),
             Some(Ok(message)) => message
                 .decode()
-                .map_err(|what| Error::new(ErrorKind::Codec, operation, what)),
+                .map_err(|problem| Error::new(ErrorKind::Codec, operation, problem)),
         }
     }
 }

@@ -42,10 +42,10 @@ const FALLBACK_PRESENTATIONS: [Presentation; 4] = [
 
 /// Appends `value` to `out`. An error leaves `out` unchanged.
 pub fn append<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), ValueError> {
-    let length = out.len();
+    let original_length = out.len();
     let result = value.serialize(&mut ValueWriter::new(out));
     if result.is_err() {
-        out.truncate(length);
+        out.truncate(original_length);
     }
     result
 }
@@ -56,33 +56,38 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, ValueError> {
     Ok(out)
 }
 
-/// Decodes a value. In case of doubt, it takes the presentation whose result encodes to those bytes
-/// again, in any order.
+/// Decodes a value. If the usual presentation fails or is ambiguous, this function prefers the
+/// presentation whose result encodes to `bytes` again.
 pub fn decode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<T, ValueError> {
-    let mut fallback = match read(bytes, Presentation::Usual) {
-        Ok(first) if first.ambiguities == Ambiguities::NONE || encodes_to(&first.value, bytes) => {
-            return Ok(first.value);
-        }
-        first => first.map(|first| first.value),
-    };
+    let usual = read(bytes, Presentation::Usual);
+    let is_certain = usual.as_ref().is_ok_and(|usual| {
+        usual.ambiguities == Ambiguities::NONE || encodes_to(&usual.value, bytes)
+    });
+    let mut best_result = usual.map(|usual| usual.value);
+    if is_certain {
+        return best_result;
+    }
 
-    for presentation in FALLBACK_PRESENTATIONS
+    let presentations = FALLBACK_PRESENTATIONS
         .into_iter()
-        .chain([Presentation::ByPosition])
-    {
-        let Ok(other) = read(bytes, presentation) else {
+        .chain([Presentation::ByPosition]);
+    for presentation in presentations {
+        let Ok(decoded) = read(bytes, presentation) else {
             continue;
         };
-        if encodes_to(&other.value, bytes) {
-            return Ok(other.value);
+        if encodes_to(&decoded.value, bytes) {
+            return Ok(decoded.value);
         }
+
         // A type may change its value on purpose, as with `skip_deserializing`. Then no result
-        // encodes to the same bytes.
-        if matches!(presentation, Presentation::Json | Presentation::Exact) && fallback.is_err() {
-            fallback = Ok(other.value);
+        // encodes to the same bytes. For that case, keep the first result from a presentation that
+        // matches names and loses no `Some`.
+        let is_lossless = matches!(presentation, Presentation::Json | Presentation::Exact);
+        if is_lossless && best_result.is_err() {
+            best_result = Ok(decoded.value);
         }
     }
-    fallback
+    best_result
 }
 
 /// Decodes a type without `Serialize`, from a value that may have been written as another type with
@@ -97,6 +102,9 @@ pub fn decode_same_type<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ValueErr
         Ok(decoded) if !decoded.ambiguities.has_unknown_name => return Ok(decoded.value),
         by_name => by_name.map(|decoded| decoded.value),
     };
+
+    // The type may read other names than it writes. Positions still match, unless the reader sees a
+    // sign that they are shifted.
     match read(bytes, Presentation::ByPosition) {
         Ok(decoded) if !decoded.ambiguities.may_be_shifted => Ok(decoded.value),
         _ => by_name,
@@ -108,14 +116,18 @@ struct DecodedValue<T> {
     ambiguities: Ambiguities,
 }
 
-/// Returns the first success, or else the first error.
+/// Tries the presentations that match fields and variants by name. Returns the first success, or
+/// else the first error.
 fn read_by_name<T: DeserializeOwned>(bytes: &[u8]) -> Result<DecodedValue<T>, ValueError> {
-    read(bytes, Presentation::Usual).or_else(|first_error| {
-        FALLBACK_PRESENTATIONS
-            .into_iter()
-            .find_map(|presentation| read(bytes, presentation).ok())
-            .ok_or(first_error)
-    })
+    let first_error = match read(bytes, Presentation::Usual) {
+        Ok(decoded) => return Ok(decoded),
+        Err(error) => error,
+    };
+
+    FALLBACK_PRESENTATIONS
+        .into_iter()
+        .find_map(|presentation| read(bytes, presentation).ok())
+        .ok_or(first_error)
 }
 
 fn read<T: DeserializeOwned>(
@@ -125,25 +137,29 @@ fn read<T: DeserializeOwned>(
     let mut reader = ValueReader::new(bytes, presentation);
     loop {
         let result = T::deserialize(&mut reader);
-        match reader.retry(bytes) {
-            Some(next) => reader = next,
-            None => {
-                return Ok(DecodedValue {
-                    value: result?,
-                    ambiguities: reader.finish()?,
-                });
-            }
+        // The reader asks for another attempt if an option of `T` could not use a `Some(None)`.
+        if let Some(next_reader) = reader.retry(bytes) {
+            reader = next_reader;
+            continue;
         }
+
+        return Ok(DecodedValue {
+            value: result?,
+            ambiguities: reader.finish()?,
+        });
     }
 }
 
-/// Whether `value` encodes to `bytes`. The order of the bytes may differ, because that of a
-/// `HashMap` does.
+/// Whether `value` encodes to `bytes`. The bytes may have any order, because two equal `HashMap`s
+/// write their entries in different orders.
 fn encodes_to<T: Serialize>(value: &T, bytes: &[u8]) -> bool {
-    encode(value).is_ok_and(|again| {
-        again == bytes
-            || again.len() == bytes.len() && byte_histogram(&again) == byte_histogram(bytes)
-    })
+    let Ok(encoded) = encode(value) else {
+        return false;
+    };
+    if encoded == bytes {
+        return true;
+    }
+    encoded.len() == bytes.len() && byte_histogram(&encoded) == byte_histogram(bytes)
 }
 
 /// How often each value of a byte occurs.

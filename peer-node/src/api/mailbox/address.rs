@@ -26,6 +26,7 @@ pub enum MessageTarget {
 }
 
 impl MessageTarget {
+    /// The name of the mailbox, or a description of a recipient that is no mailbox.
     pub fn name(&self) -> &str {
         match self {
             Self::Name(name) | Self::Address { name, .. } => name,
@@ -101,9 +102,11 @@ impl<T> From<Address<T>> for Recipient {
 #[derive(Serialize, Deserialize)]
 #[serde(bound = "")]
 pub struct Address<T> {
+    /// The id of the process that owns the mailbox.
     pub(super) home: u128,
     /// The build id of the process that owns the mailbox.
     pub(crate) build: u128,
+    /// The id of the mailbox table of the scope that owns the mailbox.
     pub(super) table: u64,
     pub(super) name: String,
     pub(super) of: PhantomData<fn(T)>,

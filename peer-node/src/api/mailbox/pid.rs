@@ -10,18 +10,20 @@ use crate::term::{Atom, Pid, Term};
 /// this list.
 static MAILBOXES_BY_PID: Mutex<Vec<MessageTarget>> = Mutex::new(Vec::new());
 
+/// The creation number in the pid of every mailbox.
+const MAILBOX_CREATION: u32 = 0;
+
 impl MessageTarget {
     /// Converts a term from an Erlang node to a recipient. If the term is a pid that was assigned
     /// to a mailbox, the recipient is that mailbox.
     pub fn from_term(term: Term) -> Self {
-        match &term {
-            Term::Pid(pid) if pid.creation == 0 => MAILBOXES_BY_PID
-                .lock()
-                .get(pid.id as usize)
-                .cloned()
-                .unwrap_or(Self::Term(term)),
-            _ => Self::Term(term),
+        if let Term::Pid(pid) = &term
+            && pid.creation == MAILBOX_CREATION
+            && let Some(mailbox) = MAILBOXES_BY_PID.lock().get(pid.id as usize)
+        {
+            return mailbox.clone();
         }
+        Self::Term(term)
     }
 }
 
@@ -38,20 +40,20 @@ impl<T> Address<T> {
     /// ```
     pub fn pid(&self) -> Pid {
         let target = self.target();
-        let mut pids = MAILBOXES_BY_PID.lock();
-        let at = pids
-            .iter()
-            .position(|known| *known == target)
-            .unwrap_or_else(|| {
-                pids.push(target);
-                pids.len() - 1
-            });
-        let id = u32::try_from(at).unwrap_or(u32::MAX);
+        let mut mailboxes = MAILBOXES_BY_PID.lock();
+        let index = match mailboxes.iter().position(|known| *known == target) {
+            Some(index) => index,
+            None => {
+                mailboxes.push(target);
+                mailboxes.len() - 1
+            }
+        };
+
         Pid {
             node: Atom::new("nonode@nohost"),
-            id,
+            id: u32::try_from(index).unwrap_or(u32::MAX),
             serial: 0,
-            creation: 0,
+            creation: MAILBOX_CREATION,
         }
     }
 }

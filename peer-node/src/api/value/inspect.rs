@@ -17,61 +17,57 @@ pub fn is_err(bytes: &[u8]) -> bool {
 
 /// Whether the value is `false`, `None` or an `Err`, also inside `Ok` and `Some`.
 pub fn is_negative(bytes: &[u8]) -> bool {
-    let mut input = TokenCursor(bytes);
-    while !is_err(input.0) {
+    let mut input = TokenCursor { unread: bytes };
+    loop {
+        if is_err(input.unread) {
+            return true;
+        }
+
         match input.read_token() {
-            Ok(
-                ValueToken::Some
-                | ValueToken::Variant {
-                    index: 0,
-                    name: "Ok",
-                    has_value: true,
-                },
-            ) => {}
-            token => return matches!(token, Ok(ValueToken::Bool(false) | ValueToken::None)),
+            Ok(ValueToken::Bool(false) | ValueToken::None) => return true,
+            // The next iteration looks at the wrapped value.
+            Ok(ValueToken::Some) => {}
+            Ok(ValueToken::Variant {
+                index: 0,
+                name: "Ok",
+                has_value: true,
+            }) => {}
+            _ => return false,
         }
     }
-    true
 }
 
 /// Shows the value in one line, much as `Debug` would. A long value ends with `..`.
 pub fn describe(bytes: &[u8]) -> String {
-    let mut description = ValueFormatter {
-        input: TokenCursor(bytes),
+    let mut formatter = ValueFormatter {
+        input: TokenCursor { unread: bytes },
         text: String::new(),
     };
-    if description.append_value(0).is_none() || description.text.len() > MAX_LENGTH {
-        return format!("{}..", truncate::prefix(&description.text, MAX_LENGTH));
+    let is_complete = formatter.append_value(0).is_some();
+
+    if !is_complete || formatter.text.len() > MAX_LENGTH {
+        return format!("{}..", truncate::prefix(&formatter.text, MAX_LENGTH));
     }
-    description.text
+    formatter.text
 }
 
+/// Builds the description of a value. Its methods return `None` if the description ends before the
+/// value does, because the value is too long, too deep or damaged.
 struct ValueFormatter<'de> {
     input: TokenCursor<'de>,
     text: String,
 }
 
 impl ValueFormatter<'_> {
-    /// Appends the next value. Returns `None` if the description ends before the value does.
+    /// Appends the next value. `level` is the number of values that enclose it.
     fn append_value(&mut self, level: usize) -> Option<()> {
         if level > MAX_LEVELS {
             return None;
         }
 
         let item = |this: &mut Self| this.append_value(level + 1);
-        let entry = |this: &mut Self| {
-            item(this)?;
-            this.text.push_str(": ");
-            item(this)
-        };
-        let field = |this: &mut Self| {
-            let Some(name) = this.input.read_field_name().ok()? else {
-                this.text.push('_');
-                return Some(());
-            };
-            this.text.extend([name, ": "]);
-            item(this)
-        };
+        let entry = |this: &mut Self| this.append_entry(level + 1);
+        let field = |this: &mut Self| this.append_field(level + 1);
 
         let scalar = match self.input.read_token().ok()? {
             ValueToken::Some => return self.append_list("Some(", 1, item, ")"),
@@ -101,11 +97,31 @@ impl ValueFormatter<'_> {
         Some(())
     }
 
+    /// Appends the next key and value of a map.
+    fn append_entry(&mut self, level: usize) -> Option<()> {
+        self.append_value(level)?;
+        self.text.push_str(": ");
+        self.append_value(level)
+    }
+
+    /// Appends the next field of a struct, or `_` for a skipped field.
+    fn append_field(&mut self, level: usize) -> Option<()> {
+        let Some(name) = self.input.read_field_name().ok()? else {
+            self.text.push('_');
+            return Some(());
+        };
+
+        self.text.push_str(name);
+        self.text.push_str(": ");
+        self.append_value(level)
+    }
+
+    /// Appends `count` parts with commas between them, and `open` and `close` around them.
     fn append_list(
         &mut self,
         open: &str,
         count: usize,
-        part: impl Fn(&mut Self) -> Option<()>,
+        append_part: impl Fn(&mut Self) -> Option<()>,
         close: &str,
     ) -> Option<()> {
         self.text.push_str(open);
@@ -116,7 +132,7 @@ impl ValueFormatter<'_> {
             if position > 0 {
                 self.text.push_str(", ");
             }
-            part(self)?;
+            append_part(self)?;
         }
         self.text.push_str(close);
         Some(())

@@ -1,4 +1,13 @@
 //! Presents the tokens of an encoded value to a `Deserialize`.
+//!
+//! A `deserialize_*` method reads one token, and mostly lets that token decide which method of the
+//! visitor is called. The [`Presentation`] settles the cases that have more than one answer. The
+//! reader also records [`Ambiguities`], which tell its caller whether another presentation is worth
+//! trying.
+//!
+//! Some things that a visitor reads as values are not tokens in the input: the name of a field or
+//! of a variant, and one byte of a list of bytes. The reader makes up a token for those, and stores
+//! it as `pending`, so that the next read returns it.
 
 use std::any::type_name;
 
@@ -64,9 +73,10 @@ pub(super) struct ValueReader<'de> {
     /// Whether the next value is the key of a map, which JSON has as a string.
     is_json_key: bool,
     ambiguities: Ambiguities,
-    /// The visitors of the options that get `None` for `Some(None)`. See [`retry`](Self::retry).
+    /// The options that get `None` for `Some(None)`. The type name of its visitor identifies each
+    /// type of option. See [`retry`](Self::retry).
     flat_options: Vec<&'static str>,
-    /// The visitor of the first option that has no use for `Some(None)`.
+    /// The first option in this attempt that got `Some(None)`, but did not read an inner option.
     refusing_option: Option<&'static str>,
     /// Whether a `None` has gone to a type that did not ask for an option.
     has_stray_none: bool,
@@ -75,7 +85,7 @@ pub(super) struct ValueReader<'de> {
 impl<'de> ValueReader<'de> {
     pub(super) fn new(bytes: &'de [u8], presentation: Presentation) -> Self {
         Self {
-            input: TokenCursor(bytes),
+            input: TokenCursor { unread: bytes },
             pending: None,
             presentation,
             depth: 0,
@@ -87,8 +97,9 @@ impl<'de> ValueReader<'de> {
         }
     }
 
+    /// Fails if bytes are left after the value. Otherwise returns the ambiguities of the value.
     pub(super) fn finish(&self) -> Result<Ambiguities> {
-        if self.input.0.is_empty() {
+        if self.input.unread.is_empty() {
             Ok(self.ambiguities)
         } else {
             Err(damaged_error())
@@ -111,6 +122,7 @@ impl<'de> ValueReader<'de> {
         })
     }
 
+    /// Whether the presentation is one of those that imitate serde_json.
     fn is_json(&self) -> bool {
         !matches!(
             self.presentation,
@@ -122,6 +134,7 @@ impl<'de> ValueReader<'de> {
         matches!(self.presentation, Presentation::ByPosition)
     }
 
+    /// Reads the next token, even if it is a `Some`.
     fn next_with_some(&mut self) -> Result<ValueToken<'de>> {
         let Some(token) = self.pending else {
             return self.input.read_token();
@@ -141,18 +154,22 @@ impl<'de> ValueReader<'de> {
         token
     }
 
+    /// Whether the presentation leaves out the `Some` that has just been read.
     fn hides_some(&self) -> bool {
         match self.presentation {
+            // Without its `Some`, a `Some(None)` or a `Some(())` would be read as `None`.
             Presentation::Usual | Presentation::Json | Presentation::Exact => !self.input.is_null(),
             Presentation::UsualWithoutSome | Presentation::JsonWithoutSome => true,
             Presentation::ByPosition => false,
         }
     }
 
+    /// Calls `read` one nesting level deeper. Fails if that exceeds the limit.
     fn nested<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         if self.depth >= MAX_DEPTH {
             return Err(too_deep_error());
         }
+
         self.depth += 1;
         let result = read(self);
         self.depth -= 1;
@@ -162,6 +179,7 @@ impl<'de> ValueReader<'de> {
     /// Passes the value that begins with `token` to the visitor.
     fn visit<V: Visitor<'de>>(&mut self, token: ValueToken<'de>, visitor: V) -> Result<V::Value> {
         self.has_stray_none = matches!(token, ValueToken::None);
+
         let (layout, count) = match token {
             ValueToken::Some => return self.nested(|reader| visitor.visit_some(reader)),
             ValueToken::Seq(count) => (CompoundLayout::Items, count),
@@ -182,10 +200,12 @@ impl<'de> ValueReader<'de> {
         CompoundReader::new(self, layout, count).visit(visitor)
     }
 
+    /// Passes the next value to a visitor that has not said which kind of value it expects.
     fn visit_untyped<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value> {
         let token = match self.presentation {
             Presentation::Usual | Presentation::UsualWithoutSome => self.next()?,
             Presentation::Json | Presentation::JsonWithoutSome => {
+                // This turns the key of a map into a string, and passes other values on unchanged.
                 return self.deserialize_str(visitor);
             }
             Presentation::Exact | Presentation::ByPosition => self.next_with_some()?,
@@ -193,12 +213,14 @@ impl<'de> ValueReader<'de> {
         self.visit(token, visitor)
     }
 
+    /// Passes the value that begins with `token` to a visitor that expects a sequence.
     fn visit_sequence<V: Visitor<'de>>(
         &mut self,
         token: ValueToken<'de>,
         visitor: V,
     ) -> Result<V::Value> {
         match token {
+            // The visitor of `Vec<u8>` gets all bytes in one copy, instead of one by one.
             ValueToken::Bytes(bytes) | ValueToken::ByteList(bytes)
                 if byte_vec::is_visitor::<V>() =>
             {
@@ -257,6 +279,8 @@ impl<'de> Deserializer<'de> for &mut ValueReader<'de> {
     }
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        // A type ignores the value of a field whose name it does not know. `deserialize_unit`
+        // passes on a value of any kind.
         self.ambiguities.has_unknown_name = true;
         self.deserialize_unit(visitor)
     }
@@ -280,7 +304,7 @@ impl<'de> Deserializer<'de> for &mut ValueReader<'de> {
     }
 
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        // Each field of each struct comes here, so its name takes a short way.
+        // This is a fast path for field names, because every field of every struct comes here.
         if let Some(ValueToken::Str(name)) = self.pending {
             self.pending = None;
             return visitor.visit_borrowed_str(name);
@@ -302,17 +326,21 @@ impl<'de> Deserializer<'de> for &mut ValueReader<'de> {
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        let mut is_some_none = false;
-        match self.next_with_some()? {
+        let is_some_none = match self.next_with_some()? {
             ValueToken::None | ValueToken::Unit => return visitor.visit_none(),
-            ValueToken::Some => is_some_none = matches!(self.input.0, [tag::NONE, ..]),
-            // The value was written without an option.
+            ValueToken::Some => matches!(self.input.unread, [tag::NONE, ..]),
+            // The value was written without an option, so it becomes the content of a `Some`.
             token => {
-                self.ambiguities.may_be_shifted |= self.is_by_position();
+                if self.is_by_position() {
+                    self.ambiguities.may_be_shifted = true;
+                }
                 self.pending = Some(token);
+                false
             }
-        }
+        };
 
+        // If an earlier attempt has shown that this option has no inner option, consume the inner
+        // `None`, and give it to this option.
         if is_some_none && self.flat_options.contains(&type_name::<V>()) {
             self.ambiguities.has_untyped_read = true;
             self.input.read_token()?;
@@ -321,7 +349,11 @@ impl<'de> Deserializer<'de> for &mut ValueReader<'de> {
 
         self.has_stray_none = false;
         let result = self.nested(|reader| visitor.visit_some(reader));
-        if is_some_none && self.has_stray_none && (self.is_json() || result.is_err()) {
+
+        // Ask for another attempt if the content of this option is not an option itself. Unless the
+        // presentation imitates JSON, do so only if the content has refused the `None`.
+        let lacks_inner_option = is_some_none && self.has_stray_none;
+        if lacks_inner_option && (self.is_json() || result.is_err()) {
             self.refusing_option.get_or_insert(type_name::<V>());
         }
         result
@@ -379,7 +411,11 @@ impl<'de> Deserializer<'de> for &mut ValueReader<'de> {
     ) -> Result<V::Value> {
         match self.next()? {
             ValueToken::Struct { count, has_skips } if self.is_by_position() => {
-                self.ambiguities.may_be_shifted |= self.input.is_tag_of(name);
+                // `#[serde(tag)]` writes an extra first field, which shifts all others.
+                if self.input.is_tag_of(name) {
+                    self.ambiguities.may_be_shifted = true;
+                }
+
                 let is_complete = !has_skips && count == fields.len();
                 let layout = if is_complete {
                     CompoundLayout::FieldValues(fields)

@@ -96,16 +96,18 @@ pub(super) enum ValueToken<'de> {
     },
 }
 
-/// The bytes that are still to be read.
+/// Reads the tokens of an encoded value, one after another.
 #[derive(Clone, Copy)]
-pub(super) struct TokenCursor<'de>(pub(super) &'de [u8]);
+pub(super) struct TokenCursor<'de> {
+    pub(super) unread: &'de [u8],
+}
 
 impl<'de> TokenCursor<'de> {
     pub(super) fn read_token(&mut self) -> Result<ValueToken<'de>> {
-        let &[tag, ref rest @ ..] = self.0 else {
+        let &[tag, ref rest @ ..] = self.unread else {
             return Err(damaged_error());
         };
-        self.0 = rest;
+        self.unread = rest;
 
         Ok(match tag {
             tag::UNIT => ValueToken::Unit,
@@ -123,9 +125,7 @@ impl<'de> TokenCursor<'de> {
             },
             tag::F32 => ValueToken::F32(f32::from_le_bytes(self.read_array()?)),
             tag::F64 => ValueToken::F64(f64::from_le_bytes(self.read_array()?)),
-            tag::CHAR => ValueToken::Char(
-                char::from_u32(narrow(self.read_number()?)?).ok_or_else(damaged_error)?,
-            ),
+            tag::CHAR => ValueToken::Char(self.read_char()?),
             tag::STR => ValueToken::Str(self.read_str()?),
             tag::BYTES => ValueToken::Bytes(self.read_bytes()?),
             tag::BYTE_LIST => ValueToken::ByteList(self.read_bytes()?),
@@ -154,38 +154,47 @@ impl<'de> TokenCursor<'de> {
     /// Reads the name of a field. Returns `None` for a skipped field, which has no value.
     pub(super) fn read_field_name(&mut self) -> Result<Option<&'de str>> {
         let name = self.read_str()?;
-        if let [tag::SKIPPED, rest @ ..] = self.0 {
-            self.0 = rest;
+        if let [tag::SKIPPED, rest @ ..] = self.unread {
+            self.unread = rest;
             return Ok(None);
         }
         Ok(Some(name))
     }
 
-    /// Whether the next field is the one that `#[serde(tag)]` adds to the struct `name`.
+    /// Whether the next field is the one that `#[serde(tag)]` adds to the struct `name`. The value
+    /// of that field is the name of the struct. This method reads from a copy of the cursor.
     pub(super) fn is_tag_of(mut self, name: &str) -> bool {
-        matches!(self.read_field_name(), Ok(Some(_)))
-            && self
-                .read_token()
-                .is_ok_and(|value| value == ValueToken::Str(name))
+        let Ok(Some(_field_name)) = self.read_field_name() else {
+            return false;
+        };
+        self.read_token()
+            .is_ok_and(|value| value == ValueToken::Str(name))
     }
 
     /// Whether JSON would write the next value as `null`: it is `None` or `()`, inside any number
     /// of `Some`s.
     pub(super) fn is_null(&self) -> bool {
-        let mut rest = self.0;
+        let mut rest = self.unread;
         while let [tag::SOME, inner @ ..] = rest {
             rest = inner;
         }
         matches!(rest, [tag::NONE | tag::UNIT, ..])
     }
 
+    fn read_char(&mut self) -> Result<char> {
+        let code_point = narrow(self.read_number()?)?;
+        char::from_u32(code_point).ok_or_else(damaged_error)
+    }
+
+    /// Reads a number in LEB128. Each byte holds seven bits, the lowest ones first, and its high
+    /// bit says that another byte follows.
     fn read_number(&mut self) -> Result<u128> {
         let mut number = 0;
         let mut shift = 0;
         while shift < u128::BITS
-            && let &[byte, ref rest @ ..] = self.0
+            && let &[byte, ref rest @ ..] = self.unread
         {
-            self.0 = rest;
+            self.unread = rest;
             number |= u128::from(byte & 0x7f) << shift;
             if byte < 0x80 {
                 return Ok(number);
@@ -195,10 +204,11 @@ impl<'de> TokenCursor<'de> {
         Err(damaged_error())
     }
 
-    /// Each item takes at least one byte, so a damaged count cannot cause a large allocation.
+    /// Reads the number of items in a collection. Each item takes at least one byte, so a count
+    /// beyond the unread bytes is damaged. Refusing it prevents a large allocation.
     fn read_count(&mut self) -> Result<usize> {
         let count = u32::from_le_bytes(self.read_array()?) as usize;
-        if count <= self.0.len() {
+        if count <= self.unread.len() {
             Ok(count)
         } else {
             Err(damaged_error())
@@ -206,18 +216,18 @@ impl<'de> TokenCursor<'de> {
     }
 
     fn read_array<const N: usize>(&mut self) -> Result<[u8; N]> {
-        let Some((array, rest)) = self.0.split_first_chunk() else {
+        let Some((array, rest)) = self.unread.split_first_chunk() else {
             return Err(damaged_error());
         };
-        self.0 = rest;
+        self.unread = rest;
         Ok(*array)
     }
 
     fn read_bytes(&mut self) -> Result<&'de [u8]> {
         match self.read_number() {
-            Ok(length) if length <= self.0.len() as u128 => {
-                let (bytes, rest) = self.0.split_at(length as usize);
-                self.0 = rest;
+            Ok(length) if length <= self.unread.len() as u128 => {
+                let (bytes, rest) = self.unread.split_at(length as usize);
+                self.unread = rest;
                 Ok(bytes)
             }
             _ => Err(damaged_error()),
@@ -235,7 +245,9 @@ pub(super) fn to_zigzag(value: i128) -> u128 {
 }
 
 fn from_zigzag(number: u128) -> i128 {
-    (number >> 1) as i128 ^ -((number & 1) as i128)
+    let half = (number >> 1) as i128;
+    let is_negative = number & 1 == 1;
+    if is_negative { -half - 1 } else { half }
 }
 
 /// Converts a number to the type that it was written as.

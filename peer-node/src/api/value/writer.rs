@@ -7,6 +7,11 @@ use serde::{Serialize, Serializer, ser};
 use super::error::{Result, ValueError};
 use super::token::{MAX_DEPTH, tag, to_zigzag, too_deep_error};
 
+/// The nesting levels that a sequence, a map or a struct adds.
+const COMPOUND_LEVELS: usize = 1;
+/// The nesting levels that a variant with fields adds: one for itself, and one for its fields.
+const VARIANT_LEVELS: usize = 2;
+
 pub(super) struct ValueWriter<'out> {
     out: &'out mut Vec<u8>,
     depth: usize,
@@ -17,6 +22,8 @@ impl<'out> ValueWriter<'out> {
         Self { out, depth: 0 }
     }
 
+    /// Writes a number in LEB128. Each byte holds seven bits, the lowest ones first, and its high
+    /// bit says that another byte follows.
     fn write_number(&mut self, mut number: u128) {
         while number >= 0x80 {
             self.out.push(number as u8 | 0x80);
@@ -49,6 +56,7 @@ impl<'out> ValueWriter<'out> {
         self.name(name);
     }
 
+    /// Adds `levels` to the nesting depth, and fails if that exceeds the limit.
     fn descend(&mut self, levels: usize) -> Result<()> {
         self.depth += levels;
         if self.depth > MAX_DEPTH {
@@ -65,10 +73,12 @@ impl<'out> ValueWriter<'out> {
         Ok(())
     }
 
-    /// Begins a sequence, a map or a struct. That of a variant takes two `levels`.
+    /// Begins a sequence, a map or a struct, which adds `levels` to the nesting depth.
     fn begin_compound(&mut self, tag: u8, levels: usize) -> Result<Compound<'_, 'out>> {
         self.descend(levels)?;
+
         let start = self.out.len();
+        // The zeros reserve the space for the count.
         self.out.extend_from_slice(&[tag, 0, 0, 0, 0]);
         Ok(Compound {
             writer: self,
@@ -206,7 +216,7 @@ impl<'a, 'out> Serializer for &'a mut ValueWriter<'out> {
         _: usize,
     ) -> Result<Compound<'a, 'out>> {
         self.write_variant(tag::VARIANT, index, name);
-        self.begin_compound(tag::SEQ, 2)
+        self.begin_compound(tag::SEQ, VARIANT_LEVELS)
     }
 
     fn serialize_struct_variant(
@@ -217,27 +227,27 @@ impl<'a, 'out> Serializer for &'a mut ValueWriter<'out> {
         _: usize,
     ) -> Result<Compound<'a, 'out>> {
         self.write_variant(tag::VARIANT, index, name);
-        self.begin_compound(tag::STRUCT, 2)
+        self.begin_compound(tag::STRUCT, VARIANT_LEVELS)
     }
 
     fn serialize_seq(self, _: Option<usize>) -> Result<Compound<'a, 'out>> {
-        self.begin_compound(tag::SEQ, 1)
+        self.begin_compound(tag::SEQ, COMPOUND_LEVELS)
     }
 
     fn serialize_tuple(self, _: usize) -> Result<Compound<'a, 'out>> {
-        self.begin_compound(tag::SEQ, 1)
+        self.begin_compound(tag::SEQ, COMPOUND_LEVELS)
     }
 
     fn serialize_tuple_struct(self, _: &str, _: usize) -> Result<Compound<'a, 'out>> {
-        self.begin_compound(tag::SEQ, 1)
+        self.begin_compound(tag::SEQ, COMPOUND_LEVELS)
     }
 
     fn serialize_map(self, _: Option<usize>) -> Result<Compound<'a, 'out>> {
-        self.begin_compound(tag::MAP, 1)
+        self.begin_compound(tag::MAP, COMPOUND_LEVELS)
     }
 
     fn serialize_struct(self, _: &str, _: usize) -> Result<Compound<'a, 'out>> {
-        self.begin_compound(tag::STRUCT, 1)
+        self.begin_compound(tag::STRUCT, COMPOUND_LEVELS)
     }
 
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Result<()> {
@@ -245,7 +255,7 @@ impl<'a, 'out> Serializer for &'a mut ValueWriter<'out> {
             return self.write_bytes(tag::BYTE_LIST, bytes);
         }
 
-        let mut sequence = self.begin_compound(tag::SEQ, 1)?;
+        let mut sequence = self.begin_compound(tag::SEQ, COMPOUND_LEVELS)?;
         for item in items {
             sequence.item(&item)?;
         }
@@ -276,7 +286,10 @@ impl Compound<'_, '_> {
                 u32::MAX
             )));
         };
-        self.writer.out[self.start + 1..self.start + 5].copy_from_slice(&count.to_le_bytes());
+
+        let count_start = self.start + 1;
+        let count_end = count_start + size_of::<u32>();
+        self.writer.out[count_start..count_end].copy_from_slice(&count.to_le_bytes());
         self.writer.depth -= self.levels;
         Ok(())
     }

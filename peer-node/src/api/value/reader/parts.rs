@@ -3,7 +3,7 @@
 use serde::de::{DeserializeSeed, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
-use super::ValueReader;
+use super::{Ambiguities, ValueReader};
 use crate::api::value::error::{Result, ValueError};
 use crate::api::value::token::{MAX_DEPTH, ValueToken, damaged_error, tag, too_deep_error};
 
@@ -13,11 +13,13 @@ pub(super) type ExpectedNames = &'static [&'static str];
 /// What the parts are, and how the visitor gets them.
 #[derive(Clone, Copy)]
 pub(super) enum CompoundLayout<'de> {
+    /// The items of a sequence.
     Items,
     /// These bytes, as a sequence.
     Bytes(&'de [u8]),
     /// The fields of a struct, as a sequence.
     FieldValues(ExpectedNames),
+    /// The keys and values of a map.
     Entries,
     /// The fields of a struct, as a map.
     Fields,
@@ -51,6 +53,7 @@ impl<'a, 'de> CompoundReader<'a, 'de> {
         }
     }
 
+    /// Passes the parts to `visitor`, as a sequence or a map. Fails if it leaves a part unread.
     pub(super) fn visit<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value> {
         if self.reader.depth >= MAX_DEPTH {
             return Err(too_deep_error());
@@ -73,22 +76,23 @@ impl<'a, 'de> CompoundReader<'a, 'de> {
 
     /// Fails unless the parts that the visitor has left are all skipped fields.
     fn refuse_rest(&mut self) -> Result<()> {
-        let expected = self.position;
-        match self.advance()? {
-            Some(()) => Err(ValueError::invalid_length(
-                self.count,
-                &format!("a length of {expected}").as_str(),
-            )),
-            None => Ok(()),
+        let parts_read = self.position;
+        let has_next = self.advance()?;
+        if has_next {
+            let expected = format!("a length of {parts_read}");
+            return Err(ValueError::invalid_length(self.count, &expected.as_str()));
         }
+        Ok(())
     }
 
-    /// Makes the next item or key the reader's next value. Returns `None` at the end.
-    fn advance(&mut self) -> Result<Option<()>> {
+    /// Makes the next item or key the reader's next value, passing over skipped fields. Returns
+    /// false at the end.
+    fn advance(&mut self) -> Result<bool> {
         while self.position < self.count {
             let position = self.position;
             self.position += 1;
 
+            // An item or a key that is not a token of the input becomes the pending token.
             self.reader.pending = match self.layout {
                 CompoundLayout::Items | CompoundLayout::Entries => None,
                 CompoundLayout::Bytes(bytes) => Some(ValueToken::Unsigned {
@@ -109,21 +113,22 @@ impl<'a, 'de> CompoundReader<'a, 'de> {
                     Some(self.renamed_field_key(name, position, fields))
                 }
                 CompoundLayout::FieldValues(fields) => {
-                    let name = self
-                        .reader
-                        .input
-                        .read_field_name()?
-                        .ok_or_else(damaged_error)?;
-                    self.reader.ambiguities.may_be_shifted |=
-                        is_at_other_position(name, position, fields);
+                    let Some(name) = self.reader.input.read_field_name()? else {
+                        return Err(damaged_error());
+                    };
+                    if is_at_other_position(name, position, fields) {
+                        self.reader.ambiguities.may_be_shifted = true;
+                    }
                     None
                 }
             };
-            return Ok(Some(()));
+            return Ok(true);
         }
-        Ok(None)
+        Ok(false)
     }
 
+    /// Returns the key for the field that was written as `name`: the same or a similar name among
+    /// `fields`, or else the field's position.
     fn renamed_field_key(
         &mut self,
         name: &'de str,
@@ -136,9 +141,12 @@ impl<'a, 'de> CompoundReader<'a, 'de> {
         if let Some(similar) = fields.iter().find(|field| is_similar(field, name)) {
             return ValueToken::Str(similar);
         }
-        // The names include aliases. Without those, another count means that one side skips a
-        // field.
-        self.reader.ambiguities.may_be_shifted |= self.count != fields.len();
+
+        // `fields` includes aliases. Unless those explain a difference in the counts, one side
+        // skips a field, which shifts the positions.
+        if self.count != fields.len() {
+            self.reader.ambiguities.may_be_shifted = true;
+        }
         ValueToken::Unsigned {
             value: position as u128,
             tag: tag::U64,
@@ -146,18 +154,19 @@ impl<'a, 'de> CompoundReader<'a, 'de> {
     }
 }
 
-/// Whether the reading type has a field of this name at another position.
-fn is_at_other_position(name: &str, position: usize, fields: ExpectedNames) -> bool {
-    fields.get(position) != Some(&name) && fields.contains(&name)
+/// Whether the reading type has a field or a variant of this name at another position.
+fn is_at_other_position(name: &str, position: usize, names: ExpectedNames) -> bool {
+    names.get(position) != Some(&name) && names.contains(&name)
 }
 
 impl<'de> SeqAccess<'de> for CompoundReader<'_, 'de> {
     type Error = ValueError;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>> {
-        let Some(()) = self.advance()? else {
+        let has_next = self.advance()?;
+        if !has_next {
             return Ok(None);
-        };
+        }
         seed.deserialize(&mut *self.reader).map(Some)
     }
 
@@ -170,9 +179,11 @@ impl<'de> MapAccess<'de> for CompoundReader<'_, 'de> {
     type Error = ValueError;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>> {
-        let Some(()) = self.advance()? else {
+        let has_next = self.advance()?;
+        if !has_next {
             return Ok(None);
-        };
+        }
+
         self.reader.is_json_key = self.reader.is_json();
         let key = seed.deserialize(&mut *self.reader);
         self.reader.is_json_key = false;
@@ -195,8 +206,9 @@ pub(super) struct VariantReader<'a, 'de> {
 }
 
 impl<'a, 'de> VariantReader<'a, 'de> {
+    /// Makes the identifier of the variant that begins with `token` the reader's next value.
     /// Returns `None` if `token` cannot begin a variant. As in JSON, a string and a map with one
-    /// entry can.
+    /// entry also count as variants.
     pub(super) fn begin(
         reader: &'a mut ValueReader<'de>,
         token: ValueToken<'de>,
@@ -207,35 +219,13 @@ impl<'a, 'de> VariantReader<'a, 'de> {
                 index,
                 name,
                 has_value,
-            } if reader.is_by_position() => {
-                let at_index = variants.get(index as usize);
-                if at_index != Some(&name) && variants.contains(&name) {
-                    (ValueToken::Str(name), has_value)
-                } else {
-                    reader.ambiguities.may_be_shifted |=
-                        !at_index.is_some_and(|other| is_similar(other, name));
-                    (
-                        ValueToken::Unsigned {
-                            value: index.into(),
-                            tag: tag::U32,
-                        },
-                        has_value,
-                    )
-                }
-            }
-            ValueToken::Variant {
-                index,
-                name,
-                has_value,
             } => {
-                let index = index as usize;
-                reader.ambiguities.has_unknown_name |= if variants.get(index) == Some(&name) {
-                    // `rename_all` can give two variants the same name.
-                    variants[..index].contains(&name)
+                let identifier = if reader.is_by_position() {
+                    identify_by_position(index, name, variants, &mut reader.ambiguities)
                 } else {
-                    !variants.contains(&name)
+                    identify_by_name(index, name, variants, &mut reader.ambiguities)
                 };
-                (ValueToken::Str(name), has_value)
+                (identifier, has_value)
             }
             ValueToken::Str(_) | ValueToken::Char(_) | ValueToken::Unsigned { .. } => {
                 (token, false)
@@ -244,10 +234,10 @@ impl<'a, 'de> VariantReader<'a, 'de> {
             ValueToken::Struct {
                 count: 1,
                 has_skips: false,
-            } => (
-                ValueToken::Str(reader.input.read_field_name()?.ok_or_else(damaged_error)?),
-                true,
-            ),
+            } => {
+                let name = reader.input.read_field_name()?.ok_or_else(damaged_error)?;
+                (ValueToken::Str(name), true)
+            }
             _ => return Ok(None),
         };
 
@@ -264,6 +254,50 @@ impl<'a, 'de> VariantReader<'a, 'de> {
         }
         self.reader.nested(read)
     }
+}
+
+/// Identifies a written variant by its index, unless the reading type has its name elsewhere.
+fn identify_by_position<'de>(
+    index: u32,
+    name: &'de str,
+    variants: ExpectedNames,
+    ambiguities: &mut Ambiguities,
+) -> ValueToken<'de> {
+    if is_at_other_position(name, index as usize, variants) {
+        return ValueToken::Str(name);
+    }
+
+    let has_similar_name = variants
+        .get(index as usize)
+        .is_some_and(|expected| is_similar(expected, name));
+    if !has_similar_name {
+        ambiguities.may_be_shifted = true;
+    }
+    ValueToken::Unsigned {
+        value: index.into(),
+        tag: tag::U32,
+    }
+}
+
+/// Identifies a written variant by its name, and records if that name cannot select the variant.
+fn identify_by_name<'de>(
+    index: u32,
+    name: &'de str,
+    variants: ExpectedNames,
+    ambiguities: &mut Ambiguities,
+) -> ValueToken<'de> {
+    let index = index as usize;
+    let selects_variant = if variants.get(index) == Some(&name) {
+        // `rename_all` can give two variants the same name, which then selects the earlier one.
+        !variants[..index].contains(&name)
+    } else {
+        variants.contains(&name)
+    };
+
+    if !selects_variant {
+        ambiguities.has_unknown_name = true;
+    }
+    ValueToken::Str(name)
 }
 
 /// Whether `rename_all` could turn one name into the other.

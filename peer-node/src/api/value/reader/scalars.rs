@@ -11,40 +11,20 @@ pub(super) fn visit<'de, V: Visitor<'de>>(token: ValueToken<'de>, visitor: V) ->
         ValueToken::Unit => visitor.visit_unit(),
         ValueToken::None => visitor.visit_none(),
         ValueToken::Bool(value) => visitor.visit_bool(value),
-        ValueToken::Unsigned {
-            value,
-            tag: tag::U8,
-        } => visitor.visit_u8(narrow(value)?),
-        ValueToken::Unsigned {
-            value,
-            tag: tag::U16,
-        } => visitor.visit_u16(narrow(value)?),
-        ValueToken::Unsigned {
-            value,
-            tag: tag::U32,
-        } => visitor.visit_u32(narrow(value)?),
-        ValueToken::Unsigned {
-            value,
-            tag: tag::U64,
-        } => visitor.visit_u64(narrow(value)?),
-        ValueToken::Unsigned { value, .. } => visitor.visit_u128(value),
-        ValueToken::Signed {
-            value,
-            tag: tag::I8,
-        } => visitor.visit_i8(narrow(value)?),
-        ValueToken::Signed {
-            value,
-            tag: tag::I16,
-        } => visitor.visit_i16(narrow(value)?),
-        ValueToken::Signed {
-            value,
-            tag: tag::I32,
-        } => visitor.visit_i32(narrow(value)?),
-        ValueToken::Signed {
-            value,
-            tag: tag::I64,
-        } => visitor.visit_i64(narrow(value)?),
-        ValueToken::Signed { value, .. } => visitor.visit_i128(value),
+        ValueToken::Unsigned { value, tag } => match tag {
+            tag::U8 => visitor.visit_u8(narrow(value)?),
+            tag::U16 => visitor.visit_u16(narrow(value)?),
+            tag::U32 => visitor.visit_u32(narrow(value)?),
+            tag::U64 => visitor.visit_u64(narrow(value)?),
+            _ => visitor.visit_u128(value),
+        },
+        ValueToken::Signed { value, tag } => match tag {
+            tag::I8 => visitor.visit_i8(narrow(value)?),
+            tag::I16 => visitor.visit_i16(narrow(value)?),
+            tag::I32 => visitor.visit_i32(narrow(value)?),
+            tag::I64 => visitor.visit_i64(narrow(value)?),
+            _ => visitor.visit_i128(value),
+        },
         ValueToken::F32(value) => visitor.visit_f32(value),
         ValueToken::F64(value) => visitor.visit_f64(value),
         ValueToken::Char(value) => visitor.visit_char(value),
@@ -65,19 +45,21 @@ pub(super) fn visit_as_json<'de, V: Visitor<'de>>(
     token: ValueToken<'de>,
     visitor: V,
 ) -> Result<V::Value> {
-    const MIN: i128 = i64::MIN as i128;
-    const MAX: i128 = u64::MAX as i128;
+    // serde_json presents a negative integer as an `i64`, and any other as a `u64`.
+    const I64_MIN: i128 = i64::MIN as i128;
+    const U64_MAX: i128 = u64::MAX as i128;
+
     match token {
         ValueToken::None => visitor.visit_unit(),
-        ValueToken::Unsigned { value, .. } if value <= MAX as u128 => {
+        ValueToken::Unsigned { value, .. } if value <= U64_MAX as u128 => {
             visitor.visit_u64(value as u64)
         }
         ValueToken::Signed {
-            value: value @ 0..=MAX,
+            value: value @ 0..=U64_MAX,
             ..
         } => visitor.visit_u64(value as u64),
         ValueToken::Signed {
-            value: value @ MIN..0,
+            value: value @ I64_MIN..0,
             ..
         } => visitor.visit_i64(value as i64),
         ValueToken::Char(value) => visitor.visit_str(value.encode_utf8(&mut [0; 4])),
