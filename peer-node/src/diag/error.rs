@@ -129,25 +129,23 @@ pub enum BarrierBreakCause {
 }
 
 impl Error {
-    /// Creates the error of an `operation`, such as "call to `suite::sum`". `what` says what
-    /// happened.
+    /// Creates the error of an `operation`, such as "call to `suite::sum`". `description` says
+    /// what happened.
     #[doc(hidden)]
     pub fn new(
         kind: ErrorKind,
         operation: impl Into<FailedOperation>,
-        what: impl Into<String>,
+        description: impl Into<String>,
     ) -> Self {
-        let (operation, what) = (operation.into(), what.into());
-        let (node, timeout_hint, hint, output, context) = Default::default();
         Self(Box::new(ErrorDetails {
             kind,
-            operation,
-            node,
-            description: what,
-            timeout_hint,
-            hint,
-            output,
-            context,
+            operation: operation.into(),
+            node: None,
+            description: description.into(),
+            timeout_hint: None,
+            hint: None,
+            output: None,
+            context: None,
             watchers: Vec::new(),
         }))
     }
@@ -158,19 +156,20 @@ impl Error {
         Self::bad_option(format!("invalid option `{option}: {value}`: {problem}"))
     }
 
-    /// Creates the error of start options that cannot work. `what` says why.
+    /// Creates the error of start options that cannot work. `description` says why.
     #[doc(hidden)]
-    pub fn bad_option(what: String) -> Self {
-        Self::new(ErrorKind::BadOption, FailedOperation::Start, what)
+    pub fn bad_option(description: String) -> Self {
+        Self::new(ErrorKind::BadOption, FailedOperation::Start, description)
     }
 
+    /// Creates the error of an operation that got no `waited_for`, such as "reply", in time.
     #[doc(hidden)]
     pub fn timeout(operation: impl Into<String>, limit: Duration, waited_for: &str) -> Self {
-        let what = format!(
+        let description = format!(
             "no {waited_for} within {}",
             timeouts::format_duration(limit)
         );
-        Self::new(ErrorKind::Timeout, operation, what)
+        Self::new(ErrorKind::Timeout, operation, description)
     }
 
     /// Adds a hint that advises the user to set a longer time limit.
@@ -188,6 +187,7 @@ impl Error {
         self
     }
 
+    /// Sets the node that the error is about.
     #[doc(hidden)]
     pub fn on(mut self, node: impl Into<String>) -> Self {
         self.0.node = Some(node.into());
@@ -200,9 +200,10 @@ impl Error {
         self
     }
 
+    /// Sets the node's last output. The error shows it unless it is empty.
     #[doc(hidden)]
     pub fn output(mut self, tail: String) -> Self {
-        self.0.output = (!tail.is_empty()).then_some(tail);
+        self.0.output = if tail.is_empty() { None } else { Some(tail) };
         self
     }
 
@@ -265,6 +266,7 @@ impl Error {
         }
     }
 
+    /// Returns the details, and tells the watchers that the error has been read.
     fn watched_details(&self) -> &ErrorDetails {
         for watcher in &self.0.watchers {
             watcher.on_read();
@@ -275,7 +277,8 @@ impl Error {
     /// Adds a line below the description of the error.
     #[doc(hidden)]
     pub fn note(mut self, note: &str) -> Self {
-        self.0.description.extend(["\n", note]);
+        self.0.description.push('\n');
+        self.0.description.push_str(note);
         self
     }
 }
@@ -373,8 +376,12 @@ impl Error {
         }
     }
 
+    /// Whether an Erlang function raised an exception of the class `error` with the atom `reason`.
     fn is_erlang_error(&self, reason: &str) -> bool {
-        matches!(&self.watched_details().kind, ErrorKind::Raised(exception) if exception.is_error(reason))
+        match &self.watched_details().kind {
+            ErrorKind::Raised(exception) => exception.is_error(reason),
+            _ => false,
+        }
     }
 
     /// Whether the node does not have the function. OTP's `undef`.
@@ -490,55 +497,63 @@ impl Error {
     }
 }
 
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let ErrorDetails {
-            kind,
-            operation,
-            node,
-            description: what,
-            timeout_hint,
-            hint,
-            output,
-            context,
-            ..
-        } = self.watched_details();
-        let what = match kind {
-            ErrorKind::Panic(panic) => &format!("{panic}{what}"),
-            ErrorKind::Raised(exception) => &exception.to_string(),
-            _ => what,
-        };
-        if let Some(context) = context {
+impl ErrorDetails {
+    /// Writes what has failed: the context, the operation and the node.
+    fn write_operation(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(context) = &self.context {
             write!(f, "{}: ", sanitize::text(context))?;
         }
-        match (operation, node) {
-            (FailedOperation::Start, Some(node)) => write!(f, "starting peer `{node}`")?,
-            (FailedOperation::Start, None) => f.write_str("starting a peer")?,
+
+        match (&self.operation, &self.node) {
+            (FailedOperation::Start, Some(node)) => write!(f, "starting peer `{node}`"),
+            (FailedOperation::Start, None) => f.write_str("starting a peer"),
             (FailedOperation::Named(name), Some(node)) => {
-                write!(f, "{} on node `{node}`", sanitize::text(name))?
+                write!(f, "{} on node `{node}`", sanitize::text(name))
             }
-            (FailedOperation::Named(name), None) => f.write_str(&sanitize::text(name))?,
+            (FailedOperation::Named(name), None) => f.write_str(&sanitize::text(name)),
         }
-        write!(
-            f,
-            " failed: {}",
-            sanitize::escape_workflow_commands(&sanitize::text(what)).replace('\n', "\n  ")
-        )?;
-        let hints: Vec<&str> = timeout_hint
-            .iter()
-            .copied()
-            .chain(hint.as_deref())
+    }
+
+    fn write_hints(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let hints: Vec<&str> = [self.timeout_hint, self.hint.as_deref()]
+            .into_iter()
+            .flatten()
             .collect();
-        if !hints.is_empty() {
-            write!(f, "\n  help: {}", secrets::mask(&hints.join("\n")))?;
+        if hints.is_empty() {
+            return Ok(());
         }
-        if let Some(output) = output {
-            f.write_str("\n  last output of the node:")?;
-            for line in sanitize::escape_workflow_commands(&sanitize::text(output)).lines() {
-                write!(f, "\n    | {line}")?;
-            }
+        write!(f, "\n  help: {}", secrets::mask(&hints.join("\n")))
+    }
+
+    fn write_output(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Some(output) = &self.output else {
+            return Ok(());
+        };
+
+        f.write_str("\n  last output of the node:")?;
+        for line in sanitize::escape_workflow_commands(&sanitize::text(output)).lines() {
+            write!(f, "\n    | {line}")?;
         }
         Ok(())
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let details = self.watched_details();
+        let description = match &details.kind {
+            ErrorKind::Panic(panic) => &format!("{panic}{}", details.description),
+            ErrorKind::Raised(exception) => &exception.to_string(),
+            _ => &details.description,
+        };
+
+        details.write_operation(f)?;
+        let sanitized = sanitize::text(description);
+        let indented = sanitize::escape_workflow_commands(&sanitized).replace('\n', "\n  ");
+        write!(f, " failed: {indented}")?;
+
+        details.write_hints(f)?;
+        details.write_output(f)
     }
 }
 
@@ -585,6 +600,7 @@ mod tests {
             error.clone().without_timeout_hint().to_string(),
             "a call failed: no reply within 5s"
         );
+
         let error = error.hint("check the address");
         assert!(
             error

@@ -51,9 +51,9 @@ static DEBUG_HOOK: OnceLock<fn(&Failure) -> Option<String>> = OnceLock::new();
 /// Sets the callback that receives each failure that is formatted with `Debug`. Only the first call
 /// has an effect.
 ///
-/// The text that `reader` returns is printed after the failure.
-pub fn set_debug_hook(reader: fn(&Failure) -> Option<String>) {
-    let _ = DEBUG_HOOK.set(reader);
+/// The text that `hook` returns is printed after the failure.
+pub fn set_debug_hook(hook: fn(&Failure) -> Option<String>) {
+    let _ = DEBUG_HOOK.set(hook);
 }
 
 pub fn any_created() -> bool {
@@ -84,6 +84,7 @@ impl Failure {
         Self { location, ..self }
     }
 
+    /// Returns the time at which this failure was created.
     #[doc(hidden)]
     pub fn at(&self) -> SystemTime {
         self.at
@@ -95,8 +96,8 @@ impl Failure {
     }
 }
 
-/// Calls the callback that `observe` has set. Runs on the thread that panics or returns an error
-/// with `?`, before that thread drops any values.
+/// Calls the callback that [`set_observer`] has set. Runs on the thread that panics or returns an
+/// error with `?`, before that thread drops any values.
 pub fn notify_observer() {
     if let Some(observer) = OBSERVER.get() {
         observer();
@@ -138,13 +139,16 @@ impl fmt::Display for Failure {
 
 impl fmt::Debug for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let report = DEBUG_HOOK.get().and_then(|reader| reader(self));
+        let report = DEBUG_HOOK
+            .get()
+            .and_then(|hook| hook(self))
+            .unwrap_or_default();
+        let text = self.to_string();
         write!(
             f,
-            "{}\n  at {}{}",
-            secrets::mask(&self.to_string()),
-            self.location,
-            report.unwrap_or_default()
+            "{}\n  at {}{report}",
+            secrets::mask(&text),
+            self.location
         )
     }
 }

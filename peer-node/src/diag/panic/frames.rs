@@ -33,29 +33,36 @@ impl PanicFrames {
     /// The backtrace in the style that `RUST_BACKTRACE` requests, or `None` if the variable does
     /// not request one.
     pub fn format_if_requested(&self) -> Option<String> {
-        requested_backtrace_style()
-            .map(|asked| format_for_report(&self.0.to_string(), asked == "full"))
+        let is_full = requested_backtrace_style()? == "full";
+        Some(format_for_report(&self.0.to_string(), is_full))
     }
 }
 
+/// Whether the user's code called the innermost `catch_unwind`. `frames` begins with the innermost
+/// frame.
 fn is_caught(frames: &[StackFrame]) -> bool {
-    let is_catch = |frame: &StackFrame| {
-        ["catch_unwind", "__rust_try"]
-            .iter()
-            .any(|part| frame.function.contains(part))
-    };
-    let Some(catch) = frames.iter().position(is_catch) else {
+    let Some(catch_index) = frames.iter().position(is_catch_frame) else {
         return false;
     };
-    let is_std = |file: &str| {
-        ["core", "std", "alloc"]
-            .iter()
-            .any(|part| file.contains(&format!("/library/{part}/")))
-    };
-    let caller = frames[catch..]
+    let caller = frames[catch_index..]
         .iter()
-        .find(|frame| frame.location.as_ref().is_some_and(|it| !is_std(&it.file)));
+        .find(|frame| has_location_outside_std(frame));
     caller.is_some_and(StackFrame::is_user_code)
+}
+
+fn is_catch_frame(frame: &StackFrame) -> bool {
+    frame.function.contains("catch_unwind") || frame.function.contains("__rust_try")
+}
+
+fn has_location_outside_std(frame: &StackFrame) -> bool {
+    const STD_DIRECTORIES: [&str; 3] = ["/library/core/", "/library/std/", "/library/alloc/"];
+
+    let Some(location) = &frame.location else {
+        return false;
+    };
+    !STD_DIRECTORIES
+        .iter()
+        .any(|directory| location.file.contains(directory))
 }
 
 /// The value of `RUST_BACKTRACE`, if it requests backtraces.
@@ -69,24 +76,26 @@ mod tests {
 
     use super::*;
 
+    /// Builds a stack from function names and source locations. An empty location is unknown.
+    fn frames(calls: &[(&str, &str)]) -> Vec<StackFrame> {
+        let mut frames = Vec::new();
+        for &(function, location) in calls {
+            let frame = if location.is_empty() {
+                StackFrame::in_library(function.to_owned())
+            } else {
+                let location = Location::parse(location).unwrap();
+                StackFrame::with_location(function.to_owned(), location, "")
+            };
+            frames.push(frame);
+        }
+        frames
+    }
+
     #[test]
     fn a_panic_is_caught_by_the_first_function_that_catches() {
         let std = "/rustc/1/library/std/src/panic.rs:1:1";
-        let frames = |frames: &[(&str, &str)]| {
-            let frame = |(function, location): &(&str, &str)| match *location {
-                "" => StackFrame::in_library((*function).to_owned()),
-                _ => StackFrame::with_location(
-                    (*function).to_owned(),
-                    Location::parse(location).unwrap(),
-                    "",
-                ),
-            };
-            frames.iter().map(frame).collect::<Vec<_>>()
-        };
-        let [apply, serve] = [
-            ("kv::apply", "src/kv.rs:1:1"),
-            ("kv::serve", "src/kv.rs:2:2"),
-        ];
+        let apply = ("kv::apply", "src/kv.rs:1:1");
+        let serve = ("kv::serve", "src/kv.rs:2:2");
         let catch = [
             ("std::panicking::catch_unwind::do_call", std),
             ("__rust_try", ""),
@@ -96,6 +105,7 @@ mod tests {
             "poll_future",
             "/registry/src/tokio-1.0.0/src/runtime/task/harness.rs:1:1",
         );
+
         assert!(is_caught(&frames(
             &[&[apply][..], &catch, &[serve], &catch, &[task]].concat()
         )));

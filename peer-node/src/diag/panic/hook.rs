@@ -15,7 +15,7 @@ use peer_base::util::mutex::{Condvar, Mutex};
 use peer_base::util::threads;
 use peer_base::util::timeouts::BACKTRACE_TIMEOUT;
 
-use super::default_hook::{self, BoxedPanicHook};
+use super::default_hook::{self, PreviousHook};
 use super::frames::{self, PanicFrames};
 use super::list::{LIST_ALL_PANICS, PanicListEntry};
 use super::payload;
@@ -49,6 +49,13 @@ pub struct PanicRecord {
     is_caught: bool,
 }
 
+impl PanicRecord {
+    /// Whether the process aborts right after the panic hook.
+    fn aborts_process(&self) -> bool {
+        cfg!(panic = "abort") || ABORT_MESSAGES.contains(&self.message.as_str())
+    }
+}
+
 static RECORDS: Mutex<VecDeque<PanicRecord>> = Mutex::new(VecDeque::new());
 
 /// How many panics there have been.
@@ -62,14 +69,16 @@ pub fn any_recorded() -> bool {
 /// newest one and marks it as caught. A panic of the calling thread takes precedence over those of
 /// other threads.
 pub(super) fn mark_caught(message: &str) -> Option<PanicRecord> {
-    let own = thread::current().id();
+    let this_thread = thread::current().id();
+    let is_candidate = |record: &PanicRecord| record.message == message && !record.is_caught;
+
     let mut records = RECORDS.lock();
-    let found = |record: &PanicRecord| record.message == message && !record.is_caught;
-    let of_own = records
+    let on_this_thread = records
         .iter()
-        .rposition(|record| record.thread == own && found(record));
-    let at = of_own.or_else(|| records.iter().rposition(found))?;
-    let record = &mut records[at];
+        .rposition(|record| record.thread == this_thread && is_candidate(record));
+    let index = on_this_thread.or_else(|| records.iter().rposition(is_candidate))?;
+
+    let record = &mut records[index];
     record.is_caught = true;
     Some(record.clone())
 }
@@ -91,30 +100,36 @@ pub fn describe_last() -> Option<String> {
 /// record. If `number` is [`LIST_ALL_PANICS`], returns a list of all recorded panics instead.
 pub fn backtrace(number: u64) -> String {
     if number == LIST_ALL_PANICS {
-        return RECORDS
-            .lock()
-            .iter()
-            .map(|it| PanicListEntry::format_line(it.number, it.at, &it.location, &it.message))
-            .collect();
+        return list_all_panics();
     }
-    let frames = RECORDS
+
+    match newest_frames(|record| record.number == number) {
+        Some(frames) => frames.format_user_frames(),
+        None => String::new(),
+    }
+}
+
+fn list_all_panics() -> String {
+    RECORDS
         .lock()
         .iter()
-        .find(|record| record.number == number)
-        .map(|record| record.frames.clone());
-    frames
-        .map(|frames| frames.format_user_frames())
-        .unwrap_or_default()
+        .map(|record| {
+            PanicListEntry::format_line(record.number, record.at, &record.location, &record.message)
+        })
+        .collect()
+}
+
+/// Returns the frames of the newest record that `is_wanted` accepts. The caller can then resolve
+/// them, which is slow, without holding the lock.
+fn newest_frames(is_wanted: impl Fn(&PanicRecord) -> bool) -> Option<PanicFrames> {
+    let records = RECORDS.lock();
+    let record = records.iter().rfind(|record| is_wanted(record))?;
+    Some(record.frames.clone())
 }
 
 /// Whether the user's code caught the most recent panic at `location`, and continued to run.
 pub fn is_caught(location: &str) -> bool {
-    let frames = RECORDS
-        .lock()
-        .iter()
-        .rfind(|record| record.location == location)
-        .map(|record| record.frames.clone());
-    frames.is_some_and(|frames| frames.is_caught())
+    newest_frames(|record| record.location == location).is_some_and(|frames| frames.is_caught())
 }
 
 /// Where a panic is printed. If the program has set a panic hook, that hook prints it instead.
@@ -138,8 +153,8 @@ static AFTER_PRINT_HOOK: OnceLock<fn()> = OnceLock::new();
 
 /// Sets a function that a panicking thread calls once its panic is printed. Only the first call has
 /// an effect.
-pub fn set_after_print_hook(act: fn()) {
-    AFTER_PRINT_HOOK.get_or_init(|| act);
+pub fn set_after_print_hook(hook: fn()) {
+    AFTER_PRINT_HOOK.get_or_init(|| hook);
 }
 
 /// The panic hook that records panics. It wraps the previous hook.
@@ -148,9 +163,7 @@ pub fn set_after_print_hook(act: fn()) {
 /// `RecordingHook` that wraps the user's hook.
 struct RecordingHook {
     output: PanicOutput,
-    previous: BoxedPanicHook,
-    /// Whether the previous hook is the standard library's default hook.
-    is_default: bool,
+    previous: PreviousHook,
 }
 
 impl RecordingHook {
@@ -158,64 +171,77 @@ impl RecordingHook {
         if matches!(output, PanicOutput::Capture(_)) {
             default_hook::start_masking();
         }
-        let (previous, is_default) = default_hook::take_current_hook();
-        let hook = Self {
-            output,
-            previous,
-            is_default,
-        };
+
+        let previous = default_hook::take_current_hook();
+        let hook = Self { output, previous };
         set_hook(Box::new(move |info| hook.on_panic(info)));
     }
 
     fn on_panic(&self, info: &PanicHookInfo<'_>) {
-        // Call the callback of `failure::observe` first, so that it sees the state at the time of
-        // the panic. Capturing the backtrace may block, and the state could change meanwhile.
+        // Notify the observer first, so that it sees the state at the time of the panic. Capturing
+        // the backtrace may block, and the state could change meanwhile.
         failure::notify_observer();
-        let (number, at) = (PANIC_COUNT.fetch_add(1, Ordering::Relaxed) + 1, true_time());
-        let location = info
-            .location()
-            .map_or_else(|| UNKNOWN_LOCATION.to_owned(), ToString::to_string);
+
+        let number = PANIC_COUNT.fetch_add(1, Ordering::Relaxed) + 1;
+        let panicked_at = true_time();
+        let location = match info.location() {
+            Some(location) => location.to_string(),
+            None => UNKNOWN_LOCATION.to_owned(),
+        };
         let message = payload::message(info.payload());
-        let is_printed = self.is_default && matches!(self.output, PanicOutput::Print);
-        let has_backtrace = is_printed && frames::requested_backtrace_style().is_some();
-        if has_backtrace {
-            // Increment `PENDING_BACKTRACES` before printing the panic message. Another process may react to
-            // the message by making this process exit, and the exit must wait for the backtrace.
+
+        let prints_message = self.previous.is_default && matches!(self.output, PanicOutput::Print);
+        let prints_backtrace = prints_message && frames::requested_backtrace_style().is_some();
+        if prints_backtrace {
+            // Count the backtrace before printing the message. Another process may react to the
+            // message by making this process exit, and the exit must wait for the backtrace.
             *PENDING_BACKTRACES.lock() += 1;
         }
-        if is_printed {
+        if prints_message {
             // Print the message first, because capturing the backtrace may block.
-            let thread = thread::current();
-            write_stderr(&format!(
-                "thread '{}' panicked at {location}:\n{message}\n",
-                thread.name().unwrap_or("<unnamed>")
-            ));
+            print_message(&location, &message);
         }
+
         let frames = PanicFrames::capture();
         let record = PanicRecord {
             number,
-            at,
+            at: panicked_at,
             thread: thread::current().id(),
             message,
             location,
             frames,
             is_caught: false,
         };
-        // In these cases the process aborts right after this hook, so no failure report can show
-        // the panic.
-        let aborts = cfg!(panic = "abort") || ABORT_MESSAGES.contains(&&*record.message);
-        let is_kept = matches!(self.output, PanicOutput::Capture(keep) if !aborts && keep(&record));
-        if aborts && !is_printed {
+
+        if prints_backtrace {
+            store_and_print_backtrace(record);
+        } else if prints_message {
+            store_record(record);
+        } else {
+            self.store_and_pass_on(record, info);
+        }
+
+        if let Some(after_print) = AFTER_PRINT_HOOK.get() {
+            after_print();
+        }
+    }
+
+    /// Stores a panic that this hook has not printed, and passes it to the function of
+    /// [`PanicOutput::Capture`] and to the previous hook.
+    fn store_and_pass_on(&self, record: PanicRecord, info: &PanicHookInfo<'_>) {
+        let mut is_captured = false;
+        if record.aborts_process() {
+            // No failure report can show this panic, so it must be printed instead of captured.
             print_panics_before(&record);
+        } else if let PanicOutput::Capture(capture) = self.output {
+            is_captured = capture(&record);
         }
-        let (location, frames) = (record.location.clone(), record.frames.clone());
         store_record(record);
-        if has_backtrace {
-            print_backtrace(location, frames, aborts);
-        } else if !(is_printed || self.is_default && is_kept) {
-            (self.previous)(info);
+
+        // A hook that the program has set always runs.
+        if !is_captured || !self.previous.is_default {
+            (self.previous.hook)(info);
         }
-        AFTER_PRINT_HOOK.get().inspect(|act| act());
     }
 }
 
@@ -241,13 +267,23 @@ fn store_record(record: PanicRecord) {
 /// Prints the earlier uncaught panics of a thread that is about to abort the process. No failure
 /// report will show them.
 fn print_panics_before(last: &PanicRecord) {
-    let of_thread = |panic: &&PanicRecord| panic.thread == last.thread && !panic.is_caught;
-    let text =
-        |panic: &PanicRecord| format!("panicked at {}:\n{}\n", panic.location, panic.message);
     // Unlock `RECORDS` before printing. Another thread may hold the standard error lock while it
     // waits for `RECORDS`.
-    let text: String = RECORDS.lock().iter().filter(of_thread).map(text).collect();
+    let text: String = RECORDS
+        .lock()
+        .iter()
+        .filter(|record| record.thread == last.thread && !record.is_caught)
+        .map(|record| format!("panicked at {}:\n{}\n", record.location, record.message))
+        .collect();
     write_stderr(&secrets::mask(&text));
+}
+
+fn print_message(location: &str, message: &str) {
+    let thread = thread::current();
+    let name = thread.name().unwrap_or("<unnamed>");
+    write_stderr(&format!(
+        "thread '{name}' panicked at {location}:\n{message}\n"
+    ));
 }
 
 fn write_stderr(text: &str) {
@@ -263,28 +299,41 @@ pub const BACKTRACE_HEADING: &str = "backtrace of the panic at ";
 static PENDING_BACKTRACES: Mutex<usize> = Mutex::new(0);
 static BACKTRACE_PRINTED: Condvar = Condvar::new();
 
-/// Prints a backtrace, and then decrements [`PENDING_BACKTRACES`]. Unless the process is about to abort, a
-/// separate thread does the printing, so that the panicking thread can continue.
-fn print_backtrace(location: String, frames: PanicFrames, aborts: bool) {
-    let run = move || {
-        write_stderr(&format!(
-            "{BACKTRACE_HEADING}{location}:\n{}\n",
-            frames.format_if_requested().unwrap_or_default()
-        ));
-        *PENDING_BACKTRACES.lock() -= 1;
-        BACKTRACE_PRINTED.notify_all();
-    };
+/// Stores a panic, and prints its backtrace, which [`PENDING_BACKTRACES`] must already count.
+/// Unless the process is about to abort, a separate thread does the printing, so that the panicking
+/// thread can continue.
+fn store_and_print_backtrace(record: PanicRecord) {
+    let aborts = record.aborts_process();
+    let location = record.location.clone();
+    let frames = record.frames.clone();
+    store_record(record);
+
     if aborts {
-        run();
+        print_backtrace(&location, &frames);
         finish_printing();
-    } else if threads::spawn("peer-backtrace", run).is_err() {
+        return;
+    }
+
+    let spawned = threads::spawn("peer-backtrace", move || {
+        print_backtrace(&location, &frames)
+    });
+    if spawned.is_err() {
         *PENDING_BACKTRACES.lock() -= 1;
     }
 }
 
+/// Prints a backtrace, and then decrements [`PENDING_BACKTRACES`].
+fn print_backtrace(location: &str, frames: &PanicFrames) {
+    let backtrace = frames.format_if_requested().unwrap_or_default();
+    write_stderr(&format!("{BACKTRACE_HEADING}{location}:\n{backtrace}\n"));
+
+    *PENDING_BACKTRACES.lock() -= 1;
+    BACKTRACE_PRINTED.notify_all();
+}
+
 /// Waits until all backtraces are printed. Runs at the end of the process.
 pub(crate) extern "C" fn finish_printing() {
-    BACKTRACE_PRINTED.wait_while_for(PENDING_BACKTRACES.lock(), BACKTRACE_TIMEOUT, |printing| {
-        *printing > 0
+    BACKTRACE_PRINTED.wait_while_for(PENDING_BACKTRACES.lock(), BACKTRACE_TIMEOUT, |pending| {
+        *pending > 0
     });
 }

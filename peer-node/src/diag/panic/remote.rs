@@ -88,7 +88,7 @@ impl RemotePanic {
     }
 
     /// Makes the backtrace lazy: the first read calls `fetch` with the number of the panic's record
-    /// in the node.
+    /// in the node. Returns a reference to that backtrace, or `None` if the panic has no record.
     #[doc(hidden)]
     pub fn fetch_with(
         &mut self,
@@ -96,18 +96,20 @@ impl RemotePanic {
     ) -> Option<Weak<RemoteBacktrace>> {
         let number = self.number?;
         let fetch = AssertUnwindSafe(move || fetch(number));
-        let backtrace = self
-            .backtrace
-            .insert(Arc::new(LazyLock::new(Box::new(fetch))));
-        Some(Arc::downgrade(backtrace))
+        let backtrace = Arc::new(RemoteBacktrace::new(Box::new(fetch)));
+
+        let weak_backtrace = Arc::downgrade(&backtrace);
+        self.backtrace = Some(backtrace);
+        Some(weak_backtrace)
     }
 }
 
 /// Compares number, location and message, but not the backtrace.
 impl PartialEq for RemotePanic {
     fn eq(&self, other: &Self) -> bool {
-        (self.number, &self.location, &self.message)
-            == (other.number, &other.location, &other.message)
+        self.number == other.number
+            && self.location == other.location
+            && self.message == other.message
     }
 }
 
@@ -126,25 +128,31 @@ impl fmt::Display for RemotePanic {
 /// Converts a caught panic payload to a `RemotePanic`. The source location comes from the newest
 /// record with the same message.
 pub fn from_payload(payload: Box<dyn Any + Send>) -> RemotePanic {
-    from_payload_with_time(payload).0
+    let (panic, _time) = from_payload_with_time(payload);
+    panic
 }
 
 /// Like [`from_payload`], but also returns the time of the panic.
 pub fn from_payload_with_time(payload: Box<dyn Any + Send>) -> (RemotePanic, SystemTime) {
     let message = message(&*payload);
     ignore_drop_panic(|| drop(payload));
-    // There is no record after `resume_unwind`, which runs no hook.
-    let (location, number, at) = match hook::mark_caught(&message) {
-        Some(record) => (record.location, Some(record.number), record.at),
-        None => (UNKNOWN_LOCATION.to_owned(), None, true_time()),
-    };
-    (
-        RemotePanic {
+
+    let Some(record) = hook::mark_caught(&message) else {
+        // There is no record after `resume_unwind`, which runs no hook.
+        let panic = RemotePanic {
             message,
-            location,
-            number,
+            location: UNKNOWN_LOCATION.to_owned(),
+            number: None,
             backtrace: None,
-        },
-        at,
-    )
+        };
+        return (panic, true_time());
+    };
+
+    let panic = RemotePanic {
+        message,
+        location: record.location,
+        number: Some(record.number),
+        backtrace: None,
+    };
+    (panic, record.at)
 }
