@@ -1,4 +1,12 @@
 //! The node runtime. It boots the node, serves the calls from the origin, and shuts the node down.
+//!
+//! A node passes through these modules in order:
+//!
+//! 1. `hook` runs before `main`, and recognises from the arguments that the process is a node.
+//! 2. `boot` reads the boot specification and connects to the origin. In a server that runs its own
+//!    `main`, the connection waits until the server calls [`enter`].
+//! 3. `serve` reads the origin's messages, and `call` runs the functions that they name.
+//! 4. `halt` ends the process.
 
 use std::ffi::OsString;
 use std::net::{IpAddr, SocketAddr};
@@ -35,6 +43,7 @@ mod tunnel;
 pub use async_call::RANK_BODY;
 pub use barrier::barrier;
 pub use halt::{halt, on_stop, stopping};
+use runtime::Backpressure;
 
 /// Whether this process was started as a node, but has not called `enter` yet.
 pub fn has_not_entered() -> bool {
@@ -44,18 +53,18 @@ pub fn has_not_entered() -> bool {
 /// Sends a postcard value of this library to a Rust origin. It uses a mailbox, so an older origin
 /// just ignores it.
 pub fn send_internal_to_origin(mailbox: &str, payload: Vec<u8>) {
-    if let Some(node) = runtime::get().filter(|node| node.erlang.is_none()) {
-        let to = MessageTarget::Name(mailbox.to_owned());
-        node.send_mailbox_message(
-            &MailboxMessage {
-                to,
-                type_name: String::new(),
-                encoding: Encoding::Postcard,
-                payload,
-            },
-            false,
-        );
+    let Some(node) = runtime::get() else { return };
+    if node.erlang.is_some() {
+        return;
     }
+
+    let message = MailboxMessage {
+        to: MessageTarget::Name(mailbox.to_owned()),
+        type_name: String::new(),
+        encoding: Encoding::Postcard,
+        payload,
+    };
+    node.send_mailbox_message(&message, Backpressure::Ignore);
 }
 
 /// Tells the origin, if there is one, of an error that no code in this process receives.
@@ -210,6 +219,7 @@ pub fn args() -> Vec<OsString> {
         .unwrap_or_default()
 }
 
+/// The directory that the origin has assigned to this node, if any. It may not exist yet.
 pub fn directory() -> Option<&'static Path> {
     runtime::get()?.spec.directory.as_deref().map(Path::new)
 }
@@ -268,14 +278,18 @@ impl Origin {
     /// node. If the message is lost, the test gets a warning of the kind `lost`.
     pub fn send<M: Serialize>(&self, to: impl Into<Recipient>, message: M) {
         let Some(node) = runtime::get() else { return };
-        let Destination { target, build } = to.into().0;
-        let encoding = match node.erlang {
-            Some(_) => Encoding::Term,
-            None => Encoding::for_message(build.unwrap_or(node.spec.build), node.spec.build),
+
+        let Recipient(Destination { target, build }) = to.into();
+        let encoding = if node.erlang.is_some() {
+            Encoding::Term
+        } else {
+            let origin_build = node.spec.build;
+            let reader_build = build.unwrap_or(origin_build);
+            Encoding::for_message(reader_build, origin_build)
         };
 
         match route::encode(target, encoding, &message) {
-            Ok(message) => node.send_mailbox_message(&message, true),
+            Ok(message) => node.send_mailbox_message(&message, Backpressure::Wait),
             Err(problem) => node.report_lost(&problem.to_string()),
         }
     }

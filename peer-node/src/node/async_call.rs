@@ -1,7 +1,6 @@
 //! Tracks the async functions that the origin has called, and finds where each one is waiting.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::pin::Pin;
 use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Poll, Waker};
 
@@ -10,9 +9,8 @@ use tokio::runtime::Handle;
 
 use crate::diag::panic::{self, RemotePanic};
 use crate::node::await_location;
-use crate::protocol::registry::CallResult;
+use crate::protocol::registry::{BoxedCallFuture, CallResult};
 
-pub(super) type BoxedCallFuture = Pin<Box<dyn std::future::Future<Output = CallResult> + Send>>;
 /// The result of a called function, or its panic.
 pub(super) type ResultOrPanic = Result<CallResult, RemotePanic>;
 
@@ -25,8 +23,8 @@ pub(super) struct AsyncCall {
 struct AsyncCallState {
     /// The future of the call, or `None` once it has finished.
     future: Option<BoxedCallFuture>,
-    /// Holds the outcome if the future finished during the extra poll in `place`, which runs on
-    /// another thread.
+    /// Holds the outcome if the future finished during the extra poll in `await_location`, which
+    /// runs on another thread.
     outcome: Option<ResultOrPanic>,
     /// Wakes the task that runs the function.
     waker: Option<Waker>,
@@ -43,6 +41,7 @@ pub static RANK_BODY: OnceLock<(String, AwaitLocator)> = OnceLock::new();
 static RUNNING_CALLS: Mutex<Vec<Weak<AsyncCall>>> = Mutex::new(Vec::new());
 
 impl AsyncCall {
+    /// Creates the call of the function `name`, and adds it to the running calls.
     pub(super) fn new(name: String, future: BoxedCallFuture) -> Arc<Self> {
         let state = AsyncCallState {
             future: Some(future),
@@ -53,7 +52,9 @@ impl AsyncCall {
             name,
             state: Mutex::new(state),
         });
+
         let mut running = RUNNING_CALLS.lock();
+        // Finished calls stay in the list until it would have to grow.
         if running.len() == running.capacity() {
             running.retain(|call| call.strong_count() > 0);
         }
@@ -70,9 +71,10 @@ impl AsyncCall {
         if let Some(outcome) = state.outcome.take() {
             return Poll::Ready(outcome);
         }
+
         match &mut state.waker {
             Some(waker) => waker.clone_from(cx.waker()),
-            none => *none = Some(cx.waker().clone()),
+            None => state.waker = Some(cx.waker().clone()),
         }
         poll_catching_panic(&mut state.future, cx)
     }
@@ -82,7 +84,8 @@ impl AsyncCall {
     fn await_location(&self) -> Option<String> {
         let mut state = self.state.try_lock()?;
         let waker = state.waker.clone()?;
-        let (polled, clones) = await_location::poll_capturing_stacks(&waker, |cx| {
+
+        let (polled, stacks) = await_location::poll_capturing_stacks(&waker, |cx| {
             poll_catching_panic(&mut state.future, cx)
         });
         if let Poll::Ready(outcome) = polled {
@@ -92,35 +95,47 @@ impl AsyncCall {
             waker.wake();
             return Some("and is ready to continue, but nothing has woken its task".to_owned());
         }
+
         // Release the lock first: resolving function names is slow, and the function may be woken
         // meanwhile.
         drop(state);
-        clones.trace().map(|trace| trace.format_with_callers())
+        stacks.trace().map(|trace| trace.format_with_callers())
     }
 }
 
+/// Polls the future in `slot`, and drops it once it has finished or panicked. An empty slot stays
+/// pending.
 fn poll_catching_panic(
-    future: &mut Option<BoxedCallFuture>,
+    slot: &mut Option<BoxedCallFuture>,
     cx: &mut Context<'_>,
 ) -> Poll<ResultOrPanic> {
     let polled = catch_unwind(AssertUnwindSafe(|| {
-        let poll = future
-            .as_mut()
-            .map_or(Poll::Pending, |future| future.as_mut().poll(cx));
+        let Some(future) = slot else {
+            return Poll::Pending;
+        };
+        let poll = future.as_mut().poll(cx);
         if poll.is_ready() {
             // Drop the future inside `catch_unwind`, so that a panic in its destructor counts as a
             // panic of the called function.
-            *future = None;
+            *slot = None;
         }
         poll
     }));
+
     match polled {
         Ok(poll) => poll.map(Ok),
         Err(payload) => {
-            panic::ignore_drop_panic(|| *future = None);
+            panic::ignore_drop_panic(|| *slot = None);
             Poll::Ready(Err(panic::from_payload(payload)))
         }
     }
+}
+
+/// If this node is a rank whose test body is waiting, returns the test's path and where it waits.
+fn rank_await_location() -> Option<(String, String)> {
+    let (test_path, locate) = RANK_BODY.get()?;
+    let location = locate()?;
+    Some((test_path.clone(), location))
 }
 
 /// Returns the name of each waiting async function, and where it waits. `runtime` is the runtime
@@ -132,14 +147,14 @@ pub(super) fn await_locations(runtime: &Handle) -> Vec<(String, String)> {
         .iter()
         .filter_map(Weak::upgrade)
         .collect();
-    let running = running
-        .iter()
-        .map(|call| (call.name.as_str(), call.await_location()));
-    let rank = RANK_BODY
-        .get()
-        .map(|(name, place)| (name.as_str(), place()));
-    running
-        .chain(rank)
-        .filter_map(|(name, place)| Some((name.to_owned(), place?)))
-        .collect()
+    let rank_location = rank_await_location();
+
+    let mut locations = Vec::new();
+    for call in &running {
+        if let Some(location) = call.await_location() {
+            locations.push((call.name.clone(), location));
+        }
+    }
+    locations.extend(rank_location);
+    locations
 }

@@ -22,7 +22,7 @@ impl WakerCloneStacks {
     /// Returns where the future waits. For a `join!` or a `select!`, that is the first branch that
     /// waits.
     pub fn trace(self) -> Option<UserTrace> {
-        self.0.into_iter().find_map(|trace| trace())
+        self.0.into_iter().find_map(|resolve_stack| resolve_stack())
     }
 }
 
@@ -31,16 +31,15 @@ pub fn poll_capturing_stacks<T>(
     waker: &Waker,
     poll: impl FnOnce(&mut Context<'_>) -> Poll<T>,
 ) -> (Poll<T>, WakerCloneStacks) {
-    let clones = Mutex::new(Vec::new());
-    let cloned = || {
-        let mut clones = clones.lock();
-        if clones.len() < MAX_STACKS {
-            clones.push(extension::get().capture_stack());
+    let stacks = Mutex::new(Vec::new());
+    let on_waker_clone = || {
+        let mut stacks = stacks.lock();
+        if stacks.len() < MAX_STACKS {
+            stacks.push(extension::get().capture_stack());
         }
     };
-    let polled = os::poll_observed(waker, &cloned, poll);
-    (
-        polled,
-        WakerCloneStacks(std::mem::take(&mut *clones.lock())),
-    )
+    let polled = os::poll_observed(waker, &on_waker_clone, poll);
+
+    let stacks = std::mem::take(&mut *stacks.lock());
+    (polled, WakerCloneStacks(stacks))
 }

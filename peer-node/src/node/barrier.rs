@@ -11,8 +11,13 @@ use crate::api::barrier::{
 };
 use crate::protocol::wire::message::ToOrigin;
 
-/// The pending barrier waits of this process, each with its arrival id.
-static PENDING_ARRIVALS: Mutex<Vec<(u64, BarrierCallback)>> = Mutex::new(Vec::new());
+/// An arrival at a barrier that the origin has not answered yet.
+struct PendingArrival {
+    id: u64,
+    on_outcome: BarrierCallback,
+}
+
+static PENDING_ARRIVALS: Mutex<Vec<PendingArrival>> = Mutex::new(Vec::new());
 
 /// Waits at the barrier `name` until all participants have arrived. In an origin, this function
 /// waits for all of the origin's nodes. In a node, it waits for the origin, and for the other nodes
@@ -50,53 +55,52 @@ static PENDING_ARRIVALS: Mutex<Vec<(u64, BarrierCallback)>> = Mutex::new(Vec::ne
 /// }
 /// ```
 pub fn barrier(name: &str) -> Barrier {
-    let origin = runtime::get().map(|_| Arc::new(OriginBarrierGate) as Arc<dyn BarrierGate>);
-    Barrier::new(name, extension::get().barrier_gate(name, origin))
+    let is_node = runtime::get().is_some();
+    let origin_gate = is_node.then(|| Arc::new(OriginBarrierGate) as Arc<dyn BarrierGate>);
+    Barrier::new(name, extension::get().barrier_gate(name, origin_gate))
 }
 
+/// Forwards the arrivals in this node to its origin.
 struct OriginBarrierGate;
 
 impl BarrierGate for OriginBarrierGate {
     fn arrive(&self, _: BarrierParticipant, arrival: BarrierArrival) {
-        let BarrierArrival {
-            id,
-            name,
-            members,
-            timeout,
-            on_outcome: answer,
-        } = arrival;
         let Some(node) = runtime::get() else { return };
+
         // Register the callback before sending the arrival, because the answer may come at once.
-        PENDING_ARRIVALS.lock().push((id, answer));
-        node.send(
-            &ToOrigin::Arrive {
-                id,
-                name: &name,
-                members,
-                timeout,
-            },
-            &[],
-        );
+        PENDING_ARRIVALS.lock().push(PendingArrival {
+            id: arrival.id,
+            on_outcome: arrival.on_outcome,
+        });
+
+        let message = ToOrigin::Arrive {
+            id: arrival.id,
+            name: &arrival.name,
+            members: arrival.members,
+            timeout: arrival.timeout,
+        };
+        node.send(&message, &[]);
     }
 
     fn withdraw(&self, _: &BarrierParticipant, id: u64) {
-        if let Some(node) = runtime::get()
-            && take_callback(id).is_some()
-        {
+        let Some(node) = runtime::get() else { return };
+        let was_pending = take_callback(id).is_some();
+        if was_pending {
             node.send(&ToOrigin::Withdraw { id }, &[]);
         }
     }
 }
 
+/// Removes the arrival `id`. Returns `None` if this node has already stopped waiting for it.
 fn take_callback(id: u64) -> Option<BarrierCallback> {
-    let mut waiting = PENDING_ARRIVALS.lock();
-    let index = waiting.iter().position(|(own, _)| *own == id)?;
-    Some(waiting.swap_remove(index).1)
+    let mut pending = PENDING_ARRIVALS.lock();
+    let index = pending.iter().position(|arrival| arrival.id == id)?;
+    Some(pending.swap_remove(index).on_outcome)
 }
 
-pub(super) fn deliver_outcome(id: u64, verdict: BarrierOutcome) {
-    // `take` returns `None` if this node has already stopped waiting at the barrier.
-    if let Some(answer) = take_callback(id) {
-        answer(verdict);
+/// Passes the origin's answer to the code that waits for the arrival `id`.
+pub(super) fn deliver_outcome(id: u64, outcome: BarrierOutcome) {
+    if let Some(on_outcome) = take_callback(id) {
+        on_outcome(outcome);
     }
 }

@@ -3,8 +3,9 @@
 
 use std::ffi::OsString;
 use std::io::{self, Write};
+use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
-use std::sync::OnceLock;
+use std::sync::{LazyLock, OnceLock};
 use std::time::{Duration, Instant};
 
 use peer_base::os::{self, processes};
@@ -17,7 +18,7 @@ use peer_base::util::{name, setting};
 use super::erlang_origin::ErlangOrigin;
 use super::runtime::NodeRuntime;
 use super::{descriptors, halt, input, tunnel};
-use crate::protocol::link::blocking::{self, ControlReader, ControlWriter};
+use crate::protocol::link::blocking::{self, ConnectionEnds, ControlReader, ControlWriter};
 use crate::protocol::wire::frame::FrameStream;
 use crate::protocol::wire::message::{self, BootSpec, ControlTransport, ToOrigin, ToPeer};
 use crate::protocol::wire::{DEFAULT_FRAME_LIMIT, MAGIC, PROTOCOL_VERSION};
@@ -42,21 +43,21 @@ pub struct PreparedNode {
 /// runs, and `enter` takes it.
 pub(super) static PREPARED_NODE: Mutex<Option<PreparedNode>> = Mutex::new(None);
 
+/// The time from which the log of the boot steps counts.
+static BOOT_START: LazyLock<Instant> = LazyLock::new(Instant::now);
+
 /// Reads the boot specification, and sets up the file descriptors. `args` are the command-line
 /// arguments that follow the argument that marks this process as a node.
 ///
 /// This function runs before main, because main could otherwise print into the control connection.
 /// If the process cannot become a node, this function prints the reason and exits.
 pub(crate) fn prepare(args: Vec<OsString>) -> PreparedNode {
-    boot_start_time();
+    LazyLock::force(&BOOT_START);
     halt::detect_keeper();
-    match try_prepare(args) {
-        Ok(prepared) => {
-            wait_for_debugger(prepared.name());
-            prepared
-        }
-        Err(error) => fail(&error.to_string()),
-    }
+
+    let prepared = try_prepare(args).unwrap_or_else(|error| fail(&error.to_string()));
+    wait_for_debugger(prepared.name());
+    prepared
 }
 
 /// Waits for a debugger if this node's name contains the value of `PEER_DEBUG`. Runs before main,
@@ -65,6 +66,7 @@ fn wait_for_debugger(name: &str) {
     if !debugged_node().is_some_and(|part| name.contains(part)) {
         return;
     }
+
     let debugger = os::allow_debugger();
     let pid = std::process::id();
     // Writing fails only if the console is closed, and then nobody would read the message.
@@ -72,6 +74,7 @@ fn wait_for_debugger(name: &str) {
         io::stderr(),
         "[peer] waits for a debugger: {debugger} -p {pid}, then `continue`"
     );
+
     // There is no deadline, because a person attaches the debugger. If the origin exits, the keeper
     // (the helper process that supervises this node) ends this process.
     while !processes::is_debugged() {
@@ -81,11 +84,11 @@ fn wait_for_debugger(name: &str) {
 }
 
 /// Prints why this process cannot become a node, and exits.
-pub(super) fn fail(why: &str) -> ! {
+pub(super) fn fail(reason: &str) -> ! {
     // Writing fails only if the console is closed, and then nobody would read the message.
     let _ = writeln!(
         io::stderr(),
-        "peer: this process was started as a node but cannot become one: {why}"
+        "peer: this process was started as a node but cannot become one: {reason}"
     );
     #[expect(
         clippy::disallowed_methods,
@@ -96,50 +99,61 @@ pub(super) fn fail(why: &str) -> ! {
 
 fn try_prepare(args: Vec<OsString>) -> io::Result<PreparedNode> {
     descriptors::save_console()?;
+
     let mut incoming = ControlReader {
         fd: descriptors::dup_stdin()?,
         stream: FrameStream::frames(DEFAULT_FRAME_LIMIT),
     };
-    let frame = incoming.read_frame().ok_or_else(|| {
-        io::Error::other(
-            "there is no boot specification on standard input (a node reads its settings \
-            from there); start nodes with `peer::start`",
-        )
-    })?;
-    let spec = match message::decode::<ToPeer<'_>>(&frame) {
-        Ok((ToPeer::Boot(spec), _)) if spec.protocol == PROTOCOL_VERSION => spec,
-        _ => {
-            return Err(io::Error::other(
-                "the boot specification is from another version of `peer`; rebuild the node and \
-                 the process that starts it with the same version",
-            ));
-        }
-    };
+    let spec = read_boot_spec(&mut incoming)?;
     log_boot_step(&spec, "read the boot specification");
-    let frames = match spec.transport {
+
+    let frame_output = match spec.transport {
         ControlTransport::StandardIo => Some(descriptors::take_stdout()?),
         _ => None,
     };
-    let input = match spec.terminal_pid {
-        Some(pid) => {
-            descriptors::share_terminal_stdin(pid)?;
-            input::StdinFeeder::closed()
-        }
-        None if spec.has_input => input::StdinFeeder::open(descriptors::redirect_stdin_to_pipe()?),
-        None => {
-            descriptors::redirect_stdin_to_null()?;
-            input::StdinFeeder::closed()
-        }
-    };
+    let input = replace_stdin(&spec)?;
     incoming.stream.set_limit(spec.frame_limit as usize);
+
     Ok(PreparedNode {
         spec,
         args,
         incoming,
-        frame_output: frames,
+        frame_output,
         input,
         erlang: None,
     })
+}
+
+fn read_boot_spec(incoming: &mut ControlReader) -> io::Result<BootSpec> {
+    let Some(frame) = incoming.read_frame() else {
+        return Err(io::Error::other(
+            "there is no boot specification on standard input (a node reads its settings \
+            from there); start nodes with `peer::start`",
+        ));
+    };
+
+    match message::decode::<ToPeer<'_>>(&frame) {
+        Ok((ToPeer::Boot(spec), _)) if spec.protocol == PROTOCOL_VERSION => Ok(spec),
+        _ => Err(io::Error::other(
+            "the boot specification is from another version of `peer`; rebuild the node and the \
+             process that starts it with the same version",
+        )),
+    }
+}
+
+/// Replaces the standard input that carried the boot specification with the one that the user's
+/// code should read.
+fn replace_stdin(spec: &BootSpec) -> io::Result<input::StdinFeeder> {
+    if let Some(pid) = spec.terminal_pid {
+        descriptors::share_terminal_stdin(pid)?;
+        Ok(input::StdinFeeder::closed())
+    } else if spec.has_input {
+        let write_end = descriptors::redirect_stdin_to_pipe()?;
+        Ok(input::StdinFeeder::open(write_end))
+    } else {
+        descriptors::redirect_stdin_to_null()?;
+        Ok(input::StdinFeeder::closed())
+    }
 }
 
 impl PreparedNode {
@@ -147,85 +161,21 @@ impl PreparedNode {
         &self.spec.name
     }
 
-    /// Connects to the origin, and sends the `Hello` message. A control connection over standard
-    /// I/O is already open.
-    pub(super) fn connect(self) -> io::Result<(NodeRuntime, ControlReader)> {
-        let Self {
-            spec,
-            args,
-            mut incoming,
-            frame_output: frames,
-            input,
-            erlang,
-        } = self;
-        let own_host = if spec.longnames {
+    /// Connects to the origin, and sends the `Hello` message.
+    pub(super) fn connect(mut self) -> io::Result<(NodeRuntime, ControlReader)> {
+        let local_host = if self.spec.longnames {
             name::full_host_name()
         } else {
             name::short_host_name()
         };
-        let host = spec.host.clone().unwrap_or_else(|| own_host.clone());
-        let hello = ToOrigin::Hello {
-            protocol: PROTOCOL_VERSION,
-            token: spec.token,
-            build: os::build_id(),
-            os_pid: std::process::id(),
-            host: &own_host,
-            home: crate::api::mailbox::own_home_id(),
-        };
-        let hello = [MAGIC, &*message::to_frame(&hello)].concat();
-        let out = match (&spec.transport, frames) {
-            (ControlTransport::StandardIo, Some(frames)) => frames,
-            (
-                ControlTransport::Tcp {
-                    addresses,
-                    heartbeat,
-                },
-                _,
-            ) => {
-                let silence =
-                    heartbeat.then(|| timeouts::heartbeat_interval() * MAX_MISSED_HEARTBEATS);
-                let (read, write) = blocking::connect(
-                    addresses,
-                    Deadline::after(setting::extend_limit(CONNECT_TIMEOUT)),
-                    silence,
-                )
-                .map_err(|error| {
-                    io::Error::new(
-                        error.kind(),
-                        format!(
-                            "cannot connect to the TCP port of the origin (the \
-                            process that started this node): {error}"
-                        ),
-                    )
-                })?;
-                incoming = ControlReader {
-                    fd: descriptors::dup_to_high_fd(read)?,
-                    stream: FrameStream::frames(spec.frame_limit as usize),
-                };
-                log_boot_step(&spec, "connected");
-                descriptors::dup_to_high_fd(write)?
-            }
-            (
-                ControlTransport::Distribution {
-                    origin,
-                    cookie,
-                    epmd_port,
-                },
-                _,
-            ) => {
-                let (read, write) = tunnel::connect(&spec.name, cookie, *epmd_port, origin)?;
-                incoming.fd = read;
-                write
-            }
-            (ControlTransport::StandardIo, None) => {
-                return Err(io::Error::other("cannot redirect standard output"));
-            }
-        };
-        let out = ControlWriter::new(out, halt::connection_lost);
-        if let Some(erlang) = &erlang {
+        let hello = encode_hello(&self.spec, &local_host);
+
+        let write_end = self.open_transport()?;
+        let out = ControlWriter::new(write_end, halt::connection_lost);
+        if let Some(erlang) = &self.erlang {
             erlang.join_cluster(halt::connection_lost)?;
-            if matches!(spec.transport, ControlTransport::Tcp { .. }) {
-                incoming.stream = erlang.new_frame_stream();
+            if matches!(self.spec.transport, ControlTransport::Tcp { .. }) {
+                self.incoming.stream = erlang.new_frame_stream();
             }
             erlang.install_encoder(&out);
         } else {
@@ -233,30 +183,91 @@ impl PreparedNode {
             out.enqueue(|queue| queue.extend_from_slice(&hello));
             out.flush();
         }
-        log_boot_step(&spec, "hello said");
-        let name = format!("{}@{host}", spec.name);
+        log_boot_step(&self.spec, "hello said");
+
+        let host = self.spec.host.as_ref().unwrap_or(&local_host);
+        let name = format!("{}@{host}", self.spec.name);
         name::set_node_name(&name);
+
         let node = NodeRuntime {
-            spec,
+            spec: self.spec,
             name,
-            args,
+            args: self.args,
             out,
-            input,
+            input: self.input,
             started: OnceLock::new(),
-            erlang,
+            erlang: self.erlang,
         };
-        Ok((node, incoming))
+        Ok((node, self.incoming))
+    }
+
+    /// Opens the control connection, makes `self.incoming` read from it, and returns its write end.
+    /// A control connection over standard I/O is already open.
+    fn open_transport(&mut self) -> io::Result<OwnedFd> {
+        let frame_output = self.frame_output.take();
+        let spec = &self.spec;
+
+        match &spec.transport {
+            ControlTransport::StandardIo => {
+                frame_output.ok_or_else(|| io::Error::other("cannot redirect standard output"))
+            }
+            ControlTransport::Tcp {
+                addresses,
+                heartbeat,
+            } => {
+                let max_silence =
+                    heartbeat.then(|| timeouts::heartbeat_interval() * MAX_MISSED_HEARTBEATS);
+                let ends = connect_tcp(addresses, max_silence)?;
+                self.incoming = ControlReader {
+                    fd: descriptors::dup_to_high_fd(ends.read)?,
+                    stream: FrameStream::frames(spec.frame_limit as usize),
+                };
+                log_boot_step(spec, "connected");
+                descriptors::dup_to_high_fd(ends.write)
+            }
+            ControlTransport::Distribution {
+                origin,
+                cookie,
+                epmd_port,
+            } => {
+                let ends = tunnel::connect(&spec.name, cookie, *epmd_port, origin)?;
+                self.incoming.fd = ends.read;
+                Ok(ends.write)
+            }
+        }
     }
 }
 
-fn boot_start_time() -> Instant {
-    static BEGUN: OnceLock<Instant> = OnceLock::new();
-    *BEGUN.get_or_init(Instant::now)
+/// Returns the first bytes that a node sends: the magic bytes and the `Hello` frame.
+fn encode_hello(spec: &BootSpec, local_host: &str) -> Vec<u8> {
+    let hello = message::to_frame(&ToOrigin::Hello {
+        protocol: PROTOCOL_VERSION,
+        token: spec.token,
+        build: os::build_id(),
+        os_pid: std::process::id(),
+        host: local_host,
+        home: crate::api::mailbox::own_home_id(),
+    });
+    [MAGIC, hello.as_slice()].concat()
+}
+
+fn connect_tcp(
+    addresses: &[SocketAddr],
+    max_silence: Option<Duration>,
+) -> io::Result<ConnectionEnds> {
+    let deadline = Deadline::after(setting::extend_limit(CONNECT_TIMEOUT));
+    blocking::connect(addresses, deadline, max_silence).map_err(|error| {
+        let text = format!(
+            "cannot connect to the TCP port of the origin (the process that started this node): \
+             {error}"
+        );
+        io::Error::new(error.kind(), text)
+    })
 }
 
 fn log_boot_step(spec: &BootSpec, step: &str) {
     if spec.debug {
-        let ms = boot_start_time().elapsed().as_secs_f64() * 1e3;
+        let ms = BOOT_START.elapsed().as_secs_f64() * 1e3;
         // Fails if the console is closed.
         let _ = writeln!(io::stderr(), "[peer] boot +{ms:.2}ms in the node: {step}");
     }

@@ -27,9 +27,9 @@ static CONSOLE: OnceLock<OwnedFd> = OnceLock::new();
 
 /// Copies a descriptor to a number that the server is unlikely to use.
 pub(super) fn dup_to_high_fd(fd: impl AsFd) -> io::Result<OwnedFd> {
-    let copy = |lowest| rustix::io::fcntl_dupfd_cloexec(&fd, lowest);
+    let dup_at_least = |lowest| rustix::io::fcntl_dupfd_cloexec(&fd, lowest);
     // Fall back to a low number, because `ulimit -n` may be below `FIRST_HIGH_FD`.
-    Ok(copy(FIRST_HIGH_FD).or_else(|_| copy(FIRST_NON_STDIO_FD))?)
+    Ok(dup_at_least(FIRST_HIGH_FD).or_else(|_| dup_at_least(FIRST_NON_STDIO_FD))?)
 }
 
 /// Copies standard error before the server can redirect it.
@@ -39,6 +39,7 @@ pub(super) fn save_console() -> io::Result<()> {
     Ok(())
 }
 
+/// The copy of standard error, if [`save_console`] has made one.
 pub(super) fn console() -> Option<BorrowedFd<'static>> {
     CONSOLE.get().map(AsFd::as_fd)
 }
@@ -54,12 +55,17 @@ pub(super) fn dup_stdin() -> io::Result<OwnedFd> {
     dup_to_high_fd(stdio::stdin())
 }
 
+/// Copies standard output.
+pub(super) fn dup_stdout() -> io::Result<OwnedFd> {
+    dup_to_high_fd(stdio::stdout())
+}
+
 /// Duplicates standard output for use by protocol frames, and then redirects standard output to the
 /// console.
 pub(super) fn take_stdout() -> io::Result<OwnedFd> {
-    let frames = dup_to_high_fd(stdio::stdout())?;
+    let frame_output = dup_stdout()?;
     stdio::dup2_stdout(stdio::stderr())?;
-    Ok(frames)
+    Ok(frame_output)
 }
 
 /// Replaces standard input with a pipe, and returns the write end. Once the write end is dropped,
@@ -73,22 +79,19 @@ pub(super) fn redirect_stdin_to_pipe() -> io::Result<OwnedFd> {
 /// Replaces standard input with the standard input of process `pid` if that is a terminal, and with
 /// `/dev/null` otherwise.
 pub(super) fn share_terminal_stdin(pid: u32) -> io::Result<()> {
-    let input = OpenOptions::new()
+    let origin_stdin = OpenOptions::new()
         .read(true)
         .write(true)
         .custom_flags(rustix::fs::OFlags::NOCTTY.bits().cast_signed())
-        .open(os::origin_stdin_path(pid))
-        .and_then(|file| {
-            if file.is_terminal() {
-                Ok(file)
-            } else {
-                Err(io::ErrorKind::Unsupported.into())
-            }
-        })
-        // Do not share a pipe or a file with the origin, because each of the two readers would get
-        // only part of the data.
-        .or_else(|_| File::open("/dev/null"))?;
-    Ok(stdio::dup2_stdin(&input)?)
+        .open(os::origin_stdin_path(pid));
+
+    // Do not share a pipe or a file with the origin, because each of the two readers would get only
+    // part of the data.
+    let terminal = origin_stdin.ok().filter(File::is_terminal);
+    match terminal {
+        Some(terminal) => Ok(stdio::dup2_stdin(&terminal)?),
+        None => redirect_stdin_to_null(),
+    }
 }
 
 /// Copies standard error.
@@ -102,20 +105,11 @@ pub(super) fn redirect_stdin_to_null() -> io::Result<()> {
     Ok(stdio::dup2_stdin(File::open("/dev/null")?)?)
 }
 
-/// Redirects standard output and standard error to a new pipe. Returns two descriptors. The first
-/// is a duplicate of the original standard output, or `None` unless `carries_frames` is set. The
-/// second is the read end of the pipe.
+/// Redirects standard output and standard error to a new pipe, and returns its read end.
 #[cfg(feature = "erlang")]
-pub(super) fn redirect_output_to_pipe(
-    carries_frames: bool,
-) -> io::Result<(Option<OwnedFd>, OwnedFd)> {
-    let frames = if carries_frames {
-        Some(dup_to_high_fd(stdio::stdout())?)
-    } else {
-        None
-    };
+pub(super) fn redirect_output_to_pipe() -> io::Result<OwnedFd> {
     let (read, write) = io::pipe()?;
     stdio::dup2_stdout(&write)?;
     stdio::dup2_stderr(&write)?;
-    Ok((frames, OwnedFd::from(read)))
+    Ok(OwnedFd::from(read))
 }

@@ -5,7 +5,7 @@
 //! protocol, and console output is sent to the origin as print requests.
 
 use std::ffi::{OsString, c_int, c_void};
-use std::io;
+use std::io::{self, Write};
 use std::sync::Arc;
 
 use peer_base::os::processes;
@@ -15,6 +15,7 @@ use peer_base::util::setting;
 use peer_base::util::timeouts::{Deadline, HALT_FLUSH_TIMEOUT};
 
 use super::boot::{self, PreparedNode};
+use super::erlang_origin::cluster::ControlRelay;
 use super::erlang_origin::settings::ErlSettings;
 use super::erlang_origin::{ErlangOrigin, PendingJoin, console};
 use super::runtime::{self, NodeRuntime};
@@ -33,6 +34,7 @@ mod arguments;
 mod built_in;
 mod call;
 mod exception;
+mod terms;
 
 use arguments::OtpCommandLine;
 pub(super) use call::run;
@@ -44,6 +46,8 @@ pub use exception::raise;
 const OTP_PARENT_VARIABLE: &str = "PEER_OTP";
 /// The helper program through which an Erlang node starts operating system processes.
 const ERL_SPAWN_HELPER: &str = "erl_child_setup";
+/// The pid of `init`, at which the chain of parent processes ends.
+const INIT_PID: u32 = 1;
 
 /// Returns the node that represents this process in its origin's cluster, or `None` if the process
 /// is in no cluster. A process is in a cluster if it is a named peer of an Erlang origin, or if it
@@ -58,7 +62,11 @@ const ERL_SPAWN_HELPER: &str = "erl_child_setup";
 /// assert!(peer::erlang::own_node().is_none());
 /// ```
 pub fn own_node() -> Option<Arc<distribution::Node>> {
-    tunnel::node().or_else(|| runtime::get()?.erlang.as_ref()?.cluster.get().cloned())
+    if let Some(node) = tunnel::node() {
+        return Some(node);
+    }
+    let erlang = runtime::get()?.erlang.as_ref()?;
+    erlang.cluster.get().cloned()
 }
 
 /// Lets the other nodes of any cluster that this process joins call its remote functions.
@@ -77,15 +85,15 @@ pub(super) fn relay_console(node: &'static NodeRuntime) {
 /// Handles `message` if it is addressed to an Erlang pid, or if it is the reply to an I/O request.
 /// Returns false for all other messages.
 pub(super) fn intercept(node: &NodeRuntime, message: &ToPeer<'_>, payload: &[u8]) -> bool {
-    match (message, &node.erlang) {
-        (
-            ToPeer::Message {
-                to: MessageTarget::Term(Term::Pid(to)),
-                ..
-            },
-            _,
-        ) => forward(to, payload),
-        (ToPeer::IoReply, Some(erlang)) => {
+    match message {
+        ToPeer::Message {
+            to: MessageTarget::Term(Term::Pid(to)),
+            ..
+        } => forward(to, payload),
+        ToPeer::IoReply => {
+            let Some(erlang) = &node.erlang else {
+                return false;
+            };
             erlang.console.handle_io_reply(payload);
             true
         }
@@ -97,7 +105,9 @@ pub(super) fn intercept(node: &NodeRuntime, message: &ToPeer<'_>, payload: &[u8]
 /// no cluster.
 fn forward(to: &Pid, message: &[u8]) -> bool {
     let Some(node) = own_node() else { return false };
-    let (to, message) = (to.clone(), message.to_vec());
+
+    let to = to.clone();
+    let message = message.to_vec();
     io_thread::spawn(async move { node.member().send(&to, message).await });
     true
 }
@@ -105,11 +115,9 @@ fn forward(to: &Pid, message: &[u8]) -> bool {
 /// An exit handler. If the process exits before main has called `enter`, this handler copies the
 /// output that the process has printed so far to the original standard error.
 extern "C" fn show_output_if_not_entered() {
-    if let Some(erlang) = boot::PREPARED_NODE
-        .lock()
-        .take()
-        .and_then(|prepared| prepared.erlang)
-    {
+    let mut prepared = boot::PREPARED_NODE.lock();
+    let erlang = prepared.take().and_then(|node| node.erlang);
+    if let Some(erlang) = erlang {
         erlang.show_output();
     }
 }
@@ -120,10 +128,11 @@ extern "C" fn flush_and_dump_at_exit(status: c_int, _: *mut c_void) {
     if status == halt::PANIC_EXIT_STATUS
         && let Some(file) = std::env::var_os(console::CRASH_DUMP_VARIABLE)
     {
-        let why = panic::describe_last().unwrap_or_default();
+        let slogan = panic::describe_last().unwrap_or_default();
         // A failed write is ignored, because the console still shows the panic.
-        let _ = std::fs::write(file, format!("=erl_crash_dump:0.5\nSlogan: {why}\n"));
+        let _ = std::fs::write(file, format!("=erl_crash_dump:0.5\nSlogan: {slogan}\n"));
     }
+
     if let Some(node) = runtime::get()
         && let Some(erlang) = &node.erlang
     {
@@ -134,99 +143,130 @@ extern "C" fn flush_and_dump_at_exit(status: c_int, _: *mut c_void) {
 
 /// Prepares a node if an Erlang node has started this process as its peer. Runs before main.
 pub fn prepare(args: &[OsString], start: &BeforeMain) -> Option<PreparedNode> {
-    let found = OtpCommandLine::parse(args)?;
+    let command_line = OtpCommandLine::parse(args)?;
     if !is_child_of_erlang() {
         return None;
     }
+
     halt::detect_keeper();
     os::at_exit(show_output_if_not_entered);
+
     // Hide the `erl` flags, so that main sees only the program's own arguments.
-    for at in found.erl_arg_positions.iter().rev() {
-        start.hide_argument(*at);
+    for &position in command_line.erl_arg_positions.iter().rev() {
+        start.hide_argument(position);
     }
-    let settings = ErlSettings::read(found.flags.clone())
+
+    let settings = ErlSettings::read(command_line.flags.clone())
         .unwrap_or_else(|problem| boot::fail(&problem.to_string()));
     for values in settings.occurrences("-env") {
         if let [name, value, ..] = values {
             os::set_variable(start, name.as_ref(), value.as_ref());
         }
     }
-    Some(try_prepare(found, settings).unwrap_or_else(|error| boot::fail(&error.to_string())))
+
+    match try_prepare(command_line, settings) {
+        Ok(prepared) => Some(prepared),
+        Err(error) => boot::fail(&error.to_string()),
+    }
 }
 
 /// Whether an Erlang node started this process, directly or through a shell. The arguments alone do
 /// not prove this, because other programs may have similar arguments.
 fn is_child_of_erlang() -> bool {
-    let mut parent = Some(std::os::unix::process::parent_id());
-    while let Some(pid) = parent.filter(|pid| *pid > 1) {
-        if processes::name(pid) == ERL_SPAWN_HELPER {
+    let mut ancestor = std::os::unix::process::parent_id();
+    while ancestor > INIT_PID {
+        if processes::name(ancestor) == ERL_SPAWN_HELPER {
             return true;
         }
-        parent = processes::ProcessTableEntry::read(pid).map(|seen| seen.parent);
+        let Some(entry) = processes::ProcessTableEntry::read(ancestor) else {
+            break;
+        };
+        ancestor = entry.parent;
     }
-    setting::parse_variable(OTP_PARENT_VARIABLE, setting::parse_switch)
-        .unwrap_or_else(|problem| boot::fail(&problem.to_string()))
-        == Some(true)
+
+    match setting::parse_variable(OTP_PARENT_VARIABLE, setting::parse_switch) {
+        Ok(switch) => switch == Some(true),
+        Err(problem) => boot::fail(&problem.to_string()),
+    }
 }
 
-fn try_prepare(arguments: OtpCommandLine, settings: ErlSettings) -> io::Result<PreparedNode> {
+fn try_prepare(command_line: OtpCommandLine, settings: ErlSettings) -> io::Result<PreparedNode> {
     let OtpCommandLine {
-        connect,
+        connect: transport,
         args,
-        control_pid: control,
+        control_pid,
         ..
-    } = arguments;
-    let full_name = settings
-        .node_name(control.as_ref().map(|origin| origin.node.as_str()))
-        .map_err(io::Error::other)?;
-    let mut stdin = descriptors::dup_stdin()?;
+    } = command_line;
+    let origin_name = control_pid.as_ref().map(|pid| pid.node.as_str());
+    let full_name = settings.node_name(origin_name).map_err(io::Error::other)?;
+
+    // Take the standard descriptors away from the user's code.
+    let mut frame_input = descriptors::dup_stdin()?;
     descriptors::redirect_stdin_to_null()?;
-    let errors = descriptors::dup_stderr()?;
-    let is_standard_io = connect == ControlTransport::StandardIo && control.is_none();
-    let (mut frames, console) = descriptors::redirect_output_to_pipe(is_standard_io)?;
+    let original_stderr = descriptors::dup_stderr()?;
+    let is_standard_io = transport == ControlTransport::StandardIo && control_pid.is_none();
+    let mut frame_output = if is_standard_io {
+        Some(descriptors::dup_stdout()?)
+    } else {
+        None
+    };
+    let console = descriptors::redirect_output_to_pipe()?;
+
+    if settings.has_flag("-init_debug") {
+        // Print the same first line as `erl -init_debug`. The write fails only if the console is
+        // closed.
+        let _ = io::stdout().write_all(b"{progress,preloaded}\n");
+    }
+
+    // If the origin controls this node through distribution, a socket to the relay takes the place
+    // of standard I/O.
+    let mut control = None;
+    if let Some(origin) = control_pid {
+        let (node_socket, relay_socket) = TermSocket::pair()?;
+        frame_input = node_socket.try_clone()?;
+        frame_output = Some(node_socket);
+        control = Some(ControlRelay {
+            origin,
+            socket: relay_socket,
+        });
+    }
+
+    let spec = boot_spec(full_name.as_deref(), transport);
     let framing = if is_standard_io {
         OtpFraming::Characters
     } else {
         OtpFraming::LengthPrefixed
     };
-    if settings.has_flag("-init_debug") {
-        // Print the same first line as `erl -init_debug`. The write fails only if the console is
-        // closed.
-        let _ = io::Write::write_all(&mut io::stdout(), b"{progress,preloaded}\n");
-    }
-    let control = match control {
-        Some(origin) => {
-            let (node, other) = TermSocket::pair()?;
-            stdin = node.try_clone()?;
-            frames = Some(node);
-            Some((origin, other))
-        }
-        None => None,
-    };
+    let pending_join = full_name.map(|name| PendingJoin { name, control });
+    let erlang = ErlangOrigin::new(framing, console, settings, pending_join, original_stderr)?;
+
+    Ok(PreparedNode {
+        spec,
+        args,
+        incoming: ControlReader {
+            fd: frame_input,
+            stream: erlang.new_frame_stream(),
+        },
+        frame_output,
+        input: input::StdinFeeder::closed(),
+        erlang: Some(erlang),
+    })
+}
+
+/// Makes up the boot specification, which an Erlang origin does not send.
+fn boot_spec(full_name: Option<&str>, transport: ControlTransport) -> BootSpec {
     let (name, host) = full_name
-        .as_deref()
         .and_then(|name| name.split_once('@'))
         .unwrap_or(("nonode", "nohost"));
-    let (name, host) = (name.to_owned(), Some(host.to_owned()));
-    let erlang = ErlangOrigin::new(
-        framing,
-        console,
-        settings,
-        full_name.map(|name| PendingJoin { name, control }),
-        errors,
-    )?;
-    let incoming = ControlReader {
-        fd: stdin,
-        stream: erlang.new_frame_stream(),
-    };
-    let spec = BootSpec {
+
+    BootSpec {
         protocol: PROTOCOL_VERSION,
         longnames: false,
-        name,
-        host,
+        name: name.to_owned(),
+        host: Some(host.to_owned()),
         origin: String::new(),
         token: [0; 32],
-        transport: connect,
+        transport,
         build: 0,
         frame_limit: u32::try_from(DEFAULT_FRAME_LIMIT).unwrap_or(u32::MAX),
         terminal_pid: None,
@@ -234,13 +274,5 @@ fn try_prepare(arguments: OtpCommandLine, settings: ErlSettings) -> io::Result<P
         announces_crashes: false,
         debug: false,
         directory: None,
-    };
-    Ok(PreparedNode {
-        spec,
-        args,
-        incoming,
-        frame_output: frames,
-        input: input::StdinFeeder::closed(),
-        erlang: Some(erlang),
-    })
+    }
 }

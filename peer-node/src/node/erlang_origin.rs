@@ -5,7 +5,6 @@
 
 use std::io;
 use std::os::fd::OwnedFd;
-use std::os::unix::net::UnixStream;
 use std::sync::{Arc, OnceLock};
 
 use peer_base::util::mutex::Mutex;
@@ -17,12 +16,12 @@ use crate::protocol::erlang::wire::{
 use crate::protocol::link::blocking::ControlWriter;
 use crate::protocol::wire::DEFAULT_FRAME_LIMIT;
 use crate::protocol::wire::frame::FrameStream;
-use crate::term::Pid;
 
 pub(super) mod cluster;
 pub(super) mod console;
 pub(super) mod settings;
 
+use cluster::ControlRelay;
 use console::ErlangConsole;
 use settings::ErlSettings;
 
@@ -40,10 +39,8 @@ pub(super) struct ErlangOrigin {
 /// The parameters with which a node will join its cluster.
 pub(super) struct PendingJoin {
     pub(super) name: String,
-    /// Set if the control connection uses Erlang distribution as its transport. Holds the pid of
-    /// the controlling Erlang process, and one end of a socket pair. The node uses the other end as
-    /// its control connection.
-    pub(super) control: Option<(Pid, UnixStream)>,
+    /// Set if the control connection uses Erlang distribution as its transport.
+    pub(super) control: Option<ControlRelay>,
 }
 
 impl ErlangOrigin {
@@ -53,8 +50,8 @@ impl ErlangOrigin {
         framing: OtpFraming,
         console: OwnedFd,
         settings: ErlSettings,
-        joins: Option<PendingJoin>,
-        errors: OwnedFd,
+        pending_join: Option<PendingJoin>,
+        original_stderr: OwnedFd,
     ) -> io::Result<Self> {
         let console = ErlangConsole::new(console)?;
         Ok(Self {
@@ -62,8 +59,8 @@ impl ErlangOrigin {
             console,
             cluster: OnceLock::new(),
             settings,
-            pending_join: Mutex::new(joins),
-            original_stderr: errors,
+            pending_join: Mutex::new(pending_join),
+            original_stderr,
         })
     }
 
@@ -93,15 +90,24 @@ impl ErlangOrigin {
     }
 
     /// Joins the Erlang cluster, if this node was started with a name. If the control connection
-    /// uses Erlang distribution as its transport, `lost` is called when that connection is lost.
-    pub(super) fn join_cluster(&self, lost: fn() -> !) -> io::Result<()> {
+    /// uses Erlang distribution as its transport, `on_lost` is called when that connection is lost.
+    pub(super) fn join_cluster(&self, on_lost: fn() -> !) -> io::Result<()> {
         let Some(PendingJoin { name, control }) = self.pending_join.lock().take() else {
             return Ok(());
         };
-        let node = cluster::join(&name, &self.settings)
-            .map_err(|why| self.restore_stderr_for_error(&why.to_string()))?;
-        if let Some((origin, socket)) = control {
-            cluster::spawn_control_relay(Arc::clone(&node), origin, socket, lost);
+
+        let node = match cluster::join(&name, &self.settings) {
+            Ok(node) => node,
+            Err(error) => {
+                // Restore the original standard error, so that the origin sees the error when it
+                // is printed. Nothing reads the console yet.
+                let _ = rustix::stdio::dup2_stderr(&self.original_stderr);
+                return Err(io::Error::other(replace_non_ascii(&error.to_string())));
+            }
+        };
+
+        if let Some(control) = control {
+            cluster::spawn_control_relay(Arc::clone(&node), control, on_lost);
         }
         // This cannot fail, because the node joins only once.
         let _ = self.cluster.set(node);
@@ -110,24 +116,14 @@ impl ErlangOrigin {
 
     /// Copies the output to the original standard error, where the origin may read it.
     pub(super) fn show_output(&self) {
-        let text = self.console.take_output();
-        // Replace non-ASCII characters. Newer OTP releases also read control messages from standard
-        // error, and could mistake non-ASCII bytes for such a message.
-        let text: String = text
-            .chars()
-            .map(|char| if char.is_ascii() { char } else { '?' })
-            .collect();
+        let text = replace_non_ascii(&self.console.take_output());
         // The write fails if standard error has no reader.
         let _ = rustix::io::write(&self.original_stderr, text.as_bytes());
     }
+}
 
-    /// Creates an error with the text `why`. Also restores the original standard error, so that the
-    /// origin sees the error when it is printed.
-    fn restore_stderr_for_error(&self, why: &str) -> io::Error {
-        // Restore the original standard error. Otherwise nothing could read the error message.
-        let _ = rustix::stdio::dup2_stderr(&self.original_stderr);
-        // Replace non-ASCII characters. Newer OTP releases also read control messages from standard
-        // error, and could mistake non-ASCII bytes for such a message.
-        io::Error::other(why.replace(|char: char| !char.is_ascii(), "?"))
-    }
+/// Prepares `text` for the original standard error. Newer OTP releases also read control messages
+/// from there, and could mistake non-ASCII bytes for such a message.
+fn replace_non_ascii(text: &str) -> String {
+    text.replace(|char: char| !char.is_ascii(), "?")
 }

@@ -58,12 +58,11 @@ pub trait ProcessExtension: Sync {
         name: &str,
         origin: Option<Arc<dyn BarrierGate>>,
     ) -> Result<Arc<dyn BarrierGate>, Error> {
-        let what = "no other participant exists: this process is not a node";
         origin.ok_or_else(|| {
             Error::new(
                 ErrorKind::Barrier(BarrierBreakCause::Refused),
                 format!("barrier `{name}`"),
-                what,
+                "no other participant exists: this process is not a node",
             )
         })
     }
@@ -95,7 +94,10 @@ pub trait ProcessExtension: Sync {
     /// of the standard library.
     fn capture_stack(&self) -> CapturedStack {
         let captured = Backtrace::force_capture();
-        Box::new(move || user_frames::extract_trace(&backtrace::parse(&captured.to_string(), "")))
+        Box::new(move || {
+            let frames = backtrace::parse(&captured.to_string(), "");
+            user_frames::extract_trace(&frames)
+        })
     }
 }
 
@@ -103,6 +105,7 @@ struct PlainServer;
 
 impl ProcessExtension for PlainServer {}
 
+/// The extension that this executable links, or else one with the default methods.
 pub fn get() -> &'static dyn ProcessExtension {
     PEER_EXTENSIONS.first().copied().unwrap_or(&PlainServer)
 }

@@ -1,4 +1,8 @@
-//! How a node exits: gracefully with its stop hooks, or at once when it loses its origin.
+//! How a node exits. There are three ways:
+//!
+//! - [`halt`] sends the queued messages and `Bye`, and exits.
+//! - [`shut_down`] is the graceful stop. It runs the stop hooks, and then follows [`AfterHooks`].
+//! - [`connection_lost`] ends the process at once, because the origin cannot be reached any more.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::OnceLock;
@@ -41,6 +45,7 @@ struct GracefulStopPlan {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum AfterHooks {
+    /// The process has no main of its own, so it halts.
     Halt,
     /// The process runs its own main. If there are no stop hooks, it gets SIGTERM. Otherwise it
     /// halts after the hooks.
@@ -49,15 +54,22 @@ enum AfterHooks {
     LeaveToMain,
 }
 
+/// What is recorded when main reports the node as started.
+struct MainStart {
+    /// The deadline by which main must set up its shutdown.
+    setup_deadline: Deadline,
+    /// Tells whether main has blocked since the report.
+    main_thread: os::MainThreadSnapshot,
+}
+
+static MAIN_STARTED: OnceLock<MainStart> = OnceLock::new();
+
 static STOP_PLAN: Mutex<GracefulStopPlan> = Mutex::new(GracefulStopPlan {
     hooks: Vec::new(),
     after_hooks: AfterHooks::Halt,
 });
-/// Set when main reports the node as started. Holds the deadline by which main must set up its
-/// shutdown. Also holds a snapshot of the main thread, which is used to tell whether main has
-/// blocked since the report.
-static MAIN_STARTED: OnceLock<(Deadline, os::MainThreadSnapshot)> = OnceLock::new();
 static STOP_PLAN_CHANGED: Condvar = Condvar::new();
+
 /// Whether a graceful stop has begun. `STOPPING` wakes the tasks that wait for this flag. A
 /// semaphore that is closed at the stop would need less code. But a failure report would then list
 /// the waiting tasks as a possible cause of a hang, because they would wait for a permit that no
@@ -73,10 +85,10 @@ fn update_stop_plan(change: impl FnOnce(&mut GracefulStopPlan)) {
 /// Records that main has reported the node as started.
 pub(super) fn record_main_started() {
     // Ignore the result: only the first call sets the value.
-    let _ = MAIN_STARTED.set((
-        Deadline::after(STOP_HOOK_WAIT),
-        os::MainThreadSnapshot::now(),
-    ));
+    let _ = MAIN_STARTED.set(MainStart {
+        setup_deadline: Deadline::after(STOP_HOOK_WAIT),
+        main_thread: os::MainThreadSnapshot::now(),
+    });
 }
 
 /// Records that the program's main runs concurrently with this node.
@@ -103,6 +115,7 @@ pub(super) fn record_has_main() {
 /// ```
 pub fn halt(status: i32) -> ! {
     os::expect_exit();
+
     if let Some(node) = runtime::get() {
         super::extension::get().before_halt();
         if let Some(erlang) = &node.erlang {
@@ -113,6 +126,7 @@ pub fn halt(status: i32) -> ! {
             Deadline::after(HALT_FLUSH_TIMEOUT),
         );
     }
+
     kill_rest_of_process_group();
     #[expect(
         clippy::disallowed_methods,
@@ -125,8 +139,8 @@ pub fn halt(status: i32) -> ! {
 /// keeper, the helper process that supervises a peer.
 static PARENT_IS_KEEPER: OnceLock<bool> = OnceLock::new();
 
-/// Sets `PARENT_IS_KEEPER`. Must run on the main thread, because the kernel stores the parent-death signal per
-/// thread.
+/// Sets `PARENT_IS_KEEPER`. Must run on the main thread, because the kernel stores the
+/// parent-death signal per thread.
 pub(super) fn detect_keeper() {
     // This cannot fail, because the function runs only once, before main.
     let _ = PARENT_IS_KEEPER.set(os::dies_with_parent());
@@ -141,14 +155,20 @@ fn kill_rest_of_process_group() {
     if PARENT_IS_KEEPER.get() == Some(&true) {
         return;
     }
-    let own = rustix::process::getpid();
-    let parent = rustix::process::getpgid(rustix::process::getppid());
-    if rustix::process::getpgrp() == own
-        && let Ok(group) = parent
-        && rustix::process::setpgid(None, Some(group)).is_ok()
-    {
+
+    let own_pid = rustix::process::getpid();
+    let Ok(parent_group) = rustix::process::getpgid(rustix::process::getppid()) else {
+        return;
+    };
+    let is_group_leader = rustix::process::getpgrp() == own_pid;
+    if !is_group_leader {
+        return;
+    }
+
+    let has_left_group = rustix::process::setpgid(None, Some(parent_group)).is_ok();
+    if has_left_group {
         // Fails if the group is empty.
-        let _ = rustix::process::kill_process_group(own, Signal::KILL);
+        let _ = rustix::process::kill_process_group(own_pid, Signal::KILL);
     }
 }
 
@@ -213,10 +233,11 @@ pub fn stopping() -> impl Future<Output = ()> + Send + 'static {
 }
 
 /// Runs the stop hooks. Then exits with `status`, or tells main to end the process.
-pub(super) fn shut_down(node: &NodeRuntime, status: i32) {
+pub(super) fn shut_down(node: &NodeRuntime, mut status: i32) {
     wait_for_main();
-    let (mut has_hooks, mut status) = (false, status);
-    while let Some(hook) = { STOP_PLAN.lock().hooks.pop() } {
+
+    let mut has_hooks = false;
+    while let Some(hook) = pop_stop_hook() {
         has_hooks = true;
         // If a stop hook panics, the panic hook has already printed the panic. The remaining stop
         // hooks still run.
@@ -225,6 +246,7 @@ pub(super) fn shut_down(node: &NodeRuntime, status: i32) {
             panic::ignore_drop_panic(|| drop(payload));
         }
     }
+
     let after_hooks = STOP_PLAN.lock().after_hooks;
     match after_hooks {
         AfterHooks::LeaveToMain => {
@@ -240,42 +262,56 @@ pub(super) fn shut_down(node: &NodeRuntime, status: i32) {
     }
 }
 
+/// Removes the newest stop hook. The caller does not hold the lock while it runs the hook.
+fn pop_stop_hook() -> Option<NodeStopHook> {
+    STOP_PLAN.lock().hooks.pop()
+}
+
 /// If main has only just reported the node as started, gives it time to register a stop hook or a
 /// signal handler.
 fn wait_for_main() {
-    let has_waited = || {
-        MAIN_STARTED
-            .get()
-            .filter(|(_, main)| main.has_waited_since())
-    };
     // The deadline that was set when main reported the node as started. It applies only if main has
     // blocked since then. For a server that has been running for a while, this deadline has already
     // passed.
-    let mut deadline = has_waited().map(|(deadline, _)| *deadline);
-    let is_unplanned = |plan: &mut GracefulStopPlan| {
-        plan.hooks.is_empty() && plan.after_hooks == AfterHooks::Terminate
+    let mut deadline = match MAIN_STARTED.get() {
+        Some(start) if has_main_blocked() => Some(start.setup_deadline),
+        _ => None,
     };
+
     loop {
         // If there is no deadline yet, set one as soon as main has blocked. Until then, main may
         // not have had a chance to run since it reported the start, because the machine is busy.
         // Check this in each iteration, because main may block for the first time during this loop,
         // on the `STOP_PLAN` lock.
-        deadline = deadline.or_else(|| has_waited().map(|_| Deadline::after(STOP_HOOK_WAIT)));
+        if deadline.is_none() && has_main_blocked() {
+            deadline = Some(Deadline::after(STOP_HOOK_WAIT));
+        }
+
         // No event reports a new signal handler, so this loop polls. The wait below also gives the
         // code that installed the handler time to finish its setup.
-        let is_handled = os::is_handled_or_ignored(Signal::TERM);
-        let is_planned = STOP_PLAN_CHANGED.wait_while_for(
-            STOP_PLAN.lock(),
-            CONDITION_POLL_INTERVAL,
-            is_unplanned,
-        );
-        if is_planned
-            || is_handled
-            || deadline.is_some_and(|deadline| deadline.remaining().is_zero())
-        {
+        let handles_sigterm = os::is_handled_or_ignored(Signal::TERM);
+        let has_stop_plan = wait_for_stop_plan(CONDITION_POLL_INTERVAL);
+        if has_stop_plan || handles_sigterm {
+            return;
+        }
+        if deadline.is_some_and(|deadline| deadline.remaining().is_zero()) {
             return;
         }
     }
+}
+
+/// Whether main has reported the node as started, and has blocked since then.
+fn has_main_blocked() -> bool {
+    MAIN_STARTED
+        .get()
+        .is_some_and(|start| start.main_thread.has_waited_since())
+}
+
+/// Waits until the node has another way to stop than SIGTERM. Returns false after `timeout`.
+fn wait_for_stop_plan(timeout: Duration) -> bool {
+    STOP_PLAN_CHANGED.wait_while_for(STOP_PLAN.lock(), timeout, |plan| {
+        plan.hooks.is_empty() && plan.after_hooks == AfterHooks::Terminate
+    })
 }
 
 /// Handles the loss of the control connection: ends this process and its whole process group at
@@ -290,11 +326,13 @@ pub(crate) fn connection_lost() -> ! {
             std::thread::park_timeout(deadline.remaining());
         }
     }
-    let own = rustix::process::getpid();
-    if rustix::process::getpgrp() == own {
+
+    let own_pid = rustix::process::getpid();
+    let is_group_leader = rustix::process::getpgrp() == own_pid;
+    if is_group_leader {
         // This also kills the node itself. Its exit status does not matter, because the connection
         // is gone.
-        let _ = rustix::process::kill_process_group(own, Signal::KILL);
+        let _ = rustix::process::kill_process_group(own_pid, Signal::KILL);
     }
     os::exit_now(CONNECTION_LOST_STATUS)
 }

@@ -1,5 +1,7 @@
 //! The hook that runs before `main`. It turns a process that an origin has started into a node.
 
+use std::ffi::OsString;
+
 use peer_base::os;
 
 use super::{boot, erlang, extension, serve};
@@ -10,30 +12,43 @@ os::before_main!(before_main);
 /// Runs in every process that links this crate, so it must be cheap in a process that is not a
 /// node.
 fn before_main(start: &os::BeforeMain) {
-    // Keep the string `NODE_WITH_MAIN_ARG` in the executable. If a process does not become a node, the origin
-    // searches its executable for this string to see whether it links this crate.
+    // Keep the string `NODE_WITH_MAIN_ARG` in the executable. If a process does not become a node,
+    // the origin searches its executable for this string to see whether it links this crate.
     std::hint::black_box(NODE_WITH_MAIN_ARG);
+
     let args = start.args();
     os::loader::restore_library_path(start);
     let has_tests = extension::get().before_main(start, &args);
     erlang::offer_functions();
-    let Some(at) = args
-        .iter()
-        .position(|arg| arg == NODE_ONLY_ARG || arg == NODE_WITH_MAIN_ARG)
-    else {
-        if !has_tests && let Some(prepared) = erlang::prepare(&args, start) {
-            *boot::PREPARED_NODE.lock() = Some(prepared);
-        } else {
-            extension::get().before_main_of_origin(start, &args, has_tests);
+
+    let prepared = if let Some(position) = args.iter().position(is_node_marker) {
+        start.hide_argument(position);
+        let prepared = boot::prepare(args[position + 1..].to_vec());
+
+        // Never run the `main` of a test executable in a node, because it would run the tests
+        // again.
+        if args[position] == NODE_ONLY_ARG || has_tests {
+            start.run_later_constructors();
+            // This call never returns.
+            serve::serve_here(prepared);
         }
-        return;
+        Some(prepared)
+    } else if has_tests {
+        // A test executable never becomes the peer of an Erlang origin.
+        None
+    } else {
+        // An Erlang origin passes the flags of `erl` instead of a marker.
+        erlang::prepare(&args, start)
     };
-    start.hide_argument(at);
-    let prepared = boot::prepare(args[at + 1..].to_vec());
-    // Never run the `main` of a test executable in a node, because it would run the tests again.
-    if args[at] == NODE_ONLY_ARG || has_tests {
-        start.run_later_constructors();
-        serve::serve_here(prepared);
+
+    match prepared {
+        // The node starts to serve when `main` calls `enter`.
+        Some(prepared) => *boot::PREPARED_NODE.lock() = Some(prepared),
+        None => extension::get().before_main_of_origin(start, &args, has_tests),
     }
-    *boot::PREPARED_NODE.lock() = Some(prepared);
+}
+
+/// Whether `arg` is an argument with which a Rust origin marks a process as its node.
+fn is_node_marker(arg: &OsString) -> bool {
+    arg == NODE_ONLY_ARG || arg == NODE_WITH_MAIN_ARG
 }

@@ -14,7 +14,9 @@ pub(super) struct StdinFeeder(Mutex<InputState>);
 
 enum InputState {
     Closed,
+    /// No input has arrived yet, so there is no writer thread.
     Open(OwnedFd),
+    /// The writer thread owns the pipe, and receives the input through this channel.
     Writing(mpsc::Sender<Vec<u8>>),
 }
 
@@ -24,17 +26,20 @@ impl StdinFeeder {
         Self(Mutex::new(InputState::Closed))
     }
 
-    pub(super) fn open(write: OwnedFd) -> Self {
-        Self(Mutex::new(InputState::Open(write)))
+    pub(super) fn open(write_end: OwnedFd) -> Self {
+        Self(Mutex::new(InputState::Open(write_end)))
     }
 
+    /// Passes `bytes` to the writer thread, which the first call starts. If that thread cannot be
+    /// started, this method fails, and standard input is closed.
     pub(super) fn feed(&self, bytes: &[u8]) -> io::Result<()> {
         let mut state = self.0.lock();
-        if matches!(*state, InputState::Open(_))
-            && let InputState::Open(write) = std::mem::replace(&mut *state, InputState::Closed)
-        {
-            *state = InputState::Writing(spawn_writer(write)?);
-        }
+        let previous = std::mem::replace(&mut *state, InputState::Closed);
+        *state = match previous {
+            InputState::Open(write_end) => InputState::Writing(spawn_writer(write_end)?),
+            unchanged => unchanged,
+        };
+
         if let InputState::Writing(sender) = &*state {
             // Fails if standard input was closed.
             let _ = sender.send(bytes.to_vec());
@@ -48,15 +53,17 @@ impl StdinFeeder {
     }
 }
 
-fn spawn_writer(write: OwnedFd) -> io::Result<mpsc::Sender<Vec<u8>>> {
+fn spawn_writer(write_end: OwnedFd) -> io::Result<mpsc::Sender<Vec<u8>>> {
     let (sender, chunks) = mpsc::channel::<Vec<u8>>();
-    let mut pipe = File::from(write);
-    let write_all = move || {
+    let mut pipe = File::from(write_end);
+
+    threads::spawn("peer-input", move || {
         for chunk in chunks {
             if pipe.write_all(&chunk).is_err() {
-                return; // standard input was closed
+                // The user's code has closed standard input.
+                return;
             }
         }
-    };
-    threads::spawn("peer-input", write_all).map(|()| sender)
+    })?;
+    Ok(sender)
 }

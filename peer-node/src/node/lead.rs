@@ -28,8 +28,11 @@ const MAX_FOLLOWERS: usize = 8;
 pub(super) type LeadGuard<'a> = MutexGuard<'a, ControlReader>;
 
 pub(super) struct Lead {
+    /// The thread that holds this lock is the leader.
     incoming: Mutex<ControlReader>,
+    /// What the followers sleep on.
     wakeups: Wakeups,
+    /// Whether [`release`](Self::release) has told `wakeups` to wake a follower when bytes arrive.
     wakes_on_input: AtomicBool,
     /// Whether a follower is already being woken. This flag lets a burst of calls share one
     /// wake-up.
@@ -43,14 +46,13 @@ impl Lead {
     /// Creates the lead without a leader. The first follower will acquire it.
     pub(super) fn new(incoming: ControlReader) -> io::Result<Self> {
         let wakeups = Wakeups::new(incoming.fd.as_fd(), |fd| dup_to_high_fd(fd))?;
-        let (is_watched, is_waking, followers, joined) = Default::default();
         Ok(Self {
             incoming: Mutex::new(incoming),
             wakeups,
-            wakes_on_input: is_watched,
-            is_waking,
-            followers,
-            follower_added: joined,
+            wakes_on_input: AtomicBool::new(false),
+            is_waking: AtomicBool::new(false),
+            followers: Mutex::new(0),
+            follower_added: Condvar::new(),
         })
     }
 
@@ -62,6 +64,7 @@ impl Lead {
         if *followers >= MAX_FOLLOWERS {
             return false;
         }
+
         *followers += 1;
         if *followers == 1 {
             self.follower_added.notify_one();
@@ -69,7 +72,7 @@ impl Lead {
         true
     }
 
-    /// Undoes [`try_add_follower`](Self::join).
+    /// Undoes [`try_add_follower`](Self::try_add_follower).
     pub(super) fn remove_follower(&self) {
         *self.followers.lock() -= 1;
     }
@@ -103,7 +106,8 @@ impl Lead {
     /// Takes the lead if it is free.
     pub(super) fn try_take(&self) -> Option<LeadGuard<'_>> {
         let leader = self.incoming.try_lock()?;
-        if self.wakes_on_input.swap(false, Ordering::Relaxed) {
+        let was_watching_input = self.wakes_on_input.swap(false, Ordering::Relaxed);
+        if was_watching_input {
             self.wakeups.ignore_input();
         }
         Some(leader)
@@ -121,7 +125,8 @@ impl Lead {
     /// Frees the lead, and wakes a follower.
     pub(super) fn pass_to_follower(&self, leader: LeadGuard<'_>) {
         drop(leader);
-        if !self.is_waking.swap(true, Ordering::AcqRel) {
+        let was_waking = self.is_waking.swap(true, Ordering::AcqRel);
+        if !was_waking {
             self.wakeups.wake();
         }
     }

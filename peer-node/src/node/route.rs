@@ -1,4 +1,8 @@
 //! Routes messages: to a mailbox of this process, down to a peer, or up to the origin.
+//!
+//! An address has three parts. `home` identifies a process, `table` the mailboxes of one scope in
+//! that process, and `name` one of those mailboxes. A process that is not the home of a message,
+//! and has no peer that is, passes the message on to its own origin.
 
 use std::borrow::Borrow;
 use std::sync::{Arc, OnceLock, Weak};
@@ -7,7 +11,8 @@ use peer_base::os;
 use peer_base::util::mutex::Mutex;
 use serde::Serialize;
 
-use super::{extension, runtime};
+use super::extension;
+use super::runtime::{self, Backpressure};
 use crate::api::codec::Encoding;
 use crate::api::mailbox::{
     Address, DeliveryProblem, Mailbox, MailboxMessage, Mailboxes, MessageTarget, ROOT_TABLE_ID,
@@ -17,22 +22,29 @@ use crate::api::mailbox::{
 /// The mailbox tables of all live scopes in this process.
 static MAILBOXES: Mutex<Vec<Weak<Mailboxes>>> = Mutex::new(Vec::new());
 
+/// The mailboxes that belong to the whole process.
 pub fn root_mailboxes() -> &'static Arc<Mailboxes> {
     static ROOT: OnceLock<Arc<Mailboxes>> = OnceLock::new();
     ROOT.get_or_init(new_mailboxes)
 }
 
+/// Creates the mailbox table of a scope, and makes it reachable by address.
 pub fn new_mailboxes() -> Arc<Mailboxes> {
-    let new = Arc::new(Mailboxes::new(os::build_id()));
-    let mut all = MAILBOXES.lock();
+    let mailboxes = Arc::new(Mailboxes::new(os::build_id()));
+
+    let mut tables = MAILBOXES.lock();
     // The scope of a plain test lives until the process exits, so remove the closed tables, too.
-    all.retain(|mailboxes| {
-        mailboxes
-            .upgrade()
-            .is_some_and(|mailboxes| !mailboxes.is_closed())
-    });
-    all.push(Arc::downgrade(&new));
-    new
+    tables.retain(|table| table.upgrade().is_some_and(|table| !table.is_closed()));
+    tables.push(Arc::downgrade(&mailboxes));
+    mailboxes
+}
+
+fn find_mailboxes(table_id: u64) -> Option<Arc<Mailboxes>> {
+    MAILBOXES
+        .lock()
+        .iter()
+        .filter_map(Weak::upgrade)
+        .find(|mailboxes| mailboxes.id() == table_id)
 }
 
 /// Delivers a message that was sent to the scope that owns `mailboxes`.
@@ -40,43 +52,36 @@ pub fn deliver(mailboxes: &Mailboxes, message: MailboxMessage) -> Result<(), Del
     match &message.to {
         MessageTarget::Name(_) => mailboxes.put(message),
         // This runs on the I/O thread, which must not wait.
-        _ => send(message, false),
+        _ => send(message, Backpressure::Ignore),
     }
 }
 
-/// Sends a message to an address. This function may block only if `patient` is true.
-fn send(message: MailboxMessage, patient: bool) -> Result<(), DeliveryProblem> {
-    let MessageTarget::Address {
-        home: its_home,
-        table,
-        name,
-    } = &message.to
-    else {
+/// Sends a message to an address. `backpressure` applies if the message goes to the origin.
+fn send(message: MailboxMessage, backpressure: Backpressure) -> Result<(), DeliveryProblem> {
+    let MessageTarget::Address { home, table, name } = &message.to else {
         return Err(DeliveryProblem::NoAddress);
     };
-    if *its_home == own_home_id() {
+
+    if *home == own_home_id() {
         if *table == ROOT_TABLE_ID {
             return root_mailboxes().put(message);
         }
-        let found = MAILBOXES
-            .lock()
-            .iter()
-            .filter_map(Weak::upgrade)
-            .find(|mailboxes| mailboxes.id() == *table);
-        return match found {
+        return match find_mailboxes(*table) {
             Some(mailboxes) => mailboxes.put(message),
             None => Err(DeliveryProblem::ScopeEnded(name.clone())),
         };
     }
-    match extension::get().send_to_peer(*its_home, &message) {
-        Some(sent) => sent,
-        None => {
-            let unknown = || DeliveryProblem::UnknownAddress(name.clone());
-            runtime::get()
-                .map(|node| node.send_mailbox_message(&message, patient))
-                .ok_or_else(unknown)
-        }
+
+    if let Some(result) = extension::get().send_to_peer(*home, &message) {
+        return result;
     }
+
+    // The mailbox is in no peer of this process, but the origin may know where it is.
+    let Some(node) = runtime::get() else {
+        return Err(DeliveryProblem::UnknownAddress(name.clone()));
+    };
+    node.send_mailbox_message(&message, backpressure);
+    Ok(())
 }
 
 /// Reports a problem with a message to the test.
@@ -99,11 +104,10 @@ pub(super) fn report_if_undelivered(sent: Result<(), DeliveryProblem>) {
 /// # Ok(()) }
 /// ```
 pub fn mailbox<T>(name: &str) -> Mailbox<T> {
-    extension::get()
-        .mailboxes()
-        .as_ref()
-        .unwrap_or_else(|| root_mailboxes())
-        .open(name)
+    match extension::get().mailboxes() {
+        Some(scope_mailboxes) => scope_mailboxes.open(name),
+        None => root_mailboxes().open(name),
+    }
 }
 
 /// Sends `message` to the mailbox `name` in the root scope of the node with the id `home`. That
@@ -117,16 +121,19 @@ pub fn send_to_root<M: Serialize>(home: u128, name: &str, message: &M) {
     encode_and_send(to, os::build_id(), message);
 }
 
-/// Sends `message` to a mailbox whose process has the build id `build`.
-fn encode_and_send<M: Serialize>(to: MessageTarget, build: u128, message: &M) {
-    let is_local =
-        matches!(to, MessageTarget::Address { home: its_home, .. } if its_home == own_home_id());
-    let relay = match runtime::get() {
+/// Sends `message` to a mailbox whose process has the build id `reader_build`.
+fn encode_and_send<M: Serialize>(to: MessageTarget, reader_build: u128, message: &M) {
+    // A message that leaves a node may pass through the origin, which must know its encoding, too.
+    let is_local = matches!(to, MessageTarget::Address { home, .. } if home == own_home_id());
+    let relay_build = match runtime::get() {
         Some(node) if !is_local && node.erlang.is_none() => node.spec.build,
-        _ => build,
+        _ => reader_build,
     };
-    let encoded = encode(to, Encoding::for_message(build, relay), message);
-    report_if_undelivered(encoded.and_then(|message| send(message, true)));
+    let encoding = Encoding::for_message(reader_build, relay_build);
+
+    let result =
+        encode(to, encoding, message).and_then(|encoded| send(encoded, Backpressure::Wait));
+    report_if_undelivered(result);
 }
 
 pub(super) fn encode<M: Serialize>(
@@ -156,9 +163,11 @@ mod tests {
 
     #[test]
     fn the_mailboxes_of_ended_scopes_do_not_pile_up() {
-        let [open, closed] = [new_mailboxes(), new_mailboxes()];
+        let open = new_mailboxes();
+        let closed = new_mailboxes();
         closed.close("the test ended");
         let _next = new_mailboxes();
+
         let is_listed = |table| {
             MAILBOXES
                 .lock()

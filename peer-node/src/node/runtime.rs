@@ -15,12 +15,24 @@ use crate::protocol::wire::message::{self, BootSpec, ToOrigin};
 /// An upper bound on the size of the header of a reply or a report, in bytes.
 pub(super) const MAX_HEADER_BYTES: usize = 64;
 
+/// What the sender of a message does if the node sends faster than the origin reads.
+#[derive(Clone, Copy)]
+pub(super) enum Backpressure {
+    /// The sender blocks while the send queue is too long.
+    Wait,
+    /// The sender never waits for another thread, so the send queue grows.
+    Ignore,
+}
+
 pub(super) struct NodeRuntime {
     pub(super) spec: BootSpec,
+    /// The full name, `name@host`.
     pub(super) name: String,
     pub(super) args: Vec<OsString>,
+    /// The sending end of the control connection.
     pub(super) out: ControlWriter,
     pub(super) input: StdinFeeder,
+    /// Set once the node has reported itself as started.
     pub(super) started: OnceLock<()>,
     /// Set if the origin is an Erlang node.
     pub(super) erlang: Option<ErlangOrigin>,
@@ -40,8 +52,10 @@ pub(super) fn install(node: NodeRuntime) -> &'static NodeRuntime {
 }
 
 impl NodeRuntime {
+    /// Tells the origin that the node has started. Only the first call has an effect.
     pub(super) fn report_started(&self) {
-        if self.started.set(()).is_ok() {
+        let is_first_report = self.started.set(()).is_ok();
+        if is_first_report {
             self.send(&ToOrigin::Started { node: &self.name }, &[]);
         }
     }
@@ -50,33 +64,37 @@ impl NodeRuntime {
         self.spec.frame_limit as usize
     }
 
-    /// Sends a user's message to the origin. If `patient` is set, this method applies backpressure:
-    /// it blocks while the node sends faster than the origin reads.
-    pub(super) fn send_mailbox_message(&self, message: &MailboxMessage, patient: bool) {
-        let MailboxMessage {
-            to,
-            type_name,
-            encoding,
-            payload,
-        } = message;
-        let head = ToOrigin::Message {
-            to: to.clone(),
-            type_name,
-            encoding: *encoding,
+    /// The number of bytes of a payload or a text that fit into a frame beside the header.
+    pub(super) fn payload_limit(&self) -> usize {
+        self.frame_limit().saturating_sub(MAX_HEADER_BYTES)
+    }
+
+    /// Sends a user's message to the origin. A message beyond the frame limit is reported as lost.
+    pub(super) fn send_mailbox_message(
+        &self,
+        message: &MailboxMessage,
+        backpressure: Backpressure,
+    ) {
+        let header = ToOrigin::Message {
+            to: message.to.clone(),
+            type_name: &message.type_name,
+            encoding: message.encoding,
         };
-        let mut fits = Ok(());
-        self.out
-            .enqueue(|queue| fits = message::append(queue, self.frame_limit(), &head, payload));
-        if patient {
-            self.out.flush();
-        } else {
-            self.out.flush_if_idle();
+        let mut append_result = Ok(());
+        self.out.enqueue(|queue| {
+            append_result = message::append(queue, self.frame_limit(), &header, &message.payload);
+        });
+
+        match backpressure {
+            Backpressure::Wait => self.out.flush(),
+            Backpressure::Ignore => self.out.flush_if_idle(),
         }
-        if let Err(length) = fits {
+
+        if let Err(length) = append_result {
             self.report_lost(&format!(
                 "dropped a message of {length} bytes for mailbox `{}`: the limit is {}; raise the \
                  option `frame_limit`",
-                to.name(),
+                message.to.name(),
                 self.frame_limit()
             ));
         }
@@ -85,7 +103,8 @@ impl NodeRuntime {
     /// Reports an error that no caller receives. Erlang and older releases can only show it on the
     /// console.
     pub(super) fn report_lost(&self, text: &str) {
-        let text = truncate::prefix(text, self.frame_limit().saturating_sub(MAX_HEADER_BYTES));
+        let text = truncate::prefix(text, self.payload_limit());
+        // The builds that know the value encoding also know the message `Lost`.
         if os::knows_value_encoding(self.spec.build) {
             self.send(&ToOrigin::Lost { text }, &[]);
         } else {
@@ -93,13 +112,14 @@ impl NodeRuntime {
         }
     }
 
+    /// Asks the origin to add a line to this node's console.
     pub(super) fn print_note(&self, text: &str) {
         if let Some(erlang) = &self.erlang {
             erlang.note(&self.out, text);
             self.out.flush_if_idle();
-            return;
+        } else {
+            self.send(&ToOrigin::Note { text }, &[]);
         }
-        self.send(&ToOrigin::Note { text }, &[]);
     }
 
     /// Sends a message that is known to be far below the frame limit. This method never waits for

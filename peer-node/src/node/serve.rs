@@ -8,22 +8,26 @@
 //! The replies to a burst of calls are batched. If they are still queued when the leader changes,
 //! the next leader sends them.
 
-use std::thread;
+use std::{io, thread};
 
 use peer_base::os;
 use peer_base::util::buffers;
 use peer_base::util::threads;
 
 use super::boot::{self, PreparedNode};
-use super::lead::Lead;
+use super::lead::{Lead, LeadGuard};
 use super::runtime::{self, NodeRuntime};
 use super::{barrier, call, descriptors, erlang, halt, route};
 use crate::api::codec::Encoding;
 use crate::api::mailbox::MailboxMessage;
 use crate::diag::panic::{self, PanicOutput};
-use crate::protocol::link::blocking::ControlReader;
+use crate::protocol::link::blocking::{ControlReader, QueueLevel};
 use crate::protocol::wire::frame::StreamItem;
 use crate::protocol::wire::message::{self, ControlTransport, ToOrigin, ToPeer};
+
+/// A node starts with one thread to read and one to run calls. It then works even if it cannot
+/// start more threads later.
+const INITIAL_THREADS: usize = 2;
 
 /// Runs a node that does not run its own main. Starts the node's threads, reports the node as
 /// started, and never returns.
@@ -34,7 +38,9 @@ pub(crate) fn serve_here(prepared: PreparedNode) -> ! {
         // Set the process name, because `ps` would otherwise show "exe".
         os::set_process_name(&name);
     }
-    serve_in_background(prepared).report_started();
+
+    let node = serve_in_background(prepared);
+    node.report_started();
     loop {
         thread::park();
     }
@@ -45,12 +51,15 @@ pub(super) fn serve_in_background(prepared: PreparedNode) -> &'static NodeRuntim
     if descriptors::are_closed() {
         halt::connection_lost();
     }
+
     panic::record_panics(PanicOutput::Print);
     os::at_exit(panic::finish_printing);
+
     let (node, incoming) = prepared
         .connect()
         .unwrap_or_else(|error| boot::fail(&error.to_string()));
     let node = runtime::install(node);
+
     if node.spec.announces_crashes
         && let Some(console) = descriptors::console()
     {
@@ -59,59 +68,74 @@ pub(super) fn serve_in_background(prepared: PreparedNode) -> &'static NodeRuntim
         os::announce_crashes(console);
     }
     erlang::relay_console(node);
+
     let lead = Lead::new(incoming).unwrap_or_else(|error| {
         boot::fail(&format!(
             "cannot watch the control connection: {error}; see `ulimit -n`"
         ))
     });
     let lead = Box::leak(Box::new(lead));
-    // Start two threads now, one to read and one to run calls. The node then works even if it
-    // cannot start more threads later.
-    if let Err(error) = spawn_follower(node, lead).and_then(|()| spawn_follower(node, lead)) {
-        boot::fail(&format!(
-            "cannot start a thread for calls: {error}; see `ulimit -u`"
-        ));
+    for _ in 0..INITIAL_THREADS {
+        if let Err(error) = spawn_follower(node, lead) {
+            boot::fail(&format!(
+                "cannot start a thread for calls: {error}; see `ulimit -u`"
+            ));
+        }
     }
     node
 }
 
-/// Starts a thread that takes the lead when it is free.
-fn spawn_follower(node: &'static NodeRuntime, lead: &'static Lead) -> std::io::Result<()> {
+/// Starts a thread that takes the lead when it is free, unless there are enough followers.
+fn spawn_follower(node: &'static NodeRuntime, lead: &'static Lead) -> io::Result<()> {
     // Count the follower before starting its thread. Otherwise another thread could see no
     // follower, and start a second one.
     if !lead.try_add_follower() {
         return Ok(());
     }
-    let run = move || {
+
+    let spawned = threads::spawn_for_calls("peer-call", move || {
         os::install_signal_stack();
-        serve(node, lead);
-        while lead.try_add_follower() {
+        loop {
             serve(node, lead);
+            // This thread has lost the lead. It follows again, unless enough others do.
+            if !lead.try_add_follower() {
+                break;
+            }
         }
-    };
-    threads::spawn_for_calls("peer-call", run).inspect_err(|_| lead.remove_follower())
+    });
+    if spawned.is_err() {
+        lead.remove_follower();
+    }
+    spawned
+}
+
+/// Makes sure that another thread can take over the lead. Starts that thread if necessary.
+fn ensure_follower(node: &'static NodeRuntime, lead: &'static Lead) -> io::Result<()> {
+    if lead.has_follower() {
+        return Ok(());
+    }
+
+    let spawned = spawn_follower(node, lead);
+    if spawned.is_err() && lead.has_follower_soon() {
+        return Ok(());
+    }
+    spawned
 }
 
 /// Waits for the lead. Then reads messages and runs calls, until another thread has taken the lead.
 fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
-    // If the origin sends heartbeats, some thread must always be reading. Only a reading thread
-    // notices when the heartbeats stop.
-    let must_read = matches!(
-        node.spec.transport,
-        ControlTransport::Tcp {
-            heartbeat: true,
-            ..
-        }
-    );
     let mut incoming = lead.wait();
     loop {
         let frame = next_frame(node, &mut incoming);
         let Ok((message, payload)) = message::decode::<ToPeer<'_>>(&frame) else {
             protocol_broken(node)
         };
-        if !matches!(message, ToPeer::Call { .. } | ToPeer::Apply { .. }) {
+        // The reply to a call carries the TCP acknowledgement.
+        let is_call = matches!(message, ToPeer::Call { .. } | ToPeer::Apply { .. });
+        if !is_call {
             incoming.acknowledge();
         }
+
         let (seq, encoding, function) = match message {
             ToPeer::Call { seq, function } => (Some(seq), function.encoding(), function),
             ToPeer::Apply { seq, function } => (Some(seq), Encoding::Value, function),
@@ -122,37 +146,51 @@ fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
                 continue;
             }
         };
-        if !lead.has_follower()
-            && let Err(error) = spawn_follower(node, lead)
-            && !lead.has_follower_soon()
-        {
+
+        if let Err(error) = ensure_follower(node, lead) {
             // There is no follower, so refuse the call and keep reading. If this thread ran the
             // call, no thread would notice a halt request or a closed connection.
-            call::refuse(
-                node,
-                seq,
-                &format!("the node cannot start a thread for the call: {error}"),
-            );
+            let reason = format!("the node cannot start a thread for the call: {error}");
+            call::refuse(node, seq, &reason);
             continue;
         }
-        // Wake a follower at once if some thread must keep reading, or if there is buffered input
-        // or queued output. That work must not wait until the called function returns. Otherwise
-        // only release the lead, so that a follower wakes when more input arrives.
-        if must_read || !incoming.stream.is_empty() || !node.out.is_empty() {
-            lead.pass_to_follower(incoming);
-        } else {
-            lead.release(incoming);
-        }
-        if !call::run(node, seq, &function, encoding, payload) {
+        give_up_lead(node, lead, incoming);
+
+        let queue_level = call::run(node, seq, &function, encoding, payload);
+        if queue_level == QueueLevel::Full {
             node.out.flush();
         }
         buffers::recycle(frame);
+
         // Try to take the lead back. If that succeeds, the queued reply needs no flush here,
         // because `next_frame` flushes it before it waits for input.
-        match lead.try_take() {
-            Some(leader) => incoming = leader,
-            None => return node.out.flush(),
+        let Some(leader) = lead.try_take() else {
+            node.out.flush();
+            return;
+        };
+        incoming = leader;
+    }
+}
+
+/// Gives up the lead before this thread runs a function.
+fn give_up_lead(node: &NodeRuntime, lead: &Lead, incoming: LeadGuard<'_>) {
+    // If the origin sends heartbeats, some thread must always be reading. Only a reading thread
+    // notices when the heartbeats stop.
+    let must_read = matches!(
+        node.spec.transport,
+        ControlTransport::Tcp {
+            heartbeat: true,
+            ..
         }
+    );
+
+    // Wake a follower at once if some thread must keep reading, or if there is buffered input or
+    // queued output. That work must not wait until the called function returns. Otherwise only
+    // release the lead, so that a follower wakes when more input arrives.
+    if must_read || !incoming.stream.is_empty() || !node.out.is_empty() {
+        lead.pass_to_follower(incoming);
+    } else {
+        lead.release(incoming);
     }
 }
 
@@ -164,8 +202,10 @@ fn next_frame(node: &'static NodeRuntime, incoming: &mut ControlReader) -> Vec<u
             Ok(None) => {}
             Ok(Some(StreamItem::Console(_))) | Err(_) => protocol_broken(node),
         }
+
         node.out.flush_before_read();
-        if incoming.fill() == 0 {
+        let bytes_read = incoming.fill();
+        if bytes_read == 0 {
             halt::connection_lost();
         }
     }
@@ -173,8 +213,12 @@ fn next_frame(node: &'static NodeRuntime, incoming: &mut ControlReader) -> Vec<u
 
 /// Handles a message that is not a call, on the leader's thread.
 fn handle_message(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8]) {
+    let is_handled = erlang::intercept(node, &message, payload);
+    if is_handled {
+        return;
+    }
+
     match message {
-        _ if erlang::intercept(node, &message, payload) => {}
         ToPeer::Message {
             to,
             type_name,
@@ -186,18 +230,23 @@ fn handle_message(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8
                 encoding,
                 payload: payload.to_vec(),
             };
-            route::report_if_undelivered(route::deliver(route::root_mailboxes(), message));
+            let delivery = route::deliver(route::root_mailboxes(), message);
+            route::report_if_undelivered(delivery);
         }
-        // Ignore the halt request if the node has crashed and is waiting for the origin to
-        // acknowledge the crash. The crash ends the node as soon as this thread reads the
-        // acknowledgement.
-        ToPeer::Halt if os::awaits_inspection_or_disarm() => {}
-        ToPeer::Halt => halt::halt(0),
+        ToPeer::Halt => {
+            // Ignore the halt request if the node has crashed and is waiting for the origin to
+            // acknowledge the crash. The crash ends the node as soon as this thread reads the
+            // acknowledgement.
+            let is_crashing = os::awaits_inspection_or_disarm();
+            if !is_crashing {
+                halt::halt(0);
+            }
+        }
         ToPeer::Shutdown => {
             // Run the stop hooks on another thread. A hook may be slow, or may wait for a message
             // that the leader has to read.
-            let hooks = threads::spawn("peer-stop", || halt::shut_down(node, 0));
-            if hooks.is_err() {
+            let spawned = threads::spawn("peer-stop", || halt::shut_down(node, 0));
+            if spawned.is_err() {
                 halt::halt(0);
             }
         }
@@ -219,9 +268,7 @@ fn handle_message(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8
         }
         ToPeer::IsCaught { seq, location } => {
             let location = location.to_owned();
-            call::answer_query(node, seq, move || {
-                vec![0; usize::from(panic::is_caught(&location))]
-            });
+            call::answer_query(node, seq, move || call::encode_is_caught(&location));
         }
         ToPeer::Stacks { seq } => call::answer_query(node, seq, call::encode_stacks),
         ToPeer::CrashSeen => os::mark_crash_inspected(),

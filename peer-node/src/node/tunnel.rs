@@ -1,8 +1,12 @@
 //! Connects a node to a Rust origin by tunnelling the control connection through Erlang
 //! distribution.
+//!
+//! The node reads and writes two local sockets, as it would any control connection. Two tasks on
+//! the I/O thread move the bytes between those sockets and an Erlang process in the origin.
 
 use std::io;
 use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
 use std::sync::{Arc, OnceLock};
 
 use peer_base::os;
@@ -12,9 +16,10 @@ use peer_base::util::threads;
 use peer_base::util::timeouts::{Deadline, HALT_FLUSH_TIMEOUT};
 
 use super::runtime;
-use crate::distribution::{self, encoded};
+use crate::distribution::{self, Process, encoded};
 use crate::protocol::erlang::term_socket::TermSocket;
 use crate::protocol::erlang::tunnel;
+use crate::protocol::link::blocking::ConnectionEnds;
 use crate::term::Term;
 
 struct OpenTunnel {
@@ -31,18 +36,19 @@ static TUNNEL: OnceLock<OpenTunnel> = OnceLock::new();
 static IS_CLOSING: Mutex<bool> = Mutex::new(false);
 static CLOSED: Condvar = Condvar::new();
 
+/// The cluster node that carries the tunnel, if this process has a tunnel.
 pub(super) fn node() -> Option<Arc<distribution::Node>> {
-    TUNNEL.get().map(|joined| Arc::clone(&joined.node))
+    TUNNEL.get().map(|tunnel| Arc::clone(&tunnel.node))
 }
 
-/// Joins the cluster of the Erlang process whose encoded pid is `origin`. Returns the read end and
-/// the write end of the control connection.
+/// Joins the cluster of the Erlang process whose encoded pid is `origin`, and opens the control
+/// connection to that process.
 pub(super) fn connect(
     name: &str,
     cookie: &str,
     epmd_port: u16,
     origin: &[u8],
-) -> io::Result<(OwnedFd, OwnedFd)> {
+) -> io::Result<ConnectionEnds> {
     let options = distribution::node()
         .name(name)
         .cookie(cookie)
@@ -50,52 +56,67 @@ pub(super) fn connect(
     let Ok(Term::Pid(origin)) = Term::decode(origin) else {
         return Err(io::Error::other("the origin sent no pid"));
     };
+
     let node = Arc::new(threads::block_on(options.start()).map_err(io::Error::other)?);
-    let (member, mut process) = (node.member(), node.process());
+    let member = node.member();
+    let process = node.process();
     threads::block_on(process.monitor(&origin)).map_err(io::Error::other)?;
-    let ((input, received), (output, sent)) = (TermSocket::pair()?, TermSocket::pair()?);
-    let own = encoded::term(&Term::Pid(process.pid().clone()));
-    // The two tasks below ignore errors. A task that fails closes its socket, and the node then
-    // exits because it has lost its control connection.
+
+    let (read, to_node) = TermSocket::pair()?;
+    let (write, from_node) = TermSocket::pair()?;
+    let own_pid = encoded::term(&Term::Pid(process.pid().clone()));
+
+    // The two tasks ignore errors. A task that fails closes its socket, and the node then exits
+    // because it has lost its control connection.
+    io_thread::spawn(receive_from_origin(process, to_node));
     io_thread::spawn(async move {
-        let _ = tunnel::receive(&received, &mut process).await;
-        if std::mem::take(&mut *IS_CLOSING.lock()) {
-            CLOSED.notify_one();
-            // Keep the socket open. If it closed, the node would treat the connection as lost, and
-            // exit with the wrong status.
-            std::future::pending().await
-        }
+        // The first message tells the origin which process is this end of the tunnel.
+        member.send_and_flush(&origin, own_pid).await;
+        let _ = tunnel::send(from_node, &member, &origin).await;
     });
-    io_thread::spawn(async move {
-        member.send_and_flush(&origin, own).await;
-        let _ = tunnel::send(sent, &member, &origin).await;
-    });
+
+    // This cannot fail, because a node connects only once.
     let _ = TUNNEL.set(OpenTunnel {
         node,
-        output: output.try_clone()?,
+        output: write.try_clone()?,
         os_pid: std::process::id(),
-    }); // A node connects once.
+    });
     os::at_exit(close_at_exit);
-    Ok((input, output))
+    Ok(ConnectionEnds { read, write })
+}
+
+/// Writes the bytes that `process` receives to the node's socket, until the origin ends the tunnel.
+async fn receive_from_origin(mut process: Process, to_node: UnixStream) {
+    let _ = tunnel::receive(&to_node, &mut process).await;
+
+    let was_closing = std::mem::replace(&mut *IS_CLOSING.lock(), false);
+    if was_closing {
+        CLOSED.notify_one();
+        // Keep the socket open. If it closed, the node would treat the connection as lost, and exit
+        // with the wrong status.
+        std::future::pending().await
+    }
 }
 
 /// An exit handler that waits until the origin has received all frames from this node. The origin
 /// confirms receipt by ending the Erlang process at its end of the tunnel.
 extern "C" fn close_at_exit() {
-    let Some(joined) = TUNNEL
-        .get()
-        .filter(|joined| joined.os_pid == std::process::id())
-    else {
+    let Some(tunnel) = TUNNEL.get() else { return };
+    let is_forked_child = tunnel.os_pid != std::process::id();
+    if is_forked_child {
         return;
-    };
+    }
+
     let deadline = Deadline::after(HALT_FLUSH_TIMEOUT);
     if let Some(node) = runtime::get() {
         // Flush the output now, and drop all later messages. A write after the socket shutdown
         // below would fail, and the process would then exit with the wrong status.
         node.out.finish(&[], deadline);
     }
+
     *IS_CLOSING.lock() = true;
-    if rustix::net::shutdown(&joined.output, rustix::net::Shutdown::Write).is_ok() {
+    let shutdown = rustix::net::shutdown(&tunnel.output, rustix::net::Shutdown::Write);
+    if shutdown.is_ok() {
         CLOSED.wait_while_for(IS_CLOSING.lock(), deadline.remaining(), |is_closing| {
             *is_closing
         });

@@ -8,7 +8,7 @@ use crate::protocol::wire::message::{CallRefusal, FunctionRef};
 
 mod remote;
 
-pub(crate) use remote::{AsyncCallResult, CallResult, EncodedCall};
+pub(crate) use remote::{AsyncCallResult, BoxedCallFuture, CallResult, EncodedCall, RefusedCall};
 pub use remote::{RemoteFn, answer, answer_async, assert_returnable, assert_sendable};
 
 /// Every `#[remote]` function that is linked into this executable.
@@ -20,9 +20,9 @@ pub static REMOTE_FUNCTIONS: [RemoteFunction];
 static LIBRARY_FUNCTIONS: OnceLock<&'static [RemoteFunction]> = OnceLock::new();
 
 /// Registers the remote functions that this library itself defines. Call it before `main`.
-pub fn register_library_functions(own: &'static [RemoteFunction]) {
+pub fn register_library_functions(functions: &'static [RemoteFunction]) {
     // Ignore a second call, which would register the same functions.
-    let _ = LIBRARY_FUNCTIONS.set(own);
+    let _ = LIBRARY_FUNCTIONS.set(functions);
 }
 
 /// A location in a source file.
@@ -76,6 +76,19 @@ pub struct RemoteFunction {
     pub handler: Handler,
 }
 
+impl RemoteFunction {
+    /// Whether `module` is the function's Rust module, or its module name for Erlang and Elixir.
+    fn is_in_module(&self, module: &str) -> bool {
+        if self.module == module {
+            return true;
+        }
+        if self.erlang.is_empty() {
+            return false;
+        }
+        self.erlang == module || self.erlang == module.trim_start_matches("Elixir.")
+    }
+}
+
 /// How a node runs a function.
 #[derive(Debug)]
 pub enum Handler {
@@ -85,66 +98,80 @@ pub enum Handler {
     Async(fn(EncodedCall<'_>) -> AsyncCallResult),
 }
 
+struct IndexedFunction {
+    type_name: &'static str,
+    function: &'static RemoteFunction,
+}
+
 /// Returns the remote functions of this executable, sorted by type name. Typed calls look functions
 /// up by that name.
-fn sorted_functions() -> &'static [(&'static RemoteFunction, &'static str)] {
-    static SORTED: OnceLock<Vec<(&'static RemoteFunction, &'static str)>> = OnceLock::new();
+fn sorted_functions() -> &'static [IndexedFunction] {
+    static SORTED: OnceLock<Vec<IndexedFunction>> = OnceLock::new();
     SORTED.get_or_init(|| {
-        let all = REMOTE_FUNCTIONS
+        let library_functions = LIBRARY_FUNCTIONS.get().copied().unwrap_or_default();
+        let mut entries: Vec<_> = REMOTE_FUNCTIONS
             .iter()
-            .chain(LIBRARY_FUNCTIONS.get().copied().unwrap_or_default());
-        let mut all: Vec<_> = all
-            .map(|function| (function, (function.type_name)()))
+            .chain(library_functions)
+            .map(|function| IndexedFunction {
+                type_name: (function.type_name)(),
+                function,
+            })
             .collect();
-        sort::by_key(&mut all, |(function, type_name)| {
-            (*type_name, function.module, function.name, function.place)
+
+        sort::by_key(&mut entries, |entry| {
+            let function = entry.function;
+            (
+                entry.type_name,
+                function.module,
+                function.name,
+                function.place,
+            )
         });
-        all
+        entries
     })
 }
 
-pub fn find(wanted: &FunctionRef<'_>) -> Result<&'static RemoteFunction, (CallRefusal, String)> {
-    let all = sorted_functions();
-    // This lookup runs for every call, so it avoids allocating a `Vec`.
-    let found = match wanted {
-        FunctionRef::Typed(key) => {
-            let start = all.partition_point(|(_, type_name)| type_name < key);
-            first_two(
-                all[start..]
-                    .iter()
-                    .take_while(|(_, type_name)| type_name == key),
-            )
+/// Looks up a remote function. Fails unless exactly one function matches.
+pub fn find(wanted: &FunctionRef<'_>) -> Result<&'static RemoteFunction, RefusedCall> {
+    let entries = sorted_functions();
+
+    // This lookup runs for every call, so it does not collect the matches in a `Vec`.
+    match *wanted {
+        FunctionRef::Typed(type_name) => {
+            let start = entries.partition_point(|entry| entry.type_name < type_name);
+            let matches = entries[start..]
+                .iter()
+                .take_while(|entry| entry.type_name == type_name);
+            only_match(matches, wanted)
         }
         FunctionRef::Named { module, name, .. } => {
-            let is_in = |function: &RemoteFunction| {
-                function.module == *module
-                    || (!function.erlang.is_empty()
-                        && [*module, module.trim_start_matches("Elixir.")]
-                            .contains(&function.erlang))
-            };
-            first_two(
-                all.iter()
-                    .filter(|(function, _)| function.name == *name && is_in(function)),
-            )
+            let matches = entries
+                .iter()
+                .filter(|entry| entry.function.name == name && entry.function.is_in_module(module));
+            only_match(matches, wanted)
         }
-    };
-    match found {
-        (Some((one, _)), None) => Ok(one),
-        (None, _) => Err((
-            CallRefusal::Undef,
-            format!(
-                "there is no `#[remote]` function named `{wanted}`{}",
-                similar_functions_hint(wanted)
-            ),
-        )),
-        (Some((one, _)), Some((other, _))) => Err((
-            CallRefusal::Undef,
-            format!(
-                "two functions are named `{wanted}`, at {} and at {}: rename one of them",
-                one.place, other.place
-            ),
-        )),
     }
+}
+
+/// Returns the one function in `matches`, or refuses the call if there is none or more than one.
+fn only_match(
+    mut matches: impl Iterator<Item = &'static IndexedFunction>,
+    wanted: &FunctionRef<'_>,
+) -> Result<&'static RemoteFunction, RefusedCall> {
+    let Some(first) = matches.next() else {
+        let hint = similar_functions_hint(wanted);
+        let text = format!("there is no `#[remote]` function named `{wanted}`{hint}");
+        return Err((CallRefusal::Undef, text));
+    };
+
+    if let Some(second) = matches.next() {
+        let text = format!(
+            "two functions are named `{wanted}`, at {} and at {}: rename one of them",
+            first.function.place, second.function.place
+        );
+        return Err((CallRefusal::Undef, text));
+    }
+    Ok(first.function)
 }
 
 /// The paths of the user's functions in this executable.
@@ -155,24 +182,22 @@ pub fn user_function_paths() -> Vec<String> {
         .collect()
 }
 
-fn first_two<T>(mut items: impl Iterator<Item = T>) -> (Option<T>, Option<T>) {
-    (items.next(), items.next())
-}
-
 /// Formats the end of the error message for an unknown function: a list of the functions that have
 /// the same name in other modules.
 fn similar_functions_hint(wanted: &FunctionRef<'_>) -> String {
     let FunctionRef::Named { name, .. } = wanted else {
         return String::new();
     };
-    let others: Vec<_> = sorted_functions()
+
+    let similar_paths: Vec<_> = sorted_functions()
         .iter()
-        .filter(|(f, _)| f.name == *name)
-        .map(|(f, _)| format!("`{}::{}`", f.module, f.name))
+        .map(|entry| entry.function)
+        .filter(|function| function.name == *name)
+        .map(|function| format!("`{}::{}`", function.module, function.name))
         .collect();
-    if others.is_empty() {
+    if similar_paths.is_empty() {
         String::new()
     } else {
-        format!("; similar: {}", others.join(", "))
+        format!("; similar: {}", similar_paths.join(", "))
     }
 }

@@ -9,11 +9,13 @@
 //! after a [`message::ToOrigin::Bye`].
 //!
 //! Origin to peer: `Boot` (always the first frame, on standard input), `Call`, `Cast`, `Message`,
-//! `Halt`, `Shutdown`, `Input`, `EndOfInput`, `Ping`, `Barrier`, `Backtrace`, `Places`, `IsCaught`,
-//! `Stacks`, `Seen`, `Apply`. Peer to origin: `Hello` (always the first frame), `Started`, `Reply`,
-//! `Panic`, `Refused`, `Message`, `Note`, `Pong`, `Bye`, `Arrive`, `Withdraw`, `Lost`.
+//! `Halt`, `Shutdown`, `Input`, `EndOfInput`, `Ping`, `Barrier`, `Backtrace`, `AwaitLocations`,
+//! `IsCaught`, `Stacks`, `CrashSeen`, `Apply`.
 //!
-//! `Apply` and `Lost` go only to a build that [knows them](peer_base::os::reads_values).
+//! Peer to origin: `Hello` (always the first frame), `Started`, `Reply`, `Panic`, `Refused`,
+//! `Message`, `Note`, `Pong`, `Bye`, `Arrive`, `Withdraw`, `Lost`.
+//!
+//! `Apply` and `Lost` go only to a build that [knows them](peer_base::os::knows_value_encoding).
 
 pub mod dialect;
 pub mod frame;

@@ -1,5 +1,9 @@
 //! Parses the command line with which OTP starts a peer. It mixes `erl` flags with the program's
 //! own arguments.
+//!
+//! The words `-user peer` mark such a command line. Nothing marks the end of a flag's values, so
+//! the parser must know how many values each flag of `erl` takes. All other words belong to the
+//! program.
 
 use std::ffi::OsString;
 use std::net::{IpAddr, SocketAddr};
@@ -52,86 +56,129 @@ const FIXED_ARITY_FLAGS: [(&str, usize); 18] = [
 impl OtpCommandLine {
     /// Parses the process arguments. Returns `None` if they do not start an OTP peer.
     pub(super) fn parse(args: &[OsString]) -> Option<Self> {
-        let text = |at: usize| args.get(at).and_then(|arg| arg.to_str());
-        let user = (1..args.len())
-            .rev()
-            .find(|at| text(*at) == Some("-user") && text(at + 1) == Some("peer"))?;
-        let words_from = |first: usize| (first..).map_while(text).take_while(|word| !is_flag(word));
-        let (flags, program, consumed) = Default::default();
-        let mut found = Self {
-            flags,
+        let marker_position = (1..args.len()).rfind(|&position| {
+            word_at(args, position) == Some("-user") && word_at(args, position + 1) == Some("peer")
+        })?;
+
+        let mut parsed = Self {
+            flags: Vec::new(),
             connect: ControlTransport::StandardIo,
             control_pid: None,
-            args: program,
-            erl_arg_positions: consumed,
+            args: Vec::new(),
+            erl_arg_positions: Vec::new(),
         };
-        let mut at = 1;
-        while at < args.len() {
-            let flag = text(at).unwrap_or_default();
-            let values = match flag {
-                "-user" if at == user => 1,
-                // `-setcookie` can also have two values: a node name, and a cookie that applies
-                // only to that node.
-                "-setcookie" if text(at + 1).is_some_and(|node| node.contains('@')) => {
-                    words_from(at + 1).count().clamp(1, 2)
-                }
-                "-setcookie" => 1,
-                "-kernel" => (words_from(at + 1).count() / 2).max(1) * 2,
-                "-pa" | "-pz" => {
-                    let is_code = |word: &&str| word.ends_with("ebin") || Path::new(word).is_dir();
-                    1 + words_from(at + 2).take_while(is_code).count()
-                }
-                "-extra" if at > user => {
-                    found.erl_arg_positions.push(at);
-                    found.args.extend_from_slice(&args[at + 1..]);
-                    break;
-                }
-                "-origin" => {
-                    let port = text(at + 2).and_then(|port| port.parse().ok());
-                    let value = text(at + 1).unwrap_or_default();
-                    found.control_pid = decode_pid(value);
-                    match port.filter(|_| found.control_pid.is_none()) {
-                        Some(port) => {
-                            found.connect = ControlTransport::Tcp {
-                                addresses: parse_addresses(value, port),
-                                heartbeat: false,
-                            };
-                            2
-                        }
-                        None => 1,
-                    }
-                }
-                _ => match FIXED_ARITY_FLAGS.iter().find(|(fixed, _)| *fixed == flag) {
-                    Some((_, values)) => *values,
-                    None => {
-                        found.args.push(args[at].clone());
-                        at += 1;
-                        continue;
-                    }
-                },
+
+        let mut position = 1;
+        while position < args.len() {
+            let word = word_at(args, position).unwrap_or_default();
+            let following = &args[position + 1..];
+            if word == "-extra" && position > marker_position {
+                parsed.erl_arg_positions.push(position);
+                parsed.args.extend_from_slice(following);
+                break;
+            }
+
+            let value_count = match word {
+                "-user" if position == marker_position => Some(1),
+                "-origin" => Some(parsed.read_origin(following)),
+                _ => count_values(word, following),
             };
-            let end = (at + values + 1).min(args.len());
-            let values = args[at + 1..end]
+            if let Some(count) = value_count {
+                let values = following.get(..count).unwrap_or(following);
+                parsed.add_flag(position, word, values);
+                position += 1 + values.len();
+            } else {
+                parsed.args.push(args[position].clone());
+                position += 1;
+            }
+        }
+        Some(parsed)
+    }
+
+    /// Records the flag of `erl` at `position`, with the values that follow it.
+    fn add_flag(&mut self, position: usize, name: &str, values: &[OsString]) {
+        self.erl_arg_positions
+            .extend(position..=position + values.len());
+        self.flags.push(ErlFlag {
+            name: name.to_owned(),
+            values: values
                 .iter()
                 .map(|value| value.to_string_lossy().into_owned())
-                .collect();
-            found.flags.push(ErlFlag {
-                name: flag.to_owned(),
-                values,
-            });
-            found.erl_arg_positions.extend(at..end);
-            at = end;
-        }
-        Some(found)
+                .collect(),
+        });
     }
+
+    /// Reads the values of `-origin Pid` or `-origin Addresses Port` from the arguments that follow
+    /// the flag. Returns the number of values.
+    fn read_origin(&mut self, following: &[OsString]) -> usize {
+        let pid_or_addresses = word_at(following, 0).unwrap_or_default();
+        self.control_pid = decode_pid(pid_or_addresses);
+        if self.control_pid.is_some() {
+            return 1;
+        }
+
+        let Some(port) = word_at(following, 1).and_then(|port| port.parse().ok()) else {
+            return 1;
+        };
+        self.connect = ControlTransport::Tcp {
+            addresses: parse_addresses(pid_or_addresses, port),
+            heartbeat: false,
+        };
+        2
+    }
+}
+
+/// Returns how many of the `following` arguments are values of `flag`, or `None` if `flag` is not a
+/// known flag of `erl`. The count may exceed the number of arguments.
+fn count_values(flag: &str, following: &[OsString]) -> Option<usize> {
+    match flag {
+        "-setcookie" => {
+            // `-setcookie` can also have two values: a node name, and a cookie that applies only to
+            // that node.
+            let names_node = word_at(following, 0).is_some_and(|node| node.contains('@'));
+            if names_node && words_before_flag(following).count() >= 2 {
+                Some(2)
+            } else {
+                Some(1)
+            }
+        }
+        "-kernel" => {
+            // The values are pairs of a parameter's name and its value.
+            let pairs = words_before_flag(following).count() / 2;
+            Some(2 * pairs.max(1))
+        }
+        "-pa" | "-pz" => {
+            // The first word is always a value. Further words are values if they look like
+            // directories of Erlang code.
+            let after_first = following.get(1..).unwrap_or_default();
+            let directories = words_before_flag(after_first)
+                .take_while(|word| word.ends_with("ebin") || Path::new(word).is_dir());
+            Some(1 + directories.count())
+        }
+        _ => FIXED_ARITY_FLAGS
+            .iter()
+            .find(|(name, _)| *name == flag)
+            .map(|(_, count)| *count),
+    }
+}
+
+/// The argument at `position`, if there is one and it is UTF-8.
+fn word_at(args: &[OsString], position: usize) -> Option<&str> {
+    args.get(position)?.to_str()
+}
+
+/// The leading arguments, up to the first one that is a flag or is not UTF-8.
+fn words_before_flag(args: &[OsString]) -> impl Iterator<Item = &str> {
+    args.iter()
+        .map_while(|arg| arg.to_str())
+        .take_while(|word| !is_flag(word))
 }
 
 /// Decodes a pid from a base64-encoded Erlang term.
 fn decode_pid(text: &str) -> Option<Pid> {
-    Term::from_binary(&BASE64_STANDARD.decode(text).ok()?)
-        .ok()?
-        .get()
-        .ok()
+    let bytes = BASE64_STANDARD.decode(text).ok()?;
+    let term = Term::from_binary(&bytes).ok()?;
+    term.get().ok()
 }
 
 /// Parses the origin's comma-separated list of IP addresses, and adds `port` to each. Entries that
@@ -146,7 +193,8 @@ mod tests {
     use super::*;
 
     fn found(line: &str) -> Option<OtpCommandLine> {
-        OtpCommandLine::parse(&line.split(' ').map(OsString::from).collect::<Vec<_>>())
+        let args: Vec<_> = line.split(' ').map(OsString::from).collect();
+        OtpCommandLine::parse(&args)
     }
 
     #[test]
@@ -169,17 +217,20 @@ mod tests {
         assert_eq!(tcp.args, ["--port", "5", "x"]);
         assert_eq!(tcp.flags[5].values, ["A", "b"]);
         assert_eq!(tcp.erl_arg_positions, (1..13).collect::<Vec<_>>());
+
         let standard_io = found("db -user peer -setcookie c").unwrap();
         assert_eq!(
             (standard_io.connect, standard_io.args.len()),
             (ControlTransport::StandardIo, 0)
         );
         assert_eq!(standard_io.flags[1].values, ["c"]);
+
         let lists = found(
             "db -user peer -pa a/ebin / b/ebin x -kernel a 1 b 2 y -setcookie c z -extra -name n",
         )
         .unwrap();
         assert_eq!(lists.args, ["x", "y", "z", "-name", "n"]);
+
         // The value of `-origin` is `term_to_binary(self())` from a node `a@b`, in base64.
         let dist =
             found("db -sname x -user peer -origin g1h3A2FAYgAAAAUAAAAAAAAAAQ== -setcookie c")

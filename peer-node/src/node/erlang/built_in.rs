@@ -1,5 +1,8 @@
 //! Emulates the Erlang functions that OTP, Common Test and `erpc` call in every node, and a few
 //! that tests use.
+//!
+//! If this node is in a cluster, `distribution` answers the calls about that cluster first. So the
+//! answers here to `is_alive` and `nodes` are those of a node that is not distributed.
 
 use std::sync::{Arc, LazyLock};
 use std::time::Instant;
@@ -8,14 +11,15 @@ use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
 
 use super::exception::{self, EncodedException, encode_refusal};
-use crate::distribution;
+use super::terms::{atom, integer, pair, string};
+use crate::distribution::{self, Class};
 use crate::node::erlang_origin::cluster;
-use crate::node::erlang_origin::settings::{ClusterJoinError, full_name};
+use crate::node::erlang_origin::settings::{ClusterJoinError, NameKind, full_name};
 use crate::node::halt;
 use crate::node::runtime::NodeRuntime;
 use crate::protocol::wire::message::{CallRefusal, FunctionRef};
 use crate::term::reader::Reader;
-use crate::term::{Atom, Charlist, Term, tag};
+use crate::term::{Atom, Term, tag};
 
 /// The Erlang modules that contain the emulated functions.
 const EMULATED_MODULES: [&str; 10] = [
@@ -31,25 +35,37 @@ const EMULATED_MODULES: [&str; 10] = [
     "sys",
 ];
 
-/// The application environment, as entries of application, parameter name and value.
-static APPLICATION_ENV: Mutex<Vec<(Term, Term, Term)>> = Mutex::new(Vec::new());
+/// The exit status after a halt with a slogan, or with a status that is out of range.
+const FAILURE_STATUS: i32 = 1;
+
+/// A parameter that `application:set_env` has set.
+struct ApplicationParameter {
+    application: Term,
+    name: Term,
+    value: Term,
+}
+
+impl ApplicationParameter {
+    fn has_key(&self, application: &Term, name: &Term) -> bool {
+        self.application == *application && self.name == *name
+    }
+}
+
+static APPLICATION_ENV: Mutex<Vec<ApplicationParameter>> = Mutex::new(Vec::new());
 static WALL_CLOCK_START: LazyLock<Instant> = LazyLock::new(Instant::now);
 
-fn atom(name: &'static str) -> Term {
-    Term::Atom(Atom::new(name))
+/// Why an emulation returns no term.
+enum EmulationError {
+    /// There is no emulation for this function with these arguments.
+    NotEmulated,
+    BadArg,
+    Raised {
+        class: Class,
+        reason: Term,
+    },
 }
 
-fn pair(first: Term, second: Term) -> Term {
-    Term::Tuple(vec![first, second])
-}
-
-fn string(text: &str) -> Term {
-    Term::new(&Charlist::new(text)).unwrap_or_else(|_| Term::List(Vec::new()))
-}
-
-fn integer(number: impl TryInto<i64>) -> Term {
-    Term::Integer(number.try_into().unwrap_or(i64::MAX))
-}
+type EmulationResult = Result<Term, EmulationError>;
 
 /// The text of a list of characters, a binary or an atom.
 fn text(term: &Term) -> Option<String> {
@@ -71,139 +87,183 @@ pub(super) fn run_built_in(
     let Ok(Term::List(args)) = Term::decode(arguments) else {
         return None;
     };
-    let badarg = || Err(encode_refusal(CallRefusal::BadArg, "", function, arguments));
-    if let Some(answer) =
-        cluster(node).and_then(|cluster| cluster.member().run_node_function(module, name, &args))
-    {
-        return Some(Ok(
-            Term::decode(&threads::block_on(answer)).unwrap_or_else(|_| atom("ok"))
-        ));
+
+    match emulate(node, module, name, &args) {
+        Ok(result) => Some(Ok(result)),
+        Err(EmulationError::NotEmulated) => None,
+        Err(EmulationError::BadArg) => {
+            let exception = encode_refusal(CallRefusal::BadArg, "", function, arguments);
+            Some(Err(exception))
+        }
+        Err(EmulationError::Raised { class, reason }) => {
+            let exception = exception::encode_raised(class, reason, function, arguments);
+            Some(Err(exception))
+        }
     }
-    Some(Ok(match (*module, *name, &args[..]) {
-        ("erlang", "halt", []) | ("init", "stop", []) => stop_node(node, *name == "halt", 0),
-        ("erlang", "halt", [Term::Integer(status), ..])
-        | ("init", "stop", [Term::Integer(status)]) => {
-            stop_node(node, *name == "halt", i32::try_from(*status).unwrap_or(1))
+}
+
+fn emulate(node: &'static NodeRuntime, module: &str, name: &str, args: &[Term]) -> EmulationResult {
+    if let Some(cluster) = cluster(node) {
+        let pending_answer = cluster.member().run_node_function(module, name, args);
+        if let Some(pending_answer) = pending_answer {
+            return Ok(decode_answer(&threads::block_on(pending_answer)));
         }
-        ("erlang", "halt", [slogan, ..]) => {
-            node.print_note(&text(slogan).unwrap_or_else(|| slogan.to_string()));
-            stop_node(node, true, 1)
+    }
+
+    match (module, name, args) {
+        ("application", ..) => emulate_application(name, args),
+        ("code", ..) => emulate_code(name),
+        ("cover", "remote_start", _) => Ok(pair(atom("error"), atom("not_an_erlang_node"))),
+        ("erlang", ..) => emulate_erlang(node, name, args),
+        ("init", "stop", []) => Ok(init_stop(node, 0)),
+        ("init", "stop", [Term::Integer(status)]) => Ok(init_stop(node, exit_status(*status))),
+        ("io", "format" | "fwrite", _) => io_format(node, args),
+        ("net_kernel", "start", [Term::List(options)]) => net_kernel_start(node, options),
+        ("os", "getpid", []) => Ok(string(&std::process::id().to_string())),
+        ("os", "getenv", [variable, rest @ ..]) => Ok(os_getenv(variable, rest.first())),
+        ("sys", "get_state", _) => Ok(atom("ok")),
+        _ => Err(EmulationError::NotEmulated),
+    }
+}
+
+/// Runs the function `name` of the module `erlang`.
+fn emulate_erlang(node: &NodeRuntime, name: &str, args: &[Term]) -> EmulationResult {
+    match (name, args) {
+        ("halt", []) => halt::halt(0),
+        ("halt", [Term::Integer(status), ..]) => halt::halt(exit_status(*status)),
+        ("halt", [slogan, ..]) => {
+            let slogan = text(slogan).unwrap_or_else(|| slogan.to_string());
+            node.print_note(&slogan);
+            halt::halt(FAILURE_STATUS)
         }
-        ("erlang", "throw" | "exit" | "error", [reason]) => {
-            return Some(Err(exception::encode_raised(
-                name,
-                reason.clone(),
-                function,
-                arguments,
-            )));
+        ("throw" | "exit" | "error", [reason]) => Err(EmulationError::Raised {
+            class: Class::of(name),
+            reason: reason.clone(),
+        }),
+        ("node", []) => Ok(atom(node.name.clone())),
+        ("is_alive", []) => Ok(atom("false")),
+        ("nodes", []) => Ok(Term::List(Vec::new())),
+        ("nodes", [kinds]) => {
+            let own_name = Atom::new(node.name.clone());
+            let connected = Vec::new();
+            distribution::nodes_of_kinds(kinds, &own_name, connected).ok_or(EmulationError::BadArg)
         }
-        ("erlang", "node", []) => Term::Atom(Atom::new(node.name.clone())),
-        ("erlang", "is_alive", []) => atom("false"),
-        ("net_kernel", "start", [Term::List(options)]) => match options.first() {
-            Some(Term::Atom(name)) => {
-                match become_distributed(node, name.as_str(), options.contains(&atom("longnames")))
-                {
-                    Ok(pid) => pair(atom("ok"), pid),
-                    Err(why) => pair(atom("error"), string(&why.to_string())),
-                }
-            }
-            _ => return Some(badarg()),
+        ("whereis", [_]) => Ok(atom("undefined")),
+        ("statistics", [Term::Atom(item)]) if item == "wall_clock" => {
+            let total = integer(WALL_CLOCK_START.elapsed().as_millis());
+            let since_last_call = integer(0);
+            Ok(pair(total, since_last_call))
+        }
+        ("system_info", [Term::Atom(item)]) => system_info(item.as_str()),
+        _ => Err(EmulationError::NotEmulated),
+    }
+}
+
+fn system_info(item: &str) -> EmulationResult {
+    match item {
+        "otp_release" => Ok(string("rust")),
+        "process_count" => Ok(integer(0)),
+        "schedulers" | "schedulers_online" | "logical_processors" => {
+            let processors = std::thread::available_parallelism().map_or(1, usize::from);
+            Ok(integer(processors))
+        }
+        _ => Err(EmulationError::BadArg),
+    }
+}
+
+/// Pretends that the function `name` of the module `code` has succeeded. A Rust node loads no code.
+fn emulate_code(name: &str) -> EmulationResult {
+    match name {
+        "add_path" | "add_patha" | "add_pathz" => Ok(atom("true")),
+        "add_paths" | "add_pathsa" | "add_pathsz" => Ok(atom("ok")),
+        "is_sticky" | "unstick_mod" | "stick_mod" => Ok(atom("true")),
+        _ => Err(EmulationError::NotEmulated),
+    }
+}
+
+/// Runs the function `name` of the module `application`.
+fn emulate_application(name: &str, args: &[Term]) -> EmulationResult {
+    match (name, args) {
+        ("ensure_all_started", _) => Ok(pair(atom("ok"), Term::List(Vec::new()))),
+        ("ensure_started" | "start", _) => Ok(atom("ok")),
+        ("set_env", [application, parameter, value, ..]) => {
+            set_env(application, parameter, value);
+            Ok(atom("ok"))
+        }
+        ("get_env", [application, parameter]) => match get_env(application, parameter) {
+            Some(value) => Ok(pair(atom("ok"), value)),
+            None => Ok(atom("undefined")),
         },
-        ("erlang", "nodes", [kinds]) => {
-            return Some(
-                distribution::nodes_of_kinds(kinds, &Atom::new(node.name.clone()), Vec::new())
-                    .map_or_else(badarg, Ok),
-            );
+        ("get_env", [application, parameter, default, ..]) => {
+            Ok(get_env(application, parameter).unwrap_or_else(|| default.clone()))
         }
-        ("erlang", "nodes", []) => Term::List(Vec::new()),
-        ("erlang", "whereis", [_]) => atom("undefined"),
-        ("erlang", "statistics", [Term::Atom(what)]) if what == "wall_clock" => {
-            pair(integer(WALL_CLOCK_START.elapsed().as_millis()), integer(0))
-        }
-        ("erlang", "system_info", [Term::Atom(what)]) => match what.as_str() {
-            "otp_release" => string("rust"),
-            "process_count" => integer(0),
-            "schedulers" | "schedulers_online" | "logical_processors" => {
-                integer(std::thread::available_parallelism().map_or(1, usize::from))
-            }
-            _ => return Some(badarg()),
-        },
-        ("os", "getpid", []) => string(&std::process::id().to_string()),
-        ("os", "getenv", [name, default @ ..]) => {
-            match text(name).and_then(|name| std::env::var(name).ok()) {
-                Some(value) => string(&value),
-                None => default.first().cloned().unwrap_or_else(|| atom("false")),
-            }
-        }
-        (
-            "code",
-            "add_path" | "add_patha" | "add_pathz" | "is_sticky" | "unstick_mod" | "stick_mod",
-            _,
-        ) => atom("true"),
-        ("code", "add_paths" | "add_pathsa" | "add_pathsz", _) => atom("ok"),
-        ("cover", "remote_start", _) => pair(atom("error"), atom("not_an_erlang_node")),
-        ("application", "ensure_all_started", _) => pair(atom("ok"), Term::List(Vec::new())),
-        ("application", "ensure_started" | "start", _) => atom("ok"),
-        ("application", "set_env", [app, name, value, ..]) => {
-            let mut all = APPLICATION_ENV.lock();
-            all.retain(|(its_app, its_name, _)| (its_app, its_name) != (app, name));
-            all.push((app.clone(), name.clone(), value.clone()));
-            atom("ok")
-        }
-        ("application", "get_env", [app, name, default @ ..]) => {
-            let all = APPLICATION_ENV.lock();
-            match all
-                .iter()
-                .find(|(its_app, its_name, _)| (its_app, its_name) == (app, name))
-            {
-                Some((_, _, value)) if default.is_empty() => pair(atom("ok"), value.clone()),
-                Some((_, _, value)) => value.clone(),
-                None => default
-                    .first()
-                    .cloned()
-                    .unwrap_or_else(|| atom("undefined")),
-            }
-        }
-        ("sys", "get_state", _) => atom("ok"),
-        // Send the format string and the values in the I/O request, as an Erlang node does. The
-        // origin then formats the text.
-        ("io", "format" | "fwrite", [format]) => {
-            return Some(Ok(io_format(node, format.clone(), Term::List(Vec::new()))));
-        }
-        (
-            "io",
-            "format" | "fwrite",
-            [format, Term::List(values)] | [_, format, Term::List(values)],
-        ) => {
-            return Some(Ok(io_format(
-                node,
-                format.clone(),
-                Term::List(values.clone()),
-            )));
-        }
-        _ => return None,
-    }))
+        _ => Err(EmulationError::NotEmulated),
+    }
+}
+
+fn set_env(application: &Term, name: &Term, value: &Term) {
+    let mut parameters = APPLICATION_ENV.lock();
+    parameters.retain(|parameter| !parameter.has_key(application, name));
+    parameters.push(ApplicationParameter {
+        application: application.clone(),
+        name: name.clone(),
+        value: value.clone(),
+    });
+}
+
+fn get_env(application: &Term, name: &Term) -> Option<Term> {
+    APPLICATION_ENV
+        .lock()
+        .iter()
+        .find(|parameter| parameter.has_key(application, name))
+        .map(|parameter| parameter.value.clone())
+}
+
+fn os_getenv(variable: &Term, default: Option<&Term>) -> Term {
+    let value = text(variable).and_then(|name| std::env::var(name).ok());
+    match (value, default) {
+        (Some(value), _) => string(&value),
+        (None, Some(default)) => default.clone(),
+        (None, None) => atom("false"),
+    }
+}
+
+/// Runs `net_kernel:start([Name | Options])`.
+fn net_kernel_start(node: &'static NodeRuntime, options: &[Term]) -> EmulationResult {
+    let Some(Term::Atom(name)) = options.first() else {
+        return Err(EmulationError::BadArg);
+    };
+    let name_kind = if options.contains(&atom("longnames")) {
+        NameKind::Long
+    } else {
+        NameKind::Short
+    };
+
+    match become_distributed(node, name.as_str(), name_kind) {
+        Ok(pid) => Ok(pair(atom("ok"), pid)),
+        Err(error) => Ok(pair(atom("error"), string(&error.to_string()))),
+    }
 }
 
 fn cluster(node: &NodeRuntime) -> Option<&Arc<distribution::Node>> {
     node.erlang.as_ref()?.cluster.get()
 }
 
-/// Makes a running node join a cluster.
+/// Makes a running node join a cluster, and returns a pid on the new cluster node.
 fn become_distributed(
     node: &'static NodeRuntime,
     name: &str,
-    is_long: bool,
+    name_kind: NameKind,
 ) -> Result<Term, ClusterJoinError> {
-    let Some(erlang) = node
-        .erlang
-        .as_ref()
-        .filter(|erlang| erlang.cluster.get().is_none())
-    else {
-        return Err(ClusterJoinError::AlreadyJoined);
+    let erlang = match &node.erlang {
+        Some(erlang) if erlang.cluster.get().is_none() => erlang,
+        _ => return Err(ClusterJoinError::AlreadyJoined),
     };
-    let joined = cluster::join(&full_name(name, is_long, None)?, &erlang.settings)?;
+
+    let name = full_name(name, name_kind, None)?;
+    let joined = cluster::join(&name, &erlang.settings)?;
     let pid = Term::Pid(joined.process().pid().clone());
+
     // A concurrent call may have joined under another name in the meantime.
     erlang
         .cluster
@@ -212,41 +272,64 @@ fn become_distributed(
     Ok(pid)
 }
 
-fn io_format(node: &'static NodeRuntime, format: Term, values: Term) -> Term {
-    let Some(erlang) = &node.erlang else {
-        return atom("ok");
+/// Runs `io:format`. Like an Erlang node, this node sends the format string and the values in an
+/// I/O request, and the origin formats the text.
+fn io_format(node: &'static NodeRuntime, args: &[Term]) -> EmulationResult {
+    let (format, values) = match args {
+        [format] => (format, Vec::new()),
+        [format, Term::List(values)] => (format, values.clone()),
+        [_device, format, Term::List(values)] => (format, values.clone()),
+        _ => return Err(EmulationError::NotEmulated),
     };
+    let Some(erlang) = &node.erlang else {
+        return Ok(atom("ok"));
+    };
+
     // Send the node's pending output first, to keep the order.
     erlang.console.queue_output(&node.out);
-    let request = vec![
+    let request = Term::Tuple(vec![
         atom("put_chars"),
         atom("unicode"),
         atom("io_lib"),
         atom("format"),
-        Term::List(vec![format, values]),
-    ];
-    let answer = erlang
-        .console
-        .queue_io_request(&node.out, &Term::Tuple(request));
+        Term::List(vec![format.clone(), Term::List(values)]),
+    ]);
+    let pending_answer = erlang.console.queue_io_request(&node.out, &request);
     node.out.flush();
-    let answer = threads::block_on(answer).unwrap_or_default();
-    Term::decode(&answer).unwrap_or_else(|_| atom("ok"))
+
+    let answer = threads::block_on(pending_answer).unwrap_or_default();
+    Ok(decode_answer(&answer))
 }
 
-/// Ends the node, either at once or after running its stop hooks. The hooks run on another thread,
-/// so that this thread can still send the reply to the Erlang caller.
-fn stop_node(node: &'static NodeRuntime, at_once: bool, status: i32) -> Term {
-    if at_once || threads::spawn("peer-stop", move || halt::shut_down(node, status)).is_err() {
+/// Decodes an encoded term. An empty or invalid answer counts as `ok`.
+fn decode_answer(answer: &[u8]) -> Term {
+    Term::decode(answer).unwrap_or_else(|_| atom("ok"))
+}
+
+/// Ends the node after running its stop hooks. The hooks run on another thread, so that this thread
+/// can still send the reply to the Erlang caller. Without that thread, the node halts at once.
+fn init_stop(node: &'static NodeRuntime, status: i32) -> Term {
+    let spawned = threads::spawn("peer-stop", move || halt::shut_down(node, status));
+    if spawned.is_err() {
         halt::halt(status);
     }
     atom("ok")
 }
 
-/// A module, a function and encoded arguments.
-type ResolvedApply = (String, String, Vec<u8>);
+fn exit_status(requested: i64) -> i32 {
+    i32::try_from(requested).unwrap_or(FAILURE_STATUS)
+}
+
+/// The call that `erlang:apply` stands for.
+pub(super) struct ResolvedApply {
+    pub(super) module: String,
+    pub(super) name: String,
+    /// The encoded argument list.
+    pub(super) arguments: Vec<u8>,
+}
 
 /// Resolves a call to `erlang:apply` into the function to call and its arguments. Returns a
-/// `badfun` exception for a fun that only Erlang can run.
+/// `badfun` exception for a fun that only Erlang can run, and `None` for any other call.
 pub(super) fn resolve_apply(
     function: &FunctionRef<'_>,
     arguments: &[u8],
@@ -262,30 +345,37 @@ pub(super) fn resolve_apply(
     let Ok(Term::List(args)) = Term::decode(arguments) else {
         return None;
     };
-    let (module, name, list) = match &args[..] {
-        [Term::Atom(module), Term::Atom(name), list] => {
-            (module.as_str().to_owned(), name.as_str().to_owned(), list)
+    let (applied_arguments, applied_function) = args.split_last()?;
+
+    let (module, name) = match applied_function {
+        [Term::Atom(module), Term::Atom(name)] => {
+            (module.as_str().to_owned(), name.as_str().to_owned())
         }
-        [Term::Function(fun), list] => match parse_external_fun(fun) {
-            Some((module, name)) => (module, name, list),
-            None => {
+        [Term::Function(fun)] => {
+            let Some(module_and_name) = parse_external_fun(fun) else {
                 let reason = pair(atom("badfun"), Term::Function(fun.clone()));
-                return Some(Err(exception::encode_error(reason, function, arguments)));
-            }
-        },
+                let exception = exception::encode_raised(Class::Error, reason, function, arguments);
+                return Some(Err(exception));
+            };
+            module_and_name
+        }
         _ => return None,
     };
+
     let mut arguments = Vec::new();
-    list.append(&mut arguments);
-    Some(Ok((module, name, arguments)))
+    applied_arguments.append(&mut arguments);
+    Some(Ok(ResolvedApply {
+        module,
+        name,
+        arguments,
+    }))
 }
 
 /// The module and the name of an external fun, `fun M:F/A`. Returns `None` for other funs, whose
 /// code only Erlang can run.
 fn parse_external_fun(fun: &[u8]) -> Option<(String, String)> {
     let mut reader = Reader::new(fun.strip_prefix(&[tag::EXPORT])?);
-    Some((
-        reader.atom().ok()?.into_owned(),
-        reader.atom().ok()?.into_owned(),
-    ))
+    let module = reader.atom().ok()?;
+    let name = reader.atom().ok()?;
+    Some((module.into_owned(), name.into_owned()))
 }

@@ -1,15 +1,18 @@
 //! Builds the exceptions that an Erlang caller receives: for a panic, for an undefined function, or
 //! because the function raised one explicitly.
-
-use serde::Serialize;
+//!
+//! The stack of each exception has one frame, that of the called function. So the functions here
+//! take that function and its encoded argument list.
 
 use peer_base::diag::location::Location;
+use serde::Serialize;
 
+use super::terms::{atom, binary, pair};
 use crate::diag::error::Class;
 use crate::diag::panic::RemotePanic;
 use crate::protocol::wire::message::{CallRefusal, FunctionRef};
+use crate::term::Term;
 use crate::term::reader::{Reader, Token};
-use crate::term::{Atom, Term};
 
 /// The unwind payload with which [`raise`] passes an exception to the caller.
 pub(super) struct RaisePayload {
@@ -43,30 +46,55 @@ pub fn raise(class: Class, reason: &impl Serialize) -> ! {
     std::panic::resume_unwind(Box::new(RaisePayload { class, reason }))
 }
 
-/// The name of an exception class, and the encoded `{Reason, Stack}`.
-pub(super) type EncodedException = (&'static str, Vec<u8>);
-
-fn encode_exception(class: Class, reason: Term, stack: Vec<Term>) -> EncodedException {
-    let mut payload = Vec::new();
-    Term::Tuple(vec![reason, Term::List(stack)]).append(&mut payload);
-    (class.name(), payload)
+pub(super) struct EncodedException {
+    pub(super) class: Class,
+    /// The encoded term `{Reason, Stack}`.
+    pub(super) reason_and_stack: Vec<u8>,
 }
 
-fn atom(name: impl Into<String>) -> Term {
-    Term::Atom(Atom::new(name.into()))
+fn encode_exception(class: Class, reason: Term, frame: Term) -> EncodedException {
+    let stack = Term::List(vec![frame]);
+    let mut reason_and_stack = Vec::new();
+    pair(reason, stack).append(&mut reason_and_stack);
+    EncodedException {
+        class,
+        reason_and_stack,
+    }
 }
 
 /// Builds an Erlang stack frame: the module, the function, its arity or arguments, and the source
 /// location.
-fn stack_frame(function: &FunctionRef<'_>, arguments: Term, place: Vec<Term>) -> Term {
+fn stack_frame(function: &FunctionRef<'_>, arguments: Term, location: Vec<Term>) -> Term {
     let [module, name] = function.module_and_name();
-    Term::Tuple(vec![atom(module), atom(name), arguments, Term::List(place)])
+    Term::Tuple(vec![
+        atom(module.to_owned()),
+        atom(name.to_owned()),
+        arguments,
+        Term::List(location),
+    ])
+}
+
+/// Converts `file:line:column` to `[{file, File}, {line, Line}]`. Other text gives an empty list.
+fn location_terms(location: &str) -> Vec<Term> {
+    let Some(Location { file, line, .. }) = Location::parse(location) else {
+        return Vec::new();
+    };
+
+    let file_chars = file
+        .chars()
+        .map(|char| Term::Integer(u32::from(char).into()))
+        .collect();
+    vec![
+        pair(atom("file"), Term::List(file_chars)),
+        pair(atom("line"), Term::Integer(line.into())),
+    ]
 }
 
 /// The number of arguments in an encoded argument list.
 pub(super) fn arity(arguments: &[u8]) -> usize {
     match Reader::new(arguments).next() {
         Ok(Token::List(items)) => items,
+        // Erlang encodes a list of small integers as a string, with one byte for each.
         Ok(Token::Text(bytes)) => bytes.len(),
         _ => 0,
     }
@@ -78,11 +106,7 @@ fn arity_term(arguments: &[u8]) -> Term {
 
 impl RaisePayload {
     pub(super) fn encode(self, function: &FunctionRef<'_>, arguments: &[u8]) -> EncodedException {
-        encode_exception(
-            self.class,
-            self.reason,
-            vec![stack_frame(function, arity_term(arguments), Vec::new())],
-        )
+        encode_raised(self.class, self.reason, function, arguments)
     }
 }
 
@@ -93,56 +117,22 @@ pub(super) fn encode_panic(
     function: &FunctionRef<'_>,
     arguments: &[u8],
 ) -> EncodedException {
-    let place = match Location::parse(panic.location()) {
-        Some(Location { file, line, .. }) => {
-            let file = file
-                .chars()
-                .map(|char| Term::Integer(u32::from(char).into()))
-                .collect();
-            [
-                ("file", Term::List(file)),
-                ("line", Term::Integer(line.into())),
-            ]
-            .map(|(name, value)| Term::Tuple(vec![atom(name), value]))
-            .into()
-        }
-        None => Vec::new(),
-    };
-    let reason = Term::Tuple(vec![
-        atom("rust_panic"),
-        Term::Binary(panic.message().as_bytes().to_vec()),
-    ]);
-    encode_exception(
-        Class::Error,
-        reason,
-        vec![stack_frame(function, arity_term(arguments), place)],
-    )
+    let reason = pair(atom("rust_panic"), binary(panic.message()));
+    let location = location_terms(panic.location());
+    let frame = stack_frame(function, arity_term(arguments), location);
+    encode_exception(Class::Error, reason, frame)
 }
 
-/// Builds the exception that a call to `erlang:throw`, `erlang:exit` or `erlang:error` raises.
+/// Builds an exception that `function` raises, as `erlang:throw`, `erlang:exit` and `erlang:error`
+/// do.
 pub(super) fn encode_raised(
-    class: &str,
+    class: Class,
     reason: Term,
     function: &FunctionRef<'_>,
     arguments: &[u8],
 ) -> EncodedException {
-    encode_exception(
-        Class::of(class),
-        reason,
-        vec![stack_frame(function, arity_term(arguments), Vec::new())],
-    )
-}
-
-pub(super) fn encode_error(
-    reason: Term,
-    function: &FunctionRef<'_>,
-    arguments: &[u8],
-) -> EncodedException {
-    encode_exception(
-        Class::Error,
-        reason,
-        vec![stack_frame(function, arity_term(arguments), Vec::new())],
-    )
+    let frame = stack_frame(function, arity_term(arguments), Vec::new());
+    encode_exception(class, reason, frame)
 }
 
 /// Builds the exception for a refused call. The reason is `undef` or `badarg` as in Erlang, or
@@ -156,12 +146,10 @@ pub(super) fn encode_refusal(
     let reason = match refusal {
         CallRefusal::Undef => atom("undef"),
         CallRefusal::BadArg => atom("badarg"),
-        _ => Term::Tuple(vec![atom("peer"), Term::Binary(text.as_bytes().to_vec())]),
+        _ => pair(atom("peer"), binary(text)),
     };
+
     let arguments = Term::decode(arguments).unwrap_or_else(|_| arity_term(arguments));
-    encode_exception(
-        Class::Error,
-        reason,
-        vec![stack_frame(function, arguments, Vec::new())],
-    )
+    let frame = stack_frame(function, arguments, Vec::new());
+    encode_exception(Class::Error, reason, frame)
 }

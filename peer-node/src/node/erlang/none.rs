@@ -6,6 +6,7 @@ use peer_base::os::BeforeMain;
 
 use crate::node::boot::PreparedNode;
 use crate::node::runtime::NodeRuntime;
+use crate::protocol::link::blocking::QueueLevel;
 use crate::protocol::wire::message::{FunctionRef, ToPeer};
 
 pub(crate) fn offer_functions() {}
@@ -20,6 +21,6 @@ pub(super) fn intercept(_: &NodeRuntime, _: &ToPeer<'_>, _: &[u8]) -> bool {
     false
 }
 
-pub(super) fn run(_: &NodeRuntime, _: Option<u64>, _: &FunctionRef<'_>, _: &[u8]) -> bool {
-    true
+pub(super) fn run(_: &NodeRuntime, _: Option<u64>, _: &FunctionRef<'_>, _: &[u8]) -> QueueLevel {
+    QueueLevel::HasRoom
 }

@@ -1,5 +1,9 @@
 //! Makes this node join the cluster of its Erlang origin. This module can also relay the control
 //! connection through Erlang distribution.
+//!
+//! With a relay, the node writes the terms of OTP's `peer` protocol to a local socket. The relay is
+//! an Erlang process of this node, which sends each term on as an ordinary Erlang message. Only the
+//! replies to I/O requests come back through the socket.
 
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
@@ -9,72 +13,62 @@ use peer_base::util::threads;
 use peer_base::util::timeouts::{CALL_TIMEOUT, Deadline};
 
 use super::settings::{ClusterJoinError, ErlSettings};
-use crate::diag::error::Error;
+use crate::diag::error::{Error, ErrorKind};
 use crate::distribution::{self, InboxEvent, LocalNodeHandle, PidOrName, Process, encoded};
 use crate::protocol::erlang::term_socket::TermSocket;
 use crate::term::reader::Reader;
 use crate::term::{Pid, Term};
+
+/// The two sides between which a control connection is relayed.
+pub(in crate::node) struct ControlRelay {
+    /// The Erlang process that controls this node.
+    pub(in crate::node) origin: Pid,
+    /// One end of a socket pair. The node uses the other end as its control connection.
+    pub(in crate::node) socket: UnixStream,
+}
 
 /// Joins the cluster of the origin.
 pub(in crate::node) fn join(
     name: &str,
     settings: &ErlSettings,
 ) -> Result<Arc<distribution::Node>, ClusterJoinError> {
-    threads::block_on(settings.node_options(name)?.start())
-        .map(Arc::new)
-        .map_err(ClusterJoinError::Start)
+    let options = settings.node_options(name)?;
+    let node = threads::block_on(options.start()).map_err(ClusterJoinError::Start)?;
+    Ok(Arc::new(node))
 }
 
-/// Relays the control connection between this node and the Erlang process `origin`. Calls `lost`
-/// when either side ends.
+/// Relays the control connection between this node and its origin. Calls `on_lost` when either side
+/// ends.
 pub(in crate::node) fn spawn_control_relay(
     node: Arc<distribution::Node>,
-    origin: Pid,
-    socket: UnixStream,
-    lost: fn() -> !,
+    control: ControlRelay,
+    on_lost: fn() -> !,
 ) {
     io_thread::spawn(async move {
         // Ignore the result. Once the relay has ended, with or without an error, the origin is
         // unreachable and this node must exit.
-        let _ = relay(&node, &origin, socket).await;
-        lost()
+        let _ = relay(&node, &control.origin, control.socket).await;
+        on_lost()
     });
 }
 
 async fn relay(node: &distribution::Node, origin: &Pid, socket: UnixStream) -> Result<(), Error> {
-    let failed = |error| {
-        Error::new(
-            crate::diag::error::ErrorKind::Io,
-            "reaching the origin",
-            format!("{error}"),
-        )
-    };
-    let mut socket = TermSocket::new(socket).map_err(failed)?;
-    let (member, mut process) = (node.member(), node.process());
+    let mut socket = TermSocket::new(socket).map_err(socket_error)?;
+    let member = node.member();
+    let mut process = node.process();
     process.monitor(origin).await?;
-    let request = encoded::atom("group_leader");
-    let leader = process
-        .ask(
-            &origin.node,
-            &PidOrName::Pid(origin.clone()),
-            &request,
-            CALL_TIMEOUT,
-        )
-        .await?;
-    let leader = match Term::decode(&leader) {
-        Ok(Term::Pid(leader)) => leader,
-        _ => origin.clone(),
-    };
+    let group_leader = ask_for_group_leader(&mut process, origin).await?;
+
     loop {
         tokio::select! {
-            sent = socket.next() => match sent {
-                Some(term) => forward(&member, &process, origin, &leader, &term).await,
+            from_node = socket.next() => match from_node {
+                Some(term) => forward(&member, &process, origin, &group_leader, &term).await,
                 None => return Ok(()),
             },
             event = process.next(Deadline::at(None), |_| true) => match event {
                 Some(InboxEvent::Message(message)) => {
                     if let Some(reply) = convert_io_reply(&message) {
-                        socket.send(&reply).await.map_err(failed)?;
+                        socket.send(&reply).await.map_err(socket_error)?;
                     }
                 }
                 Some(InboxEvent::Down { .. }) | None => return Ok(()),
@@ -84,32 +78,52 @@ async fn relay(node: &distribution::Node, origin: &Pid, socket: UnixStream) -> R
     }
 }
 
+fn socket_error(error: std::io::Error) -> Error {
+    Error::new(ErrorKind::Io, "reaching the origin", error.to_string())
+}
+
+/// Returns the Erlang process that serves this node's I/O requests. That is `origin` itself, unless
+/// `origin` names another one.
+async fn ask_for_group_leader(process: &mut Process, origin: &Pid) -> Result<Pid, Error> {
+    let server = PidOrName::Pid(origin.clone());
+    let request = encoded::atom("group_leader");
+    let answer = process
+        .ask(&origin.node, &server, &request, CALL_TIMEOUT)
+        .await?;
+
+    match Term::decode(&answer) {
+        Ok(Term::Pid(group_leader)) => Ok(group_leader),
+        _ => Ok(origin.clone()),
+    }
+}
+
 /// Forwards a term from the node: a `started` notice, an I/O request, or a message. As in Erlang,
 /// the term is lost if the destination node cannot be reached.
 async fn forward(
     member: &LocalNodeHandle,
     process: &Process,
     origin: &Pid,
-    leader: &Pid,
+    group_leader: &Pid,
     term: &[u8],
 ) {
     let Ok(Term::Tuple(mut parts)) = Term::decode(term) else {
         return;
     };
-    let Some(Term::Atom(name)) = parts.first().cloned() else {
+    let [Term::Atom(tag), fields @ ..] = parts.as_mut_slice() else {
         return;
     };
-    match (name.as_str(), parts.len()) {
+
+    match (tag.as_str(), fields) {
         ("started", _) => member.send(origin, term.to_vec()).await,
-        ("io_request", 4) => {
-            parts[1] = Term::Pid(process.pid().clone());
-            member
-                .send(leader, encoded::term(&Term::Tuple(parts)))
-                .await;
+        ("io_request", [from, _reply_as, _request]) => {
+            // The group leader replies to `from`, so that must be the relay.
+            *from = Term::Pid(process.pid().clone());
+            let request = encoded::term(&Term::Tuple(parts));
+            member.send(group_leader, request).await;
         }
-        ("message", 3) => {
-            let content = encoded::term(&parts[2]);
-            match &parts[1] {
+        ("message", [to, content]) => {
+            let content = encoded::term(content);
+            match to {
                 Term::Pid(to) => member.send(to, content).await,
                 Term::Atom(to) => member.send_to_name(&origin.node, to, content).await,
                 _ => {}
@@ -120,17 +134,23 @@ async fn forward(
 }
 
 /// Converts `{io_reply, ReplyAs, Reply}` to the form that the node expects, which has an extra
-/// element for the requesting process.
+/// element for the requesting process. Returns `None` for any other message.
 fn convert_io_reply(message: &[u8]) -> Option<Vec<u8>> {
-    let mut parts = Reader::new(message);
-    if parts.tuple().ok()? != 3 || parts.atom().ok()? != "io_reply" {
+    let mut reader = Reader::new(message);
+    let size = reader.tuple().ok()?;
+    let tag = reader.atom().ok()?;
+    if size != 3 || tag != "io_reply" {
         return None;
     }
-    let (reference, reply) = (parts.skip().ok()?, parts.skip().ok()?);
+    let reply_as = reader.skip().ok()?;
+    let reply = reader.skip().ok()?;
+
+    // The node ignores the requesting process, so an empty list takes its place.
+    let from = encoded::list(&[]);
     Some(encoded::tuple(&[
         &encoded::atom("io_reply"),
-        &encoded::list(&[]),
-        reference,
+        &from,
+        reply_as,
         reply,
     ]))
 }

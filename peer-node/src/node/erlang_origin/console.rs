@@ -28,9 +28,11 @@ pub(in crate::node) const CRASH_DUMP_VARIABLE: &str = "ERL_CRASH_DUMP";
 
 /// The maximum number of output bytes that are read for one print request.
 const CHUNK_BYTES: usize = 16 << 10;
-/// The capacity of a pipe, in bytes. One call of `print` or `taken` reads at most this much,
-/// because the process may never stop writing.
+/// The capacity of a pipe, in bytes.
 const PIPE_CAPACITY: usize = 64 << 10;
+/// One call of `queue_output` or `take_output` reads at most a full pipe, because the process may
+/// never stop writing.
+const MAX_CHUNKS: usize = PIPE_CAPACITY / CHUNK_BYTES;
 
 pub(in crate::node) struct ErlangConsole {
     /// The read end of the pipe that receives standard output and standard error.
@@ -46,16 +48,36 @@ struct ConsoleOutputPipe {
     partial: Vec<u8>,
 }
 
+impl ConsoleOutputPipe {
+    /// Returns the bytes that were held back, followed by `chunk`. An incomplete UTF-8 character at
+    /// the end of otherwise valid text is held back for the next call.
+    fn complete_characters(&mut self, chunk: &[u8]) -> Vec<u8> {
+        let mut bytes = std::mem::take(&mut self.partial);
+        bytes.extend_from_slice(chunk);
+
+        if let Err(error) = std::str::from_utf8(&bytes) {
+            let ends_inside_character = error.error_len().is_none();
+            if ends_inside_character {
+                self.partial = bytes.split_off(error.valid_up_to());
+            }
+        }
+        bytes
+    }
+}
+
 impl ErlangConsole {
     pub(in crate::node) fn new(pipe: OwnedFd) -> io::Result<Self> {
+        // Make the pipe non-blocking, because it is also read when it may be empty.
         rustix::io::ioctl_fionbio(&pipe, true)?;
+
         // Leak the descriptor, because the crash handler also reads it and may run at any time.
         let pipe: &'static OwnedFd = Box::leak(Box::new(pipe));
         if let Some(file) = std::env::var_os(CRASH_DUMP_VARIABLE)
-            .and_then(|file| CString::new(file.into_encoded_bytes()).ok())
+            && let Ok(file) = CString::new(file.into_encoded_bytes())
         {
             os::save_output_on_crash(file, pipe);
         }
+
         let output = Mutex::new(ConsoleOutputPipe {
             pipe,
             partial: Vec::new(),
@@ -74,29 +96,8 @@ impl ErlangConsole {
             // handlers. It would not install them if other handlers already existed.
             os::install_crash_handlers();
         }
-        let relay = move || {
-            loop {
-                let pipe = self.output.lock().pipe;
-                let mut polled = [PollFd::new(pipe, PollFlags::IN)];
-                // Fails only if a signal interrupts it.
-                let _ = poll(&mut polled, None);
-                if polled[0].revents() == PollFlags::HUP {
-                    return; // The program has closed or redirected its output.
-                }
-                let printed = self.queue_output(out);
-                out.flush();
-                // Wait for the origin's answer before sending more, so that the node cannot send
-                // output faster than the origin prints it. If the origin does not answer in time,
-                // continue anyway.
-                if let Some(printed) = printed {
-                    let _ = threads::block_on(io_thread::within(
-                        Deadline::after(CALL_TIMEOUT),
-                        printed,
-                    ));
-                }
-            }
-        };
-        if let Err(error) = threads::spawn("peer-console", relay) {
+
+        if let Err(error) = threads::spawn("peer-console", move || self.relay(out)) {
             let effect = "the node's output now appears only after calls, and printing blocks when \
                           the output pipe is full";
             self.note(
@@ -104,6 +105,30 @@ impl ErlangConsole {
                 &format!("cannot start the console thread: {error}; {effect}"),
             );
             out.flush();
+        }
+    }
+
+    /// Sends output to the origin as it appears, until the program closes or redirects its output.
+    fn relay(&self, out: &ControlWriter) {
+        loop {
+            let pipe = self.output.lock().pipe;
+            let mut poll_fds = [PollFd::new(pipe, PollFlags::IN)];
+            // Fails only if a signal interrupts it.
+            let _ = poll(&mut poll_fds, None);
+            if poll_fds[0].revents() == PollFlags::HUP {
+                return;
+            }
+
+            let last_answer = self.queue_output(out);
+            out.flush();
+
+            // Wait for the origin's answer before sending more, so that the node cannot send output
+            // faster than the origin prints it. If the origin does not answer in time, continue
+            // anyway.
+            if let Some(last_answer) = last_answer {
+                let deadline = Deadline::after(CALL_TIMEOUT);
+                let _ = threads::block_on(io_thread::within(deadline, last_answer));
+            }
         }
     }
 
@@ -117,53 +142,55 @@ impl ErlangConsole {
         // Leave the buffer uninitialised, because this runs before each reply and usually reads
         // nothing.
         let mut buffer = [MaybeUninit::uninit(); CHUNK_BYTES];
-        let mut answer = None;
-        for _ in 0..PIPE_CAPACITY / CHUNK_BYTES {
-            let Ok((bytes @ [_, ..], _)) = rustix::io::read(output.pipe, &mut buffer) else {
-                break;
+
+        let mut last_answer = None;
+        for _ in 0..MAX_CHUNKS {
+            let chunk = match rustix::io::read(output.pipe, &mut buffer) {
+                Ok((chunk, _unfilled)) if !chunk.is_empty() => chunk,
+                _ => break,
             };
-            let mut text = std::mem::take(&mut output.partial);
-            text.extend_from_slice(bytes);
-            if let Err(error) = std::str::from_utf8(&text)
-                && error.error_len().is_none()
-            {
-                output.partial = text.split_off(error.valid_up_to());
-            }
-            let text = String::from_utf8_lossy(&text);
+
+            let bytes = output.complete_characters(chunk);
+            let text = String::from_utf8_lossy(&bytes);
             if !text.is_empty() {
-                answer = Some(self.queue_io_request(out, &put_chars(&text)));
+                last_answer = Some(self.queue_io_request(out, &put_chars(&text)));
             }
         }
-        answer
+        last_answer
     }
 
     /// Drains and returns the pending output, without asking the origin to print it.
     pub(in crate::node) fn take_output(&self) -> String {
-        let (output, mut text, mut buffer) = (self.output.lock(), Vec::new(), [0; CHUNK_BYTES]);
-        for _ in 0..PIPE_CAPACITY / CHUNK_BYTES {
-            let Ok(bytes @ 1..) = rustix::io::read(output.pipe, &mut buffer) else {
-                break;
-            };
-            text.extend_from_slice(&buffer[..bytes]);
+        let output = self.output.lock();
+        let mut text = Vec::new();
+        let mut buffer = [0; CHUNK_BYTES];
+
+        for _ in 0..MAX_CHUNKS {
+            match rustix::io::read(output.pipe, &mut buffer) {
+                Ok(0) | Err(_) => break,
+                Ok(bytes_read) => text.extend_from_slice(&buffer[..bytes_read]),
+            }
         }
         String::from_utf8_lossy(&text).into_owned()
     }
 
-    /// Sends an I/O request. The answer is an encoded term.
+    /// Queues an I/O request. Returns a receiver for the answer, which is an encoded term.
     pub(in crate::node) fn queue_io_request(
         &self,
         out: &ControlWriter,
         request: &Term,
     ) -> oneshot::Receiver<Vec<u8>> {
         let number = self.next_request_id.fetch_add(1, Ordering::Relaxed);
-        let (answer, receiver) = oneshot::channel();
-        self.waiting.lock().insert(number, answer);
+        let (sender, receiver) = oneshot::channel();
+        self.waiting.lock().insert(number, sender);
+
         let mut payload = Vec::new();
         // The pid and the number identify the request. OTP's origin returns both unchanged in its
         // reply.
         writer::pid(&mut payload, "nonode@nohost", [1, 0, 0]);
         writer::integer(&mut payload, number.into());
         request.append(&mut payload);
+
         out.enqueue(|queue| {
             // This cannot fail, because the request is far below the frame limit.
             let _ = message::append(queue, DEFAULT_FRAME_LIMIT, &ToOrigin::IoRequest, &payload);
@@ -173,29 +200,32 @@ impl ErlangConsole {
 
     /// Prints a `[peer]` note on the console. Unlike a write to standard error, this never blocks.
     pub(in crate::node) fn note(&self, out: &ControlWriter, text: &str) {
+        let request = put_chars(&format!("[peer] {text}\n"));
         // The answer to the request is not needed.
-        drop(self.queue_io_request(out, &put_chars(&format!("[peer] {text}\n"))));
+        let _answer = self.queue_io_request(out, &request);
     }
 
     /// Handles the origin's answer to an I/O request. `payload` holds two terms that identify the
     /// request, followed by the answer.
     pub(in crate::node) fn handle_io_reply(&self, payload: &[u8]) {
         let mut reader = Reader::new(payload);
-        if reader.skip().is_ok()
-            && let Ok(number) = reader.unsigned()
-            && let Some(answer) = self.waiting.lock().remove(&number)
-        {
+        let Ok(_pid) = reader.skip() else { return };
+        let Ok(number) = reader.unsigned() else {
+            return;
+        };
+
+        if let Some(caller) = self.waiting.lock().remove(&number) {
             // Fails if the caller has given up.
-            let _ = answer.send(reader.rest().to_vec());
+            let _ = caller.send(reader.rest().to_vec());
         }
     }
 }
 
+/// The I/O request that prints `text`.
 fn put_chars(text: &str) -> Term {
-    let name = |name| Term::Atom(Atom::new(name));
     Term::Tuple(vec![
-        name("put_chars"),
-        name("unicode"),
+        Term::Atom(Atom::new("put_chars")),
+        Term::Atom(Atom::new("unicode")),
         Term::Binary(text.as_bytes().to_vec()),
     ])
 }

@@ -20,6 +20,15 @@ use crate::distribution::{self, EPMD_PORT, NodeOptions};
 
 const COOKIE_FILE: &str = ".erlang.cookie";
 
+/// Whether the host part of a node name includes the domain.
+#[derive(Clone, Copy)]
+pub(in crate::node) enum NameKind {
+    /// Without the domain, as with `-sname`.
+    Short,
+    /// With the domain, as with `-name`.
+    Long,
+}
+
 /// Why this node cannot join a cluster.
 #[derive(Debug, thiserror::Error)]
 pub(in crate::node) enum ClusterJoinError {
@@ -55,12 +64,21 @@ pub(in crate::node) struct ErlSettings {
 impl ErlSettings {
     /// Combines the command line flags with the flags from environment variables and argument
     /// files.
-    pub(in crate::node) fn read(given: Vec<ErlFlag>) -> Result<Self, FlagsError> {
-        let variable = |name| flags::parse(&std::env::var(name).unwrap_or_default(), name);
-        let [before, after, last] = flags::FLAG_VARIABLES.map(variable);
+    pub(in crate::node) fn read(command_line_flags: Vec<ErlFlag>) -> Result<Self, FlagsError> {
+        let [erl_aflags, erl_flags, erl_zflags] = flags::FLAG_VARIABLES.map(|variable| {
+            let text = std::env::var(variable).unwrap_or_default();
+            flags::parse(&text, variable)
+        });
+        let sources = [
+            erl_aflags?,
+            command_line_flags.clone(),
+            erl_flags?,
+            erl_zflags?,
+        ];
+
         Ok(Self {
-            flags: flags::expand_args_files([before?, given.clone(), after?, last?].concat())?,
-            command_line_flags: given,
+            flags: flags::expand_args_files(sources.concat())?,
+            command_line_flags,
         })
     }
 
@@ -80,28 +98,34 @@ impl ErlSettings {
     /// value wins, as in `erl`. The exception is `net_ticktime`: it has a default in `erl`, so its
     /// last value wins.
     fn value<T: FromStr>(&self, name: &str) -> Result<Option<T>, ClusterJoinError> {
-        let parameters = self
-            .occurrences("-kernel")
-            .flat_map(|values| values.as_chunks().0);
-        let parameters = parameters
-            .filter(|[key, _]| key == name)
-            .map(|[_, value]| value);
-        let mut values = self
-            .occurrences(name)
-            .filter_map(<[_]>::first)
-            .chain(parameters);
-        let value = if name == "net_ticktime" {
+        let flag_values = self.occurrences(name).filter_map(|values| values.first());
+        let mut values = flag_values.chain(self.kernel_values(name));
+        let chosen = if name == "net_ticktime" {
             values.last()
         } else {
             values.next()
         };
-        let invalid = |value: &str| ClusterJoinError::InvalidValue {
-            flag: name.to_owned(),
-            value: value.to_owned(),
+        let Some(text) = chosen else {
+            return Ok(None);
         };
-        value
-            .map(|value| value.parse().map_err(|_| invalid(value)))
-            .transpose()
+
+        match text.parse() {
+            Ok(value) => Ok(Some(value)),
+            Err(_) => Err(ClusterJoinError::InvalidValue {
+                flag: name.to_owned(),
+                value: text.clone(),
+            }),
+        }
+    }
+
+    /// The values of the parameter `name` in all flags of the form `-kernel Name Value ..`.
+    fn kernel_values(&self, name: &str) -> impl Iterator<Item = &String> {
+        self.occurrences("-kernel")
+            .flat_map(|values| values.chunks(2))
+            .filter_map(move |pair| match pair {
+                [key, value] if key == name => Some(value),
+                _ => None,
+            })
     }
 
     /// Returns the full name of the node, or `None` if the node starts without distribution.
@@ -115,19 +139,20 @@ impl ErlSettings {
             .iter()
             .chain(&self.flags)
             .find(|flag| matches!(&*flag.name, "-sname" | "-name"));
-        match flag {
-            Some(ErlFlag { name: flag, values })
-                if self.value("start_distribution")? != Some(false) =>
-            {
-                full_name(
-                    values.first().map_or("", String::as_str),
-                    flag == "-name",
-                    origin,
-                )
-                .map(Some)
-            }
-            _ => Ok(None),
+        let Some(flag) = flag else {
+            return Ok(None);
+        };
+        if self.value("start_distribution")? == Some(false) {
+            return Ok(None);
         }
+
+        let name = flag.values.first().map_or("", String::as_str);
+        let kind = if flag.name == "-name" {
+            NameKind::Long
+        } else {
+            NameKind::Short
+        };
+        full_name(name, kind, origin).map(Some)
     }
 
     /// The options with which the node joins its cluster.
@@ -135,18 +160,13 @@ impl ErlSettings {
         &self,
         name: &str,
     ) -> Result<NodeOptions, ClusterJoinError> {
-        for (flag, only) in [
-            ("-proto_dist", "inet_tcp"),
-            ("-epmd_module", "erl_epmd"),
-            ("epmd_module", "erl_epmd"),
-        ] {
-            if let Some(other) = self.value::<String>(flag)?.filter(|value| value != only) {
-                return Err(ClusterJoinError::Unsupported { flag, other, only });
-            }
-        }
+        self.require_default("-proto_dist", "inet_tcp")?;
+        self.require_default("-epmd_module", "erl_epmd")?;
+        self.require_default("epmd_module", "erl_epmd")?;
         if self.has_flag("-no_epmd") {
             return Err(ClusterJoinError::NoEpmd(name.to_owned()));
         }
+
         let epmd_port = std::env::var("ERL_EPMD_PORT")
             .ok()
             .and_then(|port| port.parse().ok())
@@ -155,38 +175,62 @@ impl ErlSettings {
             .name(name)
             .epmd_port(epmd_port)
             .cookie(self.cookie()?);
+
         if let Some(seconds) = self.value::<u32>("net_ticktime")? {
-            options = options.ticktime(Duration::from_secs(seconds.into()).max(SHORTEST_TICKTIME));
+            let ticktime = Duration::from_secs(seconds.into());
+            options = options.ticktime(ticktime.max(SHORTEST_TICKTIME));
         }
         for values in self.occurrences("-setcookie") {
             if let [node, cookie] = values {
                 options.cookies.push((node.clone(), cookie.clone()));
             }
         }
-        let listen = &mut options.listen;
-        listen.is_off = self.value("-dist_listen")? == Some(false);
-        listen.interface = self
-            .value("inet_dist_use_interface")?
-            .map(|ListenInterface(ip)| ip.into());
-        let last = self.value("inet_dist_listen_max")?;
-        listen.ports = self
-            .value("inet_dist_listen_min")?
-            .map(|first| first..=last.unwrap_or(first));
-        listen.node_port = self
-            .value("-erl_epmd_port")?
-            .or(self.value("erl_epmd_node_listen_port")?)
-            .filter(|port| *port != 0);
+        self.apply_listen_settings(&mut options)?;
         Ok(options)
     }
 
+    /// Fails if the flag or kernel parameter `flag` is set to another value than `only`.
+    fn require_default(
+        &self,
+        flag: &'static str,
+        only: &'static str,
+    ) -> Result<(), ClusterJoinError> {
+        match self.value::<String>(flag)? {
+            Some(other) if other != only => {
+                Err(ClusterJoinError::Unsupported { flag, other, only })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Sets whether and where the node listens for other nodes.
+    fn apply_listen_settings(&self, options: &mut NodeOptions) -> Result<(), ClusterJoinError> {
+        let listen = &mut options.listen;
+        listen.is_off = self.value("-dist_listen")? == Some(false);
+
+        let interface = self.value("inet_dist_use_interface")?;
+        listen.interface = interface.map(|ListenInterface(ip)| ip.into());
+
+        let max_port = self.value("inet_dist_listen_max")?;
+        let min_port = self.value("inet_dist_listen_min")?;
+        listen.ports = min_port.map(|min_port| min_port..=max_port.unwrap_or(min_port));
+
+        let flag_port = self.value("-erl_epmd_port")?;
+        let kernel_port = self.value("erl_epmd_node_listen_port")?;
+        listen.node_port = flag_port.or(kernel_port).filter(|port| *port != 0);
+        Ok(())
+    }
+
+    /// The cookie for all nodes that have none of their own.
     fn cookie(&self) -> Result<String, ClusterJoinError> {
-        let is_cookie = |flag: &&ErlFlag| flag.name == "-setcookie" && flag.values.len() == 1;
-        match self
+        // The last `-setcookie` wins, and the command line wins over the other sources.
+        let cookie_flag = self
             .flags
             .iter()
             .chain(&self.command_line_flags)
-            .rfind(is_cookie)
-        {
+            .rfind(|flag| flag.name == "-setcookie" && flag.values.len() == 1);
+
+        match cookie_flag {
             Some(flag) => Ok(flag.values[0].clone()),
             None if self.has_flag("-nocookie") => Ok("nocookie".to_owned()),
             None => read_or_create_user_cookie(),
@@ -213,108 +257,126 @@ impl FromStr for ListenInterface {
     }
 }
 
-/// Returns `name@host`. If `name` has no host part, this machine's host name is used.
+/// Returns `name@host`. If `name` has no host part, this machine's host name is used. `origin` is
+/// the name of the origin, if it is known.
 pub(in crate::node) fn full_name(
     name: &str,
-    is_long: bool,
+    kind: NameKind,
     origin: Option<&str>,
 ) -> Result<String, ClusterJoinError> {
     let (name, host) = name.split_once('@').unwrap_or((name, ""));
-    let host = match host {
-        _ if name == "undefined" => return Err(ClusterJoinError::DynamicName),
-        "" if is_long => qualified_host(origin).ok_or(ClusterJoinError::NoDomain)?,
-        "" => name::short_host_name(),
-        host => host.to_owned(),
+    if name == "undefined" {
+        return Err(ClusterJoinError::DynamicName);
+    }
+
+    let host = match (host, kind) {
+        ("", NameKind::Long) => qualified_host(origin).ok_or(ClusterJoinError::NoDomain)?,
+        ("", NameKind::Short) => name::short_host_name(),
+        _ => host.to_owned(),
     };
     Ok(format!("{name}@{host}"))
 }
 
 /// The name of this machine with its domain.
 fn qualified_host(origin: Option<&str>) -> Option<String> {
-    let short = name::short_host_name();
-    let lines = |path| -> Vec<Vec<String>> {
-        let words = |line: &str| {
-            line.split_whitespace()
-                .take_while(|word| !word.starts_with('#'))
-                .map(str::to_owned)
-                .collect()
-        };
-        fs::read_to_string(path)
-            .unwrap_or_default()
-            .lines()
-            .map(words)
-            .collect()
-    };
-    let second_word = |path, word: &str| {
-        lines(path)
-            .into_iter()
-            .find(|line| line.iter().any(|its| its == word))?
-            .get(1)
-            .cloned()
-    };
+    let short_name = name::short_host_name();
+
     // If the origin runs on this machine, prefer the host part of its name. The origin may have
     // found the domain through DNS.
-    let of_origin = origin
-        .and_then(|node| node.split_once('@'))
-        .map(|(_, host)| host.to_owned());
-    let candidates = [
-        of_origin.filter(|host| host.starts_with(&format!("{short}."))),
-        second_word("/etc/resolv.conf", "domain").map(|domain| format!("{short}.{domain}")),
-        Some(name::full_host_name()),
-        second_word("/etc/hosts", &short),
-    ];
-    candidates
-        .into_iter()
-        .flatten()
-        .find(|host| host.contains('.'))
+    if let Some(origin) = origin
+        && let Some((_, origin_host)) = origin.split_once('@')
+        && origin_host.starts_with(&format!("{short_name}."))
+    {
+        return Some(origin_host.to_owned());
+    }
+
+    if let Some(domain) = second_word_of_line_with("/etc/resolv.conf", "domain") {
+        return Some(format!("{short_name}.{domain}"));
+    }
+
+    let host_name = name::full_host_name();
+    if host_name.contains('.') {
+        return Some(host_name);
+    }
+
+    // In `/etc/hosts`, the canonical name follows the address.
+    second_word_of_line_with("/etc/hosts", &short_name).filter(|host| host.contains('.'))
+}
+
+/// Finds the first line of the file `path` that has the word `wanted` outside a comment, and
+/// returns the second word of that line.
+fn second_word_of_line_with(path: &str, wanted: &str) -> Option<String> {
+    let text = fs::read_to_string(path).ok()?;
+    for line in text.lines() {
+        let words: Vec<_> = line
+            .split_whitespace()
+            .take_while(|word| !word.starts_with('#'))
+            .collect();
+        if words.contains(&wanted) {
+            return words.get(1).map(|&word| word.to_owned());
+        }
+    }
+    None
 }
 
 /// Reads the user's default Erlang cookie from `.erlang.cookie`. Creates the file if it does not
 /// exist yet.
 fn read_or_create_user_cookie() -> Result<String, ClusterJoinError> {
-    let directory = |name| {
-        std::env::var_os(name)
-            .filter(|path| !path.is_empty())
-            .map(PathBuf::from)
-    };
-    let config = directory("XDG_CONFIG_HOME").or_else(|| Some(directory("HOME")?.join(".config")));
-    let directories = [
-        directory("HOME"),
-        config.map(|config| config.join("erlang")),
-    ];
-    let files: Vec<_> = directories
-        .into_iter()
-        .flatten()
-        .map(|directory| directory.join(COOKIE_FILE))
-        .collect();
-    let random = format!("{:032X}", UnwrapErr(SysRng).random::<u128>());
-    if let Some(file) = files
-        .first()
-        .filter(|_| !files.iter().any(|file| file.exists()))
-    {
+    let files = cookie_files();
+    let random_cookie = format!("{:032X}", UnwrapErr(SysRng).random::<u128>());
+
+    let has_cookie_file = files.iter().any(|file| file.exists());
+    if !has_cookie_file && let Some(file) = files.first() {
         // Creating the file fails if another node created it first, or if the home directory is
         // read-only. If no file exists afterwards, only this node knows the random cookie.
-        let _ = create_atomically(file, &random);
+        let _ = create_atomically(file, &random_cookie);
     }
+
     let Some(file) = files.iter().find(|file| file.exists()) else {
-        return Ok(random);
+        return Ok(random_cookie);
     };
     let cookie =
         fs::read_to_string(file).map_err(|error| ClusterJoinError::Cookie(file.clone(), error))?;
     Ok(cookie.trim().to_owned())
 }
 
+/// The paths at which the user's cookie may be, with the preferred one first.
+fn cookie_files() -> Vec<PathBuf> {
+    let home = directory_from_env("HOME");
+    let default_config = home.as_ref().map(|home| home.join(".config"));
+    let config = directory_from_env("XDG_CONFIG_HOME").or(default_config);
+
+    let mut files = Vec::new();
+    if let Some(home) = home {
+        files.push(home.join(COOKIE_FILE));
+    }
+    if let Some(config) = config {
+        files.push(config.join("erlang").join(COOKIE_FILE));
+    }
+    files
+}
+
+fn directory_from_env(variable: &str) -> Option<PathBuf> {
+    std::env::var_os(variable)
+        .filter(|path| !path.is_empty())
+        .map(PathBuf::from)
+}
+
 /// Atomically creates a file that only its owner can read, so that no other node sees it half
 /// written.
-fn create_atomically(file: &Path, text: &str) -> io::Result<()> {
-    let draft = file.with_extension(name::random_name("cookie"));
-    let mut opened = fs::OpenOptions::new()
+fn create_atomically(path: &Path, text: &str) -> io::Result<()> {
+    let draft_path = path.with_extension(name::random_name("cookie"));
+    let mut draft = fs::OpenOptions::new()
         .write(true)
         .create_new(true)
         .mode(0o400)
-        .open(&draft)?;
-    let linked = opened
+        .open(&draft_path)?;
+
+    // Unlike a rename, a link does not replace a file that another node has created meanwhile.
+    let result = draft
         .write_all(text.as_bytes())
-        .and_then(|()| fs::hard_link(&draft, file));
-    fs::remove_file(draft).and(linked)
+        .and_then(|()| fs::hard_link(&draft_path, path));
+
+    fs::remove_file(draft_path)?;
+    result
 }

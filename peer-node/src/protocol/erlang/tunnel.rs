@@ -5,7 +5,7 @@
 //! connection. The node is still a member of the Erlang cluster.
 
 use std::io;
-use std::os::unix::net::UnixStream as Blocking;
+use std::os::unix::net::UnixStream as StdUnixStream;
 
 use peer_base::util::timeouts::Deadline;
 use tokio::net::UnixStream;
@@ -21,13 +21,20 @@ const CHUNK_BYTES: usize = 64 << 10;
 
 /// Forwards the bytes from `socket` to the process `to`. When the socket reaches end of file,
 /// closes this direction of the tunnel.
-pub async fn send(socket: Blocking, member: &LocalNodeHandle, to: &Pid) -> io::Result<()> {
-    let (socket, mut buffer) = (AsyncFdReader::new(socket.into())?, vec![0; CHUNK_BYTES]);
-    while let bytes @ 1.. = socket.read(&mut buffer).await? {
-        send_binary(&buffer[..bytes], member, to).await;
+pub async fn send(socket: StdUnixStream, member: &LocalNodeHandle, to: &Pid) -> io::Result<()> {
+    let socket = AsyncFdReader::new(socket.into())?;
+    let mut buffer = vec![0; CHUNK_BYTES];
+
+    loop {
+        let bytes_read = socket.read(&mut buffer).await?;
+        if bytes_read == 0 {
+            break;
+        }
+        send_binary(&buffer[..bytes_read], member, to).await;
         // Yield, so that a node that sends without pause cannot monopolise the I/O thread.
         tokio::task::yield_now().await;
     }
+
     send_binary(&[], member, to).await;
     Ok(())
 }
@@ -40,8 +47,9 @@ async fn send_binary(bytes: &[u8], member: &LocalNodeHandle, to: &Pid) {
 
 /// Writes the binaries that `process` receives to `socket`, until the other side closes this
 /// direction of the tunnel. Fails if the remote process that `process` monitors goes down.
-pub async fn receive(socket: &Blocking, process: &mut Process) -> io::Result<()> {
+pub async fn receive(socket: &StdUnixStream, process: &mut Process) -> io::Result<()> {
     let socket = UnixStream::from_std(socket.try_clone()?)?;
+
     while let Some(InboxEvent::Message(message)) = process.next(Deadline::at(None), |_| true).await
     {
         match reader::Reader::new(&message).next() {

@@ -5,6 +5,18 @@
 //! all other code handles only this crate's messages. Messages that have no Erlang equivalent are
 //! dropped.
 //!
+//! Each of OTP's messages is a tuple that begins with an atom, its tag:
+//!
+//! | to a peer | to an origin |
+//! |---|---|
+//! | `{call, Seq, Module, Function, Arguments}` | `{reply, Seq, Class, Result}` |
+//! | `{cast, Module, Function, Arguments}` | `{started, Node}` |
+//! | `{message, To, Content}` | `{message, To, Content}` |
+//! | `{io_reply, From, ReplyAs, Reply}` | `{io_request, From, ReplyAs, Request}` |
+//!
+//! The class of a reply is `ok`, or that of an exception. The last elements of a tuple are the
+//! payload of this crate's message, and are copied without being decoded.
+//!
 //! The arguments of an incoming call remain an Erlang term until the function has been looked up,
 //! because only the function's signature says which Rust types they have.
 
@@ -22,6 +34,11 @@ mod stream;
 
 pub use stream::{OtpDecoder, OtpFraming};
 
+/// The type name that error messages show for a message from an Erlang node.
+const TERM_TYPE_NAME: &str = "Erlang term";
+
+const INITIAL_BUFFER_BYTES: usize = 128;
+
 /// Translates outgoing frames into the terms of OTP's `peer` module.
 #[derive(Clone, Copy, Debug)]
 pub struct OtpEncoder {
@@ -36,17 +53,21 @@ impl DialectEncoder for OtpEncoder {
     }
 
     fn encode(&self, mut frames: &[u8]) -> Vec<u8> {
-        let mut out = Vec::with_capacity(128);
-        let mut term = Vec::with_capacity(128);
+        let mut out = Vec::with_capacity(INITIAL_BUFFER_BYTES);
+        let mut term = Vec::with_capacity(INITIAL_BUFFER_BYTES);
+
         while let Some((frame, rest)) = frame::split(frames) {
             frames = rest;
             term.clear();
             term.push(tag::VERSION);
             (self.translate)(frame, &mut term);
-            if term.len() > 1 {
+
+            let has_erlang_equivalent = term != [tag::VERSION];
+            if has_erlang_equivalent {
                 self.framing.append(&term, &mut out);
             }
         }
+
         buffers::recycle(term);
         out
     }
@@ -60,6 +81,7 @@ pub fn write_to_peer(frame: &[u8], out: &mut Vec<u8>) {
     let Ok((message, payload)) = message::decode::<ToPeer<'_>>(frame) else {
         return;
     };
+
     match message {
         ToPeer::Call { seq, function } => {
             begin_tagged_tuple(out, 5, "call");
@@ -81,11 +103,13 @@ pub fn write_to_peer(frame: &[u8], out: &mut Vec<u8>) {
     }
 }
 
-fn begin_tagged_tuple(out: &mut Vec<u8>, items: usize, name: &str) {
-    writer::tuple(out, items);
-    writer::atom(out, name);
+/// Appends the beginning of a tuple whose first element is the atom `tag`. `size` includes the tag.
+fn begin_tagged_tuple(out: &mut Vec<u8>, size: usize, tag: &str) {
+    writer::tuple(out, size);
+    writer::atom(out, tag);
 }
 
+/// Appends a cast to a function without arguments.
 fn write_cast(module: &str, function: &str, out: &mut Vec<u8>) {
     begin_tagged_tuple(out, 4, "cast");
     writer::atom(out, module);
@@ -95,10 +119,7 @@ fn write_cast(module: &str, function: &str, out: &mut Vec<u8>) {
 
 /// Appends module, function and the list of arguments.
 fn write_function_and_arguments(function: &FunctionRef<'_>, arguments: &[u8], out: &mut Vec<u8>) {
-    let (module, name) = match function {
-        FunctionRef::Named { module, name, .. } => (*module, *name),
-        FunctionRef::Typed(name) => ("", *name),
-    };
+    let [module, name] = function.module_and_name();
     writer::atom(out, &term::module(module));
     writer::atom(out, name);
     buffers::extend(out, arguments);
@@ -111,6 +132,7 @@ fn write_message(to: &MessageTarget, content: &[u8], out: &mut Vec<u8>) {
         // An address identifies a Rust mailbox, never an Erlang process, so drop the message.
         MessageTarget::Address { .. } => return,
     };
+
     begin_tagged_tuple(out, 3, "message");
     to.append(out);
     buffers::extend(out, content);
@@ -125,6 +147,7 @@ fn read_target(to: &[u8]) -> Result<MessageTarget, Problem> {
         table: u64,
         name: String,
     }
+
     Ok(match Reader::new(to).next()? {
         Token::Atom(name) => MessageTarget::Name(name.into_owned()),
         Token::Map(_) => {
@@ -139,41 +162,36 @@ fn read_target(to: &[u8]) -> Result<MessageTarget, Problem> {
 /// Translates a term from an origin into a message to its peer.
 pub(crate) fn read_to_peer(term: &[u8], out: &mut Vec<u8>) -> Result<(), Problem> {
     let mut reader = reader_after_version(term)?;
-    let (items, name) = (reader.tuple()?, reader.atom()?);
-    match (&*name, items) {
+    let size = reader.tuple()?;
+    let tag = reader.atom()?;
+
+    match (&*tag, size) {
         ("call", 5) => {
             let seq = reader.unsigned()?;
-            let (module, name) = (reader.atom()?, reader.atom()?);
-            let function = FunctionRef::Named {
-                module: &module,
-                name: &name,
-                signature: "",
-            };
+            let module = reader.atom()?;
+            let name = reader.atom()?;
+            let function = FunctionRef::from_erlang(&module, &name);
             message::append_header(&ToPeer::Call { seq, function }, out);
         }
         ("cast", 4) => {
-            let (module, name) = (reader.atom()?, reader.atom()?);
-            let function = FunctionRef::Named {
-                module: &module,
-                name: &name,
-                signature: "",
-            };
+            let module = reader.atom()?;
+            let name = reader.atom()?;
+            let function = FunctionRef::from_erlang(&module, &name);
             message::append_header(&ToPeer::Cast { function }, out);
         }
         ("message", 3) => {
             let to = read_target(reader.skip()?)?;
-            message::append_header(
-                &ToPeer::Message {
-                    to,
-                    type_name: TERM_TYPE_NAME,
-                    encoding: Encoding::Term,
-                },
-                out,
-            );
+            let header = ToPeer::Message {
+                to,
+                type_name: TERM_TYPE_NAME,
+                encoding: Encoding::Term,
+            };
+            message::append_header(&header, out);
         }
         ("io_reply", 4) => message::append_header(&ToPeer::IoReply, out),
         _ => return Err(Problem::Other("a message of OTP's `peer` to a peer")),
     }
+
     buffers::extend(out, reader.rest());
     Ok(())
 }
@@ -186,6 +204,7 @@ pub(crate) fn write_to_origin(frame: &[u8], out: &mut Vec<u8>) {
     let Ok((message, payload)) = message::decode::<ToOrigin<'_>>(frame) else {
         return;
     };
+
     match message {
         ToOrigin::Started { node } => {
             begin_tagged_tuple(out, 2, "started");
@@ -224,41 +243,42 @@ fn begin_reply(seq: u64, class: &str, out: &mut Vec<u8>) {
 /// Translates a term from a peer into a message to its origin.
 pub fn read_to_origin(term: &[u8], out: &mut Vec<u8>) -> Result<(), Problem> {
     let mut reader = reader_after_version(term)?;
-    let (items, name) = (reader.tuple()?, reader.atom()?);
-    match (&*name, items) {
-        ("started", 2) => message::append_header(
-            &ToOrigin::Started {
-                node: &reader.atom()?,
-            },
-            out,
-        ),
+    let size = reader.tuple()?;
+    let tag = reader.atom()?;
+
+    match (&*tag, size) {
+        ("started", 2) => {
+            let node = reader.atom()?;
+            message::append_header(&ToOrigin::Started { node: &node }, out);
+        }
         ("reply", 4) => {
-            let (seq, class) = (reader.unsigned()?, reader.atom()?);
-            match &*class {
-                "ok" => message::append_header(&ToOrigin::Reply { seq }, out),
-                class => message::append_header(&ToOrigin::Raised { seq, class }, out),
-            }
+            let seq = reader.unsigned()?;
+            let class = reader.atom()?;
+            let header = match &*class {
+                "ok" => ToOrigin::Reply { seq },
+                class => ToOrigin::Raised { seq, class },
+            };
+            message::append_header(&header, out);
         }
         ("message", 3) => {
             let to = read_target(reader.skip()?)?;
-            message::append_header(
-                &ToOrigin::Message {
-                    to,
-                    type_name: TERM_TYPE_NAME,
-                    encoding: Encoding::Term,
-                },
-                out,
-            );
+            let header = ToOrigin::Message {
+                to,
+                type_name: TERM_TYPE_NAME,
+                encoding: Encoding::Term,
+            };
+            message::append_header(&header, out);
         }
         ("io_request", 4) => message::append_header(&ToOrigin::IoRequest, out),
         _ => return Err(Problem::Other("a message of OTP's `peer` to an origin")),
     }
+
     buffers::extend(out, reader.rest());
     Ok(())
 }
 
 /// Handles a term from a peer that exceeds the frame limit. Appends a small substitute message to
-/// `out`, so that only the affected operation fails.
+/// `out`, so that only the affected operation fails. `head` is the beginning of the term.
 pub fn substitute_oversized(
     head: &[u8],
     length: usize,
@@ -266,32 +286,34 @@ pub fn substitute_oversized(
     out: &mut Vec<u8>,
 ) -> Result<(), Problem> {
     let mut reader = reader_after_version(head)?;
-    let (items, name) = (reader.tuple()?, reader.atom()?);
+    let size = reader.tuple()?;
+    let tag = reader.atom()?;
     let text = &format!(
-        "the {name} has {length} bytes, and the limit is {limit}: raise the option `frame_limit`"
+        "the {tag} has {length} bytes, and the limit is {limit}: raise the option `frame_limit`"
     );
-    match (&*name, items) {
+
+    match (&*tag, size) {
         ("reply", 4) => {
-            message::append_header(
-                &ToOrigin::Refused {
-                    seq: reader.unsigned()?,
-                    refusal: CallRefusal::TooLarge,
-                    text,
-                },
-                out,
-            );
+            let header = ToOrigin::Refused {
+                seq: reader.unsigned()?,
+                refusal: CallRefusal::TooLarge,
+                text,
+            };
+            message::append_header(&header, out);
         }
-        ("message", 3) => message::append_header(
-            &ToOrigin::Lost {
-                text: &format!("dropped: {text}"),
-            },
-            out,
-        ),
+        ("message", 3) => {
+            let text = format!("dropped: {text}");
+            message::append_header(&ToOrigin::Lost { text: &text }, out);
+        }
         // The sender of an I/O request waits for an answer, so replace the request instead of
         // dropping it.
         ("io_request", 4) => {
             message::append_header(&ToOrigin::IoRequest, out);
-            out.extend([reader.skip()?, reader.skip()?].concat());
+            let from = reader.skip()?;
+            let reply_as = reader.skip()?;
+            out.extend_from_slice(from);
+            out.extend_from_slice(reply_as);
+
             begin_tagged_tuple(out, 2, "put_chars");
             writer::binary(out, format!("[peer] dropped: {text}\n").as_bytes());
         }
@@ -299,9 +321,6 @@ pub fn substitute_oversized(
     }
     Ok(())
 }
-
-/// The type name that error messages show for a message from an Erlang node.
-const TERM_TYPE_NAME: &str = "Erlang term";
 
 /// Checks the version byte, and returns a reader for the rest of the term. The parts of the term
 /// are validated as they are read.

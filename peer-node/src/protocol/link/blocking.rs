@@ -1,5 +1,10 @@
 //! The node's end of a control connection. It reads and writes on threads of its own, so that the
 //! node can always answer.
+//!
+//! Sending has two steps, so that several replies can share one write. A thread first appends its
+//! frames to a queue, and later flushes the queue. Only one thread writes at a time, and a blocking
+//! write does not hold the queue's lock. So other threads can go on queueing, and the writing
+//! thread sends their frames, too.
 
 use std::io;
 use std::net::{SocketAddr, TcpStream};
@@ -20,6 +25,21 @@ use crate::protocol::wire::frame::{FrameStream, StreamItem};
 /// Replies are held back for batching only until the send queue reaches this many bytes.
 const MAX_BATCH_BYTES: usize = 64 << 10;
 
+/// The descriptors of a control connection that has just been opened.
+pub struct ConnectionEnds {
+    pub read: OwnedFd,
+    pub write: OwnedFd,
+}
+
+/// Whether queued frames may wait for further ones.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum QueueLevel {
+    HasRoom,
+    /// The send queue is so long that it should be flushed at once.
+    Full,
+}
+
+/// The node's receiving end of the connection.
 #[derive(Debug)]
 pub(crate) struct ControlReader {
     pub fd: OwnedFd,
@@ -32,9 +52,9 @@ impl ControlReader {
     pub(crate) fn fill(&mut self) -> usize {
         loop {
             match rustix::io::read(&self.fd, self.stream.unfilled_mut()) {
-                Ok(bytes) => {
-                    self.stream.mark_filled(bytes);
-                    return bytes;
+                Ok(bytes_read) => {
+                    self.stream.mark_filled(bytes_read);
+                    return bytes_read;
                 }
                 Err(rustix::io::Errno::INTR) => {}
                 Err(_) => return 0,
@@ -60,7 +80,9 @@ impl ControlReader {
                 Ok(Some(StreamItem::Console(_))) | Err(_) => return None,
                 Ok(None) => {}
             }
-            if self.fill() == 0 {
+
+            let bytes_read = self.fill();
+            if bytes_read == 0 {
                 return None;
             }
         }
@@ -85,6 +107,7 @@ pub struct ControlWriter {
 #[derive(Debug, Default)]
 struct ControlSendQueue {
     queue: Vec<u8>,
+    /// Whether a thread is writing to the connection.
     sending: bool,
     /// The number of threads that are waiting for `sending` to become false.
     waiting: usize,
@@ -92,11 +115,21 @@ struct ControlSendQueue {
     finished: bool,
 }
 
+impl ControlSendQueue {
+    fn level(&self) -> QueueLevel {
+        if self.queue.len() < MAX_BATCH_BYTES {
+            QueueLevel::HasRoom
+        } else {
+            QueueLevel::Full
+        }
+    }
+}
+
 impl ControlWriter {
-    pub fn new(fd: OwnedFd, lost: fn() -> !) -> Self {
+    pub fn new(fd: OwnedFd, on_lost: fn() -> !) -> Self {
         Self {
             fd,
-            on_lost: lost,
+            on_lost,
             state: Mutex::default(),
             idle: Condvar::new(),
             dialect: OnceLock::new(),
@@ -109,14 +142,18 @@ impl ControlWriter {
         let _ = self.dialect.set(Box::new(encoder));
     }
 
-    /// Queues the bytes that `write` appends, for the next [`flush`](Self::flush) to send. Returns
-    /// false if the queue is now so long that it should be flushed at once.
-    pub(crate) fn enqueue(&self, write: impl FnOnce(&mut Vec<u8>)) -> bool {
+    /// Queues the bytes that `write` appends, for the next [`flush`](Self::flush) to send.
+    pub(crate) fn enqueue(&self, write: impl FnOnce(&mut Vec<u8>)) -> QueueLevel {
         let mut state = self.state.lock();
         if !state.finished {
             write(&mut state.queue);
         }
-        state.queue.len() < MAX_BATCH_BYTES
+        state.level()
+    }
+
+    #[cfg(feature = "erlang")]
+    pub(crate) fn queue_level(&self) -> QueueLevel {
+        self.state.lock().level()
     }
 
     pub fn is_empty(&self) -> bool {
@@ -144,14 +181,12 @@ impl ControlWriter {
     /// next. If the origin cannot read while it writes (a half-duplex connection), this method does
     /// not block.
     pub(crate) fn flush_before_read(&'static self) {
-        if let Some(encoder) = self
-            .dialect
-            .get()
-            .filter(|encoder| encoder.is_half_duplex())
-        {
-            return self.flush_without_blocking(&**encoder);
+        match self.dialect.get() {
+            Some(encoder) if encoder.is_half_duplex() => {
+                self.flush_without_blocking(encoder.as_ref())
+            }
+            _ => self.flush_if_idle(),
         }
-        self.flush_if_idle();
     }
 
     /// Sends as much as the socket accepts at once, and leaves the rest to a new thread. An OTP
@@ -162,6 +197,7 @@ impl ControlWriter {
         if state.sending || state.finished || state.queue.is_empty() {
             return;
         }
+
         let bytes = encoder.encode(&state.queue);
         buffers::clear(&mut state.queue);
         // Treat an error as 0 bytes sent. The thread that sends the rest then detects the lost
@@ -169,17 +205,19 @@ impl ControlWriter {
         let sent =
             rustix::net::send(&self.fd, &bytes, rustix::net::SendFlags::DONTWAIT).unwrap_or(0);
         if sent == bytes.len() {
-            return buffers::recycle(bytes);
+            buffers::recycle(bytes);
+            return;
         }
+
         state.sending = true;
-        let send_rest = move || {
+        let spawned = threads::spawn("peer-send", move || {
             self.write_bytes(&bytes[sent..]);
             buffers::recycle(bytes);
             self.state.lock().sending = false;
             self.idle.notify_all();
             self.flush_if_idle();
-        };
-        if threads::spawn("peer-send", send_rest).is_err() {
+        });
+        if spawned.is_err() {
             (self.on_lost)();
         }
     }
@@ -193,21 +231,32 @@ impl ControlWriter {
             state.finished = true;
         }
         drop(state);
+
         // A write may block for ever, so write on a new thread. If no thread can be started, write
         // on the calling thread.
-        if threads::spawn("peer-last", || self.drain()).is_err() {
+        let spawned = threads::spawn("peer-last", || self.drain());
+        if spawned.is_err() {
             self.drain();
         }
         let is_busy = |state: &mut ControlSendQueue| state.sending || !state.queue.is_empty();
         self.idle
             .wait_while_for(self.state.lock(), deadline.remaining(), is_busy);
-        // Wait until the kernel has sent everything. If a process exits with unread input, the
-        // kernel resets the TCP connection and discards unsent data.
-        if os::set_writable_only_when_sent(&self.fd) {
-            let left = Timespec::try_from(deadline.remaining()).ok();
-            // The node ends in any case.
-            let _ = poll(&mut [PollFd::new(&self.fd, PollFlags::OUT)], left.as_ref());
+
+        self.wait_until_kernel_has_sent(deadline);
+    }
+
+    /// Waits until the kernel has sent all written bytes. If a process exits with unread input, the
+    /// kernel resets the TCP connection and discards unsent data.
+    fn wait_until_kernel_has_sent(&self, deadline: Deadline) {
+        let can_wait = os::set_writable_only_when_sent(&self.fd);
+        if !can_wait {
+            return;
         }
+
+        let timeout = Timespec::try_from(deadline.remaining()).ok();
+        let mut poll_fds = [PollFd::new(&self.fd, PollFlags::OUT)];
+        // An error does not matter, because the node ends in any case.
+        let _ = poll(&mut poll_fds, timeout.as_ref());
     }
 
     /// Sends until the queue is empty, including what other threads add.
@@ -224,6 +273,7 @@ impl ControlWriter {
         }
     }
 
+    /// Sleeps until the sending thread stops. The caller must check `sending` again afterwards.
     fn wait_idle<'a>(
         &self,
         mut state: MutexGuard<'a, ControlSendQueue>,
@@ -240,23 +290,27 @@ impl ControlWriter {
         if state.sending || state.queue.is_empty() {
             return;
         }
+
         state.sending = true;
-        let mut bytes = Vec::new();
+        let mut batch = Vec::new();
         while !state.queue.is_empty() {
-            std::mem::swap(&mut bytes, &mut state.queue);
+            // Write without the lock, so that other threads can queue frames meanwhile.
+            std::mem::swap(&mut batch, &mut state.queue);
             drop(state);
-            self.write_all(&bytes);
-            buffers::clear(&mut bytes);
+            self.write_all(&batch);
+            buffers::clear(&mut batch);
+
             state = self.state.lock();
             if state.queue.is_empty() {
                 // Put the emptied buffer back, so that the next sender does not have to allocate.
-                std::mem::swap(&mut bytes, &mut state.queue);
+                std::mem::swap(&mut batch, &mut state.queue);
             }
             if state.waiting > 0 {
                 break;
             }
         }
         state.sending = false;
+
         // Notify only if a thread waits, because each notification is a system call. `finish` also
         // waits, but is not counted in `waiting`.
         let is_awaited = state.waiting > 0 || state.finished;
@@ -266,17 +320,19 @@ impl ControlWriter {
         }
     }
 
-    /// Writes all bytes. Any error counts as a lost connection, because the origin cannot read
-    /// anything after a partial frame.
-    fn write_all(&self, bytes: &[u8]) {
+    /// Writes `frames`, translated into the origin's dialect if it has one.
+    fn write_all(&self, frames: &[u8]) {
         if let Some(encoder) = self.dialect.get() {
-            let bytes = encoder.encode(bytes);
-            self.write_bytes(&bytes);
-            return buffers::recycle(bytes);
+            let translated = encoder.encode(frames);
+            self.write_bytes(&translated);
+            buffers::recycle(translated);
+        } else {
+            self.write_bytes(frames);
         }
-        self.write_bytes(bytes);
     }
 
+    /// Writes all bytes. Any error counts as a lost connection, because the origin cannot read
+    /// anything after a partial frame.
     fn write_bytes(&self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
             match rustix::io::write(&self.fd, bytes) {
@@ -288,29 +344,30 @@ impl ControlWriter {
     }
 }
 
-/// Connects to the first address that answers before `deadline`. If `silence` is set, the
+/// Connects to the first address that answers before `deadline`. If `max_silence` is set, the
 /// connection counts as closed once a read or a write has been blocked for that long.
 pub fn connect(
     addresses: &[SocketAddr],
     deadline: Deadline,
-    silence: Option<Duration>,
-) -> io::Result<(OwnedFd, OwnedFd)> {
-    let mut failed = io::Error::other("the origin sent no address");
+    max_silence: Option<Duration>,
+) -> io::Result<ConnectionEnds> {
+    let mut last_error = io::Error::other("the origin sent no address");
     for (index, address) in addresses.iter().enumerate() {
         // Divide the remaining time among the remaining addresses, so that an unreachable address
         // cannot use all of it.
-        let others = u32::try_from(addresses.len() - index).unwrap_or(1);
-        match TcpStream::connect_timeout(address, deadline.remaining() / others) {
+        let addresses_left = u32::try_from(addresses.len() - index).unwrap_or(1);
+        match TcpStream::connect_timeout(address, deadline.remaining() / addresses_left) {
             Ok(stream) => {
                 stream.set_nodelay(true)?;
-                stream.set_read_timeout(silence)?;
-                stream.set_write_timeout(silence)?;
+                stream.set_read_timeout(max_silence)?;
+                stream.set_write_timeout(max_silence)?;
+
                 let read = OwnedFd::from(stream);
                 let write = read.try_clone()?;
-                return Ok((read, write));
+                return Ok(ConnectionEnds { read, write });
             }
-            Err(error) => failed = io::Error::new(error.kind(), format!("{address}: {error}")),
+            Err(error) => last_error = io::Error::new(error.kind(), format!("{address}: {error}")),
         }
     }
-    Err(failed)
+    Err(last_error)
 }

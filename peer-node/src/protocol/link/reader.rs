@@ -31,39 +31,36 @@ impl AsyncFdReader {
     pub async fn read(&self, buffer: &mut [u8]) -> io::Result<usize> {
         loop {
             let mut ready = self.fd.readable().await?;
-            match ready.try_io(|fd| Ok(rustix::io::read(fd, &mut *buffer)?)) {
-                Ok(Err(error)) if error.kind() == io::ErrorKind::Interrupted => {}
-                Ok(Ok(bytes)) => {
-                    // A short read has drained the descriptor, so clear its readiness. The next
-                    // read then waits for a new event, which is queued after the events of other
-                    // descriptors. As a result, the origin reads what a remote function has printed
-                    // before it reads the function's reply.
-                    if (1..buffer.len()).contains(&bytes) {
-                        ready.clear_ready();
-                    }
-                    return Ok(bytes);
-                }
-                Ok(error) => return error,
-                Err(_would_block) => {}
+            let bytes_read = match ready.try_io(|fd| Ok(rustix::io::read(fd, &mut *buffer)?)) {
+                Ok(Ok(bytes_read)) => bytes_read,
+                Ok(Err(error)) if error.kind() == io::ErrorKind::Interrupted => continue,
+                Ok(Err(error)) => return Err(error),
+                Err(_would_block) => continue,
+            };
+
+            // A short read has drained the descriptor, so clear its readiness. The next read then
+            // waits for a new event, which is queued after the events of other descriptors. As a
+            // result, the origin reads what a remote function has printed before it reads the
+            // function's reply.
+            if bytes_read > 0 && bytes_read < buffer.len() {
+                ready.clear_ready();
             }
+            return Ok(bytes_read);
         }
     }
 
-    /// Sends the TCP acknowledgement for the received data; see [`os::acknowledge`].
+    /// Sends the TCP acknowledgement for the received data; see [`os::send_tcp_ack_now`].
     pub fn acknowledge(&self) {
         os::send_tcp_ack_now(self.fd.get_ref());
     }
 
     /// Reads what has arrived, without waiting.
     pub fn try_read(&self, buffer: &mut [u8]) -> TryReadOutcome {
-        loop {
-            return match rustix::io::read(&self.fd, &mut *buffer) {
-                Ok(0) => TryReadOutcome::End,
-                Ok(bytes) => TryReadOutcome::Bytes(bytes),
-                Err(rustix::io::Errno::INTR) => continue,
-                Err(rustix::io::Errno::AGAIN) => TryReadOutcome::WouldBlock,
-                Err(_) => TryReadOutcome::End,
-            };
+        match rustix::io::retry_on_intr(|| rustix::io::read(&self.fd, &mut *buffer)) {
+            Ok(0) => TryReadOutcome::End,
+            Ok(bytes_read) => TryReadOutcome::Bytes(bytes_read),
+            Err(rustix::io::Errno::AGAIN) => TryReadOutcome::WouldBlock,
+            Err(_) => TryReadOutcome::End,
         }
     }
 }

@@ -130,6 +130,7 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> RemoteResult<Failure>
     }
 }
 
+/// Implements the traits for the functions and the tuples that have these argument types.
 macro_rules! functions {
     ($($argument:ident)*) => {
         impl<F, R, $($argument),*> ReadArguments<($($argument,)*)> for F
@@ -146,10 +147,12 @@ macro_rules! functions {
                 self($($argument),*)
             }
         }
-        impl<$($argument: Serialize + DeserializeOwned + 'static),*> Arguments for ($($argument,)*) {}
+        impl<$($argument: Serialize + DeserializeOwned + 'static),*> Arguments
+            for ($($argument,)*) {}
     };
 }
 
+/// Calls `functions!` for these argument types, and for every smaller number of arguments.
 macro_rules! functions_of_at_most {
     () => { functions!(); };
     ($first:ident $($rest:ident)*) => {
@@ -168,11 +171,15 @@ pub struct EncodedCall<'a> {
     pub out: Vec<u8>,
 }
 
-/// On success, the request's `out` buffer with the encoded result appended. On failure, the reason
-/// why the call has no result.
-pub(crate) type CallResult = Result<Vec<u8>, (CallRefusal, String)>;
-pub(crate) type AsyncCallResult =
-    Result<Pin<Box<dyn Future<Output = CallResult> + Send>>, (CallRefusal, String)>;
+/// Why a call has no result, and the text that explains it to the user.
+pub(crate) type RefusedCall = (CallRefusal, String);
+
+/// On success, the request's `out` buffer with the encoded result appended.
+pub(crate) type CallResult = Result<Vec<u8>, RefusedCall>;
+
+/// A future that runs an async function and encodes its result.
+pub(crate) type BoxedCallFuture = Pin<Box<dyn Future<Output = CallResult> + Send>>;
+pub(crate) type AsyncCallResult = Result<BoxedCallFuture, RefusedCall>;
 
 /// Runs a sync function.
 pub fn answer<F, A, M>(function: F, request: EncodedCall<'_>) -> CallResult
@@ -199,7 +206,7 @@ where
     }))
 }
 
-fn decode_arguments<A: Arguments>(request: &EncodedCall<'_>) -> Result<A, (CallRefusal, String)> {
+fn decode_arguments<A: Arguments>(request: &EncodedCall<'_>) -> Result<A, RefusedCall> {
     let bytes = request.arguments;
     let arguments = match request.encoding {
         Encoding::MessagePack => codec::from_message_pack(bytes),
@@ -215,11 +222,10 @@ fn encode_result<R: RemoteResult<M>, M>(
     result: R,
 ) -> CallResult {
     let result = result.sent().map_err(|failure| {
-        (
-            CallRefusal::Returned,
-            format!("it returned an error: {failure:?}"),
-        )
+        let text = format!("it returned an error: {failure:?}");
+        (CallRefusal::Returned, text)
     })?;
+
     let encoded = match encoding {
         Encoding::MessagePack => codec::to_message_pack(&result, &mut out),
         Encoding::Term => term::append_owned(&result, &mut out).map_err(CodecError::Term),

@@ -1,24 +1,34 @@
 //! Frames: splits bytes into frames and console text, and encodes frames.
+//!
+//! A frame is a four-byte big-endian length, followed by that many bytes. [`FrameStream`] does no
+//! I/O. Its owner reads into [`FrameStream::unfilled_mut`], calls [`FrameStream::mark_filled`], and
+//! then takes items from [`FrameStream::next`] until there is none.
+
+use std::ops::Range;
+
+use peer_base::util::buffers;
 
 use super::MAGIC;
 use super::dialect::DialectDecoder;
 pub(crate) use super::item::FrameTooLong;
 pub use super::item::StreamItem;
-use peer_base::text::truncate;
-use peer_base::util::buffers;
 
 /// The size of a frame's length prefix, in bytes.
 const PREFIX_BYTES: usize = 4;
 /// The initial size of a receive buffer. The buffer shrinks back to this size after a large frame.
 pub const INITIAL_BUFFER_BYTES: usize = 16 << 10;
+/// A receive buffer grows by at most this factor in one step, whatever length a frame announces.
+const MAX_GROWTH_FACTOR: usize = 8;
 
 /// A receive buffer that splits incoming bytes into frames and console text.
 #[derive(Debug)]
 pub struct FrameStream {
+    /// The bytes in `start..end` have arrived, and have not been consumed yet.
     buffer: Vec<u8>,
     start: usize,
     end: usize,
     content: FrameStreamContent,
+    /// The maximum length of a frame, without its prefix.
     limit: usize,
     /// The decoder for incoming bytes. Set only if the other end speaks another dialect.
     dialect: Option<Box<dyn DialectDecoder>>,
@@ -48,14 +58,14 @@ impl FrameStream {
 
     /// Creates a stream for a foreign wire format, which `decoder` translates into frames.
     pub fn translated(decoder: impl DialectDecoder + 'static, limit: usize) -> Self {
-        let carries = if decoder.has_text() {
+        let content = if decoder.has_text() {
             FrameStreamContent::Text
         } else {
             FrameStreamContent::Frames
         };
         Self {
             dialect: Some(Box::new(decoder)),
-            content: carries,
+            content,
             ..Self::text_then_frames(limit)
         }
     }
@@ -80,47 +90,59 @@ impl FrameStream {
         self.content = FrameStreamContent::Text;
     }
 
+    /// Returns the space into which the next bytes should be read. Makes room if there is none.
     pub fn unfilled_mut(&mut self) -> &mut [u8] {
         if self.start == self.end {
-            (self.start, self.end) = (0, 0);
-            if self.buffer.len() > buffers::LARGE_SIZE {
-                buffers::recycle(std::mem::replace(
-                    &mut self.buffer,
-                    vec![0; INITIAL_BUFFER_BYTES],
-                ));
-            }
+            self.reset_buffer();
         }
         if self.end == self.buffer.len() {
-            if self.start > 0 {
-                self.buffer.copy_within(self.start..self.end, 0);
-                (self.start, self.end) = (0, self.end - self.start);
-            } else {
-                let larger = self.grown_size();
-                buffers::grow(&mut self.buffer, larger);
-            }
+            self.make_room();
         }
         &mut self.buffer[self.end..]
     }
 
+    /// Empties the buffer, and shrinks it if a large frame has made it grow.
+    fn reset_buffer(&mut self) {
+        self.start = 0;
+        self.end = 0;
+        if self.buffer.len() > buffers::LARGE_SIZE {
+            let large_buffer = std::mem::replace(&mut self.buffer, vec![0; INITIAL_BUFFER_BYTES]);
+            buffers::recycle(large_buffer);
+        }
+    }
+
+    /// Moves the unconsumed bytes to the front of the buffer, or grows it if they already fill it.
+    fn make_room(&mut self) {
+        if self.start > 0 {
+            self.buffer.copy_within(self.start..self.end, 0);
+            self.end -= self.start;
+            self.start = 0;
+        } else {
+            let new_size = self.grown_size();
+            buffers::grow(&mut self.buffer, new_size);
+        }
+    }
+
     /// Returns the size to which a full buffer grows. If the length prefix of the current frame
     /// announces more bytes than the buffer holds, the result is the size of that frame, but at
-    /// most 8 times the current buffer size. Otherwise the buffer doubles.
+    /// most [`MAX_GROWTH_FACTOR`] times the current size. Otherwise the buffer doubles.
     fn grown_size(&self) -> usize {
-        let has = self.buffer.len();
-        let promised = match self.buffer[self.start..self.end].first_chunk::<PREFIX_BYTES>() {
+        let current_size = self.buffer.len();
+        let announced_size = match self.buffer[self.start..self.end].first_chunk::<PREFIX_BYTES>() {
             Some(prefix) if self.content == FrameStreamContent::Frames => {
                 (u32::from_be_bytes(*prefix) as usize).saturating_add(PREFIX_BYTES)
             }
             _ => 0,
         };
-        if promised > has {
-            promised.min(has * 8)
+
+        if announced_size > current_size {
+            announced_size.min(current_size * MAX_GROWTH_FACTOR)
         } else {
-            has * 2
+            current_size * 2
         }
     }
 
-    /// Records that `bytes` bytes were written to [`unfilled_mut`](Self::spare).
+    /// Records that `bytes` bytes were written to [`unfilled_mut`](Self::unfilled_mut).
     pub fn mark_filled(&mut self, bytes: usize) {
         self.end = (self.end + bytes).min(self.buffer.len());
     }
@@ -134,18 +156,23 @@ impl FrameStream {
         if self.dialect.is_some() {
             return self.next_translated();
         }
-        if self.content != FrameStreamContent::Frames
-            && let Some((start, end)) = self.text_range()
-        {
-            return Ok(Some(StreamItem::Console(&self.buffer[start..end])));
+
+        if self.content != FrameStreamContent::Frames {
+            let text = self.consume_text();
+            if !text.is_empty() {
+                return Ok(Some(StreamItem::Console(&self.buffer[text])));
+            }
         }
+        // Check again, because `consume_text` switches to frames when it finds the magic bytes.
         if self.content != FrameStreamContent::Frames {
             return Ok(None);
         }
-        Ok(self.frame_range()?.map(|(start, end)| {
-            self.start = end;
-            StreamItem::Frame(&self.buffer[start..end])
-        }))
+
+        let Some(frame) = self.frame_range()? else {
+            return Ok(None);
+        };
+        self.start = frame.end;
+        Ok(Some(StreamItem::Frame(&self.buffer[frame])))
     }
 
     /// Whether the other end delays messages until earlier ones are acknowledged, as Erlang does
@@ -158,71 +185,63 @@ impl FrameStream {
         let Some(decoder) = &mut self.dialect else {
             return Ok(None);
         };
-        let (used, item) = decoder.next(&self.buffer[self.start..self.end], self.limit)?;
-        self.start += used;
+        let (consumed, item) = decoder.next(&self.buffer[self.start..self.end], self.limit)?;
+        self.start += consumed;
         Ok(item)
     }
 
     /// Whether [`next`](Self::next) has consumed all received bytes.
     pub fn is_empty(&self) -> bool {
-        if self
+        let is_decoder_empty = self
             .dialect
             .as_ref()
-            .is_some_and(|decoder| !decoder.is_empty())
-        {
-            return false;
-        }
-        self.start == self.end
+            .is_none_or(|decoder| decoder.is_empty());
+        is_decoder_empty && self.start == self.end
     }
 
-    fn frame_range(&self) -> Result<Option<(usize, usize)>, FrameTooLong> {
+    /// Returns where the content of the next frame is in the buffer, or `None` if it is incomplete.
+    fn frame_range(&self) -> Result<Option<Range<usize>>, FrameTooLong> {
         let bytes = &self.buffer[self.start..self.end];
         let Some((prefix, rest)) = bytes.split_first_chunk::<PREFIX_BYTES>() else {
             return Ok(None);
         };
+
         let length = u32::from_be_bytes(*prefix) as usize;
         if length > self.limit {
-            let start = String::from_utf8_lossy(truncate::byte_prefix(bytes, 60)).into_owned();
-            return Err(FrameTooLong {
-                length,
-                limit: self.limit,
-                start,
-            });
+            return Err(FrameTooLong::new(length, self.limit, bytes));
         }
+        if rest.len() < length {
+            return Ok(None);
+        }
+
         let start = self.start + PREFIX_BYTES;
-        Ok((rest.len() >= length).then_some((start, start + length)))
+        Ok(Some(start..start + length))
     }
 
     /// Consumes console text up to the magic bytes. If the magic bytes have arrived, consumes them
-    /// too. Returns the range of the text in the buffer.
-    fn text_range(&mut self) -> Option<(usize, usize)> {
-        let bytes = &self.buffer[self.start..self.end];
-        let from = self.start;
+    /// too, and switches to frames. Returns the text's range in the buffer, which may be empty.
+    fn consume_text(&mut self) -> Range<usize> {
+        let text_start = self.start;
         if self.content == FrameStreamContent::Text {
             self.start = self.end;
-            return (!bytes.is_empty()).then_some((from, self.end));
+            return text_start..self.end;
         }
-        let text = match bytes
+
+        let bytes = &self.buffer[self.start..self.end];
+        let magic_offset = bytes
             .windows(MAGIC.len())
-            .position(|window| window == MAGIC)
-        {
-            Some(at) => {
-                self.content = FrameStreamContent::Frames;
-                self.start += at + MAGIC.len();
-                at
-            }
-            None => {
-                // Hold back trailing bytes that could be the start of the magic bytes.
-                let longest = (MAGIC.len() - 1).min(bytes.len());
-                let entries = (1..=longest)
-                    .rev()
-                    .find(|&n| bytes.ends_with(&MAGIC[..n]))
-                    .unwrap_or(0);
-                self.start = self.end - entries;
-                bytes.len() - entries
-            }
-        };
-        (text > 0).then_some((from, from + text))
+            .position(|window| window == MAGIC);
+        if let Some(offset) = magic_offset {
+            let text_end = text_start + offset;
+            self.start = text_end + MAGIC.len();
+            self.content = FrameStreamContent::Frames;
+            return text_start..text_end;
+        }
+
+        // Hold back trailing bytes that could be the start of the magic bytes.
+        let text_end = self.end - partial_magic_length(bytes);
+        self.start = text_end;
+        text_start..text_end
     }
 
     pub fn buffer_size(&self) -> usize {
@@ -239,6 +258,13 @@ impl FrameStream {
             &self.buffer[start..self.end]
         }
     }
+}
+
+/// The length of the longest incomplete beginning of [`MAGIC`] with which `bytes` end.
+fn partial_magic_length(bytes: &[u8]) -> usize {
+    (1..MAGIC.len())
+        .rfind(|&length| bytes.ends_with(&MAGIC[..length]))
+        .unwrap_or(0)
 }
 
 /// The size of a new buffer.
@@ -262,11 +288,12 @@ pub fn append(
     let start = out.len();
     begin(out);
     write(out);
-    let fits = finish(&mut out[start..], limit);
-    if fits.is_err() {
+
+    let result = finish(&mut out[start..], limit);
+    if result.is_err() {
         out.truncate(start);
     }
-    fits
+    result
 }
 
 /// Appends space for the length of a frame, whose content follows.

@@ -23,16 +23,20 @@ pub struct BootSpec {
     pub name: String,
     /// The host part of the peer's name, if the origin sets it.
     pub host: Option<String>,
+    /// Whether the default host part includes the domain.
     pub longnames: bool,
+    /// The full name of the origin.
     pub origin: String,
     /// With this token, the peer proves that it is the process that the origin started.
     pub token: [u8; 32],
     pub transport: ControlTransport,
+    /// The build id of the origin.
     pub build: u128,
     pub frame_limit: u32,
     /// The pid of the process whose terminal the node keeps using, or `None` if the origin relays
     /// the console.
     pub terminal_pid: Option<u32>,
+    /// Whether the origin may send data for the node's standard input.
     pub has_input: bool,
     /// Whether the node notifies the origin of a crash, so that the origin can inspect the node
     /// before it exits.
@@ -86,7 +90,17 @@ pub enum FunctionRef<'a> {
     },
 }
 
-impl FunctionRef<'_> {
+impl<'a> FunctionRef<'a> {
+    /// The function that an Erlang caller names. Such a caller expects no signature.
+    #[cfg(feature = "erlang")]
+    pub(crate) fn from_erlang(module: &'a str, name: &'a str) -> Self {
+        Self::Named {
+            module,
+            name,
+            signature: "",
+        }
+    }
+
     /// The encoding of the payload of a `Call` or a `Cast`.
     pub(crate) fn encoding(&self) -> Encoding {
         match self {
@@ -177,10 +191,15 @@ pub enum ToPeer<'a> {
 /// Why a call has no result.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize, PartialEq, Eq)]
 pub enum CallRefusal {
+    /// The node cannot find the function.
     Undef,
+    /// The arguments cannot be decoded.
     BadArg,
+    /// The reply exceeds the frame limit.
     TooLarge,
+    /// The result cannot be encoded.
     Codec,
+    /// The node cannot start the thread or the runtime that the call needs.
     NotRun,
     /// The function returned an error, which is sent as text.
     Returned,

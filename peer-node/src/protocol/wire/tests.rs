@@ -6,11 +6,11 @@ use super::frame::{self, FrameStream, StreamItem};
 
 fn fill(stream: &mut FrameStream, mut bytes: &[u8]) {
     while !bytes.is_empty() {
-        let spare = stream.unfilled_mut();
-        let fits = spare.len().min(bytes.len());
-        spare[..fits].copy_from_slice(&bytes[..fits]);
-        stream.mark_filled(fits);
-        bytes = &bytes[fits..];
+        let unfilled = stream.unfilled_mut();
+        let length = unfilled.len().min(bytes.len());
+        unfilled[..length].copy_from_slice(&bytes[..length]);
+        stream.mark_filled(length);
+        bytes = &bytes[length..];
     }
 }
 
@@ -32,6 +32,7 @@ fn a_large_frame_arrives_whole_and_its_room_is_given_back() {
         out.extend(vec![7; 9 << 20])
     })
     .expect("shorter than the limit");
+
     let mut stream = FrameStream::frames(DEFAULT_FRAME_LIMIT);
     fill(&mut stream, &bytes);
     assert_eq!(stream.next(), Ok(Some(StreamItem::Frame(&bytes[4..]))));

@@ -1,7 +1,20 @@
 //! The framing of terms in OTP's `peer` module: a term either has a length prefix, or is encoded as
 //! special characters within text.
+//!
+//! # Finding terms within text
+//! With [`OtpFraming::Characters`], each *nibble byte* carries four bits of the sequence `length,
+//! term, checksum`. Text may come between terms and in the middle of a term, and text that is not
+//! UTF-8 may contain nibble bytes itself. So the decoder works in two steps:
+//!
+//! 1. It passes other bytes on as text, and buffers the nibbles.
+//! 2. It tests whether a term begins at the first buffered nibble: the version byte, the length and
+//!    the checksum must be right. If they are not, it turns that nibble back into text, and tries
+//!    the next one.
+//!
+//! # Oversized terms
+//! A term beyond the frame limit is never buffered as a whole. If the decoder has a substitute
+//! function, it makes a small message from the beginning of the term, and skips the rest.
 
-use peer_base::text::truncate;
 use peer_base::util::buffers;
 
 use crate::protocol::wire::dialect::DialectDecoder;
@@ -21,6 +34,7 @@ pub enum OtpFraming {
 }
 
 impl OtpFraming {
+    /// Appends `term` to `out` in this framing.
     pub(super) fn append(self, term: &[u8], out: &mut Vec<u8>) {
         // Saturating is harmless, because a term this long exceeds every frame limit.
         let length = u32::try_from(term.len()).unwrap_or(u32::MAX).to_be_bytes();
@@ -31,22 +45,49 @@ impl OtpFraming {
             }
             Self::Characters => {
                 let checksum = crc32fast::hash(term).to_be_bytes();
-                buffers::reserve(out, 2 * term.len() + 16);
+                buffers::reserve(out, framed_nibble_count(term.len()));
                 for part in [&length[..], term, &checksum] {
-                    out.extend(
-                        part.iter()
-                            .flat_map(|byte| [0xc3 | byte >> 4 << 2, 0xc3 | (byte & 15) << 2]),
-                    );
+                    out.extend(part.iter().flat_map(|&byte| {
+                        let [high, low] = split_byte(byte);
+                        [encode_nibble(high), encode_nibble(low)]
+                    }));
                 }
             }
         }
     }
 }
 
-/// Whether `byte` can be part of an encoded term. UTF-8 text also contains such bytes, but in text
-/// they are always followed by a continuation byte.
-fn is_nibble_byte(byte: u8) -> bool {
-    byte & 0xc3 == 0xc3
+/// The number of nibbles for a term of `length` bytes, with its length prefix and its checksum.
+fn framed_nibble_count(length: usize) -> usize {
+    U32_NIBBLES + 2 * length + U32_NIBBLES
+}
+
+/// The high and the low nibble of `byte`.
+const fn split_byte(byte: u8) -> [u8; 2] {
+    [byte >> 4, byte & 0x0f]
+}
+
+fn join_nibbles(nibbles: &[u8]) -> Vec<u8> {
+    let (pairs, _) = nibbles.as_chunks();
+    pairs.iter().map(|[high, low]| (high << 4) | low).collect()
+}
+
+fn encode_nibble(nibble: u8) -> u8 {
+    NIBBLE_MARKER | (nibble << 2)
+}
+
+fn decode_nibble(byte: u8) -> u8 {
+    (byte & !NIBBLE_MARKER) >> 2
+}
+
+/// Whether the byte at `index` can be part of an encoded term. UTF-8 text also contains bytes with
+/// the marker bits, but in text they are always followed by a continuation byte.
+fn is_nibble_byte(bytes: &[u8], index: usize) -> bool {
+    if bytes[index] & NIBBLE_MARKER != NIBBLE_MARKER {
+        return false;
+    }
+    let precedes_continuation_byte = matches!(bytes.get(index + 1), Some(0x80..0xc0));
+    !precedes_continuation_byte
 }
 
 /// A function that appends the substitute message for an oversized term. Its arguments are the
@@ -65,27 +106,48 @@ pub struct OtpDecoder {
     /// The received nibbles that may belong to terms. Those before `start` are already consumed.
     nibbles: Vec<u8>,
     start: usize,
-    /// Whether `halves` may still contain a complete term.
+    /// Whether `nibbles` may still contain a complete term.
     may_have_term: bool,
     /// The buffer for the most recently decoded item.
     item: Vec<u8>,
 }
 
-/// What [`OtpDecoder::extract_item`] has found.
-#[derive(Clone, Copy, PartialEq, Eq)]
+/// What [`OtpDecoder::extract_item`] has put into the decoder's `item`.
+#[derive(Clone, Copy)]
 enum ExtractedItem {
-    Nothing,
     Text,
     Message,
 }
 
-/// The number of nibbles in the length prefix of a term, and also in its checksum.
-const U32_NIBBLES: usize = 8;
+/// What the header at the first buffered nibble shows.
+enum TermCandidate {
+    /// More nibbles are needed for a decision.
+    Incomplete,
+    NotATerm,
+    /// The header announces a term of `length` bytes. The `nibble_count` nibbles that are needed to
+    /// verify the term, counted from the length prefix on, have arrived.
+    Buffered {
+        length: usize,
+        nibble_count: usize,
+    },
+}
+
+/// A candidate that has turned out to be a term.
+enum VerifiedTerm<'a> {
+    Whole(&'a [u8]),
+    Oversized { substitute: Vec<u8> },
+}
+
+/// The bits that are set in every nibble byte. The nibble is in the four bits between them.
+const NIBBLE_MARKER: u8 = 0b1100_0011;
+/// The number of bytes in the length prefix of a term, and also in its checksum.
+const U32_BYTES: usize = 4;
+const U32_NIBBLES: usize = 2 * U32_BYTES;
 /// The number of nibbles in the length prefix and the version byte, with which every term begins.
 const HEADER_NIBBLES: usize = U32_NIBBLES + 2;
-const VERSION_NIBBLES: [u8; 2] = [tag::VERSION >> 4, tag::VERSION & 15];
+const VERSION_NIBBLES: [u8; 2] = split_byte(tag::VERSION);
 /// The nibbles of the tuple tag, which follows the version byte in every message.
-const TUPLE_TAG_NIBBLES: [u8; 2] = [tag::SMALL_TUPLE >> 4, tag::SMALL_TUPLE & 15];
+const TUPLE_TAG_NIBBLES: [u8; 2] = split_byte(tag::SMALL_TUPLE);
 /// The number of bytes at the start of a term that are enough to tell which message it is. This is
 /// less than any frame limit.
 const HEAD_BYTES: usize = 1024;
@@ -113,8 +175,9 @@ impl DialectDecoder for OtpDecoder {
             OtpFraming::LengthPrefixed => {
                 let skipped = self.bytes_to_skip.min(bytes.len());
                 self.bytes_to_skip -= skipped;
-                self.next_by_length(&bytes[skipped..], limit)
-                    .map(|(used, item)| (skipped + used, item))
+
+                let (consumed, item) = self.next_by_length(&bytes[skipped..], limit)?;
+                Ok((skipped + consumed, item))
             }
             OtpFraming::Characters => Ok(self.next_by_characters(bytes, limit)),
         }
@@ -147,203 +210,234 @@ impl OtpDecoder {
         }
     }
 
+    /// Decodes a length-prefixed term. Returns the number of bytes consumed, and the message if the
+    /// term is complete.
     fn next_by_length<'a>(
         &'a mut self,
         bytes: &'a [u8],
         limit: usize,
     ) -> Result<(usize, Option<StreamItem<'a>>), FrameTooLong> {
-        let Some((length, rest)) = bytes.split_first_chunk() else {
+        let Some((prefix, rest)) = bytes.split_first_chunk::<U32_BYTES>() else {
             return Ok((0, None));
         };
-        let length = u32::from_be_bytes(*length) as usize;
-        if length > limit {
-            if self.substitute.is_some() {
-                let Some(head) = rest.get(..HEAD_BYTES) else {
-                    return Ok((0, None));
-                };
-                if let Some(message) = self.substitute(head, length, limit) {
-                    (self.item, self.bytes_to_skip) = (message, length);
-                    return Ok((4, Some(StreamItem::Frame(&self.item))));
-                }
-            }
-            let start = String::from_utf8_lossy(truncate::byte_prefix(bytes, 60)).into_owned();
-            return Err(FrameTooLong {
-                length,
-                limit,
-                start,
-            });
+        let length = u32::from_be_bytes(*prefix) as usize;
+
+        if length <= limit {
+            let Some(term) = rest.get(..length) else {
+                return Ok((0, None));
+            };
+            self.translate(term);
+            return Ok((U32_BYTES + length, Some(StreamItem::Frame(&self.item))));
         }
-        match rest.get(..length) {
-            Some(term) => {
-                self.translate(term);
-                Ok((4 + length, Some(StreamItem::Frame(&self.item))))
+
+        if self.substitute.is_some() {
+            let Some(head) = rest.get(..HEAD_BYTES) else {
+                return Ok((0, None));
+            };
+            if let Some(substitute) = self.substitute(head, length, limit) {
+                self.item = substitute;
+                self.bytes_to_skip = length;
+                return Ok((U32_BYTES, Some(StreamItem::Frame(&self.item))));
             }
-            None => Ok((0, None)),
         }
+        Err(FrameTooLong::new(length, limit, bytes))
     }
 
+    /// Decodes text and nibble bytes. Returns the number of bytes consumed, and the first complete
+    /// item.
     fn next_by_characters<'a>(
         &'a mut self,
         bytes: &'a [u8],
         limit: usize,
     ) -> (usize, Option<StreamItem<'a>>) {
-        if self.may_have_term {
-            let found = self.extract_item(limit);
-            if found != ExtractedItem::Nothing {
-                return (0, Some(self.item_for(found)));
-            }
+        if self.may_have_term
+            && let Some(extracted) = self.extract_item(limit)
+        {
+            return (0, Some(self.item_for(extracted)));
         }
-        for (at, &byte) in bytes.iter().enumerate() {
-            let next = bytes.get(at + 1);
-            if !is_nibble_byte(byte) || next.is_some_and(|next| (0x80..0xc0).contains(next)) {
-                if (1..HEADER_NIBBLES).contains(&(self.nibbles.len() - self.start)) {
-                    // Text has arrived before the term header was complete. So the buffered nibbles
-                    // were not a term, but text such as Latin-1.
-                    self.item.clear();
-                    self.restore_nibbles_as_text(usize::MAX);
-                    return (at, Some(StreamItem::Console(&self.item)));
-                }
-                // Return the text up to the next byte that may belong to a term.
-                let is_end = |at: &usize| {
-                    is_nibble_byte(bytes[*at]) && !matches!(bytes.get(at + 1), Some(0x80..0xc0))
-                };
-                let end = (at + 1..bytes.len()).find(is_end).unwrap_or(bytes.len());
-                return (end, Some(StreamItem::Console(&bytes[at..end])));
+
+        for (index, &byte) in bytes.iter().enumerate() {
+            if !is_nibble_byte(bytes, index) {
+                let (consumed, text) = self.take_text(&bytes[index..]);
+                return (index + consumed, Some(StreamItem::Console(text)));
             }
+
+            // The last byte may begin a UTF-8 character, even in the middle of a term. So it waits
+            // for more input, unless it completes a candidate or a skipped term.
+            let is_last_byte = index + 1 == bytes.len();
             if self.bytes_to_skip > 0 {
-                if next.is_none() && self.bytes_to_skip > 1 {
-                    return (at, None); // The last byte may begin a UTF-8 character.
+                if is_last_byte && self.bytes_to_skip > 1 {
+                    return (index, None);
                 }
                 self.bytes_to_skip -= 1;
                 continue;
             }
+
             buffers::reserve(&mut self.nibbles, 1);
-            self.nibbles.push(byte >> 2 & 15);
-            if self
-                .nibbles_needed(limit)
-                .is_none_or(|wanted| self.nibbles.len() - self.start < wanted)
-            {
-                if next.is_none() {
-                    // Wait for more input: the last byte may begin a UTF-8 character, even in the
-                    // middle of a term.
+            self.nibbles.push(decode_nibble(byte));
+            if matches!(self.first_candidate(limit), TermCandidate::Incomplete) {
+                if is_last_byte {
                     self.nibbles.pop();
-                    return (at, None);
+                    return (index, None);
                 }
                 continue;
             }
-            let found = self.extract_item(limit);
-            if found != ExtractedItem::Nothing {
-                return (at + 1, Some(self.item_for(found)));
+
+            if let Some(extracted) = self.extract_item(limit) {
+                return (index + 1, Some(self.item_for(extracted)));
             }
         }
         (bytes.len(), None)
     }
 
-    fn item_for(&self, found: ExtractedItem) -> StreamItem<'_> {
-        if found == ExtractedItem::Message {
-            StreamItem::Frame(&self.item)
-        } else {
-            StreamItem::Console(&self.item)
+    /// Handles `bytes` that begin with text. Returns the number of bytes consumed, and the text
+    /// that comes next on the console.
+    fn take_text<'a>(&'a mut self, bytes: &'a [u8]) -> (usize, &'a [u8]) {
+        let buffered = self.buffered_nibbles().len();
+        if buffered > 0 && buffered < HEADER_NIBBLES {
+            // Text has arrived before the term header was complete. So the buffered nibbles were
+            // not a term, but text such as Latin-1.
+            self.item.clear();
+            self.restore_nibbles_as_text(buffered);
+            return (0, &self.item);
+        }
+
+        // The text ends at the next byte that may belong to a term.
+        let end = (1..bytes.len())
+            .find(|&index| is_nibble_byte(bytes, index))
+            .unwrap_or(bytes.len());
+        (end, &bytes[..end])
+    }
+
+    fn buffered_nibbles(&self) -> &[u8] {
+        &self.nibbles[self.start..]
+    }
+
+    fn item_for(&self, extracted: ExtractedItem) -> StreamItem<'_> {
+        match extracted {
+            ExtractedItem::Message => StreamItem::Frame(&self.item),
+            ExtractedItem::Text => StreamItem::Console(&self.item),
         }
     }
 
-    /// Returns the number of nibbles needed to process the term at `start`, including its length
-    /// and checksum. Returns `None` if the term's header is incomplete, and 0 if the nibbles cannot
-    /// be a term.
-    fn nibbles_needed(&self, limit: usize) -> Option<usize> {
-        let (length, version) = self
-            .nibbles
-            .get(self.start..self.start + HEADER_NIBBLES)?
-            .split_at(U32_NIBBLES);
+    /// Reads the buffered nibbles as the header of a term, without consuming them.
+    fn first_candidate(&self, limit: usize) -> TermCandidate {
+        let nibbles = self.buffered_nibbles();
+        let Some((header, after_header)) = nibbles.split_at_checked(HEADER_NIBBLES) else {
+            return TermCandidate::Incomplete;
+        };
+        let (prefix, version) = header.split_at(U32_NIBBLES);
         if version != VERSION_NIBBLES {
-            return Some(0);
+            return TermCandidate::NotATerm;
         }
-        let length = length
+        let length = prefix
             .iter()
-            .fold(0, |length, half| length << 4 | usize::from(*half));
-        if length > limit && self.substitute.is_some() {
-            let is_message = self
-                .nibbles
-                .get(self.start + HEADER_NIBBLES..self.start + HEADER_NIBBLES + 2)?
-                == TUPLE_TAG_NIBBLES;
-            return Some(if is_message {
-                U32_NIBBLES + 2 * HEAD_BYTES
-            } else {
-                0
-            });
-        }
-        Some(if (1..=limit).contains(&length) {
-            2 * length + 2 * U32_NIBBLES
+            .fold(0, |length, &nibble| (length << 4) | usize::from(nibble));
+
+        let nibble_count = if (1..=limit).contains(&length) {
+            framed_nibble_count(length)
+        } else if length > limit && self.substitute.is_some() {
+            // An oversized term is judged by its head, which must be that of a message.
+            match after_header.first_chunk() {
+                Some(&TUPLE_TAG_NIBBLES) => U32_NIBBLES + 2 * HEAD_BYTES,
+                Some(_) => return TermCandidate::NotATerm,
+                None => return TermCandidate::Incomplete,
+            }
         } else {
-            0
-        })
+            return TermCandidate::NotATerm;
+        };
+
+        if nibbles.len() < nibble_count {
+            return TermCandidate::Incomplete;
+        }
+        TermCandidate::Buffered {
+            length,
+            nibble_count,
+        }
     }
 
     /// Extracts a complete term, or the text before it, from the buffered nibbles. If the length or
     /// the checksum is invalid, no term starts at the first nibble. That nibble is then converted
     /// back to text, and the search continues at the next nibble.
-    fn extract_item(&mut self, limit: usize) -> ExtractedItem {
+    fn extract_item(&mut self, limit: usize) -> Option<ExtractedItem> {
         self.item.clear();
         self.may_have_term = false;
-        let mut tries = 0;
-        while let Some(wanted) = self.nibbles_needed(limit) {
-            let Some(halves) = self.nibbles.get(self.start..self.start + wanted) else {
-                break;
-            };
-            let bytes: Vec<u8> = halves
-                .as_chunks()
-                .0
-                .iter()
-                .map(|[first, second]| first << 4 | second)
-                .collect();
-            let end = bytes.len().saturating_sub(4);
-            let length = bytes
-                .first_chunk()
-                .map_or(0, |length| u32::from_be_bytes(*length) as usize);
-            let substitute = if length > limit {
-                self.substitute(&bytes[4..], length, limit)
-            } else {
-                None
-            };
-            if substitute.is_some()
-                || wanted > 0 && crc32fast::hash(&bytes[4..end]).to_be_bytes() == bytes[end..]
-            {
-                self.may_have_term = true;
-                if !self.item.is_empty() {
-                    return ExtractedItem::Text;
+
+        let mut false_starts = 0;
+        loop {
+            match self.first_candidate(limit) {
+                TermCandidate::Incomplete => break,
+                TermCandidate::NotATerm => {}
+                TermCandidate::Buffered {
+                    length,
+                    nibble_count,
+                } => {
+                    let bytes = join_nibbles(&self.buffered_nibbles()[U32_NIBBLES..nibble_count]);
+                    if let Some(term) = self.verify(&bytes, length, limit) {
+                        self.may_have_term = true;
+                        if !self.item.is_empty() {
+                            // The restored text comes first. The next call finds the term again.
+                            return Some(ExtractedItem::Text);
+                        }
+                        self.consume_term(term, length);
+                        return Some(ExtractedItem::Message);
+                    }
+                    false_starts += 1;
                 }
-                let whole = 2 * length + 2 * U32_NIBBLES;
-                let arrived = whole.min(self.nibbles.len() - self.start);
-                self.start += arrived;
-                self.clear_if_consumed();
-                match substitute {
-                    Some(message) => (self.item, self.bytes_to_skip) = (message, whole - arrived),
-                    None => self.translate(&bytes[4..end]),
-                }
-                return ExtractedItem::Message;
             }
-            tries += usize::from(wanted > 0);
-            self.restore_nibbles_as_text(if tries < MAX_FALSE_STARTS {
-                1
+
+            if false_starts < MAX_FALSE_STARTS {
+                self.restore_nibbles_as_text(1);
             } else {
-                usize::MAX
-            });
+                self.restore_nibbles_as_text(self.buffered_nibbles().len());
+            }
         }
+
         if self.item.is_empty() {
-            ExtractedItem::Nothing
+            None
         } else {
-            ExtractedItem::Text
+            Some(ExtractedItem::Text)
         }
     }
 
-    /// Converts the first `count` buffered nibbles back into the text bytes that they came from.
+    /// Checks the `bytes` that follow the length prefix of a candidate. Returns `None` if they are
+    /// neither the head of an oversized message, nor a term with its checksum.
+    fn verify<'a>(&self, bytes: &'a [u8], length: usize, limit: usize) -> Option<VerifiedTerm<'a>> {
+        if length > limit
+            && let Some(substitute) = self.substitute(bytes, length, limit)
+        {
+            return Some(VerifiedTerm::Oversized { substitute });
+        }
+
+        let (term, checksum) = bytes.split_last_chunk::<U32_BYTES>()?;
+        let is_intact = crc32fast::hash(term) == u32::from_be_bytes(*checksum);
+        is_intact.then_some(VerifiedTerm::Whole(term))
+    }
+
+    /// Removes the nibbles of a term of `length` bytes, and puts its message into `self.item`.
+    fn consume_term(&mut self, term: VerifiedTerm<'_>, length: usize) {
+        let total_nibbles = framed_nibble_count(length);
+        let arrived_nibbles = total_nibbles.min(self.buffered_nibbles().len());
+        self.start += arrived_nibbles;
+        self.clear_if_consumed();
+
+        match term {
+            VerifiedTerm::Whole(term) => self.translate(term),
+            VerifiedTerm::Oversized { substitute } => {
+                self.item = substitute;
+                // Each nibble takes one byte of the stream.
+                self.bytes_to_skip = total_nibbles - arrived_nibbles;
+            }
+        }
+    }
+
+    /// Converts the first `count` buffered nibbles back into the text bytes that they came from,
+    /// and appends those to `self.item`.
     fn restore_nibbles_as_text(&mut self, count: usize) {
-        let end = self.nibbles.len().min(self.start.saturating_add(count));
-        self.item.extend(
-            self.nibbles[self.start..end]
-                .iter()
-                .map(|half| 0xc3 | half << 2),
-        );
+        let end = self.start + count;
+        let nibbles = &self.nibbles[self.start..end];
+        self.item.extend(nibbles.iter().copied().map(encode_nibble));
+
         self.start = end;
         self.clear_if_consumed();
     }
@@ -355,18 +449,21 @@ impl OtpDecoder {
         }
     }
 
+    /// Returns the message that replaces an oversized term. Returns `None` if there is no
+    /// substitute function, or if `head` is not the beginning of a message that it knows.
     fn substitute(&self, head: &[u8], length: usize, limit: usize) -> Option<Vec<u8>> {
+        let append_substitute = self.substitute?;
         let mut message = Vec::new();
-        self.substitute?(head, length, limit, &mut message)
-            .ok()
-            .map(|()| message)
+        append_substitute(head, length, limit, &mut message).ok()?;
+        Some(message)
     }
 
     /// Translates `term` into a message in `self.item`. A term that is not a valid message is
     /// copied unchanged, and is rejected later when the frame is decoded.
     fn translate(&mut self, term: &[u8]) {
         self.item.clear();
-        if (self.translate)(term, &mut self.item).is_err() {
+        let translated = (self.translate)(term, &mut self.item);
+        if translated.is_err() {
             self.item.clear();
             self.item.extend_from_slice(term);
         }
@@ -386,18 +483,21 @@ mod tests {
     fn decoded(framing: OtpFraming, stream: &[u8], piece: usize) -> (Vec<u8>, Vec<Vec<u8>>) {
         let mut decoder =
             OtpDecoder::new(framing, copy).with_substitute(|_, _, _, out| copy(b"large", out));
-        let (mut text, mut terms, mut waiting) = (Vec::new(), Vec::new(), Vec::new());
+        let mut text = Vec::new();
+        let mut terms = Vec::new();
+
+        let mut unconsumed = Vec::new();
         for piece in stream.chunks(piece) {
-            waiting.extend_from_slice(piece);
+            unconsumed.extend_from_slice(piece);
             loop {
-                let (used, item) = decoder.next(&waiting, 8192).unwrap();
+                let (consumed, item) = decoder.next(&unconsumed, 8192).unwrap();
                 let is_end = item.is_none();
                 match item {
                     Some(StreamItem::Console(bytes)) => text.extend_from_slice(bytes),
                     Some(StreamItem::Frame(term)) => terms.push(term.to_vec()),
                     None => {}
                 }
-                waiting.drain(..used);
+                unconsumed.drain(..consumed);
                 if is_end {
                     break;
                 }
@@ -408,15 +508,15 @@ mod tests {
 
     #[test]
     fn a_term_beyond_the_limit_is_replaced() {
-        let (small, large) = (
-            &b"\x83a\x05"[..],
-            [&[tag::VERSION, tag::SMALL_TUPLE][..], &[7; 9000]].concat(),
-        );
+        let small = &b"\x83a\x05"[..];
+        let large = [&[tag::VERSION, tag::SMALL_TUPLE][..], &[7; 9000]].concat();
+
         for framing in [OtpFraming::LengthPrefixed, OtpFraming::Characters] {
             let mut stream = Vec::new();
-            [small, &large, &large, small]
-                .iter()
-                .for_each(|term| framing.append(term, &mut stream));
+            for term in [small, &large, &large, small] {
+                framing.append(term, &mut stream);
+            }
+
             for piece in [1, 2, 7, 4096, stream.len()] {
                 let (text, terms) = decoded(framing, &stream, piece);
                 assert_eq!(
@@ -433,6 +533,7 @@ mod tests {
     fn any_text_may_stand_between_terms() {
         let long = [&[tag::VERSION][..], &[0xff; 300], &[0; 5000]].concat();
         let terms = [&b"\x83a\x05"[..], &long[..301], &long];
+
         // The cases: UTF-8, Latin-1 characters that look like encoded nibbles, long runs of such
         // characters, and binary data.
         for text in [
@@ -451,6 +552,7 @@ mod tests {
                 OtpFraming::Characters.append(term, &mut stream);
             }
             stream.push(b'\n');
+
             for piece in [1, 2, 7, 4096, stream.len()] {
                 let (shown, found) = decoded(OtpFraming::Characters, &stream, piece);
                 assert_eq!(found, terms, "behind {text:x?} in pieces of {piece}");
