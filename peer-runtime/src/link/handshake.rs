@@ -12,11 +12,14 @@ const MAX_HELLO_BYTES: usize = 1024;
 /// How many characters of an unexpected first message are quoted in the error.
 const MAX_QUOTED_CHARS: usize = 200;
 
+/// What a node says about itself in its first message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct NodeHello {
+    /// The build id of the node's executable.
     pub(crate) build: u128,
     pub(crate) os_pid: u32,
     pub(crate) host: String,
+    /// The id that identifies the node's process in mailbox addresses.
     pub(crate) home: u128,
 }
 
@@ -54,36 +57,43 @@ impl TcpHandshake {
         }
     }
 
+    fn is_reading_magic(&self) -> bool {
+        self.magic_bytes_received < self.magic.len()
+    }
+
     /// Returns the buffer into which the next bytes should be read.
     pub(crate) fn unfilled_mut(&mut self) -> &mut [u8] {
-        if self.magic_bytes_received < self.magic.len() {
+        if self.is_reading_magic() {
             &mut self.magic[self.magic_bytes_received..]
         } else {
             self.stream.unfilled_mut()
         }
     }
 
-    /// Records that `bytes` bytes were written to [`unfilled_mut`](Self::spare).
+    /// Records that `bytes` bytes were written to [`unfilled_mut`](Self::unfilled_mut).
     pub(crate) fn mark_filled(&mut self, bytes: usize) {
-        if self.magic_bytes_received < self.magic.len() {
-            self.magic_bytes_received += bytes
+        if self.is_reading_magic() {
+            self.magic_bytes_received += bytes;
         } else {
-            self.stream.mark_filled(bytes)
+            self.stream.mark_filled(bytes);
         }
     }
 
     /// Checks the bytes received so far. Accepts or refuses the client as soon as enough bytes have
     /// arrived.
     pub(crate) fn check(&mut self, token: &[u8; 32]) -> HandshakeStep {
-        if self.magic[..self.magic_bytes_received] != MAGIC[..self.magic_bytes_received] {
+        if !MAGIC.starts_with(&self.magic[..self.magic_bytes_received]) {
             return HandshakeStep::Refused;
         }
-        if self.magic_bytes_received < self.magic.len() {
+        if self.is_reading_magic() {
             return HandshakeStep::Unfinished;
         }
+
         match self.stream.next() {
-            Ok(Some(StreamItem::Frame(frame))) => read_hello(frame, token)
-                .map_or(HandshakeStep::Refused, HandshakeStep::Authenticated),
+            Ok(Some(StreamItem::Frame(frame))) => match read_hello(frame, token) {
+                Ok(hello) => HandshakeStep::Authenticated(hello),
+                Err(_) => HandshakeStep::Refused,
+            },
             Ok(Some(StreamItem::Console(_))) | Err(_) => HandshakeStep::Refused,
             Ok(None) => HandshakeStep::Unfinished,
         }
@@ -102,49 +112,47 @@ impl TcpHandshake {
 
 /// Decodes and verifies the hello, the first frame that a peer sends. The error describes what is
 /// wrong with the frame.
-pub(crate) fn read_hello(frame: &[u8], token: &[u8; 32]) -> Result<NodeHello, String> {
-    match message::decode::<ToOrigin<'_>>(frame) {
-        Ok((ToOrigin::Hello { protocol, .. }, _)) if protocol != PROTOCOL_VERSION => Err(format!(
-            "the node uses protocol version {protocol}, not {PROTOCOL_VERSION}: rebuild the node with the \
-             same version of `peer`"
-        )),
-        Ok((
-            ToOrigin::Hello {
-                token: proof,
-                build,
-                os_pid,
-                host,
-                home,
-                ..
-            },
-            _,
-        )) => {
-            if !constant_time_eq(&proof, token) {
-                return Err(
-                    "the process failed to prove that it is the peer that was started".to_owned(),
-                );
-            }
-            Ok(NodeHello {
-                build,
-                os_pid,
-                host: host.to_owned(),
-                home,
-            })
-        }
-        Ok((other, _)) => {
-            let other: String = format!("{other:?}")
-                .chars()
-                .take(MAX_QUOTED_CHARS)
-                .collect();
-            Err(format!(
-                "the node's first message is not a hello (the greeting of the protocol) but {other}"
-            ))
-        }
-        Err(problem) => Err(format!("its first message is {problem}")),
+pub(crate) fn read_hello(frame: &[u8], expected_token: &[u8; 32]) -> Result<NodeHello, String> {
+    let (message, _payload) = message::decode::<ToOrigin<'_>>(frame)
+        .map_err(|problem| format!("its first message is {problem}"))?;
+    let ToOrigin::Hello {
+        protocol,
+        token,
+        build,
+        os_pid,
+        host,
+        home,
+    } = message
+    else {
+        let other: String = format!("{message:?}")
+            .chars()
+            .take(MAX_QUOTED_CHARS)
+            .collect();
+        return Err(format!(
+            "the node's first message is not a hello (the greeting of the protocol) but {other}"
+        ));
+    };
+
+    if protocol != PROTOCOL_VERSION {
+        return Err(format!(
+            "the node uses protocol version {protocol}, not {PROTOCOL_VERSION}: rebuild the node \
+             with the same version of `peer`"
+        ));
     }
+    if !constant_time_eq(&token, expected_token) {
+        return Err("the process failed to prove that it is the peer that was started".to_owned());
+    }
+
+    Ok(NodeHello {
+        build,
+        os_pid,
+        host: host.to_owned(),
+        home,
+    })
 }
 
 /// Compares two tokens in constant time.
 fn constant_time_eq(a: &[u8; 32], b: &[u8; 32]) -> bool {
-    std::hint::black_box(a.iter().zip(b).fold(0, |differs, (a, b)| differs | (a ^ b))) == 0
+    let differing_bits = a.iter().zip(b).fold(0, |bits, (a, b)| bits | (a ^ b));
+    std::hint::black_box(differing_bits) == 0
 }

@@ -35,7 +35,10 @@ pub(crate) fn is_spoken_by(exec: &Exec) -> bool {
     server.is_some_and(|elf| LEGACY_TABLES.iter().all(|table| elf.has(table)))
 }
 
+/// Encodes `ToPeer::Boot` without the field `announces_crashes`.
 pub(crate) fn boot_frame(spec: &BootSpec) -> Vec<u8> {
+    // Postcard writes no names and no delimiters, so nested tuples have the same bytes as a struct
+    // with their fields.
     let identity = (
         spec.protocol,
         &spec.name,
@@ -44,7 +47,7 @@ pub(crate) fn boot_frame(spec: &BootSpec) -> Vec<u8> {
         &spec.origin,
         spec.token,
     );
-    let rest = (
+    let settings = (
         &spec.transport,
         spec.build,
         spec.frame_limit,
@@ -53,16 +56,17 @@ pub(crate) fn boot_frame(spec: &BootSpec) -> Vec<u8> {
         spec.debug,
         &spec.directory,
     );
-    message::to_frame(&(BOOT_TAG, identity, rest))
+
+    message::to_frame(&(BOOT_TAG, identity, settings))
 }
 
 /// Decodes a panic frame into the call's sequence number and the panic. Returns `None` for any
 /// other frame.
 pub(crate) fn decode_panic(frame: &[u8]) -> Option<(u64, RemotePanic)> {
-    let ((seq, message, location, backtrace), _) =
-        message::decode(frame.strip_prefix(&[PANIC_TAG])?).ok()?;
-    Some((
-        seq,
-        RemotePanic::with_backtrace(message, location, backtrace),
-    ))
+    let encoded_fields = frame.strip_prefix(&[PANIC_TAG])?;
+    let (fields, _payload) = message::decode(encoded_fields).ok()?;
+    let (seq, message, location, backtrace) = fields;
+
+    let panic = RemotePanic::with_backtrace(message, location, backtrace);
+    Some((seq, panic))
 }

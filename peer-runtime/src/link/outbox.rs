@@ -59,6 +59,48 @@ enum OutboxSink {
     Closed,
 }
 
+/// What [`Outbox::drive`] does next.
+enum DriveStep {
+    Write(Arc<AsyncFd<OwnedFd>>),
+    WaitForWork,
+    Close,
+    /// The connection is already closed.
+    Stop,
+}
+
+impl OutboxState {
+    fn next_step(&self) -> DriveStep {
+        match &self.sink {
+            OutboxSink::Closed => DriveStep::Stop,
+            OutboxSink::Open(sink) if !self.queue.is_empty() => DriveStep::Write(Arc::clone(sink)),
+            OutboxSink::Open(_) if self.finishing => DriveStep::Close,
+            OutboxSink::Open(_) | OutboxSink::Pending => DriveStep::WaitForWork,
+        }
+    }
+
+    /// Writes as much of the queue as the kernel accepts. Empties the queue if that is all of it.
+    fn write_queue(&mut self, fd: &OwnedFd) {
+        self.sent += write(fd, &self.queue[self.sent..]);
+
+        if self.sent > COMPACTION_THRESHOLD && self.sent > self.queue.len() / 2 {
+            // Remove the written bytes now, because the queue may never become empty. Each removal
+            // copies the remaining bytes to the front. Waiting until half of the queue is written
+            // keeps the total cost of these copies linear in the number of bytes sent.
+            self.queue.drain(..self.sent);
+            self.sent = 0;
+        }
+
+        if self.sent == self.queue.len() {
+            // Allow direct writes again now that the queue is empty. Otherwise only data from the
+            // peer would reset this counter. Casts get no replies, so a sender that only casts
+            // could never write directly again.
+            self.direct_writes = 0;
+            self.sent = 0;
+            buffers::clear(&mut self.queue);
+        }
+    }
+}
+
 impl Outbox {
     /// Connects the outbox to a non-blocking descriptor.
     pub(crate) fn open(&self, fd: OwnedFd) -> io::Result<()> {
@@ -75,12 +117,14 @@ impl Outbox {
     /// Closes the connection, and discards unsent data.
     pub(crate) fn close(&self) {
         let mut state = self.state.lock();
-        if let OutboxSink::Open(sink) = std::mem::replace(&mut state.sink, OutboxSink::Closed) {
+        if let OutboxSink::Open(sink) = &state.sink {
             // Shut the socket down, because other descriptors would keep it open after this one is
             // closed. The call fails for a pipe, which has no other descriptors and needs no
             // shutdown.
             let _ = SockRef::from(sink.get_ref()).shutdown(Shutdown::Both);
         }
+
+        state.sink = OutboxSink::Closed;
         state.queue = Vec::new();
         state.sent = 0;
         drop(state);
@@ -102,29 +146,32 @@ impl Outbox {
 
     /// Sends a frame after all earlier ones. Returns false if the connection is closed.
     pub(crate) fn send(&self, frame: &[u8]) -> bool {
-        if let Some(encoder) = self.dialect.get() {
-            let bytes = encoder.encode(frame);
-            let is_sent = self.send_bytes(&bytes);
-            buffers::recycle(bytes);
-            return is_sent;
-        }
-        self.send_bytes(frame)
+        let Some(encoder) = self.dialect.get() else {
+            return self.send_bytes(frame);
+        };
+
+        let translated = encoder.encode(frame);
+        let is_sent = self.send_bytes(&translated);
+        buffers::recycle(translated);
+        is_sent
     }
 
+    /// Writes or queues `frame`. Returns false if the connection is closed or about to close.
     fn send_bytes(&self, frame: &[u8]) -> bool {
         let mut state = self.state.lock();
-        let written = match &state.sink {
-            OutboxSink::Closed => return false,
-            _ if state.finishing => return false,
-            OutboxSink::Open(sink)
-                if state.queue.is_empty() && state.direct_writes < MAX_DIRECT_WRITES =>
-            {
-                let written = write(sink.get_ref(), frame);
-                state.direct_writes += 1;
-                written
-            }
-            _ => 0,
-        };
+        if state.finishing || matches!(state.sink, OutboxSink::Closed) {
+            return false;
+        }
+
+        let mut written = 0;
+        if let OutboxSink::Open(sink) = &state.sink
+            && state.queue.is_empty()
+            && state.direct_writes < MAX_DIRECT_WRITES
+        {
+            written = write(sink.get_ref(), frame);
+            state.direct_writes += 1;
+        }
+
         if written < frame.len() {
             buffers::extend(&mut state.queue, &frame[written..]);
             drop(state);
@@ -140,46 +187,27 @@ impl Outbox {
     /// Sends what is queued, until the connection is closed.
     pub(crate) async fn drive(&self) {
         loop {
-            loop {
-                let sink = {
-                    let state = self.state.lock();
-                    match &state.sink {
-                        OutboxSink::Closed => return,
-                        OutboxSink::Open(sink) if !state.queue.is_empty() => Arc::clone(sink),
-                        OutboxSink::Open(_) if state.finishing => {
-                            drop(state);
-                            return self.close();
-                        }
-                        _ => break,
+            let step = self.state.lock().next_step();
+            match step {
+                DriveStep::Write(sink) => {
+                    let Ok(mut ready) = sink.writable().await else {
+                        return;
+                    };
+
+                    let mut state = self.state.lock();
+                    state.write_queue(sink.get_ref());
+                    if !state.queue.is_empty() {
+                        // The kernel accepts no more at the moment.
+                        ready.clear_ready();
                     }
-                };
-                let Ok(mut ready) = sink.writable().await else {
+                }
+                DriveStep::WaitForWork => self.work_available.notified().await,
+                DriveStep::Close => {
+                    self.close();
                     return;
-                };
-                let mut state = self.state.lock();
-                let written = write(sink.get_ref(), &state.queue[state.sent..]);
-                state.sent += written;
-                if state.sent > COMPACTION_THRESHOLD.max(state.queue.len() / 2) {
-                    // Remove the written bytes now, because the queue may never become empty. Each
-                    // removal copies the remaining bytes to the front. Waiting until half of the
-                    // queue is written keeps the total cost of these copies linear in the number of
-                    // bytes sent.
-                    let sent = std::mem::take(&mut state.sent);
-                    state.queue.drain(..sent);
                 }
-                if state.sent < state.queue.len() {
-                    // The kernel accepts no more at the moment.
-                    ready.clear_ready();
-                    continue;
-                }
-                // Allow direct writes again now that the queue is empty. Otherwise only data from
-                // the peer would reset this counter. Casts get no replies, so a sender that only
-                // casts could never write directly again.
-                state.direct_writes = 0;
-                state.sent = 0;
-                buffers::clear(&mut state.queue);
+                DriveStep::Stop => return,
             }
-            self.work_available.notified().await;
         }
     }
 }

@@ -1,4 +1,8 @@
 //! The calls that one peer has not answered.
+//!
+//! Each call has a sequence number, `seq`, which the node repeats in its answer. All calls share
+//! one timer: [`PendingCalls::expire`] sleeps until the earliest deadline, and a new call wakes it
+//! only if that call's deadline is earlier still.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -95,51 +99,84 @@ pub(crate) struct PendingCalls {
 #[derive(Default)]
 struct CallTable {
     pending: BTreeMap<u64, PendingCall>,
+    /// Why the node is down, once it is.
     closed: Option<Reason>,
+    /// The time at which `expire` wakes next. The call with this deadline may have ended already.
     next_deadline: Option<Instant>,
     /// The start time of the last call that was recorded in the history.
     last_recorded_start: Option<Instant>,
+}
+
+impl CallTable {
+    /// Takes the callers whose deadline has passed, and finds the next deadline. Their calls stay
+    /// pending, because the node still runs them.
+    fn take_late_callers(&mut self, now: Instant) -> Vec<WaitingCaller> {
+        let mut late_callers = Vec::new();
+        for call in self.pending.values_mut() {
+            if call.deadline().is_some_and(|deadline| deadline <= now) {
+                late_callers.extend(call.caller.take());
+            }
+        }
+
+        self.next_deadline = self
+            .pending
+            .values()
+            .filter_map(PendingCall::deadline)
+            .min();
+        late_callers
+    }
 }
 
 pub(crate) struct PendingCall {
     pub(crate) name: CallName,
     pub(crate) started_at: Instant,
     made_by: CallerKind,
-    /// The deadline, and the channel to the caller. `None` if the call has timed out or was
-    /// dropped, although it still runs in the node.
-    caller: Option<(Deadline, oneshot::Sender<ReceivedAnswer>)>,
+    /// `None` if the call has timed out or was dropped, although it still runs in the node.
+    caller: Option<WaitingCaller>,
+}
+
+struct WaitingCaller {
+    deadline: Deadline,
+    sender: oneshot::Sender<ReceivedAnswer>,
 }
 
 impl PendingCall {
+    fn is_internal_query(&self) -> bool {
+        &*self.name.function == INTERNAL_QUERY
+    }
+
+    /// When the call times out. `None` if it has no time limit, or no caller.
     fn deadline(&self) -> Option<Instant> {
-        self.caller
-            .as_ref()
-            .and_then(|(deadline, _)| deadline.instant())
+        self.caller.as_ref()?.deadline.instant()
     }
 
     /// Extends the deadline to `later`. An internal query keeps its deadline, because the report of
     /// a failed test waits for it.
     fn postpone(&mut self, later: Deadline) {
-        if let Some((deadline, _)) = &mut self.caller
-            && &*self.name.function != INTERNAL_QUERY
-            && deadline
-                .instant()
-                .is_some_and(|at| Some(at) < later.instant())
+        if self.is_internal_query() {
+            return;
+        }
+
+        if let Some(caller) = &mut self.caller
+            && let Some(current) = caller.deadline.instant()
+            && let Some(extended) = later.instant()
+            && current < extended
         {
-            *deadline = later;
+            caller.deadline = later;
         }
     }
 
     /// Sends `answer` to the caller. Returns it instead if the caller is the test, and has stopped
     /// waiting.
     pub(crate) fn send_answer(&mut self, answer: CallAnswer) -> Option<ReceivedAnswer> {
-        let arrival = ReceivedAnswer::now(answer);
-        let unheard = match self.caller.take() {
-            Some((_, caller)) => caller.send(arrival).err(),
-            None => Some(arrival),
+        let received = ReceivedAnswer::now(answer);
+        let undelivered = match self.caller.take() {
+            Some(caller) => caller.sender.send(received).err(),
+            None => Some(received),
         };
+
         if self.made_by == CallerKind::Test {
-            unheard
+            undelivered
         } else {
             None
         }
@@ -162,31 +199,27 @@ impl PendingCalls {
     /// is sorted by longest running time.
     pub(crate) fn in_flight(&self) -> Vec<CallInFlight> {
         let now = Instant::now();
-        let in_flight = |PendingCall {
-                             name,
-                             started_at: since,
-                             caller,
-                             ..
-                         }: &PendingCall| CallInFlight {
-            name: name.clone(),
-            elapsed: now.saturating_duration_since(*since),
-            has_caller: caller.is_some(),
-        };
-        let is_call = |call: &&PendingCall| &*call.name.function != INTERNAL_QUERY;
         let mut calls: Vec<_> = self
             .table
             .lock()
             .pending
             .values()
-            .filter(is_call)
-            .map(in_flight)
+            .filter(|call| !call.is_internal_query())
+            .map(|call| CallInFlight {
+                name: call.name.clone(),
+                elapsed: now.saturating_duration_since(call.started_at),
+                has_caller: call.caller.is_some(),
+            })
             .collect();
+
         sort::by_key(&mut calls, |call| {
             (!call.has_caller, std::cmp::Reverse(call.elapsed))
         });
         calls
     }
 
+    /// Registers the call `seq`, and returns the receiver for its answer. If the node is already
+    /// down, the receiver gets that answer at once.
     pub(crate) fn add(
         &self,
         seq: u64,
@@ -194,26 +227,26 @@ impl PendingCalls {
         made_by: CallerKind,
         deadline: Deadline,
     ) -> oneshot::Receiver<ReceivedAnswer> {
-        let (caller, receiver) = oneshot::channel();
+        let (sender, receiver) = oneshot::channel();
         let mut table = self.table.lock();
         if let Some(reason) = &table.closed {
             // The send cannot fail, because `receiver` is still alive.
-            let _ = caller.send(ReceivedAnswer::now(CallAnswer::Down(reason.clone())));
+            let _ = sender.send(ReceivedAnswer::now(CallAnswer::Down(reason.clone())));
             return receiver;
         }
-        table.pending.insert(
-            seq,
-            PendingCall {
-                name,
-                started_at: Instant::now(),
-                made_by,
-                caller: Some((deadline, caller)),
-            },
-        );
-        if let Some(at) = deadline.instant()
-            && table.next_deadline.is_none_or(|armed| at < armed)
+
+        let call = PendingCall {
+            name,
+            started_at: Instant::now(),
+            made_by,
+            caller: Some(WaitingCaller { deadline, sender }),
+        };
+        table.pending.insert(seq, call);
+
+        if let Some(deadline) = deadline.instant()
+            && table.next_deadline.is_none_or(|next| deadline < next)
         {
-            table.next_deadline = Some(at);
+            table.next_deadline = Some(deadline);
             drop(table);
             self.earlier_deadline.notify_one();
         }
@@ -221,23 +254,26 @@ impl PendingCalls {
     }
 
     /// Whether the call `seq` is an internal query of the origin, as opposed to a call by the user.
+    /// Also true if there is no such call.
     #[cfg(feature = "erlang")]
     pub(crate) fn is_internal_query(&self, seq: u64) -> bool {
-        self.table
-            .lock()
+        let table = self.table.lock();
+        table
             .pending
             .get(&seq)
-            .is_none_or(|call| &*call.name.function == INTERNAL_QUERY)
+            .is_none_or(PendingCall::is_internal_query)
     }
 
+    /// Records that the caller of the call `seq` has given up. The call stays in flight.
     pub(crate) fn stop_waiting(&self, seq: u64) {
-        let caller = self
-            .table
-            .lock()
-            .pending
-            .get_mut(&seq)
-            .and_then(|pending| pending.caller.take());
+        let mut table = self.table.lock();
+        let Some(call) = table.pending.get_mut(&seq) else {
+            return;
+        };
+        let caller = call.caller.take();
+
         // Drop the sender after releasing the lock, because the drop may run user code.
+        drop(table);
         drop(caller);
     }
 
@@ -248,27 +284,31 @@ impl PendingCalls {
     /// calls down.
     pub(crate) fn remove(&self, seq: u64) -> Option<(PendingCall, bool)> {
         let mut table = self.table.lock();
-        let pending = table.pending.remove(&seq)?;
-        let is_kept = table.last_recorded_start.is_none_or(|kept| {
-            pending.started_at.saturating_duration_since(kept) >= MIN_RECORDING_INTERVAL
+        let call = table.pending.remove(&seq)?;
+
+        let should_record = table.last_recorded_start.is_none_or(|previous_start| {
+            call.started_at.saturating_duration_since(previous_start) >= MIN_RECORDING_INTERVAL
         });
-        if is_kept {
-            table.last_recorded_start = Some(pending.started_at);
+        if should_record {
+            table.last_recorded_start = Some(call.started_at);
         }
-        Some((pending, is_kept))
+        Some((call, should_record))
     }
 
     /// Fails all pending calls, and every later call, with `reason`. Returns the function name and
     /// the start time of each pending call.
     pub(crate) fn close(&self, reason: &Reason) -> Vec<(Arc<str>, Instant)> {
         let mut table = self.table.lock();
-        table.closed.get_or_insert_with(|| reason.clone());
+        if table.closed.is_none() {
+            table.closed = Some(reason.clone());
+        }
         let pending = std::mem::take(&mut table.pending);
         drop(table);
 
         let mut calls = Vec::new();
         for mut call in pending.into_values() {
-            // Without a caller, no error is lost: the end of the node is judged by itself.
+            // An answer that reaches no caller does not count as a lost error here, because the
+            // end of the node gets a verdict of its own.
             call.send_answer(CallAnswer::Down(reason.clone()));
             calls.push((call.name.display_name(), call.started_at));
         }
@@ -287,40 +327,33 @@ impl PendingCalls {
     /// by then, the user's calls wait for [`close`](Self::close) instead, because the exit is the
     /// reason why they get no reply.
     pub(crate) async fn expire(&self, is_exiting: impl Fn() -> bool) {
-        let mut exit_reported_by = None;
+        let mut exit_report_deadline = None;
         loop {
-            let armed = self.table.lock().next_deadline;
+            let next_deadline = self.table.lock().next_deadline;
             tokio::select! {
                 () = self.earlier_deadline.notified() => continue,
-                () = Deadline::at(armed).wait() => {}
+                () = Deadline::at(next_deadline).wait() => {}
             }
+
             let now = timeouts::now();
-            exit_reported_by = exit_reported_by
-                .or_else(|| is_exiting().then(|| Deadline::after(EXIT_REPORT_TIMEOUT)));
-            let mut table = self.table.lock();
-            if let Some(later) = exit_reported_by {
-                table
-                    .pending
-                    .values_mut()
-                    .for_each(|pending| pending.postpone(later));
+            if exit_report_deadline.is_none() && is_exiting() {
+                exit_report_deadline = Some(Deadline::after(EXIT_REPORT_TIMEOUT));
             }
-            let is_late =
-                |pending: &&mut PendingCall| pending.deadline().is_some_and(|at| at <= now);
-            let late: Vec<_> = table
-                .pending
-                .values_mut()
-                .filter(is_late)
-                .filter_map(|pending| pending.caller.take())
-                .collect();
-            table.next_deadline = table
-                .pending
-                .values()
-                .filter_map(PendingCall::deadline)
-                .min();
+
+            let mut table = self.table.lock();
+            if let Some(deadline) = exit_report_deadline {
+                for call in table.pending.values_mut() {
+                    call.postpone(deadline);
+                }
+            }
+            let late_callers = table.take_late_callers(now);
             drop(table);
-            for (_, caller) in late {
+
+            for caller in late_callers {
                 // The send fails if the `Call` future was dropped.
-                let _ = caller.send(ReceivedAnswer::now(CallAnswer::TimedOut));
+                let _ = caller
+                    .sender
+                    .send(ReceivedAnswer::now(CallAnswer::TimedOut));
             }
         }
     }
@@ -356,6 +389,9 @@ impl CallName {
 impl fmt::Display for CallName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.function)?;
-        self.rank.map_or(Ok(()), |rank| write!(f, " (rank {rank})"))
+        if let Some(rank) = self.rank {
+            write!(f, " (rank {rank})")?;
+        }
+        Ok(())
     }
 }

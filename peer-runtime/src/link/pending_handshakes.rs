@@ -31,12 +31,10 @@ impl PendingHandshakes {
     pub(super) fn begin(&mut self, socket: OwnedFd, token: [u8; 32]) -> io::Result<()> {
         let socket = TcpStream::from_std(socket.into())?;
         self.0.push(Box::pin(async move {
-            io_thread::within(
-                Deadline::after(HANDSHAKE_TIMEOUT),
-                authenticate(socket, token),
-            )
-            .await
-            .flatten()
+            let deadline = Deadline::after(HANDSHAKE_TIMEOUT);
+            io_thread::within(deadline, authenticate(socket, token))
+                .await
+                .flatten()
         }));
         Ok(())
     }
@@ -48,11 +46,13 @@ impl PendingHandshakes {
     }
 }
 
+/// Reads the client's handshake. Returns `None` if the client is refused or the connection fails.
 async fn authenticate(socket: TcpStream, token: [u8; 32]) -> Option<AuthenticatedSocket> {
     let mut handshake = TcpHandshake::new();
     loop {
-        let bytes = read(&socket, handshake.unfilled_mut()).await?;
-        handshake.mark_filled(bytes);
+        let bytes_read = read(&socket, handshake.unfilled_mut()).await?;
+        handshake.mark_filled(bytes_read);
+
         match handshake.check(&token) {
             HandshakeStep::Authenticated(hello) => {
                 let socket = socket.into_std().ok()?.into();
@@ -75,12 +75,9 @@ async fn read(socket: &TcpStream, buffer: &mut [u8]) -> Option<usize> {
         socket.readable().await.ok()?;
         match socket.try_read(buffer) {
             Ok(0) => return None,
-            Ok(bytes) => return Some(bytes),
-            Err(error)
-                if matches!(
-                    error.kind(),
-                    io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted
-                ) => {}
+            Ok(bytes_read) => return Some(bytes_read),
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
             Err(_) => return None,
         }
     }

@@ -1,5 +1,5 @@
-//! Tests that pin the exact bytes of protocol 1. These bytes must not change, because users start servers that were
-//! built from older releases.
+//! Tests that pin the exact bytes of protocol 1. These bytes must not change, because users start
+//! servers that were built from older releases.
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -15,10 +15,13 @@ use serde::{Deserialize, Serialize};
 
 use super::legacy_protocol;
 
+/// Puts the length prefix before `bytes`.
 fn frame(bytes: &[u8]) -> Vec<u8> {
-    [&u32::try_from(bytes.len()).unwrap().to_be_bytes(), bytes].concat()
+    let length = u32::try_from(bytes.len()).unwrap();
+    [&length.to_be_bytes(), bytes].concat()
 }
 
+/// Asserts that `message` is encoded as `bytes`, and that `bytes` are decoded as `message`.
 #[track_caller]
 fn pin<'a, M: Serialize + Deserialize<'a> + PartialEq + Debug>(message: M, bytes: &'a [u8]) {
     assert_eq!(message::to_frame(&message), frame(bytes));
@@ -28,6 +31,7 @@ fn pin<'a, M: Serialize + Deserialize<'a> + PartialEq + Debug>(message: M, bytes
 #[test]
 fn the_handshake_is_unchanged() {
     assert_eq!((MAGIC, PROTOCOL_VERSION), (b"\0\xffpeer-1\xfe\r\n\0", 1));
+
     let token = [7; 32];
     let spec = BootSpec {
         protocol: 1,
@@ -48,6 +52,8 @@ fn the_handshake_is_unchanged() {
         debug: false,
         directory: Some("/d".into()),
     };
+
+    // The field `announces_crashes`, which the legacy protocol lacks, is between `head` and `tail`.
     let head = [
         &b"\0\x01\x01n\x01\x01h\0\x01o"[..],
         &token,
@@ -61,6 +67,7 @@ fn the_handshake_is_unchanged() {
     );
     pin(ToPeer::Boot(spec), &[&head[..], b"\x01", tail].concat());
     pin(ControlTransport::StandardIo, b"\0");
+
     let hello = ToOrigin::Hello {
         protocol: 1,
         token,
@@ -118,6 +125,7 @@ fn the_frames_to_a_node_are_unchanged() {
         },
         b"\x09\x01\0",
     );
+
     pin(ToPeer::Backtrace { seq: 1, panic: 2 }, b"\x0a\x01\x02");
     pin(ToPeer::AwaitLocations { seq: 1 }, b"\x0b\x01");
     pin(
@@ -134,7 +142,9 @@ fn the_frames_to_a_node_are_unchanged() {
 #[test]
 fn the_frames_from_a_node_are_unchanged() {
     use CallRefusal::{BadArg, Codec, NotRun, Returned, TooLarge, Undef};
+
     pin(ToOrigin::Reply { seq: 9 }, b"\x02\x09");
+
     let Ok((ToOrigin::Panic { seq: 9, panic }, [])) =
         message::decode(b"\x03\x09\x01m\x01l\x01\x05")
     else {
@@ -158,6 +168,7 @@ fn the_frames_from_a_node_are_unchanged() {
         [BadArg, TooLarge, Codec, NotRun, Returned],
         b"\x01\x02\x03\x04\x05",
     );
+
     let to = MessageTarget::Address {
         home: 2,
         table: 3,

@@ -30,7 +30,12 @@ impl LinkProbe {
 
     /// Calls `send` if a probe is useful. `send` returns whether it has sent a ping.
     pub(crate) fn probe(&mut self, send: impl FnOnce() -> bool) {
-        if self.has_lost_console && !self.has_ended && send() {
+        if !self.has_lost_console || self.has_ended {
+            return;
+        }
+
+        let has_sent_ping = send();
+        if has_sent_ping {
             self.on_ping_sent();
             self.awaited_replies = self.pings;
         }
@@ -74,8 +79,13 @@ mod tests {
         link.probe(|| true);
         link.probe(|| true);
         link.on_ping_sent();
-        let doubts = [(); 3].map(|()| (link.on_pong(), link.is_awaiting_reply()).1);
-        assert_eq!(doubts, [true, true, false]);
+
+        let mut awaits_after_pong = Vec::new();
+        for _ in 0..3 {
+            link.on_pong();
+            awaits_after_pong.push(link.is_awaiting_reply());
+        }
+        assert_eq!(awaits_after_pong, [true, true, false]);
     }
 
     #[test]

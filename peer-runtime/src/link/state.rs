@@ -16,7 +16,7 @@ use crate::os;
 #[derive(Default)]
 pub struct ControlLink {
     pub(crate) frame_limit: usize,
-    /// Whether the node speaks the [`first_edition`](crate::link::first_edition) of the protocol.
+    /// Whether the node speaks the [older variant](crate::link::legacy_protocol) of the protocol.
     pub(crate) is_legacy_protocol: bool,
     pub(crate) hello: OnceLock<NodeHello>,
     pub(crate) outbox: Outbox,

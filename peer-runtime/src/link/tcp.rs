@@ -54,9 +54,11 @@ impl ControlListener {
             Connection::TcpAt(ip, port) => SocketAddr::new(ip, port),
             _ => return Ok(None),
         };
+
         let socket = TcpListener::bind(address)?;
         SockRef::from(&socket).listen(LISTEN_BACKLOG)?;
         socket.set_nonblocking(true)?;
+
         let local = socket.local_addr()?;
         let addresses = reachable_addresses(local.ip())
             .into_iter()
@@ -74,40 +76,49 @@ impl ControlListener {
     pub(crate) async fn accept(
         self,
         token: [u8; 32],
-        limit: usize,
+        frame_limit: usize,
     ) -> Result<AcceptedConnection, AcceptError> {
-        let mut pending = PendingHandshakes::default();
-        let mut pause = None;
-        // The deadline for giving up. It is set while connections are pending but `accept` keeps
-        // failing.
-        let mut failing: Option<Deadline> = None;
+        let mut handshakes = PendingHandshakes::default();
+        let mut retry_delay = None;
+        // This deadline is set while connections are pending but `accept` keeps failing.
+        let mut give_up_deadline = None;
+
         loop {
-            let next = async {
-                if let Some(pause) = pause {
-                    Deadline::after(pause).wait().await;
-                }
-                self.accept_socket().await
-            };
-            tokio::select! {
+            let accepted = tokio::select! {
                 biased;
-                Some(ended) = pending.next() => if let Some(peer) = ended {
-                    return split_connection(peer, limit);
+                Some(handshake) = handshakes.next() => match handshake {
+                    Some(peer) => return split_connection(peer, frame_limit),
+                    None => continue,
                 },
-                arrived = next, if !pending.is_full() => match arrived.and_then(|socket| pending.begin(socket, token)) {
-                    Ok(()) => (failing, pause) = (None, None),
-                    Err(error) => {
-                        // This process is most likely out of file descriptors. Pause before the
-                        // next `accept`, so that other code in the process has time to close some
-                        // descriptors.
-                        pause = Some(ACCEPT_RETRY_DELAY);
-                        // Count the failure only if a connection is pending. Without a free file
-                        // descriptor, `accept` fails even if no client is waiting.
-                        failing = self.has_pending_connection().then(|| failing.unwrap_or_else(|| Deadline::after(ACCEPT_FAILURE_TIMEOUT)));
-                        if failing.is_some_and(|until| until.remaining().is_zero()) {
-                            return Err(AcceptError { error, _socket: None });
-                        }
-                    }
-                },
+                accepted = self.accept_socket_after(retry_delay), if !handshakes.is_full() => {
+                    accepted
+                }
+            };
+
+            let begun = accepted.and_then(|socket| handshakes.begin(socket, token));
+            let Err(error) = begun else {
+                retry_delay = None;
+                give_up_deadline = None;
+                continue;
+            };
+
+            // This process is most likely out of file descriptors. Pause before the next `accept`,
+            // so that other code in the process has time to close some descriptors.
+            retry_delay = Some(ACCEPT_RETRY_DELAY);
+
+            // Count the failure only if a connection is pending. Without a free file descriptor,
+            // `accept` fails even if no client is waiting.
+            if !self.has_pending_connection() {
+                give_up_deadline = None;
+                continue;
+            }
+            let deadline =
+                give_up_deadline.get_or_insert_with(|| Deadline::after(ACCEPT_FAILURE_TIMEOUT));
+            if deadline.remaining().is_zero() {
+                return Err(AcceptError {
+                    error,
+                    _socket: None,
+                });
             }
         }
     }
@@ -128,6 +139,13 @@ impl ControlListener {
         }
     }
 
+    async fn accept_socket_after(&self, delay: Option<Duration>) -> io::Result<OwnedFd> {
+        if let Some(delay) = delay {
+            Deadline::after(delay).wait().await;
+        }
+        self.accept_socket().await
+    }
+
     async fn accept_socket(&self) -> io::Result<OwnedFd> {
         loop {
             let mut ready = self.socket.readable().await?;
@@ -140,9 +158,13 @@ impl ControlListener {
     }
 
     fn has_pending_connection(&self) -> bool {
-        let mut polls = [PollFd::new(&self.socket, PollFlags::IN)];
-        // If `poll` fails, assume that a connection is pending.
-        !matches!(poll(&mut polls, Some(&Timespec::default())), Ok(0))
+        let mut poll_fds = [PollFd::new(&self.socket, PollFlags::IN)];
+        let no_wait = Timespec::default();
+        match poll(&mut poll_fds, Some(&no_wait)) {
+            Ok(ready_count) => ready_count > 0,
+            // If `poll` fails, assume that a connection is pending.
+            Err(_) => true,
+        }
     }
 }
 
@@ -152,12 +174,12 @@ fn reachable_addresses(ip: IpAddr) -> Vec<IpAddr> {
     if !ip.is_unspecified() {
         return vec![ip];
     }
+
     let same_family = os::local_addresses()
         .into_iter()
         .filter(|other| other.is_ipv4() == ip.is_ipv4());
-    let (loopback, mut all): (Vec<_>, Vec<_>) = same_family.partition(IpAddr::is_loopback);
-    all.extend(loopback);
-    all
+    let (loopback, external): (Vec<_>, Vec<_>) = same_family.partition(IpAddr::is_loopback);
+    [external, loopback].concat()
 }
 
 impl Drop for ControlListener {
@@ -176,6 +198,12 @@ pub(crate) struct AcceptError {
     _socket: Option<OwnedFd>,
 }
 
+/// Disables Nagle's algorithm on `socket`, and returns a reader for a copy of it.
+fn prepare_reader(socket: &OwnedFd) -> io::Result<AsyncFdReader> {
+    SockRef::from(socket).set_tcp_nodelay(true)?;
+    AsyncFdReader::new(socket.try_clone()?)
+}
+
 /// Makes the reading and the writing end of the peer's connection, for frames of at most `limit`
 /// bytes.
 fn split_connection(
@@ -188,10 +216,8 @@ fn split_connection(
         hello,
     } = peer;
     stream.set_limit(limit);
-    let reader = SockRef::from(&socket)
-        .set_tcp_nodelay(true)
-        .and_then(|()| AsyncFdReader::new(socket.try_clone()?));
-    match reader {
+
+    match prepare_reader(&socket) {
         Ok(reader) => Ok(AcceptedConnection {
             reader,
             write: socket,
