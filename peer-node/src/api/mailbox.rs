@@ -99,13 +99,13 @@ pub enum DeliveryProblem {
          the mailbox is over)"
     )]
     ScopeEnded(String),
-    #[error("dropped a message for mailbox `{name}`: {why}")]
-    Closed { name: String, why: String },
+    #[error("dropped a message for mailbox `{name}`: {reason}")]
+    Closed { name: String, reason: String },
     #[error(
-        "mailbox `{name}` is full: {waits} messages wait in it; from now on, each new message \
+        "mailbox `{name}` is full: {queued} messages wait in it; from now on, each new message \
          replaces the oldest"
     )]
-    Full { name: String, waits: usize },
+    Full { name: String, queued: usize },
     #[error("a message waits in mailbox `{0}`, which is not open yet")]
     NotOpen(String),
     #[error("dropped a message for mailbox `{0}`: its node has ended")]
@@ -301,10 +301,10 @@ impl Mailboxes {
 
         let queue = self.queue(&name);
         let mut waiting = queue.waiting.lock();
-        if let Some(why) = &waiting.closed {
+        if let Some(reason) = &waiting.closed {
             return Err(DeliveryProblem::Closed {
                 name,
-                why: why.clone(),
+                reason: reason.clone(),
             });
         }
 
@@ -312,17 +312,14 @@ impl Mailboxes {
         waiting.push(message);
 
         // Only the first message that meets a problem reports it.
-        let queue_length = waiting.messages.len();
+        let queued = waiting.messages.len();
         let is_first_overflow = dropped_before == 0 && waiting.dropped > 0;
-        let is_first_before_open = !waiting.opened && queue_length == 1;
+        let is_first_before_open = !waiting.opened && queued == 1;
         drop(waiting);
         queue.arrived.notify_one();
 
         if is_first_overflow {
-            Err(DeliveryProblem::Full {
-                name,
-                waits: queue_length,
-            })
+            Err(DeliveryProblem::Full { name, queued })
         } else if is_first_before_open && !may_be_early {
             Err(DeliveryProblem::NotOpen(name))
         } else {

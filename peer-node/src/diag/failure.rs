@@ -36,7 +36,7 @@ use peer_base::text::secrets;
 pub struct Failure {
     error: Box<dyn StdError + Send + Sync>,
     location: &'static Location<'static>,
-    at: SystemTime,
+    created_at: SystemTime,
 }
 
 /// Whether this process has created a [`Failure`].
@@ -87,7 +87,7 @@ impl Failure {
     /// Returns the time at which this failure was created.
     #[doc(hidden)]
     pub fn at(&self) -> SystemTime {
-        self.at
+        self.created_at
     }
 
     /// Returns the error that `?` converted.
@@ -118,7 +118,7 @@ impl<E: Into<Box<dyn StdError + Send + Sync>>> From<E> for Failure {
         Self {
             error: error.into(),
             location: Location::caller(),
-            at: true_time(),
+            created_at: true_time(),
         }
     }
 }

@@ -192,7 +192,7 @@ fn is_child_of_erlang() -> bool {
 
 fn try_prepare(command_line: OtpCommandLine, settings: ErlSettings) -> io::Result<PreparedNode> {
     let OtpCommandLine {
-        connect: transport,
+        transport,
         args,
         control_pid,
         ..

@@ -45,7 +45,7 @@ impl<'out> ValueWriter<'out> {
         Ok(())
     }
 
-    fn name(&mut self, name: &str) {
+    fn write_name(&mut self, name: &str) {
         self.write_number(name.len() as u128);
         self.out.extend_from_slice(name.as_bytes());
     }
@@ -53,7 +53,7 @@ impl<'out> ValueWriter<'out> {
     fn write_variant(&mut self, tag: u8, index: u32, name: &str) {
         self.out.push(tag);
         self.write_number(index.into());
-        self.name(name);
+        self.write_name(name);
     }
 
     /// Adds `levels` to the nesting depth, and fails if that exceeds the limit.
@@ -257,7 +257,7 @@ impl<'a, 'out> Serializer for &'a mut ValueWriter<'out> {
 
         let mut sequence = self.begin_compound(tag::SEQ, COMPOUND_LEVELS)?;
         for item in items {
-            sequence.item(&item)?;
+            sequence.write_item(&item)?;
         }
         sequence.finish()
     }
@@ -274,7 +274,7 @@ pub(super) struct Compound<'a, 'out> {
 }
 
 impl Compound<'_, '_> {
-    fn item<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
+    fn write_item<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
         self.count += 1;
         value.serialize(&mut *self.writer)
     }
@@ -302,7 +302,7 @@ macro_rules! write_items {
             type Error = ValueError;
 
             fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
-                self.item(value)
+                self.write_item(value)
             }
 
             fn end(self) -> Result<()> {
@@ -328,13 +328,13 @@ macro_rules! write_fields {
                 name: &str,
                 value: &T,
             ) -> Result<()> {
-                self.writer.name(name);
-                self.item(value)
+                self.writer.write_name(name);
+                self.write_item(value)
             }
 
             fn skip_field(&mut self, name: &str) -> Result<()> {
                 self.writer.out[self.start] = tag::STRUCT_WITH_SKIPS;
-                self.writer.name(name);
+                self.writer.write_name(name);
                 self.writer.out.push(tag::SKIPPED);
                 self.count += 1;
                 Ok(())
@@ -355,7 +355,7 @@ impl ser::SerializeMap for Compound<'_, '_> {
     type Error = ValueError;
 
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<()> {
-        self.item(key)
+        self.write_item(key)
     }
 
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {

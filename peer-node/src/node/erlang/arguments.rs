@@ -20,7 +20,7 @@ use crate::term::{Pid, Term};
 pub(super) struct OtpCommandLine {
     /// The flags of `erl`.
     pub(super) flags: Vec<ErlFlag>,
-    pub(super) connect: ControlTransport,
+    pub(super) transport: ControlTransport,
     /// The pid of the controlling Erlang process in the origin. Set only if the control connection
     /// uses Erlang distribution as its transport.
     pub(super) control_pid: Option<Pid>,
@@ -62,7 +62,7 @@ impl OtpCommandLine {
 
         let mut parsed = Self {
             flags: Vec::new(),
-            connect: ControlTransport::StandardIo,
+            transport: ControlTransport::StandardIo,
             control_pid: None,
             args: Vec::new(),
             erl_arg_positions: Vec::new(),
@@ -120,7 +120,7 @@ impl OtpCommandLine {
         let Some(port) = word_at(following, 1).and_then(|port| port.parse().ok()) else {
             return 1;
         };
-        self.connect = ControlTransport::Tcp {
+        self.transport = ControlTransport::Tcp {
             addresses: parse_addresses(pid_or_addresses, port),
             heartbeat: false,
         };
@@ -192,7 +192,7 @@ fn parse_addresses(list: &str, port: u16) -> Vec<SocketAddr> {
 mod tests {
     use super::*;
 
-    fn found(line: &str) -> Option<OtpCommandLine> {
+    fn parse_line(line: &str) -> Option<OtpCommandLine> {
         let args: Vec<_> = line.split(' ').map(OsString::from).collect();
         OtpCommandLine::parse(&args)
     }
@@ -201,14 +201,14 @@ mod tests {
     fn the_arguments_of_erl_are_separated_from_those_of_the_program() {
         let tcp = "db -sname a@localhost -detached -noinput -user peer -origin 127.0.0.1,fe80:: \
                    4000 -env A b --port 5 x";
-        let tcp = found(tcp).unwrap();
+        let tcp = parse_line(tcp).unwrap();
         assert_eq!(tcp.flags[0].values, ["a@localhost"]);
         let addresses = vec![
             "127.0.0.1:4000".parse().unwrap(),
             "[fe80::]:4000".parse().unwrap(),
         ];
         assert_eq!(
-            tcp.connect,
+            tcp.transport,
             ControlTransport::Tcp {
                 addresses,
                 heartbeat: false
@@ -218,14 +218,14 @@ mod tests {
         assert_eq!(tcp.flags[5].values, ["A", "b"]);
         assert_eq!(tcp.erl_arg_positions, (1..13).collect::<Vec<_>>());
 
-        let standard_io = found("db -user peer -setcookie c").unwrap();
+        let standard_io = parse_line("db -user peer -setcookie c").unwrap();
         assert_eq!(
-            (standard_io.connect, standard_io.args.len()),
+            (standard_io.transport, standard_io.args.len()),
             (ControlTransport::StandardIo, 0)
         );
         assert_eq!(standard_io.flags[1].values, ["c"]);
 
-        let lists = found(
+        let lists = parse_line(
             "db -user peer -pa a/ebin / b/ebin x -kernel a 1 b 2 y -setcookie c z -extra -name n",
         )
         .unwrap();
@@ -233,7 +233,7 @@ mod tests {
 
         // The value of `-origin` is `term_to_binary(self())` from a node `a@b`, in base64.
         let dist =
-            found("db -sname x -user peer -origin g1h3A2FAYgAAAAUAAAAAAAAAAQ== -setcookie c")
+            parse_line("db -sname x -user peer -origin g1h3A2FAYgAAAAUAAAAAAAAAAQ== -setcookie c")
                 .unwrap();
         assert_eq!(dist.control_pid.unwrap().to_string(), "<a@b.5.0>");
     }
@@ -241,7 +241,7 @@ mod tests {
     #[test]
     fn other_programs_keep_their_arguments() {
         for line in ["db", "db -user alice", "db peer -user", "db --user peer"] {
-            assert_eq!(found(line), None, "{line}");
+            assert_eq!(parse_line(line), None, "{line}");
         }
     }
 }

@@ -68,7 +68,7 @@ enum EmulationError {
 type EmulationResult = Result<Term, EmulationError>;
 
 /// The text of a list of characters, a binary or an atom.
-fn text(term: &Term) -> Option<String> {
+fn term_text(term: &Term) -> Option<String> {
     term.get().ok()
 }
 
@@ -132,7 +132,7 @@ fn emulate_erlang(node: &NodeRuntime, name: &str, args: &[Term]) -> EmulationRes
         ("halt", []) => halt::halt(0),
         ("halt", [Term::Integer(status), ..]) => halt::halt(exit_status(*status)),
         ("halt", [slogan, ..]) => {
-            let slogan = text(slogan).unwrap_or_else(|| slogan.to_string());
+            let slogan = term_text(slogan).unwrap_or_else(|| slogan.to_string());
             node.print_note(&slogan);
             halt::halt(FAILURE_STATUS)
         }
@@ -220,7 +220,7 @@ fn get_env(application: &Term, name: &Term) -> Option<Term> {
 }
 
 fn os_getenv(variable: &Term, default: Option<&Term>) -> Term {
-    let value = text(variable).and_then(|name| std::env::var(name).ok());
+    let value = term_text(variable).and_then(|name| std::env::var(name).ok());
     match (value, default) {
         (Some(value), _) => string(&value),
         (None, Some(default)) => default.clone(),

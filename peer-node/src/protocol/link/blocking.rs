@@ -297,7 +297,7 @@ impl ControlWriter {
             // Write without the lock, so that other threads can queue frames meanwhile.
             std::mem::swap(&mut batch, &mut state.queue);
             drop(state);
-            self.write_all(&batch);
+            self.write_frames(&batch);
             buffers::clear(&mut batch);
 
             state = self.state.lock();
@@ -321,7 +321,7 @@ impl ControlWriter {
     }
 
     /// Writes `frames`, translated into the origin's dialect if it has one.
-    fn write_all(&self, frames: &[u8]) {
+    fn write_frames(&self, frames: &[u8]) {
         if let Some(encoder) = self.dialect.get() {
             let translated = encoder.encode(frames);
             self.write_bytes(&translated);
