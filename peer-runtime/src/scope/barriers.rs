@@ -4,6 +4,11 @@
 //! The origin decides when a barrier is complete, and a node only reports that it has arrived. Only
 //! the origin's scope knows which nodes exist, which of them are down or paused, and what the
 //! missing ones are doing.
+//!
+//! Each arrival becomes a waiter in the [`BarrierTable`], with a timer for its own time limit. All
+//! waiters of a barrier get the same outcome. They pass when the last participant arrives. The
+//! barrier breaks when any timer expires, when a node that it needs goes down, or when the scope
+//! ends. The outcomes are decided under the table's lock, and delivered after its release.
 
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -13,7 +18,8 @@ use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::{self, Deadline};
 use peer_node::api::barrier::{
-    BarrierArrival, BarrierMembers, BarrierOutcome, BarrierParticipant, BrokenBarrier,
+    BarrierArrival, BarrierCallback, BarrierMembers, BarrierOutcome, BarrierParticipant,
+    BrokenBarrier,
 };
 use peer_node::diag::error::BarrierBreakCause;
 use peer_report::cause::evidence::MissedBarrier;
@@ -25,8 +31,7 @@ use crate::state::incarnation::Incarnation;
 mod table;
 mod timeout_report;
 
-use table::BarrierWaitSummary;
-use table::{BarrierReplies, BarrierTable, BarrierTimer, BarrierWaiter, PendingBarrier};
+use table::{ArrivalId, BarrierReplies, BarrierTable, BarrierTimer, BarrierWaiter, PendingBarrier};
 use timeout_report::BarrierTimeoutReport;
 
 /// The barriers that are not closed. The scope of a plain test lives until the process exits, so
@@ -49,10 +54,10 @@ enum BarrierParticipants {
     NodesAndOrigin,
     Nodes,
     /// Only the named nodes, which run the body of an `everywhere` test. Once one of these nodes
-    /// has finished the body, `left` holds the error that later arrivals receive.
+    /// has finished the body, `finished_error` holds the error that later arrivals receive.
     Ranks {
         names: Vec<String>,
-        left: Option<BrokenBarrier>,
+        finished_error: Option<BrokenBarrier>,
     },
 }
 
@@ -63,20 +68,30 @@ pub(crate) struct BarrierCaller {
     pub(super) scope_id: u64,
 }
 
+/// Who arrives at a barrier.
+pub(super) struct ArrivalSource {
+    pub(super) participant: BarrierParticipant,
+    /// Set if a thread of another scope arrives.
+    pub(super) caller: Option<BarrierCaller>,
+    /// Whether the test's own code receives errors at present, and no history or cleanup does.
+    pub(super) errors_reach_test: bool,
+}
+
 impl ScopeBarriers {
-    pub(crate) fn new(scope: u64, is_test: bool, peers: Arc<ScopePeers>) -> Arc<Self> {
+    pub(crate) fn new(scope_id: u64, is_test: bool, peers: Arc<ScopePeers>) -> Arc<Self> {
         let participants = Mutex::new(BarrierParticipants::NodesAndOrigin);
         let barriers = Arc::new(Self {
-            scope_id: scope,
+            scope_id,
             is_test,
             peers,
             table: Mutex::default(),
             participants,
             missed: Mutex::default(),
         });
-        let mut all = OPEN_BARRIERS.lock();
-        all.retain(|barriers| barriers.strong_count() > 0);
-        all.push(Arc::downgrade(&barriers));
+
+        let mut open = OPEN_BARRIERS.lock();
+        open.retain(|barriers| barriers.strong_count() > 0);
+        open.push(Arc::downgrade(&barriers));
         barriers
     }
 
@@ -103,102 +118,108 @@ impl ScopeBarriers {
         nodes
     }
 
-    /// Records an arrival. `caller` is set if a thread of another scope arrives.
-    pub(super) fn arrive(
-        self: &Arc<Self>,
-        who: BarrierParticipant,
-        caller: Option<BarrierCaller>,
-        arrival: BarrierArrival,
-        is_for_test: bool,
-    ) {
+    /// Records an arrival, and answers all waiters if it completes or breaks the barrier.
+    pub(super) fn arrive(self: &Arc<Self>, source: ArrivalSource, arrival: BarrierArrival) {
         let mut table = self.table.lock();
-        let answers = self.record_arrival(&mut table, who, caller, arrival, is_for_test);
+        let replies = self.record_arrival(&mut table, source, arrival);
         drop(table);
-        deliver_outcomes(answers);
+        deliver_outcomes(replies);
     }
 
     fn record_arrival(
         self: &Arc<Self>,
         table: &mut BarrierTable,
-        who: BarrierParticipant,
-        caller: Option<BarrierCaller>,
-        mut arrival: BarrierArrival,
-        is_for_test: bool,
+        source: ArrivalSource,
+        arrival: BarrierArrival,
     ) -> BarrierReplies {
-        if arrival.members == BarrierMembers::All && !self.waits_for_origin() {
-            arrival.members = BarrierMembers::Nodes;
-        }
+        let members = match arrival.members {
+            BarrierMembers::All if !self.waits_for_origin() => BarrierMembers::Nodes,
+            members => members,
+        };
         let nodes = self.participating_nodes();
-        let (label, by) = match (&who, caller) {
-            (BarrierParticipant::Node(name), _) => {
-                let node = nodes.iter().find(|node| node.identity.name == *name);
-                (
-                    format!(
-                        "`{}`",
-                        node.map_or_else(|| name.to_string(), |node| node.identity.node())
-                    ),
-                    None,
-                )
-            }
+
+        if let Some(broken) = self.finished_rank_error(members) {
+            return vec![(arrival.on_outcome, BarrierOutcome::Broken(broken))];
+        }
+        let is_origin_alone = source.participant == BarrierParticipant::Origin
+            && members == BarrierMembers::All
+            && nodes.is_empty();
+        if is_origin_alone && table.close_reason.is_none() {
+            let broken = self.no_nodes_error();
+            return vec![(arrival.on_outcome, BarrierOutcome::Broken(broken))];
+        }
+
+        let waiter = self.new_waiter(source, arrival.id, arrival.on_outcome, &nodes);
+        let id = waiter.id.clone();
+        let node_names: Vec<&str> = nodes.iter().map(|node| &*node.identity.name).collect();
+        let replies = table.arrive(&arrival.name, members, waiter, &node_names);
+
+        let is_waiting = replies.is_empty();
+        if is_waiting {
+            let timer = self.start_timer(arrival.name.clone(), id.clone(), arrival.timeout);
+            table.set_timer(&arrival.name, &id, timer);
+        }
+        replies
+    }
+
+    /// Creates the waiter for the arrival with this `number`. `nodes` are the participating nodes.
+    fn new_waiter(
+        &self,
+        source: ArrivalSource,
+        number: u64,
+        on_outcome: BarrierCallback,
+        nodes: &[Arc<Incarnation>],
+    ) -> BarrierWaiter {
+        let participant = source.participant;
+        let (label, scope_id) = match (&participant, source.caller) {
+            (BarrierParticipant::Node(name), _) => (node_label(name, nodes), None),
             (BarrierParticipant::Origin, Some(caller)) => (caller.label, Some(caller.scope_id)),
             (BarrierParticipant::Origin, None) => {
                 (self.origin_label().to_owned(), Some(self.scope_id))
             }
         };
+
         // Decide whether the test would receive the error if this wait failed. If a node is
         // waiting, its error can reach the test only as the result of a remote call, so a call to
         // that node must be in flight.
         let is_called = |node: &Arc<Incarnation>| {
-            who.is_node(&node.identity.name) && node.link.has_waiting_caller()
+            participant.is_node(&node.identity.name) && node.link.has_waiting_caller()
         };
-        let is_for_test =
-            is_for_test && (who == BarrierParticipant::Origin || nodes.iter().any(is_called));
-        let names: Vec<&str> = nodes.iter().map(|node| &*node.identity.name).collect();
-        let BarrierArrival {
-            id,
-            name,
-            members,
-            timeout,
-            on_outcome: answer,
-        } = arrival;
-        if let BarrierParticipants::Ranks {
-            left: Some(broken), ..
-        } = &*self.participants.lock()
-            && !matches!(members, BarrierMembers::Count(_))
-        {
-            return vec![(answer, BarrierOutcome::Broken(broken.clone()))];
-        }
-        if who == BarrierParticipant::Origin
-            && members == BarrierMembers::All
-            && names.is_empty()
-            && table.close_reason.is_none()
-        {
-            return vec![(answer, BarrierOutcome::Broken(self.no_nodes_error()))];
-        }
-        let one = BarrierWaiter {
-            id,
-            who: who.clone(),
+        let error_reaches_test = source.errors_reach_test
+            && (participant == BarrierParticipant::Origin || nodes.iter().any(is_called));
+
+        BarrierWaiter {
+            id: ArrivalId {
+                participant,
+                number,
+            },
             label,
-            scope_id: by,
+            scope_id,
             arrived_at: Instant::now(),
-            error_reaches_test: is_for_test,
-            answer,
+            error_reaches_test,
+            on_outcome,
             timer: None,
-        };
-        let answers = table.arrive(&name, members, one, &names);
-        if answers.is_empty() {
-            let timer = self.start_timer(name.clone(), who.clone(), id, timeout);
-            table.set_timer(&name, &who, id, timer);
         }
-        answers
+    }
+
+    /// Returns the error for a barrier that needs all ranks, if one of them has finished its body.
+    fn finished_rank_error(&self, members: BarrierMembers) -> Option<BrokenBarrier> {
+        if matches!(members, BarrierMembers::Count(_)) {
+            return None;
+        }
+
+        match &*self.participants.lock() {
+            BarrierParticipants::Ranks { finished_error, .. } => finished_error.clone(),
+            BarrierParticipants::NodesAndOrigin | BarrierParticipants::Nodes => None,
+        }
     }
 
     /// Returns the error for an origin that arrives at a barrier while its scope has no nodes.
     /// Without this error, the origin would pass the barrier at once, and nodes that start later
     /// would wait for it in vain.
     fn no_nodes_error(&self) -> BrokenBarrier {
-        let what = "no other participant exists: this scope has no running node";
-        BrokenBarrier::new(BarrierBreakCause::Refused, what).with_hint(if self.is_test {
+        let text = "no other participant exists: this scope has no running node";
+        BrokenBarrier::new(BarrierBreakCause::Refused, text).with_hint(if self.is_test {
             "to wait for nodes that the tests of a group share, use `Peer::barrier`"
         } else {
             "this process is not a node, so there is also no parent process (origin) that could \
@@ -206,73 +227,79 @@ impl ScopeBarriers {
         })
     }
 
+    /// Starts the timer of a wait at the barrier `name`. Returns `None` if it has no deadline.
     fn start_timer(
         self: &Arc<Self>,
         name: String,
-        who: BarrierParticipant,
-        id: u64,
+        id: ArrivalId,
         limit: Duration,
     ) -> Option<BarrierTimer> {
-        let (barriers, deadline) = (
-            Arc::downgrade(self),
-            Deadline::after_unless_debugging(limit),
-        );
-        deadline.instant()?;
+        let deadline = Deadline::after_unless_debugging(limit);
+        let can_expire = deadline.instant().is_some();
+        if !can_expire {
+            return None;
+        }
+
+        let barriers = Arc::downgrade(self);
         let task = io_thread::spawn(async move {
             deadline.wait().await;
             if let Some(barriers) = barriers.upgrade() {
-                barriers.time_out(&name, &who, id, limit);
+                barriers.time_out(&name, &id, limit);
             }
         });
         Some(BarrierTimer(task.abort_handle()))
     }
 
-    fn time_out(&self, name: &str, who: &BarrierParticipant, id: u64, limit: Duration) {
+    /// Breaks the barrier `name` for all its waiters, if the arrival `id` is still waiting there.
+    fn time_out(&self, name: &str, id: &ArrivalId, limit: Duration) {
         let mut table = self.table.lock();
-        let Some(meeting) = table.take_if_waiting(name, who, id) else {
+        let Some(barrier) = table.take_if_waiting(name, id) else {
             return;
         };
-        let waits = table.waits(|_| true);
+        let other_waits = table.waits(|_| true);
         drop(table);
+
         let nodes: Vec<PeerSnapshot> = self
             .participating_nodes()
             .iter()
             .map(PeerSnapshot::capture)
             .collect();
+        self.record_missed(&barrier, &nodes);
+
+        let timed_out = barrier.find_waiter(id);
+        let report = BarrierTimeoutReport {
+            timed_out_label: timed_out.map_or("a participant", |waiter| waiter.label.as_str()),
+            limit,
+            origin_label: self.waits_for_origin().then(|| self.origin_label()),
+        };
+        let broken = report.build_error(&barrier, &nodes, &other_waits);
+        break_all([barrier], &broken);
+    }
+
+    /// Records for the test's report which of the participating `nodes` have missed `barrier`.
+    fn record_missed(&self, barrier: &PendingBarrier, nodes: &[PeerSnapshot]) {
         let mut missing: Vec<_> = nodes
             .iter()
-            .filter(|node| !meeting.has_node(node.name()))
+            .filter(|node| !barrier.has_node(node.name()))
             .map(PeerSnapshot::id)
             .collect();
-        // If not all of them were needed, it is unknown which ones were meant to arrive.
-        if matches!(meeting.members, BarrierMembers::Count(parties) if meeting.waiters.len() + missing.len() > parties as usize)
+        // If the barrier did not need all missing nodes, it is unknown which were meant to arrive.
+        if let BarrierMembers::Count(parties) = barrier.members
+            && barrier.waiters.len() + missing.len() > parties as usize
         {
             missing.clear();
         }
+
         let mut missed = self.missed.lock();
-        missed.retain(|earlier| earlier.name != name);
+        missed.retain(|earlier| earlier.name != barrier.name);
         missed.push(MissedBarrier {
-            name: name.to_owned(),
+            name: barrier.name.clone(),
             missing,
         });
-        drop(missed);
-        let whose = meeting
-            .waiters
-            .iter()
-            .find(|one| one.id == id && one.who == *who);
-        let whose = whose.map_or("a participant", |one| one.label.as_str());
-        let origin = self.waits_for_origin().then(|| self.origin_label());
-        let broken = BarrierTimeoutReport {
-            timed_out_label: whose,
-            limit,
-            origin_label: origin,
-        }
-        .build_error(&meeting, &nodes, &waits);
-        break_all([meeting], &broken);
     }
 
-    pub(super) fn withdraw(&self, who: &BarrierParticipant, id: u64) {
-        self.table.lock().withdraw(who, id);
+    pub(super) fn withdraw(&self, participant: &BarrierParticipant, number: u64) {
+        self.table.lock().withdraw(participant, number);
     }
 
     /// Breaks the barriers that wait for a node that went down. If one of the resulting errors will
@@ -281,28 +308,26 @@ impl ScopeBarriers {
     pub(super) fn on_node_down(
         &self,
         name: &str,
-        node: &str,
+        full_name: &str,
         reason: &Reason,
         output: &str,
         observe: impl FnOnce(),
     ) {
-        let meetings = self.table.lock().take_dependent_on(name);
+        let barriers = self.table.lock().take_dependent_on(name);
         let broken = BrokenBarrier {
-            node: Some(node.to_owned()),
+            node: Some(full_name.to_owned()),
             output: output.to_owned(),
             ..BrokenBarrier::new(
                 BarrierBreakCause::Down(reason.clone()),
                 format!("the node went down: {reason}"),
             )
         };
-        if meetings
-            .iter()
-            .flat_map(|meeting| &meeting.waiters)
-            .any(|one| one.error_reaches_test)
-        {
+
+        let mut waiters = barriers.iter().flat_map(|barrier| &barrier.waiters);
+        if waiters.any(|waiter| waiter.error_reaches_test) {
             observe();
         }
-        break_all(meetings, &broken);
+        break_all(barriers, &broken);
     }
 }
 
@@ -313,12 +338,13 @@ impl ScopeBarriers {
     pub(super) fn close(&self, why: &str) {
         let mut table = self.table.lock();
         table.close_reason.get_or_insert_with(|| why.to_owned());
-        let meetings = table.take_all();
+        let barriers = table.take_all();
         drop(table);
+
         OPEN_BARRIERS
             .lock()
             .retain(|other| !std::ptr::eq(other.as_ptr(), self));
-        break_all(meetings, &BrokenBarrier::new(BarrierBreakCause::Ended, why));
+        break_all(barriers, &BrokenBarrier::new(BarrierBreakCause::Ended, why));
     }
 
     /// Excludes the origin from all barriers, except those that wait for a fixed number of
@@ -329,26 +355,32 @@ impl ScopeBarriers {
 
     /// Restricts the participants to the nodes with these names; `None` lifts the restriction.
     pub fn restrict_to_ranks(&self, ranks: Option<Vec<String>>) {
-        *self.participants.lock() = ranks.map_or(BarrierParticipants::NodesAndOrigin, |names| {
-            BarrierParticipants::Ranks { names, left: None }
-        });
+        *self.participants.lock() = match ranks {
+            Some(names) => BarrierParticipants::Ranks {
+                names,
+                finished_error: None,
+            },
+            None => BarrierParticipants::NodesAndOrigin,
+        };
     }
 
     /// Called when the node `name` has finished the body of an `everywhere` test. Breaks all
     /// current and future barriers that wait for that node.
-    pub fn on_rank_finished(&self, name: &str, node: &str) {
+    pub fn on_rank_finished(&self, name: &str, full_name: &str) {
         let text = "the node has finished its test body and will not arrive";
         let broken = BrokenBarrier {
-            node: Some(node.to_owned()),
+            node: Some(full_name.to_owned()),
             ..BrokenBarrier::new(BarrierBreakCause::Ended, text)
         };
+
         let mut table = self.table.lock();
-        if let BarrierParticipants::Ranks { left, .. } = &mut *self.participants.lock() {
-            left.get_or_insert_with(|| broken.clone());
+        if let BarrierParticipants::Ranks { finished_error, .. } = &mut *self.participants.lock() {
+            finished_error.get_or_insert_with(|| broken.clone());
         }
-        let meetings = table.take_dependent_on(name);
+        let barriers = table.take_dependent_on(name);
         drop(table);
-        break_all(meetings, &broken);
+
+        break_all(barriers, &broken);
     }
 
     /// Returns the barriers that have timed out.
@@ -358,7 +390,7 @@ impl ScopeBarriers {
 
     /// Returns the barriers at which `node` is waiting, each with the time waited so far.
     pub(super) fn waits_of_node(&self, node: &str) -> Vec<(String, Duration)> {
-        let waits = self.table.lock().waits(|one| one.who.is_node(node));
+        let waits = self.table.lock().waits(|waiter| waiter.is_node(node));
         waits
             .into_iter()
             .map(|wait| (wait.name, wait.waited))
@@ -368,58 +400,61 @@ impl ScopeBarriers {
     /// Describes each barrier, in any scope, at which a thread of this scope is waiting: its name,
     /// the time waited, and the missing nodes.
     pub fn describe_own_waits(&self) -> Vec<String> {
-        let all: Vec<_> = OPEN_BARRIERS
+        let open: Vec<_> = OPEN_BARRIERS
             .lock()
             .iter()
             .filter_map(Weak::upgrade)
             .collect();
-        all.iter()
-            .flat_map(|other| other.describe_waits_of_scope(self.scope_id))
+        open.iter()
+            .flat_map(|barriers| barriers.describe_waits_of_scope(self.scope_id))
             .collect()
     }
 
-    /// Describes each barrier of this scope at which a thread of the scope with id `scope` is
-    /// waiting.
-    fn describe_waits_of_scope(&self, scope: u64) -> Vec<String> {
+    /// Describes each barrier of this scope at which a thread of the scope `scope_id` is waiting.
+    fn describe_waits_of_scope(&self, scope_id: u64) -> Vec<String> {
         let nodes = self.participating_nodes();
         let table = self.table.lock();
-        let waits = table.waits(|one| one.scope_id == Some(scope));
-        let describe = |wait: BarrierWaitSummary| {
-            let missing = nodes
+
+        let mut descriptions = Vec::new();
+        for wait in table.waits(|waiter| waiter.scope_id == Some(scope_id)) {
+            let missing: Vec<String> = nodes
                 .iter()
-                .filter(|node| !table.has_arrived(&node.identity.name, &wait.name));
-            let missing: Vec<String> = missing
+                .filter(|node| !table.has_arrived(&node.identity.name, &wait.name))
                 .map(|node| format!("`{}`", node.identity.node()))
                 .collect();
-            let missing = if missing.is_empty() {
-                String::new()
-            } else {
-                format!("; missing: {}", missing.join(", "))
-            };
-            format!(
-                "`{}`, for {}{missing}",
-                wait.name,
-                timeouts::format_tenths(wait.waited)
-            )
-        };
-        waits.into_iter().map(describe).collect()
+
+            let waited = timeouts::format_tenths(wait.waited);
+            let mut text = format!("`{}`, for {waited}", wait.name);
+            if !missing.is_empty() {
+                text += &format!("; missing: {}", missing.join(", "));
+            }
+            descriptions.push(text);
+        }
+        descriptions
+    }
+}
+
+/// Names a node in messages, with its full name if it is among `nodes`.
+fn node_label(name: &str, nodes: &[Arc<Incarnation>]) -> String {
+    match nodes.iter().find(|node| *node.identity.name == *name) {
+        Some(node) => format!("`{}`", node.identity.node()),
+        None => format!("`{name}`"),
     }
 }
 
 /// Fails all waits at these barriers with `why`. The caller must not hold a lock.
-fn break_all(meetings: impl IntoIterator<Item = PendingBarrier>, why: &BrokenBarrier) {
-    deliver_outcomes(
-        meetings
-            .into_iter()
-            .flat_map(|meeting| meeting.into_replies(&BarrierOutcome::Broken(why.clone())))
-            .collect(),
-    );
+fn break_all(barriers: impl IntoIterator<Item = PendingBarrier>, why: &BrokenBarrier) {
+    let mut replies = Vec::new();
+    for barrier in barriers {
+        replies.extend(barrier.into_replies(&BarrierOutcome::Broken(why.clone())));
+    }
+    deliver_outcomes(replies);
 }
 
-/// Delivers the verdicts to the waiting participants. The caller must not hold a lock.
-fn deliver_outcomes(answers: BarrierReplies) {
-    for (answer, verdict) in answers {
-        answer(verdict);
+/// Delivers the outcomes to the waiting participants. The caller must not hold a lock.
+fn deliver_outcomes(replies: BarrierReplies) {
+    for (on_outcome, outcome) in replies {
+        on_outcome(outcome);
     }
 }
 

@@ -3,9 +3,13 @@
 //! Cargo links the latest build of a binary to one path, whatever its features. So the builds have
 //! a target directory apart from that of the run, and this module links each result into a folder
 //! that is named after the build's arguments.
+//!
+//! A run may have many test processes. They take turns through a lock file. The first one builds
+//! the program and records the result in a file, which the others read.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::fmt::Display;
 use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
@@ -89,73 +93,92 @@ pub fn cargo_bin(name: impl Into<Exec>) -> Result<PathBuf, Error> {
         args,
     } = name.into();
     let key = hex_hash(&(&name, &args));
-    BUILT
-        .lock()
+
+    // The lock is held during the build, so other threads wait for its result.
+    let mut built = BUILT.lock();
+    let result = built
         .entry(key)
-        .or_insert_with_key(|key| BUILD_TIME.exclude(|| build_or_find(&name, &args, key)))
-        .clone()
+        .or_insert_with_key(|key| BUILD_TIME.exclude(|| build_or_find(&name, &args, key)));
+    result.clone()
 }
 
+/// Builds the program. Where no build is possible, finds the executable of an earlier build.
 fn build_or_find(name: &Path, args: &[OsString], key: &str) -> Result<PathBuf, Error> {
-    let failed = |what: String| {
-        Error::new(
-            ErrorKind::Io,
-            format!("building `{}`", name.display()),
-            what,
-        )
-    };
     let runner = describe_runner();
-    let plan = BinBuild::new(name, args, &runner).ok_or_else(|| {
-        failed("this executable is not in a target directory of cargo".to_owned())
-            .hint("pass the path of the program")
-    })?;
-    match plan.find_cargo() {
-        Ok(cargo) => {
-            let folder = plan.bins_dir();
-            let built = build_once_per_run(&folder, key, || {
-                build_and_store(name, plan.choose_source()?, &cargo, &runner, &folder)
-            });
-            built
-                .unwrap_or_else(|error| Err(format!("`{}`: {error}", folder.display())))
-                .map_err(failed)
-        }
-        Err(why) if !args.is_empty() => Err(failed(format!(
-            "the arguments `{}` need a build, but {why}",
-            args.join(" ".as_ref()).display()
-        ))
-        .hint("build the program with these arguments first, and pass only its name")),
-        Err(why) => match plan.use_prebuilt() {
-            program if program.is_file() => Ok(program),
-            program => Err(
-                failed(format!("{why}, and `{}` does not exist", program.display())).hint(
-                    "build it with `cargo build --workspace --bins` first; for a nextest archive, \
-                     also list it under `archive.include` in `.config/nextest.toml`",
-                ),
-            ),
-        },
+    let Some(plan) = BinBuild::new(name, args, &runner) else {
+        let text = "this executable is not in a target directory of cargo";
+        return Err(build_error(name, text.to_owned()).hint("pass the path of the program"));
+    };
+    let cargo = match plan.find_cargo() {
+        Ok(cargo) => cargo,
+        Err(why) => return find_prebuilt(name, args, &plan, why),
+    };
+
+    let folder = plan.bins_dir();
+    let build = || build_and_store(name, plan.choose_source()?, &cargo, &runner, &folder);
+    match build_once_per_run(&folder, key, build) {
+        Ok(result) => result.map_err(|why| build_error(name, why)),
+        Err(error) => Err(build_error(
+            name,
+            format!("`{}`: {error}", folder.display()),
+        )),
     }
+}
+
+/// Returns the executable of an earlier build. `why` says why no build is possible.
+fn find_prebuilt(
+    name: &Path,
+    args: &[OsString],
+    plan: &BinBuild,
+    why: impl Display,
+) -> Result<PathBuf, Error> {
+    if !args.is_empty() {
+        let args = args.join(" ".as_ref());
+        let text = format!("the arguments `{}` need a build, but {why}", args.display());
+        let hint = "build the program with these arguments first, and pass only its name";
+        return Err(build_error(name, text).hint(hint));
+    }
+
+    let program = plan.use_prebuilt();
+    if !program.is_file() {
+        let text = format!("{why}, and `{}` does not exist", program.display());
+        let hint = "build it with `cargo build --workspace --bins` first; for a nextest archive, \
+                    also list it under `archive.include` in `.config/nextest.toml`";
+        return Err(build_error(name, text).hint(hint));
+    }
+    Ok(program)
+}
+
+fn build_error(name: &Path, text: String) -> Error {
+    let operation = format!("building `{}`", name.display());
+    Error::new(ErrorKind::Io, operation, text)
 }
 
 /// Describes the cargo or nextest that runs the tests. A wrapper script or rustdoc may stand in
 /// between.
 fn describe_runner() -> RunnerInvocation {
-    let leader = RunIdentity::whole_invocation().leader_pid;
-    let pid = pid_and_ancestors(leader).find(|pid| is_runner(*pid));
-    let rustdoc = pid_and_ancestors(RunIdentity::current().leader_pid)
+    let leader_pid = RunIdentity::whole_invocation().leader_pid;
+    let runner_pid = pid_and_ancestors(leader_pid).find(|pid| is_runner(*pid));
+    let rustdoc_pid = pid_and_ancestors(RunIdentity::current().leader_pid)
         .find(|pid| runs_program(*pid, "rustdoc"));
-    let environment = pid
-        .and_then(process_env::initial_environment)
-        .unwrap_or_else(|| {
-            let of_test = process_env::initial_environment(leader)
-                .or_else(|| process_env::initial_environment(std::process::id()));
-            cargo::without_cargo_variables(of_test.unwrap_or_else(|| std::env::vars_os().collect()))
-        });
+
+    let environment = match runner_pid.and_then(process_env::initial_environment) {
+        Some(environment) => environment,
+        None => {
+            // The closest match is the environment of a test, without what cargo has added to it.
+            let test_environment = process_env::initial_environment(leader_pid)
+                .or_else(|| process_env::initial_environment(std::process::id()))
+                .unwrap_or_else(|| std::env::vars_os().collect());
+            cargo::without_cargo_variables(test_environment)
+        }
+    };
+
     RunnerInvocation {
-        arguments: pid.map(process_arguments).unwrap_or_default(),
+        arguments: runner_pid.map(process_arguments).unwrap_or_default(),
         environment,
-        directory: pid.and_then(process_env::working_directory),
-        includes_this_process: pid == Some(leader),
-        rustdoc_arguments: rustdoc.map(process_arguments).unwrap_or_default(),
+        directory: runner_pid.and_then(process_env::working_directory),
+        includes_this_process: runner_pid == Some(leader_pid),
+        rustdoc_arguments: rustdoc_pid.map(process_arguments).unwrap_or_default(),
     }
 }
 
@@ -168,45 +191,45 @@ fn process_arguments(pid: u32) -> Vec<String> {
 }
 
 /// Returns the result that another process of this run has recorded for `key`, or else the result
-/// of `build`.
+/// of `build`. The outer error is about the lock or the records, and the inner one about the build.
 fn build_once_per_run(
     folder: &Path,
     key: &str,
     build: impl FnOnce() -> Result<PathBuf, String>,
 ) -> io::Result<Result<PathBuf, String>> {
     let run = &RunIdentity::whole_invocation().id;
-    let (records, failed) = (folder.join("runs"), |record: &Path| {
-        record.with_extension("failed")
-    });
+    let records = folder.join("runs");
     fs::create_dir_all(&records)?;
-    // One lock for all builds, because they may write the same executable.
+    // All builds share one lock, because they may write the same executable.
     let _lock = CargoBinLock::acquire(File::create(folder.join("lock"))?, build::time_limit())?;
-    let record = records.join(hex_hash(&(run, key)));
-    let result = match (
-        fs::read_to_string(&record),
-        fs::read_to_string(failed(&record)),
-    ) {
-        (Ok(path), _) => Ok(path.into()),
-        (_, Ok(why)) => Err(why),
-        _ => {
-            let is_old = |it: &fs::DirEntry| {
-                it.metadata()
-                    .and_then(|it| it.modified())
-                    .is_ok_and(|at| at.elapsed().is_ok_and(|age| age > RECORD_RETENTION))
-            };
-            fs::read_dir(&records)?
-                .flatten()
-                .filter(is_old)
-                .try_for_each(|old| fs::remove_file(old.path()))?;
-            let result = build();
-            match &result {
-                Ok(path) => fs::write(record, path.as_os_str().as_encoded_bytes())?,
-                Err(why) => fs::write(failed(&record), why)?,
-            }
-            result
-        }
-    };
+
+    let success_record = records.join(hex_hash(&(run, key)));
+    let failure_record = success_record.with_extension("failed");
+    if let Ok(path) = fs::read_to_string(&success_record) {
+        return Ok(Ok(path.into()));
+    }
+    if let Ok(why) = fs::read_to_string(&failure_record) {
+        return Ok(Err(why));
+    }
+
+    remove_old_records(&records)?;
+    let result = build();
+    match &result {
+        Ok(path) => fs::write(success_record, path.as_os_str().as_encoded_bytes())?,
+        Err(why) => fs::write(failure_record, why)?,
+    }
     Ok(result)
+}
+
+fn remove_old_records(records: &Path) -> io::Result<()> {
+    for record in fs::read_dir(records)?.flatten() {
+        if let Ok(modified) = record.metadata().and_then(|metadata| metadata.modified())
+            && modified.elapsed().is_ok_and(|age| age > RECORD_RETENTION)
+        {
+            fs::remove_file(record.path())?;
+        }
+    }
+    Ok(())
 }
 
 /// The exclusive lock of a file.
@@ -214,6 +237,7 @@ fn build_once_per_run(
 struct CargoBinLock(File);
 
 impl CargoBinLock {
+    /// Waits at most `limit` for the lock. `flock` has no time limit, so another thread calls it.
     fn acquire(file: File, limit: Duration) -> io::Result<Self> {
         let (sender, receiver) = mpsc::channel();
         threads::spawn("peer-build-lock", move || {
@@ -221,9 +245,10 @@ impl CargoBinLock {
             // The send fails only after the deadline, and then releases the lock.
             let _ = sender.send(locked.map(|()| Self(file)));
         })?;
+
         let locked = receiver.recv_timeout(limit).map_err(|_| {
-            let what = format!("the build of another test did not finish within {limit:?}");
-            io::Error::new(io::ErrorKind::TimedOut, what)
+            let text = format!("the build of another test did not finish within {limit:?}");
+            io::Error::new(io::ErrorKind::TimedOut, text)
         })?;
         Ok(locked?)
     }
@@ -258,6 +283,8 @@ fn build_and_store(
         BinSource::NeedsBuild { args, directory } => (args, directory),
     };
     let folder = folder.join(hex_hash(&args));
+
+    // Replace the whole environment of the test with that of the runner.
     let removed = std::env::vars_os().map(|(name, _)| (name, EnvValue::Remove));
     let of_runner = runner.environment.iter().cloned();
     let set = of_runner.map(|(name, value)| (name, EnvValue::Set(value)));
@@ -280,24 +307,33 @@ fn build_and_store(
 
 /// Gives `built` a path below `folder`, which later builds of cargo do not replace.
 fn store_executable(built: &Path, folder: &Path) -> Result<PathBuf, String> {
-    let new = folder.join("new");
-    let own = folder
-        .join("bin")
-        .join(built.file_name().unwrap_or_default());
-    let create = || {
-        fs::create_dir_all(folder.join("bin"))?;
-        // A rename leaves both names in place if they are links to the same file.
-        let _ = fs::remove_file(&new);
-        // macOS sometimes kills a program that starts from a new hard link, so cargo copies there,
-        // too.
-        let is_linked = cfg!(linux_backend) && fs::hard_link(built, &new).is_ok();
-        if !is_linked {
-            fs::copy(built, &new)?;
-        }
-        fs::rename(&new, &own)
+    let bin_dir = folder.join("bin");
+    let stored = bin_dir.join(built.file_name().unwrap_or_default());
+    let temporary = folder.join("new");
+
+    let store = || {
+        fs::create_dir_all(&bin_dir)?;
+        // The temporary file may be left from an earlier call: a rename leaves both names in place
+        // if they are links to the same file.
+        let _ = fs::remove_file(&temporary);
+        link_or_copy(built, &temporary)?;
+        fs::rename(&temporary, &stored)
     };
-    create().map_err(|error| format!("cannot create `{}`: {error}", own.display()))?;
-    Ok(own)
+    store().map_err(|error| format!("cannot create `{}`: {error}", stored.display()))?;
+    Ok(stored)
+}
+
+fn link_or_copy(from: &Path, to: &Path) -> io::Result<()> {
+    // macOS sometimes kills a program that starts from a new hard link, so cargo copies there, too.
+    if cfg!(linux_backend) {
+        let linked = fs::hard_link(from, to);
+        if linked.is_ok() {
+            return Ok(());
+        }
+    }
+
+    fs::copy(from, to)?;
+    Ok(())
 }
 
 #[cfg(test)]
@@ -315,6 +351,7 @@ mod tests {
             take(Duration::ZERO).unwrap_err().kind(),
             io::ErrorKind::TimedOut
         );
+
         drop(held);
         take(Duration::from_secs(60)).unwrap();
         fs::remove_file(&path).unwrap();

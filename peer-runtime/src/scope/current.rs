@@ -1,4 +1,7 @@
 //! The scope of the calling thread, and the functions that use it.
+//!
+//! A thread belongs to the scope that it has entered. If it has entered none, the harness finds its
+//! test through the [`TestThreadHooks`]. Any other thread belongs to the root scope.
 
 use std::cell::RefCell;
 use std::path::PathBuf;
@@ -28,7 +31,7 @@ thread_local! {
 pub struct TestThreadHooks {
     /// Returns the scope of the calling thread's test, if that scope exists.
     pub existing_scope: fn() -> Option<Scope>,
-    /// Like `existing`, but creates the scope of a plain test.
+    /// Like `existing_scope`, but creates the scope of a plain test.
     pub get_or_create_scope: fn() -> Option<Scope>,
     /// Returns a loan if the calling thread may be working for another test than its own.
     pub current_loan: fn() -> Option<ThreadLoan>,
@@ -40,9 +43,9 @@ pub(super) static ROOT_SCOPE: OnceLock<Scope> = OnceLock::new();
 
 pub(super) static THREAD_HOOKS: OnceLock<TestThreadHooks> = OnceLock::new();
 
-/// Runs before `main`.
-pub(crate) fn set_thread_hooks(threads: TestThreadHooks) {
-    THREAD_HOOKS.get_or_init(|| threads);
+/// Installs the hooks of the harness. Runs before `main`.
+pub(crate) fn set_thread_hooks(hooks: TestThreadHooks) {
+    THREAD_HOOKS.get_or_init(|| hooks);
 }
 
 /// Returns the root scope, which lasts as long as this process. It owns everything that no other
@@ -53,9 +56,14 @@ pub fn root() -> &'static Scope {
 
 /// Returns the scope of the calling thread. See [`crate::current_scope`].
 pub fn scope() -> Scope {
-    entered_scope()
-        .or_else(|| (THREAD_HOOKS.get()?.get_or_create_scope)())
-        .unwrap_or_else(|| root().clone())
+    if let Some(scope) = entered_scope() {
+        return scope;
+    }
+
+    let of_test = THREAD_HOOKS
+        .get()
+        .and_then(|hooks| (hooks.get_or_create_scope)());
+    of_test.unwrap_or_else(|| root().clone())
 }
 
 /// Returns the scope that the calling thread has entered or inherited. Creates none.
@@ -63,12 +71,15 @@ pub fn existing_scope() -> Option<Scope> {
     entered_scope().or_else(|| (THREAD_HOOKS.get()?.existing_scope)())
 }
 
-/// Returns the loan for what the calling thread takes from its scope now.
+/// Returns a loan if the calling thread may be working for another test than that of its scope.
+/// The loan keeps what the thread takes from the scope alive for those tests.
 fn current_loan() -> Option<ThreadLoan> {
-    THREAD_HOOKS
-        .get()
-        .filter(|_| entered_scope().is_none())
-        .and_then(|threads| (threads.current_loan)())
+    let hooks = THREAD_HOOKS.get()?;
+    if entered_scope().is_some() {
+        // The thread has said which test it works for.
+        return None;
+    }
+    (hooks.current_loan)()
 }
 
 /// Returns the scope that the calling thread has entered, if any. Also returns `None` once the
@@ -89,7 +100,9 @@ pub fn require_open(operation: &str) -> Result<Scope, Error> {
 
 /// Like [`require_open`], for an operation that uses the directory or the ports of the scope.
 fn require_open_and_add_loan(operation: &str) -> Result<Scope, Error> {
-    require_open(operation).inspect(|scope| scope.0.loans.add(current_loan()))
+    let scope = require_open(operation)?;
+    scope.0.loans.add(current_loan());
+    Ok(scope)
 }
 
 /// A guard, returned by [`Scope::enter`](crate::Scope::enter), that keeps the thread in a scope
@@ -128,6 +141,7 @@ impl Scope {
     }
 }
 
+/// Returns the previous scope. Does nothing once the thread-local storage has been destroyed.
 fn replace_entered_scope(scope: Option<Scope>) -> Option<Scope> {
     ENTERED_SCOPE
         .try_with(|current| current.replace(scope))
@@ -391,13 +405,10 @@ pub(crate) fn report_undelivered(problem: &DeliveryProblem) {
     let scope = scope();
     let text = problem.to_string();
     scope.on_event(&node::name(), PeerEvent::Note(&text));
+
     if problem.is_loss() && !scope.has_ended() {
-        scope
-            .incidents()
-            .add(Incident::Lost(Arc::new(LostError::new(
-                LostErrorKind::Error,
-                &text,
-            ))));
+        let lost = LostError::new(LostErrorKind::Error, &text);
+        scope.incidents().add(Incident::Lost(Arc::new(lost)));
     }
 }
 

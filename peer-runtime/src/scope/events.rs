@@ -11,7 +11,7 @@ use peer_node::api::barrier::{BarrierArrival, BarrierGate, BarrierParticipant};
 use peer_node::api::mailbox::{DeliveryProblem, MailboxMessage};
 use peer_node::diag::error::{Error, FailedOperation};
 
-use super::barriers::BarrierCaller;
+use super::barriers::{ArrivalSource, BarrierCaller};
 use super::end::{report_to_origin, root_cleanup};
 use super::handle::Scope;
 use super::{current, route};
@@ -36,31 +36,10 @@ impl PeerEventSink for Scope {
             PeerEvent::Fault(text) => self.0.transcript.add_fault(name, text),
             PeerEvent::Lost(lost) => report_to_origin::send_lost_error(self, lost),
             PeerEvent::FaultBand(band) => self.add_fault_band(band),
-            PeerEvent::PendingWarning(caveat) => {
-                self.incidents().add(Incident::PendingWarning(caveat))
+            PeerEvent::PendingWarning(warning) => {
+                self.incidents().add(Incident::PendingWarning(warning))
             }
-            PeerEvent::Crashed(report) => {
-                let Some(listener) = &self.0.crash_listener else {
-                    // This is the root scope and not a test's scope, so the whole process exits
-                    // with its linked peer.
-                    self.0.transcript.add_note(
-                        name,
-                        &format!("a linked peer went down, so this program exits:\n{report}"),
-                    );
-                    self.keep_directory();
-                    if !root_cleanup::may_exit_after_crash() {
-                        return;
-                    }
-                    #[expect(
-                        clippy::disallowed_methods,
-                        reason = "the program exits with its linked peer"
-                    )]
-                    std::process::exit(1);
-                };
-                // Pass on only the first line, because the test's report describes all its peers
-                // anyway.
-                listener(report.lines().next().unwrap_or_default().to_owned());
-            }
+            PeerEvent::Crashed(report) => self.on_linked_peer_crash(name, &report),
             PeerEvent::Down {
                 node,
                 reason,
@@ -68,13 +47,39 @@ impl PeerEventSink for Scope {
                 observations,
             } => {
                 self.0.teardown.record_peer_down(name, Instant::now());
+                let observe_exit = || observations.add(Observation::Error);
                 self.barriers()
-                    .on_node_down(name, node, reason, output, || {
-                        observations.add(Observation::Error)
-                    });
+                    .on_node_down(name, node, reason, output, observe_exit);
                 report_to_origin::send_crashes(self);
             }
             PeerEvent::VerdictMayChange => report_to_origin::send_crashes(self),
+        }
+    }
+}
+
+impl Scope {
+    /// Takes the owner of this scope down, because its peer `name` went down with
+    /// `PeerDown::Crash`.
+    fn on_linked_peer_crash(&self, name: &str, report: &str) {
+        if let Some(listener) = &self.0.crash_listener {
+            // Pass on only the first line, because the test's report describes all its peers
+            // anyway.
+            listener(report.lines().next().unwrap_or_default().to_owned());
+            return;
+        }
+
+        // This is the root scope, so the whole process exits with its linked peer.
+        let note = format!("a linked peer went down, so this program exits:\n{report}");
+        self.0.transcript.add_note(name, &note);
+        self.keep_directory();
+
+        let may_exit = root_cleanup::may_exit_after_crash();
+        if may_exit {
+            #[expect(
+                clippy::disallowed_methods,
+                reason = "the program exits with its linked peer"
+            )]
+            std::process::exit(1);
         }
     }
 }
@@ -106,7 +111,7 @@ impl PeerOwner for Scope {
 }
 
 impl BarrierGate for Scope {
-    fn arrive(&self, who: BarrierParticipant, arrival: BarrierArrival) {
+    fn arrive(&self, participant: BarrierParticipant, arrival: BarrierArrival) {
         // The calling thread may be in another scope, for example when a test waits at a barrier of
         // its group.
         let other = current::existing_scope().filter(|other| other.id() != self.id());
@@ -114,15 +119,24 @@ impl BarrierGate for Scope {
             label: format!("test `{}`", other.name()),
             scope_id: other.id(),
         });
-        if let (BarrierParticipant::Node(name), Some(_)) = (&who, self.0.end_reason.get()) {
+
+        // An ended scope refuses the arrival, and the node may fail because of that.
+        if let BarrierParticipant::Node(name) = &participant
+            && self.has_ended()
+        {
             self.incidents().record_broken_wait(name);
         }
-        self.barriers()
-            .arrive(who, caller, arrival, self.errors_reach_test());
+
+        let source = ArrivalSource {
+            participant,
+            caller,
+            errors_reach_test: self.errors_reach_test(),
+        };
+        self.barriers().arrive(source, arrival);
     }
 
-    fn withdraw(&self, who: &BarrierParticipant, id: u64) {
-        self.barriers().withdraw(who, id);
+    fn withdraw(&self, participant: &BarrierParticipant, id: u64) {
+        self.barriers().withdraw(participant, id);
     }
 }
 
@@ -148,9 +162,7 @@ impl OwningScope for Scope {
     }
 
     fn owned_resources(&self) -> Arc<crate::resources::ScopeResources> {
-        // This prepares the resources of a program.
-        self.resources();
-        Arc::clone(&self.0.resources)
+        Arc::clone(self.resources())
     }
 
     fn names(&self) -> &ScopedNames {
@@ -171,14 +183,16 @@ impl OwningScope for Scope {
     }
 
     fn before_end_request(&self, peer: &Arc<Incarnation>) {
-        if self.is_test()
-            && !self.has_ended()
-            && (std::thread::panicking() || name_contains(&callers(), DROP_SYMBOLS))
-        {
+        if !self.is_test() || self.has_ended() {
+            return;
+        }
+
+        let is_in_destructor = std::thread::panicking() || name_contains(&callers(), DROP_SYMBOLS);
+        if is_in_destructor {
             self.on_guard_drop(peer);
-            current::THREAD_HOOKS
-                .get()
-                .inspect(|threads| (threads.flush_output)());
+            if let Some(hooks) = current::THREAD_HOOKS.get() {
+                (hooks.flush_output)();
+            }
         }
     }
 
@@ -190,8 +204,10 @@ impl OwningScope for Scope {
         route::add_peer(&peer);
         self.incidents()
             .clear_failed_start(&peer.current().identity.name);
-        // The drops before a start were no teardown.
+
+        // The test goes on, so the guards that it has just dropped were not its teardown.
         self.0.teardown.take_series(Instant::now());
+
         if !linked || !self.is_test() {
             super::end::survivors::register(self);
         }

@@ -86,97 +86,132 @@ where
     poll_until_success("eventually", limit, look, Location::caller())
 }
 
-/// `name` is the public function that the test has called.
+/// Implements [`eventually`]. `name` is the public function that the test has called at `location`.
 pub(super) async fn poll_until_success<L, F>(
     name: &str,
     limit: Duration,
     mut look: impl FnMut() -> F,
-    at: &'static Location<'static>,
+    location: &'static Location<'static>,
 ) -> Result<L::Found, Error>
 where
     L: Look,
     F: Future<Output = L>,
 {
-    static CALLS: AtomicU64 = AtomicU64::new(0);
-    let (deadline, call) = (
-        Deadline::after_unless_debugging(limit),
-        CALLS.fetch_add(1, Ordering::Relaxed),
-    );
-    let (mut pause, mut looks, mut was_quick) = (FIRST_INTERVAL, 0_u32, false);
-    let mut unfinished = UNFINISHED_TEXT.to_owned();
-    let give_up = |looks, last: &str, was_quick| {
-        current::test_scope()
-            .filter(|_| was_quick)
-            .inspect(|test| test.activity_log().record_polling_timeout());
-        Err(timeout_error(name, limit, looks, last, at))
-    };
+    let deadline = Deadline::after_unless_debugging(limit);
+    let mut wait = PollingWait::new(name, limit, location);
+    let mut pause = FIRST_INTERVAL;
+    let mut previous_failure = None;
+    let mut was_quick = false;
+
     loop {
-        looks += 1;
-        let begun = Instant::now();
-        let record = move |failure: Option<&str>| {
-            let Some(test) = current::test_scope() else {
-                return;
-            };
-            let (ended, failure) = (Instant::now(), failure.map(str::to_owned));
-            test.activity_log().record_attempt(AttemptSeries {
-                call_id: call,
-                location: at,
-                first: looks,
-                last: looks,
-                started_at: begun,
-                ended_at: ended,
-                failure,
-            });
-        };
-        let Some(seen) = io_thread::within(deadline, run_attempt(look())).await else {
-            record(Some(UNFINISHED_TEXT));
-            return give_up(
-                looks,
-                &unfinished,
-                was_quick && begun.elapsed() < QUICK_ATTEMPT_LIMIT,
-            );
-        };
-        let last = match seen {
-            Ok(PollSuccess {
-                found,
-                ambiguity: unclear,
-            }) => {
-                if let Some(answer) = unclear {
-                    let doubt = WarningMessage::UnclearAnswer {
-                        wait: format!("`{name}` at {at}"),
+        wait.attempts += 1;
+        let started_at = Instant::now();
+        let failure = match io_thread::within(deadline, run_attempt(look())).await {
+            Some(Ok(PollSuccess { found, ambiguity })) => {
+                if let Some(answer) = ambiguity {
+                    let warning = WarningMessage::UnclearAnswer {
+                        wait: wait.describe(),
                         answer,
                     };
-                    current::scope().incidents().raise_warning(doubt);
+                    current::scope().incidents().raise_warning(warning);
                 }
-                record(None);
+                wait.record_attempt(started_at, None);
                 return Ok(found);
             }
-            Err(text) => text,
+            Some(Err(failure)) => failure,
+            None => {
+                wait.record_attempt(started_at, Some(UNFINISHED_TEXT));
+                if was_quick && started_at.elapsed() < QUICK_ATTEMPT_LIMIT {
+                    record_polling_timeout();
+                }
+                return Err(wait.unfinished_error(previous_failure));
+            }
         };
-        record(Some(&last));
-        was_quick = begun.elapsed() < QUICK_ATTEMPT_LIMIT;
+        wait.record_attempt(started_at, Some(&failure));
+        was_quick = started_at.elapsed() < QUICK_ATTEMPT_LIMIT;
+
         if deadline.remaining() <= pause {
-            return give_up(
-                looks,
-                &last,
-                was_quick && !client_errors::mentions_timeout(&last),
-            );
+            if was_quick && !client_errors::mentions_timeout(&failure) {
+                record_polling_timeout();
+            }
+            return Err(wait.timeout_error(&failure));
         }
-        unfinished = format!("{UNFINISHED_TEXT}; the one before it: {last}");
+        previous_failure = Some(failure);
+
+        // Sleep on the I/O thread's timer, which needs no runtime of the caller.
         io_thread::within(Deadline::after(pause), std::future::pending::<()>()).await;
         pause = (pause * 2).min(MAX_INTERVAL);
     }
 }
 
-fn timeout_error(name: &str, limit: Duration, looks: u32, last: &str, at: &Location<'_>) -> Error {
-    let which = if looks == 1 {
-        "the only attempt".to_owned()
-    } else {
-        format!("the last of {looks} attempts")
-    };
-    let what = format!(
-        "no success within {}; {which}: {last}",
-        format_duration(limit)
-    );
-    Error::new(ErrorKind::Timeout, format!("`{name}` at {at}"), what)
+/// One call of [`poll_until_success`].
+struct PollingWait<'a> {
+    /// Tells concurrent waits apart in the timeline.
+    id: u64,
+    name: &'a str,
+    limit: Duration,
+    location: &'static Location<'static>,
+    /// How many attempts have begun.
+    attempts: u32,
+}
+
+impl<'a> PollingWait<'a> {
+    fn new(name: &'a str, limit: Duration, location: &'static Location<'static>) -> Self {
+        static NEXT_ID: AtomicU64 = AtomicU64::new(0);
+        Self {
+            id: NEXT_ID.fetch_add(1, Ordering::Relaxed),
+            name,
+            limit,
+            location,
+            attempts: 0,
+        }
+    }
+
+    fn describe(&self) -> String {
+        format!("`{}` at {}", self.name, self.location)
+    }
+
+    /// Adds the attempt that has just ended to the timeline of the calling test.
+    fn record_attempt(&self, started_at: Instant, failure: Option<&str>) {
+        let Some(test) = current::test_scope() else {
+            return;
+        };
+
+        test.activity_log().record_attempt(AttemptSeries {
+            call_id: self.id,
+            location: self.location,
+            first: self.attempts,
+            last: self.attempts,
+            started_at,
+            ended_at: Instant::now(),
+            failure: failure.map(str::to_owned),
+        });
+    }
+
+    /// The error for when the deadline has interrupted an attempt.
+    fn unfinished_error(&self, previous_failure: Option<String>) -> Error {
+        match previous_failure {
+            Some(failure) => {
+                self.timeout_error(&format!("{UNFINISHED_TEXT}; the one before it: {failure}"))
+            }
+            None => self.timeout_error(UNFINISHED_TEXT),
+        }
+    }
+
+    fn timeout_error(&self, last_failure: &str) -> Error {
+        let last_attempt = match self.attempts {
+            1 => "the only attempt".to_owned(),
+            count => format!("the last of {count} attempts"),
+        };
+        let limit = format_duration(self.limit);
+        let text = format!("no success within {limit}; {last_attempt}: {last_failure}");
+        Error::new(ErrorKind::Timeout, self.describe(), text)
+    }
+}
+
+/// Tells the report of the calling test that a wait has timed out although no attempt was blocked.
+fn record_polling_timeout() {
+    if let Some(test) = current::test_scope() {
+        test.activity_log().record_polling_timeout();
+    }
 }

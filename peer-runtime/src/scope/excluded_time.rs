@@ -19,8 +19,20 @@ pub struct ExcludedTime(Mutex<ExcludedTimeState>);
 struct ExcludedTimeState {
     /// The time of the finished activities.
     finished: Duration,
-    /// When each current activity began, and how much of its time is off.
-    in_progress: Vec<(Instant, Duration)>,
+    in_progress: Vec<ExcludedActivity>,
+}
+
+#[derive(Clone, Copy)]
+struct ExcludedActivity {
+    started_at: Instant,
+    /// The time beyond this limit counts against the test again.
+    limit: Duration,
+}
+
+impl ExcludedActivity {
+    fn excluded_so_far(&self) -> Duration {
+        self.started_at.elapsed().min(self.limit)
+    }
 }
 
 impl ExcludedTime {
@@ -28,13 +40,19 @@ impl ExcludedTime {
         self.exclude_up_to(Duration::MAX, activity)
     }
 
-    pub fn exclude_up_to<T>(&self, most: Duration, activity: impl FnOnce() -> T) -> T {
-        let began = Instant::now();
-        self.0.lock().in_progress.push((began, most));
-        let result = activity();
-        let mut taken = self.0.lock();
-        taken.in_progress.retain(|(other, _)| *other != began);
-        taken.finished += began.elapsed().min(most);
+    /// Calls `run`, and excludes the time that it takes, but no more than `limit`.
+    pub fn exclude_up_to<T>(&self, limit: Duration, run: impl FnOnce() -> T) -> T {
+        let started_at = Instant::now();
+        let activity = ExcludedActivity { started_at, limit };
+        self.0.lock().in_progress.push(activity);
+
+        let result = run();
+
+        let mut state = self.0.lock();
+        state
+            .in_progress
+            .retain(|other| other.started_at != started_at);
+        state.finished += activity.excluded_so_far();
         result
     }
 
@@ -44,13 +62,13 @@ impl ExcludedTime {
     }
 
     fn total_without_builds(&self) -> Duration {
-        let taken = self.0.lock();
-        taken.finished
-            + taken
-                .in_progress
-                .iter()
-                .map(|(began, most)| began.elapsed().min(*most))
-                .sum::<Duration>()
+        let state = self.0.lock();
+        let in_progress: Duration = state
+            .in_progress
+            .iter()
+            .map(ExcludedActivity::excluded_so_far)
+            .sum();
+        state.finished + in_progress
     }
 }
 

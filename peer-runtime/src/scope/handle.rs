@@ -77,11 +77,10 @@ pub(crate) struct ScopeState {
 impl Scope {
     pub(crate) fn new_root() -> Self {
         let mailboxes = Arc::clone(node::route::root_mailboxes());
+        let transcript = Transcript::for_program();
         // With no owner name given, the directory is named after the executable.
-        let (transcript, resources) = (
-            Transcript::for_program(),
-            ScopeResources::new(None, run_leader_pid),
-        );
+        let resources = ScopeResources::new(None, run_leader_pid);
+
         let scope = Self::new(
             "this program".to_owned(),
             mailboxes,
@@ -94,23 +93,23 @@ impl Scope {
         scope
     }
 
-    /// Creates the scope of the test `name`. `outer` lists the scopes of the enclosing groups,
-    /// outermost first. If `show` is given, it receives the output live; otherwise the scope only
-    /// logs the output.
+    /// Creates the scope of the test `name`. `groups` lists the scopes of the enclosing groups,
+    /// outermost first. If `live_output` is given, it receives the output live; otherwise the scope
+    /// only logs the output.
     pub fn for_test(
         name: String,
-        show: Option<LiveOutputSink>,
+        live_output: Option<LiveOutputSink>,
         listener: CrashListener,
-        outer: Vec<Self>,
+        groups: Vec<Self>,
     ) -> Self {
         let resources = ScopeResources::new(Some(&name), run_leader_pid);
         Self::new(
             name,
             node::route::new_mailboxes(),
-            Transcript::for_test(show),
+            Transcript::for_test(live_output),
             Some(listener),
             resources,
-            outer,
+            groups,
         )
     }
 
@@ -120,15 +119,15 @@ impl Scope {
         transcript: Transcript,
         listener: Option<CrashListener>,
         resources: ScopeResources,
-        outer: Vec<Self>,
+        groups: Vec<Self>,
     ) -> Self {
         let peers = Arc::<ScopePeers>::default();
         let barriers = ScopeBarriers::new(mailboxes.id(), listener.is_some(), Arc::clone(&peers));
-        let policy = outer
-            .last()
-            .map_or_else(IncidentPolicy::from_environment, |it| {
-                it.incidents().policy().inherited()
-            });
+        let policy = match groups.last() {
+            Some(group) => group.incidents().policy().inherited(),
+            None => IncidentPolicy::from_environment(),
+        };
+
         Self(Arc::new(ScopeState {
             name,
             peers,
@@ -140,8 +139,8 @@ impl Scope {
             crash_listener: listener,
             incidents: Arc::new(Incidents::new(policy)),
             error_consumers: Arc::default(),
-            network: ScopeNetwork::nested_in(outer.last().map(Self::network)),
-            enclosing_scopes: outer,
+            network: ScopeNetwork::nested_in(groups.last().map(Self::network)),
+            enclosing_scopes: groups,
             activity_log: TestActivityLog::default(),
             loans: ThreadLoans::default(),
             teardown: TeardownTracker::default(),
@@ -178,6 +177,7 @@ impl Scope {
         self.0.mailboxes.id()
     }
 
+    /// Whether this is any scope but the root scope. The scope of a group counts, too.
     pub fn is_test(&self) -> bool {
         self.0.crash_listener.is_some()
     }
@@ -186,11 +186,12 @@ impl Scope {
         if let Err(error) = self.ensure_open(FailedOperation::Start) {
             return Start::failed(error);
         }
-        let (start, peers) = (
-            boot::start(options, Arc::new(self.clone()), membership),
-            Arc::clone(&self.0.peers),
-        );
-        stop_order::record_start_interval(start, move |peer, span| peers.record_start(peer, span))
+
+        let start = boot::start(options, Arc::new(self.clone()), membership);
+        let peers = Arc::clone(&self.0.peers);
+        stop_order::record_start_interval(start, move |peer, interval| {
+            peers.record_start(peer, interval)
+        })
     }
 
     /// Returns an error if the scope has ended, or if this process is a node that has not called
@@ -199,11 +200,12 @@ impl Scope {
         if node::has_not_entered() {
             // A test may start its own executable as a node through a wrapper command. Without this
             // check, that node would run the test again, and so on forever.
-            let what = "this process was started as a node but has not called `peer_node::enter()`";
+            let text = "this process was started as a node but has not called `peer_node::enter()`";
             let hint =
                 "make `let _node = peer_node::enter();` the first line of this executable's `main`";
-            return Err(Error::new(ErrorKind::NoScope, operation, what).hint(hint));
+            return Err(Error::new(ErrorKind::NoScope, operation, text).hint(hint));
         }
+
         match self.0.end_reason.get() {
             Some(why) => Err(Error::new(
                 ErrorKind::NoScope,
@@ -221,10 +223,8 @@ impl Scope {
     /// Returns the callback to run if the test network fails. In a test, the callback ends the
     /// test. Outside a test, it prints a note.
     pub fn network_loss_callback(&self) -> OnSwitchLost {
-        let (listener, transcript) = (
-            self.0.crash_listener.clone(),
-            Arc::clone(&self.0.transcript),
-        );
+        let listener = self.0.crash_listener.clone();
+        let transcript = Arc::clone(&self.0.transcript);
         Box::new(move |report| match listener {
             Some(listener) => listener(report),
             None => transcript.add_note("", &report),
@@ -267,7 +267,7 @@ impl Scope {
     }
 
     /// The directory and the ports of the scope.
-    pub(super) fn resources(&self) -> &ScopeResources {
+    pub(super) fn resources(&self) -> &Arc<ScopeResources> {
         if !self.is_test() {
             root_cleanup::prepare_resources(&self.0.resources, &self.0.transcript);
         }

@@ -1,6 +1,7 @@
 //! A short-lived scope inside a test. A test can use thousands of them without keeping their peers,
 //! output and files.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use peer_base::util::io_thread;
@@ -17,6 +18,7 @@ use crate::state::handle::OwningScope;
 /// The scope ends when this value is dropped, and at the latest with its parent.
 pub struct NestedScope {
     scope: Scope,
+    /// Dropping this sender tells the `cleanup` task to end the scope.
     in_use: oneshot::Sender<()>,
     cleanup: JoinHandle<()>,
 }
@@ -24,45 +26,30 @@ pub struct NestedScope {
 impl NestedScope {
     pub fn new(parent: &Scope) -> Result<Self, Error> {
         // An ending parent waits for this guard.
-        let starting = parent.track_start();
+        let parent_guard = parent.track_start();
         parent.ensure_open("starting a check")?;
         let directory = parent.make_dir(&random_name("check"))?;
-        let outer = parent
-            .enclosing_scopes()
-            .iter()
-            .chain([parent])
-            .cloned()
-            .collect();
+
+        let mut enclosing = parent.enclosing_scopes().to_vec();
+        enclosing.push(parent.clone());
         // The owner reads the crashes from the scope's incidents, so the listener has nothing to
         // do.
-        let scope = Scope::for_test(parent.name().to_owned(), None, Arc::new(drop), outer);
+        let listener = Arc::new(|_report| {});
+        let scope = Scope::for_test(parent.name().to_owned(), None, listener, enclosing);
         scope.resources().priv_dir.assign_path(&directory);
-        let ((in_use, released), ending, parent_ended) =
-            (oneshot::channel(), scope.clone(), parent.until_ended());
+
+        let (in_use, released) = oneshot::channel();
+        let parent_ended = parent.until_ended();
+        let scope_to_end = scope.clone();
         let cleanup = io_thread::spawn(async move {
             tokio::select! {
                 _ = released => {}
                 () = parent_ended => {}
             }
-            Scope::end(
-                &[&ending],
-                ScopeEndReason::DuringTest {
-                    why: "its check ended",
-                },
-            )
-            .await;
-            ending.forget_peers();
-            let remove = move || {
-                ending
-                    .run_cleanups(true)
-                    .and(ending.resources().end(false))
-                    .and(resources::remove(&directory))
-                    .and(resources::remove_short_links(&directory))
-            };
-            // Whatever cannot be removed now is removed with the parent's directory.
-            let _ = tokio::task::spawn_blocking(remove).await;
-            drop(starting);
+            end_and_remove(scope_to_end, directory).await;
+            drop(parent_guard);
         });
+
         Ok(Self {
             scope,
             in_use,
@@ -79,4 +66,23 @@ impl NestedScope {
         drop(self.in_use);
         let _ = self.cleanup.await; // If the task panicked, there is nothing left to wait for.
     }
+}
+
+/// Stops the peers of a nested scope, and removes its files, which are in `directory`.
+async fn end_and_remove(scope: Scope, directory: PathBuf) {
+    let why = "its check ended";
+    Scope::end(&[&scope], ScopeEndReason::DuringTest { why }).await;
+    scope.forget_peers();
+
+    // Ignore errors: whatever cannot be removed now is removed with the parent's directory.
+    let remove_files = move || {
+        let has_passed = true;
+        let _ = scope.run_cleanups(has_passed);
+
+        let keep_directory = false;
+        let _ = scope.resources().end(keep_directory);
+        let _ = resources::remove(&directory);
+        let _ = resources::remove_short_links(&directory);
+    };
+    let _ = tokio::task::spawn_blocking(remove_files).await;
 }

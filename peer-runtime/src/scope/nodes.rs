@@ -179,18 +179,16 @@ pub fn ct_peer_labelled(path: &str, mut options: StartOptions, label: Option<Str
 /// Implements `ct_peer_name!()`: returns a peer name derived from the function at `path`. If that
 /// function is not part of the running test, the name is derived from the test instead.
 pub fn ct_peer_name(path: &str) -> String {
-    let is_within = |test: &String| {
-        path.strip_prefix(test)
-            .is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
-    };
-    let test = Some(current::scope())
-        .filter(Scope::is_test)
-        .map(|test| test.path());
-    name::from_function(
-        &test
-            .filter(|test| !is_within(test))
-            .unwrap_or_else(|| path.to_owned()),
-    )
+    let scope = current::scope();
+    if !scope.is_test() {
+        return name::from_function(path);
+    }
+
+    let test_path = scope.path();
+    let is_within_test = path
+        .strip_prefix(&test_path)
+        .is_some_and(|rest| rest.is_empty() || rest.starts_with("::"));
+    name::from_function(if is_within_test { path } else { &test_path })
 }
 
 /// Implements `ct_peer_name!("case")`: returns a peer name derived from the function `case` in

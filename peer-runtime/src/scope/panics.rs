@@ -62,7 +62,7 @@ impl TestPanics {
     /// Records a panic. Returns false if the report has already been written.
     pub(super) fn add(&self, record: &PanicRecord, is_printed: bool) -> bool {
         let thread = std::thread::current();
-        let mut panicked = TestThreadPanic {
+        let mut entry = TestThreadPanic {
             number: 0,
             at: self.started_at.elapsed(),
             thread: thread.id(),
@@ -72,14 +72,17 @@ impl TestPanics {
             frames: record.frames.clone(),
             is_printed,
         };
+
         let mut state = self.state.lock();
-        if !state.is_closed {
-            state.count += 1;
-            panicked.number = state.count;
-            // The limit is a number of panics rather than bytes, so each entry has size 1.
-            state.entries.push(panicked, 1);
+        if state.is_closed {
+            return false;
         }
-        !state.is_closed
+
+        state.count += 1;
+        entry.number = state.count;
+        // The limit is a number of panics rather than bytes, so each entry has size 1.
+        state.entries.push(entry, 1);
+        true
     }
 
     /// Records why the test is skipped, before the calling thread unwinds.
@@ -99,30 +102,32 @@ impl TestPanics {
     /// Returns the number of the newest panic with this message, preferring panics of the calling
     /// thread.
     pub fn find_by_message(&self, message: &str) -> Option<usize> {
-        let own = std::thread::current().id();
+        let this_thread = std::thread::current().id();
         let state = self.state.lock();
-        let newest = || {
+
+        let newest_first = || {
             state
                 .entries
                 .iter()
                 .rev()
                 .filter(|panic| panic.message == message)
         };
-        newest()
-            .find(|panic| panic.thread == own)
-            .or_else(|| newest().next())
+        newest_first()
+            .find(|panic| panic.thread == this_thread)
+            .or_else(|| newest_first().next())
             .map(|panic| panic.number)
     }
 
     /// Removes the panic with this number, because it is reported as the test's failure. Returns
     /// its stack.
     pub fn remove(&self, number: usize) -> Option<PanicFrames> {
-        let kept = &mut self.state.lock().entries;
-        let frames = kept
+        let mut state = self.state.lock();
+        let frames = state
+            .entries
             .iter()
             .find(|panic| panic.number == number)
             .map(|panic| panic.frames.clone());
-        kept.retain(|panic| panic.number != number);
+        state.entries.retain(|panic| panic.number != number);
         frames
     }
 
@@ -136,15 +141,18 @@ impl TestPanics {
     }
 
     /// Removes the recorded panics, and returns as lines those that were not printed yet. After a
-    /// call with `last` set, no further panics are recorded.
-    pub fn take_lines(&self, last: bool) -> Vec<Line> {
+    /// call with `is_final` set, no further panics are recorded.
+    pub fn take_lines(&self, is_final: bool) -> Vec<Line> {
         let (panics, dropped) = {
             let mut state = self.state.lock();
-            state.is_closed |= last;
+            state.is_closed |= is_final;
             state.entries.take()
         };
+
         let mut lines = Vec::new();
-        if let (1.., Some(oldest)) = (dropped, panics.first()) {
+        if dropped > 0
+            && let Some(oldest) = panics.first()
+        {
             let text = format!("({dropped} earlier panics were dropped)");
             lines.push(Line {
                 at: oldest.at,
@@ -154,6 +162,7 @@ impl TestPanics {
                 kind: LineKind::Note,
             });
         }
+
         lines.extend(
             panics
                 .iter()
@@ -177,14 +186,16 @@ impl TestThreadPanic {
         let message = message.lines().map(|line| format!("  {line}"));
         let backtrace = self.frames.format_if_requested().unwrap_or_default();
         let backtrace = backtrace.lines().map(str::to_owned);
-        let all = std::iter::once(head).chain(message).chain(backtrace);
-        all.map(|text| Line {
-            at: self.at,
-            node: String::new(),
-            text,
-            is_shown: false,
-            kind: LineKind::Output,
-        })
-        .collect()
+
+        let texts = std::iter::once(head).chain(message).chain(backtrace);
+        texts
+            .map(|text| Line {
+                at: self.at,
+                node: String::new(),
+                text,
+                is_shown: false,
+                kind: LineKind::Output,
+            })
+            .collect()
     }
 }

@@ -95,6 +95,7 @@ pub trait PeerSlice: sealed::Peers {
                     .into_call_all()
                     .timeout(UNLIMITED);
                 async move {
+                    // An error of this block means "not yet". An error in `result` ends the wait.
                     let result = match answers.await {
                         Ok(answers) => Ok(common_answer(peers, answers)?),
                         Err(error) if error.is_returned() || error.is_noconnection() => {
@@ -136,7 +137,8 @@ fn prepare_calls<F: RemoteFn<A, M>, A, M>(peers: &[Peer], args: &A) -> CallBatch
     )
 }
 
-/// The error lists the answer of each peer.
+/// Returns the answer that all peers have given, unless it means "not yet". The error lists the
+/// answer of each peer.
 fn common_answer<R: PartialEq + Debug + Serialize>(
     peers: &[Peer],
     mut answers: Vec<R>,
@@ -148,10 +150,6 @@ fn common_answer<R: PartialEq + Debug + Serialize>(
 
     let describe =
         |(peer, answer): (&Peer, &R)| one_line(&format!("`{}` answered {answer:?}", peer.name()));
-    Err(peers
-        .iter()
-        .zip(&answers)
-        .map(describe)
-        .collect::<Vec<_>>()
-        .join(", "))
+    let descriptions: Vec<_> = peers.iter().zip(&answers).map(describe).collect();
+    Err(descriptions.join(", "))
 }

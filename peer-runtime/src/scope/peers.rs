@@ -24,6 +24,19 @@ pub(crate) struct ScopePeers {
     has_ended: watch::Sender<bool>,
 }
 
+/// Whether a stop also covers the peers that outlive their scope.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Survivors {
+    Included,
+    Excluded,
+}
+
+/// A peer that outlives its scope, because other tests may be using it.
+pub(super) struct LoanedPeer {
+    pub(super) name: Arc<str>,
+    pub(super) loan: ThreadLoan,
+}
+
 /// A peer that was started.
 struct PeerEntry {
     peer: Peer,
@@ -36,7 +49,16 @@ struct PeerEntry {
 impl PeerEntry {
     /// Whether code outside the scope has a handle to the peer.
     fn is_held(&self) -> bool {
+        // One of the handles is that of this entry.
         self.peer.downgrade().strong_count() > 1
+    }
+
+    fn is_down(&self) -> bool {
+        self.peer.current().lifecycle.is_down()
+    }
+
+    fn must_stop(&self, survivors: Survivors) -> bool {
+        survivors == Survivors::Included || !self.survives
     }
 
     fn to_scoped_process(&self) -> ScopedProcess {
@@ -48,7 +70,7 @@ impl PeerEntry {
     }
 }
 
-/// The current process of a peer that survives its scope.
+/// The current process of a peer, and how the peer is tied to its scope.
 pub(crate) struct ScopedProcess {
     pub(super) incarnation: Arc<Incarnation>,
     pub(super) is_linked: bool,
@@ -60,8 +82,8 @@ impl Default for ScopePeers {
     fn default() -> Self {
         Self {
             entries: Mutex::default(),
-            pending_starts: watch::channel(0).0,
-            has_ended: watch::channel(false).0,
+            pending_starts: watch::Sender::new(0),
+            has_ended: watch::Sender::new(false),
         }
     }
 }
@@ -75,40 +97,35 @@ impl Drop for PendingStartGuard {
 }
 
 impl ScopePeers {
+    /// Counts a start as pending until the returned guard is dropped.
     pub(super) fn track_start(self: &Arc<Self>) -> impl Send + use<> {
         self.pending_starts.send_modify(|count| *count += 1);
         PendingStartGuard(Arc::clone(self))
     }
 
-    /// Adds a peer, unless `check` reports that the scope has ended. A peer that survives the scope
-    /// may restart even after the scope has ended.
+    /// Adds a peer, unless `ensure_open` reports that the scope has ended. A peer that survives the
+    /// scope may restart even after the scope has ended.
     pub(super) fn add(
         &self,
         peer: &Peer,
         linked: bool,
-        check: impl FnOnce() -> Result<(), Error>,
+        ensure_open: impl FnOnce() -> Result<(), Error>,
     ) -> Result<(), Error> {
         let mut entries = self.entries.lock();
         let known = entries
             .iter()
             .find(|known| known.peer.handle.is_same_peer(&peer.handle));
+
         // Check while holding the lock, to avoid a race with the end of the scope. Either the
         // ending scope finds this peer, or this check sees that the scope has ended.
         if !known.is_some_and(|known| known.survives) {
-            check()?;
+            ensure_open()?;
         }
         if known.is_some() {
             return Ok(());
         }
-        let down = |entry: &PeerEntry| entry.peer.current().lifecycle.is_down();
-        if entries.iter().filter(|entry| down(entry)).count() > MAX_DOWN_PEERS
-            && let Some(oldest) = entries.iter().position(down)
-        {
-            let forgotten = entries.remove(oldest).peer;
-            if let Some(lease) = forgotten.current().identity.host_lease() {
-                io_thread::spawn(lease.release());
-            }
-        }
+
+        forget_excess_down_peer(&mut entries);
         entries.push(PeerEntry {
             peer: peer.clone(),
             is_linked: linked,
@@ -118,14 +135,13 @@ impl ScopePeers {
         Ok(())
     }
 
-    pub(super) fn record_start(&self, peer: &Peer, span: StartInterval) {
-        if let Some(entry) = self
-            .entries
-            .lock()
+    pub(super) fn record_start(&self, peer: &Peer, interval: StartInterval) {
+        let mut entries = self.entries.lock();
+        let entry = entries
             .iter_mut()
-            .rfind(|entry| entry.peer.handle.is_same_peer(&peer.handle))
-        {
-            entry.first_start = span;
+            .rfind(|entry| entry.peer.handle.is_same_peer(&peer.handle));
+        if let Some(entry) = entry {
+            entry.first_start = interval;
         }
     }
 
@@ -134,9 +150,9 @@ impl ScopePeers {
     /// prevent those peers from restarting.
     pub(super) fn until_ended(&self) -> impl Future<Output = ()> + Send + use<> {
         let mut has_ended = self.has_ended.subscribe();
-        let is_survivor = *has_ended.borrow() && !self.survivors().is_empty();
+        let is_outlived = *has_ended.borrow() && !self.survivors().is_empty();
         async move {
-            if is_survivor {
+            if is_outlived {
                 std::future::pending().await
             } else {
                 io_thread::wait_until_set(&mut has_ended).await
@@ -168,6 +184,19 @@ impl ScopePeers {
     }
 }
 
+/// Removes the oldest down peer and releases its host, if more than [`MAX_DOWN_PEERS`] are down.
+fn forget_excess_down_peer(entries: &mut Vec<PeerEntry>) {
+    let down_count = entries.iter().filter(|entry| entry.is_down()).count();
+    if down_count > MAX_DOWN_PEERS
+        && let Some(oldest) = entries.iter().position(PeerEntry::is_down)
+    {
+        let forgotten = entries.remove(oldest).peer;
+        if let Some(lease) = forgotten.current().identity.host_lease() {
+            io_thread::spawn(lease.release());
+        }
+    }
+}
+
 // Methods for ending a test's scope and for writing its report.
 impl ScopePeers {
     pub(super) async fn wait_for_pending_starts(&self) {
@@ -182,40 +211,40 @@ impl ScopePeers {
     /// Lets each linked peer outlive the scope if code outside the scope still has a handle to it.
     /// Returns those peers.
     pub(super) fn keep_held_peers_alive(&self) -> Vec<Arc<Incarnation>> {
-        let mut entries = self.entries.lock();
-        let held = entries
-            .iter_mut()
-            .filter(|entry| !entry.survives && entry.is_held());
-        held.map(|entry| {
-            entry.survives = true;
-            entry.peer.current()
-        })
-        .collect()
+        let mut held = Vec::new();
+        for entry in self.entries.lock().iter_mut() {
+            if !entry.survives && entry.is_held() {
+                entry.survives = true;
+                held.push(entry.peer.current());
+            }
+        }
+        held
     }
 
-    /// Lets each peer outlive the scope that a thread has started on loan, if that thread or a
-    /// handle to the peer still exists. Returns the names of those peers.
-    pub(super) fn keep_loaned_peers_alive(&self) -> Vec<(Arc<str>, ThreadLoan)> {
-        let spare = |entry: &mut PeerEntry| {
+    /// Lets each linked peer that a thread has started on loan outlive the scope, if that thread or
+    /// a handle to the peer still exists. Returns those peers.
+    pub(super) fn keep_loaned_peers_alive(&self) -> Vec<LoanedPeer> {
+        let mut entries = self.entries.lock();
+        let mut loaned = Vec::new();
+
+        for entry in entries.iter_mut().filter(|entry| entry.is_linked) {
             let identity = &entry.peer.current().identity;
-            let loan = identity
-                .loan
-                .clone()
-                .filter(|loan| loan.has_live_thread() || entry.is_held())?;
-            entry.survives = true;
-            Some((Arc::clone(&identity.name), loan))
-        };
-        self.entries
-            .lock()
-            .iter_mut()
-            .filter(|entry| entry.is_linked)
-            .filter_map(spare)
-            .collect()
+            if let Some(loan) = &identity.loan
+                && (loan.has_live_thread() || entry.is_held())
+            {
+                entry.survives = true;
+                loaned.push(LoanedPeer {
+                    name: Arc::clone(&identity.name),
+                    loan: loan.clone(),
+                });
+            }
+        }
+        loaned
     }
 
     /// The peers that are about to be stopped, and are not down.
-    pub(super) fn peers_to_stop(&self, with_survivors: bool) -> Vec<Arc<Incarnation>> {
-        self.running_where(|entry| with_survivors || !entry.survives)
+    pub(super) fn peers_to_stop(&self, survivors: Survivors) -> Vec<Arc<Incarnation>> {
+        self.running_where(|entry| entry.must_stop(survivors))
     }
 
     /// The peers to which a handle exists outside the scope.
@@ -243,12 +272,10 @@ impl ScopePeers {
         self.has_ended.send_replace(true);
     }
 
-    /// Returns the peers that end with the scope, or all peers, each with its first start.
-    pub(super) fn with_start_intervals(&self, with_survivors: bool) -> Vec<(Peer, StartInterval)> {
+    /// Returns the peers that must stop, each with the interval of its first start.
+    pub(super) fn with_start_intervals(&self, survivors: Survivors) -> Vec<(Peer, StartInterval)> {
         let entries = self.entries.lock();
-        let ending = entries
-            .iter()
-            .filter(|entry| with_survivors || !entry.survives);
+        let ending = entries.iter().filter(|entry| entry.must_stop(survivors));
         ending
             .map(|entry| (entry.peer.clone(), entry.first_start.clone()))
             .collect()
@@ -264,20 +291,20 @@ impl ScopePeers {
     /// Returns a snapshot of each peer: first the test's nodes by rank, then the other peers in
     /// start order.
     pub(super) fn snapshots(&self) -> Vec<PeerSnapshot> {
-        let mut all: Vec<_> = self
+        let mut snapshots: Vec<_> = self
             .entries
             .lock()
             .iter()
             .map(|entry| PeerSnapshot::capture(&entry.peer.current()))
             .collect();
+
         // Labels differ only in their numbers, so sorting by length and then by text gives numeric
-        // order.
-        sort::by_key(&mut all, |peer| {
-            peer.id()
-                .label
-                .map_or((usize::MAX, None), |label| (label.len(), Some(label)))
+        // order. The peers without a label come last.
+        sort::by_key(&mut snapshots, |peer| match peer.id().label {
+            Some(label) => (label.len(), Some(label)),
+            None => (usize::MAX, None),
         });
-        all
+        snapshots
     }
 
     pub(super) fn all(&self) -> Vec<Peer> {
@@ -308,7 +335,7 @@ impl ScopePeers {
             .iter()
             .filter(is_wanted)
             .map(|entry| entry.peer.current())
-            .filter(|it| !it.lifecycle.is_down())
+            .filter(|peer| !peer.lifecycle.is_down())
             .collect()
     }
 
@@ -317,19 +344,23 @@ impl ScopePeers {
     /// are gone.
     pub(super) fn find_exiting(
         &self,
-        with_survivors: bool,
+        survivors: Survivors,
     ) -> impl Future<Output = Vec<Arc<Incarnation>>> + Send + use<> {
-        let peers = self.running_where(|entry| entry.is_linked || with_survivors);
-        let asked: Vec<_> = peers
+        let peers = self.running_where(|entry| entry.is_linked || survivors == Survivors::Included);
+        let queries: Vec<_> = peers
             .into_iter()
             .map(|peer| (peer.lifecycle.confirm_running(), peer))
             .collect();
+
         async {
-            let mut ending = Vec::new();
-            for (is_running, peer) in asked {
-                ending.extend((!is_running.await).then_some(peer));
+            let mut exiting = Vec::new();
+            for (query, peer) in queries {
+                let is_running = query.await;
+                if !is_running {
+                    exiting.push(peer);
+                }
             }
-            ending
+            exiting
         }
     }
 }

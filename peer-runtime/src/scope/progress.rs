@@ -17,8 +17,12 @@ pub type ProgressPrinter = dyn Fn(String) + Send + Sync;
 pub struct OperationProgress {
     /// The harness's way to print a line. A plain test has none.
     printer: OnceLock<Weak<ProgressPrinter>>,
-    /// The newest text, and when a line is next due.
-    current: Mutex<Option<(String, Instant)>>,
+    current: Mutex<Option<CurrentProgress>>,
+}
+
+struct CurrentProgress {
+    text: String,
+    next_print_at: Instant,
 }
 
 impl OperationProgress {
@@ -28,26 +32,32 @@ impl OperationProgress {
 
     /// Returns the text for the progress line of a terminal.
     pub fn text(&self) -> Option<String> {
-        Some(self.current.lock().as_ref()?.0.clone())
+        Some(self.current.lock().as_ref()?.text.clone())
     }
 
     /// Replaces the text, and prints it if a line is due.
     pub fn update(&self, text: String) {
-        let (now, mut current) = (Instant::now(), self.current.lock());
-        if current.take_if(|(_, due)| *due <= now).is_some() {
-            self.print_line(text.clone());
-        }
-        *current = Some((
+        let now = Instant::now();
+        let mut current = self.current.lock();
+
+        let next_print_at = match &*current {
+            None => now + PRINT_INTERVAL,
+            Some(progress) if now < progress.next_print_at => progress.next_print_at,
+            Some(_) => {
+                self.print_line(text.clone());
+                now + PRINT_INTERVAL
+            }
+        };
+        *current = Some(CurrentProgress {
             text,
-            current
-                .as_ref()
-                .map_or(now + PRINT_INTERVAL, |(_, due)| *due),
-        ));
+            next_print_at,
+        });
     }
 
     /// Removes the text, and returns it.
     pub fn finish(&self) -> Option<String> {
-        Some(self.current.lock().take()?.0)
+        let progress = self.current.lock().take()?;
+        Some(progress.text)
     }
 
     /// Prints a line at once, even if the output of the test is captured.
@@ -55,9 +65,10 @@ impl OperationProgress {
         let text = secrets::mask(&text).into_owned();
         match self.printer.get().and_then(Weak::upgrade) {
             Some(print) => print(text),
-            // If standard error is closed, there is nowhere to show the line.
             None => {
-                drop(std::io::stderr().write_all(format!("{CONSOLE_PREFIX}{text}\n").as_bytes()))
+                let line = format!("{CONSOLE_PREFIX}{text}\n");
+                // If standard error is closed, there is nowhere to show the line.
+                let _ = std::io::stderr().write_all(line.as_bytes());
             }
         }
     }

@@ -33,10 +33,13 @@ pub(crate) fn send_to_peer(
         .iter()
         .filter_map(|peer| Some(Peer::from_handle(peer.upgrade()?).current()))
         .collect();
-    let name = message.to.name();
+
     let Some(peer) = peers.iter().find(|peer| peer.link.home_id() == Some(home)) else {
-        return connection::is_known_mailbox_home(home)
-            .then(|| Err(DeliveryProblem::NodeEnded(name.to_owned())));
+        if !connection::is_known_mailbox_home(home) {
+            return None;
+        }
+        let mailbox = message.to.name().to_owned();
+        return Some(Err(DeliveryProblem::NodeEnded(mailbox)));
     };
 
     if let Err(error) = send::encoded_message(peer, message) {

@@ -41,7 +41,9 @@ use crate::options::StartOptions;
 pub fn run(
     options: impl Into<StartOptions>,
 ) -> impl Future<Output = Result<String, Error>> + Send + 'static {
-    tool::wait_for_output(
-        tool::prepare_options(options.into()).map_or_else(Start::failed, start_link),
-    )
+    let start = match tool::prepare_options(options.into()) {
+        Ok(options) => start_link(options),
+        Err(error) => Start::failed(error),
+    };
+    tool::wait_for_output(start)
 }

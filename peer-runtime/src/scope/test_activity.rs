@@ -15,8 +15,7 @@ use crate::util::bounded_log::BoundedLog;
 const MAX_OUTPUT_BYTES: usize = 1 << 20;
 /// The maximum length of a recorded line, in bytes. Longer lines are truncated.
 const MAX_LINE_BYTES: usize = 16 << 10;
-/// The maximum number of recorded `Attempts` entries. Each entry stands for consecutive attempts
-/// with the same result. The oldest entries are dropped first.
+/// The maximum number of recorded [`AttemptSeries`]. The oldest are dropped first.
 const MAX_ATTEMPT_SERIES: usize = 500;
 /// The maximum length of an attempt's recorded result. Longer results are truncated.
 const MAX_RESULT_BYTES: usize = 1 << 10;
@@ -44,9 +43,19 @@ pub struct TestActivityLog {
 }
 
 struct TestOutput {
-    lines: BoundedLog<(Instant, String)>,
-    /// The unfinished last line, and when it began.
-    partial: Option<(Instant, Vec<u8>)>,
+    lines: BoundedLog<PrintedLine>,
+    partial: Option<PartialLine>,
+}
+
+struct PrintedLine {
+    began_at: Instant,
+    text: String,
+}
+
+/// The last line, while its line break has not been printed.
+struct PartialLine {
+    began_at: Instant,
+    bytes: Vec<u8>,
 }
 
 impl Default for TestOutput {
@@ -63,18 +72,23 @@ impl TestActivityLog {
     pub(crate) fn record_output(&self, bytes: &[u8]) {
         let mut output = self.output.lock();
         for part in bytes.split_inclusive(|byte| *byte == b'\n') {
-            let (at, mut line) = output
-                .partial
-                .take()
-                .unwrap_or_else(|| (Instant::now(), Vec::new()));
-            let text = part.strip_suffix(b"\n").unwrap_or(part);
-            line.extend_from_slice(&text[..text.len().min(MAX_LINE_BYTES - line.len())]);
-            if text.len() == part.len() {
-                output.partial = Some((at, line));
+            let mut line = output.partial.take().unwrap_or_else(|| PartialLine {
+                began_at: Instant::now(),
+                bytes: Vec::new(),
+            });
+
+            let content = part.strip_suffix(b"\n").unwrap_or(part);
+            let fitting_bytes = content.len().min(MAX_LINE_BYTES - line.bytes.len());
+            line.bytes.extend_from_slice(&content[..fitting_bytes]);
+
+            if part.ends_with(b"\n") {
+                let began_at = line.began_at;
+                let text = String::from_utf8_lossy(&line.bytes).into_owned();
+                // The log stores each line together with its size.
+                let size = size_of::<(PrintedLine, usize)>() + text.len();
+                output.lines.push(PrintedLine { began_at, text }, size);
             } else {
-                let text = String::from_utf8_lossy(&line).into_owned();
-                let bytes = size_of::<(Instant, String, usize)>() + text.len();
-                output.lines.push((at, text), bytes);
+                output.partial = Some(line);
             }
         }
     }
@@ -85,18 +99,23 @@ impl TestActivityLog {
         attempt.failure = attempt
             .failure
             .map(|text| truncate::prefix(&text, MAX_RESULT_BYTES).to_owned());
-        let mut all = self.attempts.lock();
-        let before = all
+
+        let mut recorded = self.attempts.lock();
+        let previous = recorded
             .iter_mut()
             .rfind(|series| series.call_id == attempt.call_id);
-        if let Some(series) = before.filter(|series| series.failure == attempt.failure) {
-            (series.last, series.ended_at) = (attempt.last, attempt.ended_at);
+        if let Some(series) = previous
+            && series.failure == attempt.failure
+        {
+            series.last = attempt.last;
+            series.ended_at = attempt.ended_at;
             return;
         }
-        if all.len() == MAX_ATTEMPT_SERIES {
-            all.pop_front();
+
+        if recorded.len() == MAX_ATTEMPT_SERIES {
+            recorded.pop_front();
         }
-        all.push_back(attempt);
+        recorded.push_back(attempt);
     }
 
     /// Records that an `eventually` call has timed out although its last attempts finished quickly.
@@ -105,52 +124,50 @@ impl TestActivityLog {
         *self.polling_timed_out_at.lock() = Some(Instant::now());
     }
 
-    /// Returns when `stop_polling` was last called.
+    /// Returns when `record_polling_timeout` was last called.
     pub fn polling_timed_out_at(&self) -> Option<Instant> {
         *self.polling_timed_out_at.lock()
     }
 
     /// The lines, oldest first, and then the attempts. Their times are measured from `since`.
     pub fn entries(&self, since: Instant) -> Vec<TestActivity> {
-        let (output, time) = (self.output.lock(), |at: Instant| {
-            at.saturating_duration_since(since)
-        });
-        let oldest = output
-            .lines
-            .iter()
-            .next()
-            .filter(|_| output.lines.dropped() > 0);
-        let dropped = oldest.map(|(at, _)| TestActivity::Dropped {
-            at: time(*at),
-            lines: output.lines.dropped(),
-        });
-        let partial = output
-            .partial
-            .iter()
-            .map(|(at, line)| (*at, String::from_utf8_lossy(line).into_owned()));
-        let lines = output.lines.iter().cloned().chain(partial);
-        let lines = lines.map(|(at, text)| TestActivity::Line { at: time(at), text });
-        let series = |AttemptSeries {
-                          location,
-                          first,
-                          last,
-                          started_at: begun,
-                          ended_at: ended,
-                          failure,
-                          ..
-                      }| TestActivity::Attempts {
-            at: time(begun),
-            took: ended - begun,
-            location: location.into(),
-            first,
-            last,
-            failure,
-        };
-        dropped
-            .into_iter()
-            .chain(lines)
-            .chain(self.attempts.lock().iter().cloned().map(series))
-            .collect()
+        let offset = |time: Instant| time.saturating_duration_since(since);
+        let output = self.output.lock();
+        let mut entries = Vec::new();
+
+        if output.lines.dropped() > 0
+            && let Some(oldest) = output.lines.iter().next()
+        {
+            entries.push(TestActivity::Dropped {
+                at: offset(oldest.began_at),
+                lines: output.lines.dropped(),
+            });
+        }
+
+        for line in output.lines.iter() {
+            entries.push(TestActivity::Line {
+                at: offset(line.began_at),
+                text: line.text.clone(),
+            });
+        }
+        if let Some(line) = &output.partial {
+            entries.push(TestActivity::Line {
+                at: offset(line.began_at),
+                text: String::from_utf8_lossy(&line.bytes).into_owned(),
+            });
+        }
+
+        for series in self.attempts.lock().iter() {
+            entries.push(TestActivity::Attempts {
+                at: offset(series.started_at),
+                took: series.ended_at - series.started_at,
+                location: series.location.into(),
+                first: series.first,
+                last: series.last,
+                failure: series.failure.clone(),
+            });
+        }
+        entries
     }
 }
 
@@ -158,39 +175,40 @@ impl TestActivityLog {
 mod tests {
     use super::*;
 
-    fn shown(lane: &TestActivityLog) -> Vec<String> {
+    fn shown(log: &TestActivityLog) -> Vec<String> {
         let show = |entry| match entry {
             TestActivity::Line { text, .. } => text,
             TestActivity::Attempts { first, last, .. } => format!("{first}-{last}"),
             _ => "dropped".to_owned(),
         };
-        lane.entries(Instant::now()).into_iter().map(show).collect()
+        log.entries(Instant::now()).into_iter().map(show).collect()
     }
 
-    fn attempt(call: u64, number: u32, failure: &str) -> AttemptSeries {
-        let (now, location, failure) =
-            (Instant::now(), Location::caller(), Some(failure.to_owned()));
+    fn attempt(call_id: u64, number: u32, failure: &str) -> AttemptSeries {
+        let now = Instant::now();
         AttemptSeries {
-            call_id: call,
-            location,
+            call_id,
+            location: Location::caller(),
             first: number,
             last: number,
             started_at: now,
             ended_at: now,
-            failure,
+            failure: Some(failure.to_owned()),
         }
     }
 
     #[test]
     fn pieces_become_lines_within_the_limits() {
-        let lane = TestActivityLog::default();
-        [&b"a\n\nb\xc3"[..], b"\xa4\nunfinished"]
-            .iter()
-            .for_each(|piece| lane.record_output(piece));
-        assert_eq!(shown(&lane), ["a", "", "bä", "unfinished"]);
-        (0..100)
-            .for_each(|_| lane.record_output(("x".repeat(2 * MAX_LINE_BYTES) + "\n").as_bytes()));
-        let lines = shown(&lane);
+        let log = TestActivityLog::default();
+        log.record_output(b"a\n\nb\xc3");
+        log.record_output(b"\xa4\nunfinished");
+        assert_eq!(shown(&log), ["a", "", "bä", "unfinished"]);
+
+        let long_line = "x".repeat(2 * MAX_LINE_BYTES) + "\n";
+        for _ in 0..100 {
+            log.record_output(long_line.as_bytes());
+        }
+        let lines = shown(&log);
         assert_eq!(
             (&*lines[0], lines[1].len(), lines.len()),
             ("dropped", MAX_LINE_BYTES, MAX_OUTPUT_BYTES / MAX_LINE_BYTES)
@@ -199,7 +217,7 @@ mod tests {
 
     #[test]
     fn equal_attempts_of_one_call_are_folded_and_the_newest_are_kept() {
-        let lane = TestActivityLog::default();
+        let log = TestActivityLog::default();
         for (call, number, failure) in [
             (1, 1, "a"),
             (2, 1, "a"),
@@ -207,12 +225,15 @@ mod tests {
             (1, 3, "b"),
             (1, 4, "a"),
         ] {
-            lane.record_attempt(attempt(call, number, failure));
+            log.record_attempt(attempt(call, number, failure));
         }
-        assert_eq!(shown(&lane), ["1-2", "1-1", "3-3", "4-4"]);
-        (1..=600).for_each(|number| lane.record_attempt(attempt(3, number, &number.to_string())));
+        assert_eq!(shown(&log), ["1-2", "1-1", "3-3", "4-4"]);
+
+        for number in 1..=600 {
+            log.record_attempt(attempt(3, number, &number.to_string()));
+        }
         assert_eq!(
-            (shown(&lane).len(), &*shown(&lane)[0]),
+            (shown(&log).len(), &*shown(&log)[0]),
             (MAX_ATTEMPT_SERIES, "101-101")
         );
     }

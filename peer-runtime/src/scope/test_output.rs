@@ -47,7 +47,9 @@ impl io::Write for TestWriter {
         reason = "libtest captures this macro, but not direct writes to standard output"
     )]
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        current::test_scope().inspect(|test| test.activity_log().record_output(bytes));
+        if let Some(test) = current::test_scope() {
+            test.activity_log().record_output(bytes);
+        }
         print!("{}", secrets::mask(&String::from_utf8_lossy(bytes)));
         Ok(bytes.len())
     }

@@ -20,21 +20,29 @@ pub(super) type BarrierReplies = Vec<(BarrierCallback, BarrierOutcome)>;
 /// The barriers of a scope that have at least one waiting participant.
 #[derive(Default)]
 pub(super) struct BarrierTable {
-    /// The barriers with their names, sorted by name.
-    pending: Vec<(String, PendingBarrier)>,
+    /// Sorted by name.
+    pending: Vec<PendingBarrier>,
     /// Why arrivals are refused, once the scope has ended.
     pub(super) close_reason: Option<String>,
 }
 
 /// The participants that wait at one barrier.
 pub(super) struct PendingBarrier {
+    pub(super) name: String,
     pub(super) members: BarrierMembers,
     pub(super) waiters: Vec<BarrierWaiter>,
 }
 
+/// Identifies one arrival at a barrier.
+#[derive(Clone, PartialEq)]
+pub(super) struct ArrivalId {
+    /// Unique within the arriving process.
+    pub(super) number: u64,
+    pub(super) participant: BarrierParticipant,
+}
+
 pub(super) struct BarrierWaiter {
-    pub(super) id: u64,
-    pub(super) who: BarrierParticipant,
+    pub(super) id: ArrivalId,
     /// The name of the participant in messages.
     pub(super) label: String,
     /// The scope of the thread that arrived; `None` for a node.
@@ -42,12 +50,19 @@ pub(super) struct BarrierWaiter {
     pub(super) arrived_at: Instant,
     /// Whether the test would receive the error if this wait failed.
     pub(super) error_reaches_test: bool,
-    pub(super) answer: BarrierCallback,
+    pub(super) on_outcome: BarrierCallback,
     pub(super) timer: Option<BarrierTimer>,
 }
 
+impl BarrierWaiter {
+    pub(super) fn is_node(&self, node: &str) -> bool {
+        self.id.participant.is_node(node)
+    }
+}
+
 pub(super) struct BarrierWaitSummary {
-    pub(super) who: BarrierParticipant,
+    pub(super) participant: BarrierParticipant,
+    /// The name of the barrier.
     pub(super) name: String,
     pub waited: Duration,
 }
@@ -62,19 +77,25 @@ impl Drop for BarrierTimer {
 }
 
 impl PendingBarrier {
-    pub(super) fn into_replies(self, verdict: &BarrierOutcome) -> BarrierReplies {
+    pub(super) fn into_replies(self, outcome: &BarrierOutcome) -> BarrierReplies {
         self.waiters
             .into_iter()
-            .map(|waiting| (waiting.answer, verdict.clone()))
+            .map(|waiter| (waiter.on_outcome, outcome.clone()))
             .collect()
     }
 
-    pub(super) fn has_participant(&self, who: &BarrierParticipant) -> bool {
-        self.waiters.iter().any(|waiting| waiting.who == *who)
+    pub(super) fn has_participant(&self, participant: &BarrierParticipant) -> bool {
+        self.waiters
+            .iter()
+            .any(|waiter| waiter.id.participant == *participant)
+    }
+
+    pub(super) fn find_waiter(&self, id: &ArrivalId) -> Option<&BarrierWaiter> {
+        self.waiters.iter().find(|waiter| waiter.id == *id)
     }
 
     pub(super) fn has_node(&self, node: &str) -> bool {
-        self.waiters.iter().any(|waiting| waiting.who.is_node(node))
+        self.waiters.iter().any(|waiter| waiter.is_node(node))
     }
 
     fn is_complete(&self, nodes: &[&str]) -> bool {
@@ -89,52 +110,64 @@ impl PendingBarrier {
 }
 
 impl BarrierTable {
-    /// Records that the participant `one` has arrived at the barrier `name`. `nodes` lists all
-    /// participating nodes. Returns the outcomes to deliver, or an empty list while the barrier is
-    /// still waiting.
+    /// Records that `waiter` has arrived at the barrier `name`. `nodes` lists all participating
+    /// nodes. Returns the outcomes to deliver, or an empty list while the barrier is still waiting.
     pub(super) fn arrive(
         &mut self,
         name: &str,
         members: BarrierMembers,
-        one: BarrierWaiter,
+        waiter: BarrierWaiter,
         nodes: &[&str],
     ) -> BarrierReplies {
-        if let Some(refused) = self.refusal(&one.who, name, members) {
-            return vec![(one.answer, BarrierOutcome::Broken(refused))];
+        if let Some(refused) = self.refusal(&waiter.id.participant, name, members) {
+            return vec![(waiter.on_outcome, BarrierOutcome::Broken(refused))];
         }
-        let at = self.find(name).unwrap_or_else(|at| {
-            self.pending.insert(
-                at,
-                (
-                    name.to_owned(),
-                    PendingBarrier {
-                        members,
-                        waiters: Vec::new(),
-                    },
-                ),
-            );
-            at
-        });
-        let meeting = &mut self.pending[at].1;
-        let disagreement =
-            (meeting.members != members).then(|| disagreement_error(meeting, &one.label, members));
-        meeting.waiters.push(one);
-        if disagreement.is_none() && !meeting.is_complete(nodes) {
-            return Vec::new();
-        }
-        let verdict = disagreement.map_or(BarrierOutcome::Passed, BarrierOutcome::Broken);
-        self.pending.remove(at).1.into_replies(&verdict)
+
+        let index = self.find_or_insert(name, members);
+        let barrier = &mut self.pending[index];
+        let disagreement = (barrier.members != members)
+            .then(|| disagreement_error(barrier, &waiter.label, members));
+        barrier.waiters.push(waiter);
+
+        let outcome = match disagreement {
+            Some(error) => BarrierOutcome::Broken(error),
+            None if barrier.is_complete(nodes) => BarrierOutcome::Passed,
+            None => return Vec::new(),
+        };
+        self.pending.remove(index).into_replies(&outcome)
     }
 
     /// The index of the barrier, or the index at which to insert it.
     fn find(&self, name: &str) -> Result<usize, usize> {
         self.pending
-            .binary_search_by(|(other, _)| other.as_str().cmp(name))
+            .binary_search_by(|barrier| barrier.name.as_str().cmp(name))
     }
 
+    /// Returns the index of the barrier. The first arrival creates it, and decides its `members`.
+    fn find_or_insert(&mut self, name: &str, members: BarrierMembers) -> usize {
+        match self.find(name) {
+            Ok(index) => index,
+            Err(index) => {
+                let barrier = PendingBarrier {
+                    name: name.to_owned(),
+                    members,
+                    waiters: Vec::new(),
+                };
+                self.pending.insert(index, barrier);
+                index
+            }
+        }
+    }
+
+    fn get(&self, name: &str) -> Option<&PendingBarrier> {
+        let index = self.find(name).ok()?;
+        Some(&self.pending[index])
+    }
+
+    /// Returns the error for an arrival that may not wait. The other waiters are not affected.
     fn refusal(
         &self,
-        who: &BarrierParticipant,
+        participant: &BarrierParticipant,
         name: &str,
         members: BarrierMembers,
     ) -> Option<BrokenBarrier> {
@@ -142,142 +175,119 @@ impl BarrierTable {
         if let Some(why) = &self.close_reason {
             return Some(BrokenBarrier::new(BarrierBreakCause::Ended, why));
         }
-        if self
-            .pending
-            .iter()
-            .map(|(_, meeting)| meeting.waiters.len())
-            .sum::<usize>()
-            >= MAX_WAITERS
-        {
-            return Some(refused(
-                "the scope has reached its limit of 65,536 concurrent waits at barriers",
-            ));
+
+        let waiter_counts = self.pending.iter().map(|barrier| barrier.waiters.len());
+        if waiter_counts.sum::<usize>() >= MAX_WAITERS {
+            let text = "the scope has reached its limit of 65,536 concurrent waits at barriers";
+            return Some(refused(text));
         }
-        let counted = matches!(members, BarrierMembers::Count(_));
-        if *who == BarrierParticipant::Origin && members == BarrierMembers::Nodes {
+
+        if *participant == BarrierParticipant::Origin && members == BarrierMembers::Nodes {
+            let text = "the origin takes no part in a barrier among nodes: with `.among_nodes()`, \
+                        the process that started the nodes cannot wait there";
             let hint = "to wait for a fixed number of participants instead, use `.parties(n)` here \
                         and in the nodes";
-            return Some(
-                refused(
-                    "the origin takes no part in a barrier among nodes: with `.among_nodes()`, the \
-                     process that started the nodes cannot wait there",
-                )
-                .with_hint(hint),
-            );
+            return Some(refused(text).with_hint(hint));
         }
-        let is_there = |at: usize| {
-            self.pending[at].1.members == members && self.pending[at].1.has_participant(who)
-        };
-        if !counted && self.find(name).is_ok_and(is_there) {
+
+        if !matches!(members, BarrierMembers::Count(_))
+            && let Some(barrier) = self.get(name)
+            && barrier.members == members
+            && barrier.has_participant(participant)
+        {
+            let text = "this participant is already waiting at this barrier, and counts only once";
             let hint = "to count each arrival separately, use `.parties(n)`";
-            return Some(
-                refused(
-                    "this participant is already waiting at this barrier, and counts only once",
-                )
-                .with_hint(hint),
-            );
+            return Some(refused(text).with_hint(hint));
         }
         None
     }
 
-    pub(super) fn set_timer(
-        &mut self,
-        name: &str,
-        who: &BarrierParticipant,
-        id: u64,
-        timer: Option<BarrierTimer>,
-    ) {
-        let Ok(at) = self.find(name) else { return };
-        if let Some(waiting) = self.pending[at]
-            .1
-            .waiters
-            .iter_mut()
-            .find(|one| one.id == id && one.who == *who)
-        {
-            waiting.timer = timer;
+    pub(super) fn set_timer(&mut self, name: &str, id: &ArrivalId, timer: Option<BarrierTimer>) {
+        let Ok(index) = self.find(name) else { return };
+        let waiters = &mut self.pending[index].waiters;
+        if let Some(waiter) = waiters.iter_mut().find(|waiter| waiter.id == *id) {
+            waiter.timer = timer;
         }
     }
 
-    pub(super) fn withdraw(&mut self, who: &BarrierParticipant, id: u64) {
-        for (_, meeting) in &mut self.pending {
-            meeting
-                .waiters
-                .retain(|waiting| waiting.id != id || waiting.who != *who);
+    /// Removes an arrival without answering it.
+    pub(super) fn withdraw(&mut self, participant: &BarrierParticipant, number: u64) {
+        let is_withdrawn = |id: &ArrivalId| id.number == number && id.participant == *participant;
+        for barrier in &mut self.pending {
+            barrier.waiters.retain(|waiter| !is_withdrawn(&waiter.id));
         }
-        self.pending
-            .retain(|(_, meeting)| !meeting.waiters.is_empty());
+        self.pending.retain(|barrier| !barrier.waiters.is_empty());
     }
 
-    /// Removes and returns the barrier `name`, if the participant `who` is still waiting there with
-    /// the arrival `id`.
-    pub(super) fn take_if_waiting(
-        &mut self,
-        name: &str,
-        who: &BarrierParticipant,
-        id: u64,
-    ) -> Option<PendingBarrier> {
-        let at = self.find(name).ok()?;
-        let waits = self.pending[at]
-            .1
-            .waiters
-            .iter()
-            .any(|waiting| waiting.id == id && waiting.who == *who);
-        waits.then(|| self.pending.remove(at).1)
+    /// Removes and returns the barrier `name`, if the arrival `id` is still waiting there.
+    pub(super) fn take_if_waiting(&mut self, name: &str, id: &ArrivalId) -> Option<PendingBarrier> {
+        let index = self.find(name).ok()?;
+        if self.pending[index].find_waiter(id).is_some() {
+            Some(self.pending.remove(index))
+        } else {
+            None
+        }
     }
 
     /// Removes the barriers that cannot be passed without this node.
     pub(super) fn take_dependent_on(&mut self, node: &str) -> Vec<PendingBarrier> {
-        let is_concerned = |meeting: &PendingBarrier| match meeting.members {
+        let needs_node = |barrier: &mut PendingBarrier| match barrier.members {
             BarrierMembers::All | BarrierMembers::Nodes => true,
-            BarrierMembers::Count(_) => meeting.has_node(node),
+            BarrierMembers::Count(_) => barrier.has_node(node),
         };
-        self.pending
-            .extract_if(.., |(_, meeting)| is_concerned(meeting))
-            .map(|(_, meeting)| meeting)
-            .collect()
+        self.pending.extract_if(.., needs_node).collect()
     }
 
     pub(super) fn take_all(&mut self) -> Vec<PendingBarrier> {
-        self.pending.drain(..).map(|(_, meeting)| meeting).collect()
+        std::mem::take(&mut self.pending)
     }
 
     /// Whether the node waits at the barrier `name`.
     pub(super) fn has_arrived(&self, node: &str, name: &str) -> bool {
-        self.find(name)
-            .is_ok_and(|at| self.pending[at].1.has_node(node))
+        self.get(name).is_some_and(|barrier| barrier.has_node(node))
     }
 
+    /// Summarizes the waits of the selected waiters, at all barriers.
     pub(super) fn waits(
         &self,
-        matches: impl Fn(&BarrierWaiter) -> bool,
+        is_selected: impl Fn(&BarrierWaiter) -> bool,
     ) -> Vec<BarrierWaitSummary> {
-        let all = self
-            .pending
-            .iter()
-            .flat_map(|(name, meeting)| meeting.waiters.iter().map(move |one| (name, one)));
-        let wait = |(name, one): (&String, &BarrierWaiter)| BarrierWaitSummary {
-            who: one.who.clone(),
-            name: name.clone(),
-            waited: one.arrived_at.elapsed(),
-        };
-        all.filter(|(_, one)| matches(one)).map(wait).collect()
+        let mut waits = Vec::new();
+        for barrier in &self.pending {
+            for waiter in barrier.waiters.iter().filter(|waiter| is_selected(waiter)) {
+                waits.push(BarrierWaitSummary {
+                    participant: waiter.id.participant.clone(),
+                    name: barrier.name.clone(),
+                    waited: waiter.arrived_at.elapsed(),
+                });
+            }
+        }
+        waits
     }
 }
 
+/// The error for when the participant `label` arrives with other `members` than `barrier` has.
 fn disagreement_error(
-    meeting: &PendingBarrier,
+    barrier: &PendingBarrier,
     label: &str,
     members: BarrierMembers,
 ) -> BrokenBarrier {
-    let mut said: Vec<String> = meeting
+    let mut lines: Vec<String> = barrier
         .waiters
         .iter()
-        .map(|one| format!("{} says {}", one.label, describe_members(meeting.members)))
+        .map(|waiter| {
+            format!(
+                "{} says {}",
+                waiter.label,
+                describe_members(barrier.members)
+            )
+        })
         .collect();
-    said.push(format!("{label} says {}", describe_members(members)));
+    lines.push(format!("{label} says {}", describe_members(members)));
+
     let text = format!(
         "the participants disagree on who takes part:\n{}",
-        said.join("\n")
+        lines.join("\n")
     );
     BrokenBarrier::new(BarrierBreakCause::Refused, text)
         .with_hint("use the same barrier options in all participants")

@@ -1,7 +1,6 @@
 //! Builds the message for a barrier time-out: which participants have arrived, which are missing,
 //! and what the missing ones are doing.
 
-use std::fmt::Write;
 use std::time::Duration;
 
 use peer_base::util::timeouts;
@@ -23,7 +22,7 @@ impl BarrierTimeoutReport<'_> {
     /// nodes, and `waits` lists all barrier waits in the scope.
     pub(super) fn build_error(
         &self,
-        meeting: &PendingBarrier,
+        barrier: &PendingBarrier,
         nodes: &[PeerSnapshot],
         waits: &[BarrierWaitSummary],
     ) -> BrokenBarrier {
@@ -32,64 +31,26 @@ impl BarrierTimeoutReport<'_> {
             "timed out after {limit}, the barrier limit of {}\narrived:",
             self.timed_out_label
         );
-        for one in &meeting.waiters {
-            let _ = write!(
-                text,
-                "\n  {}, {} ago",
-                one.label,
-                timeouts::format_tenths(one.arrived_at.elapsed())
-            );
+        for waiter in &barrier.waiters {
+            let waited = timeouts::format_tenths(waiter.arrived_at.elapsed());
+            text += &format!("\n  {}, {waited} ago", waiter.label);
         }
-        let missing: Vec<&PeerSnapshot> = nodes
+
+        let mut missing: Vec<String> = nodes
             .iter()
-            .filter(|node| !meeting.has_node(node.name()))
+            .filter(|node| !barrier.has_node(node.name()))
+            .map(|node| describe_missing_node(node, waits))
             .collect();
-        let origin = self.origin_label.filter(|_| {
-            meeting.members != BarrierMembers::Nodes
-                && !meeting.has_participant(&BarrierParticipant::Origin)
-        });
-        text.push_str("\nmissing:");
-        if let BarrierMembers::Count(parties) = meeting.members {
-            let more = (parties as usize).saturating_sub(meeting.waiters.len());
-            let _ = write!(text, " {more} of {parties} parties; ");
-            match self.origin_label {
-                _ if !missing.is_empty() || origin.is_some() => {
-                    text.push_str("these have not arrived:")
-                }
-                Some(origin) => text.push_str(&format!("all nodes and {origin} have arrived")),
-                None => text.push_str("all nodes have arrived"),
-            }
+        let missing_origin = self.missing_origin(barrier);
+        if let Some(origin) = missing_origin {
+            missing.push(describe_missing_origin(origin, waits));
         }
-        for node in missing {
-            let at = waits.iter().filter(|wait| wait.who.is_node(node.name()));
-            let node = node
-                .clone()
-                .with_barriers(at.map(|wait| (wait.name.clone(), wait.waited)).collect());
-            let _ = write!(
-                text,
-                "\n  `{}`: {}",
-                node.node_name(),
-                node.activity_summary()
-            );
-        }
-        let Some(origin) = origin else {
-            return BrokenBarrier::new(BarrierBreakCause::TimedOut, text);
-        };
-        let _ = write!(text, "\n  {origin} itself");
-        for BarrierWaitSummary {
-            name, waited: time, ..
-        } in waits
-            .iter()
-            .filter(|wait| wait.who == BarrierParticipant::Origin)
-        {
-            let _ = write!(
-                text,
-                ", at barrier `{name}`, for {}",
-                timeouts::format_tenths(*time)
-            );
-        }
+        text += &self.format_missing(barrier, &missing);
+
         let broken = BrokenBarrier::new(BarrierBreakCause::TimedOut, text);
-        if meeting.members == BarrierMembers::All {
+        if let Some(origin) = missing_origin
+            && barrier.members == BarrierMembers::All
+        {
             return broken.with_hint(format!(
                 "{origin} must arrive, too; if only the nodes should meet at this barrier, use \
                  `.among_nodes()` in all participants"
@@ -97,4 +58,59 @@ impl BarrierTimeoutReport<'_> {
         }
         broken
     }
+
+    /// Returns the name of the origin, if it takes part in `barrier` and has not arrived.
+    fn missing_origin(&self, barrier: &PendingBarrier) -> Option<&str> {
+        if barrier.members == BarrierMembers::Nodes
+            || barrier.has_participant(&BarrierParticipant::Origin)
+        {
+            return None;
+        }
+        self.origin_label
+    }
+
+    /// Formats the part of the message that lists the `missing` participants.
+    fn format_missing(&self, barrier: &PendingBarrier, missing: &[String]) -> String {
+        let mut text = "\nmissing:".to_owned();
+        if let BarrierMembers::Count(parties) = barrier.members {
+            let missing_count = (parties as usize).saturating_sub(barrier.waiters.len());
+            text += &format!(" {missing_count} of {parties} parties; ");
+
+            if !missing.is_empty() {
+                text += "these have not arrived:";
+            } else if let Some(origin) = self.origin_label {
+                text += &format!("all nodes and {origin} have arrived");
+            } else {
+                text += "all nodes have arrived";
+            }
+        }
+
+        for participant in missing {
+            text += &format!("\n  {participant}");
+        }
+        text
+    }
+}
+
+/// Says what a node is doing instead, including its waits at other barriers.
+fn describe_missing_node(node: &PeerSnapshot, waits: &[BarrierWaitSummary]) -> String {
+    let node_waits = waits
+        .iter()
+        .filter(|wait| wait.participant.is_node(node.name()))
+        .map(|wait| (wait.name.clone(), wait.waited))
+        .collect();
+    let node = node.clone().with_barriers(node_waits);
+    format!("`{}`: {}", node.node_name(), node.activity_summary())
+}
+
+/// Names the origin, with its waits at other barriers.
+fn describe_missing_origin(origin: &str, waits: &[BarrierWaitSummary]) -> String {
+    let mut text = format!("{origin} itself");
+    for wait in waits {
+        if wait.participant == BarrierParticipant::Origin {
+            let waited = timeouts::format_tenths(wait.waited);
+            text += &format!(", at barrier `{}`, for {waited}", wait.name);
+        }
+    }
+    text
 }

@@ -8,7 +8,7 @@ use peer_node::diag::error::Error;
 
 use super::sharing::is_among;
 use crate::scope::handle::Scope;
-use crate::scope::handle::stop::{StopDeadlineFuture, run_until_deadline};
+use crate::scope::handle::stop::{StopCause, StopDeadlineFuture, run_until_deadline};
 use crate::verdicts::incident::JudgedIncident;
 use crate::verdicts::verdict::{IncidentJudgement, VerdictContext};
 use crate::verdicts::warning::IncidentPolicy;
@@ -59,76 +59,94 @@ impl Scope {
     /// Ends these scopes, and waits until their peers are gone. The peers of one scope may depend
     /// on those of another, so they all stop in one order. Returns the names of the peers that stay
     /// because they are on loan.
-    pub async fn end(scopes: &[&Self], occasion: ScopeEndReason<'_>) -> Vec<Arc<str>> {
-        let mut lent = Vec::new();
-        match occasion {
-            ScopeEndReason::OwnerEnded { why, mut too_late } => {
-                for scope in scopes {
-                    lent.extend(
-                        run_until_deadline(&mut too_late, scope.keep_loaned_peers_alive())
-                            .await
-                            .unwrap_or_default(),
-                    );
-                }
-                Self::stop_peers(scopes, Some(why), &mut too_late).await;
-                for scope in scopes {
-                    for group in scope.enclosing_scopes() {
-                        run_until_deadline(&mut too_late, group.wait_until_peers_idle()).await;
-                    }
-                    scope.record_sharing_at_end(&lent).await;
-                }
+    pub async fn end(scopes: &[&Self], reason: ScopeEndReason<'_>) -> Vec<Arc<str>> {
+        match reason {
+            ScopeEndReason::OwnerEnded { why, too_late } => {
+                return Self::end_with_owner(scopes, why, too_late).await;
             }
             ScopeEndReason::DuringTest { why } => {
-                Self::stop_peers(scopes, Some(why), &mut no_deadline()).await
+                Self::stop_peers(scopes, StopCause::ScopeEnded { why }, &mut no_deadline()).await;
             }
-            ScopeEndReason::RunEnded => Self::stop_peers(scopes, None, &mut no_deadline()).await,
+            ScopeEndReason::RunEnded => {
+                Self::stop_peers(scopes, StopCause::RunEnded, &mut no_deadline()).await;
+            }
             ScopeEndReason::ProcessExit => {
                 for scope in scopes {
                     scope.wait_for_pending_crashes().await;
                 }
             }
         }
-        lent
+        Vec::new()
+    }
+
+    /// Implements [`Self::end`] for [`ScopeEndReason::OwnerEnded`].
+    async fn end_with_owner(
+        scopes: &[&Self],
+        why: &str,
+        mut too_late: StopDeadlineFuture<'_>,
+    ) -> Vec<Arc<str>> {
+        let mut loaned_peers = Vec::new();
+        for scope in scopes {
+            let names = run_until_deadline(&mut too_late, scope.keep_loaned_peers_alive()).await;
+            loaned_peers.extend(names.unwrap_or_default());
+        }
+
+        Self::stop_peers(scopes, StopCause::ScopeEnded { why }, &mut too_late).await;
+
+        for scope in scopes {
+            // Once the peers of the groups are idle, this scope causes no further incident in them.
+            for group in scope.enclosing_scopes() {
+                run_until_deadline(&mut too_late, group.wait_until_peers_idle()).await;
+            }
+            scope.record_sharing_at_end(&loaned_peers).await;
+        }
+        loaned_peers
     }
 
     /// Ends the scope of a test or a group, and returns each incident that it did not ask for. It
     /// blocks the calling thread.
     pub fn end_and_judge(
         &self,
-        occasion: ScopeEndReason<'_>,
+        reason: ScopeEndReason<'_>,
         context: VerdictContext,
     ) -> ScopeConclusion {
-        let mut conclusion = ScopeConclusion::default();
         self.end_teardown();
-        match self.network().report(false) {
-            Ok(report) => report
-                .doubts
-                .into_iter()
-                .for_each(|doubt| drop(self.incidents().raise_warning(doubt))),
-            Err(error) => conclusion.lost_network = Some(error),
-        }
-        let lent = io_thread::handle().block_on(Self::end(&[self], occasion));
-        for group in self.enclosing_scopes() {
-            conclusion
-                .group_incidents
-                .extend(group.incidents().judge_since(
-                    self.started_at(),
-                    context,
-                    IncidentPolicy::default(),
-                ));
-        }
+        let lost_network = self.raise_network_warnings().err();
+        let loaned_peers = io_thread::handle().block_on(Self::end(&[self], reason));
+
+        let group_incidents = self
+            .enclosing_scopes()
+            .iter()
+            .flat_map(|group| {
+                let incidents = group.incidents();
+                incidents.judge_since(self.started_at(), context, IncidentPolicy::default())
+            })
+            .collect();
+
         // Another test may still read the end of a peer that outlives this scope, or allow its
-        // warning. The crash of a peer on loan may be that of another test. The exit of the
-        // executable reports both.
-        let needed = self.needed_survivor_names();
-        let waits = |it: &JudgedIncident| {
-            let node = it.incident.node();
-            is_among(node, &lent)
-                || it.verdict != IncidentJudgement::Fails(None) && is_among(node, &needed)
+        // warning. The crash of a peer on loan may be that of another test. Both are left to the
+        // exit of the executable.
+        let survivors = self.needed_survivor_names();
+        let is_left_to_exit = |judged: &JudgedIncident| {
+            let node = judged.incident.node();
+            let is_crash = judged.verdict == IncidentJudgement::Fails(None);
+            is_among(node, &loaned_peers) || (!is_crash && is_among(node, &survivors))
         };
+
         ScopeConclusion {
-            incidents: self.incidents().settle(context, waits),
-            ..conclusion
+            incidents: self.incidents().settle(context, is_left_to_exit),
+            group_incidents,
+            lost_network,
         }
+    }
+
+    /// Adds the warnings of the scope's network to its incidents. Fails if the switch was lost.
+    fn raise_network_warnings(&self) -> Result<(), Error> {
+        let has_failed = false;
+        let report = self.network().report(has_failed)?;
+        for warning in report.doubts {
+            self.incidents().raise_warning(warning);
+        }
+        Ok(())
     }
 }

@@ -1,4 +1,9 @@
 //! Records the state of the peers before a guard ends one of them in its `Drop`.
+//!
+//! A *guard* is a value of the test that stops a peer when it is dropped. Drops that closely follow
+//! each other form a *series*, and the series just before the test returns is its *teardown*. Once
+//! a series has ended a server, other peers may fail as a consequence. So the peers are recorded
+//! before that drop, and the harness can make its report from this *view*.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
@@ -27,40 +32,43 @@ static BEFORE_DROP_HOOK: OnceLock<fn(GuardDropContext<'_>) -> Option<PreDropView
     OnceLock::new();
 
 /// Sets the function that records the peers before a drop. Only the first call has an effect.
-pub fn set_before_drop_hook(look: fn(GuardDropContext<'_>) -> Option<PreDropView>) {
-    BEFORE_DROP_HOOK.get_or_init(|| look);
+pub fn set_before_drop_hook(hook: fn(GuardDropContext<'_>) -> Option<PreDropView>) {
+    BEFORE_DROP_HOOK.get_or_init(|| hook);
 }
 
 impl Scope {
-    /// Runs on the thread that drops the guard of `peer`.
+    /// Records that a guard is about to end `peer`. Runs on the thread that drops the guard.
     pub(crate) fn on_guard_drop(&self, peer: &Arc<Incarnation>) {
         let teardown = &self.0.teardown;
-        let (mut series, is_running) = (
-            teardown.current_series(Instant::now()),
-            !peer.lifecycle.is_down(),
-        );
+        let mut series = teardown.current_series(Instant::now());
+        let is_running = !peer.lifecycle.is_down();
+
         if series.server.is_none() && is_running {
             let is_failing = std::thread::panicking() || teardown.is_failing(Instant::now());
-            let (scope, peer, earlier) = (self.clone(), Arc::clone(peer), series.clone());
+            let scope = self.clone();
+            let peer = Arc::clone(peer);
+            let earlier = series.clone();
+            let record = move || scope.record_before_drop(&peer, earlier, is_failing);
+
             // The caller may be a thread-local destructor, in which waiting with tokio panics.
-            let look = || {
-                threads::run_on_new_thread("peer-drop", move || {
-                    scope.record_before_drop(&peer, earlier, is_failing)
-                })
-            };
-            series = self.excluded_time().exclude(look).unwrap_or(series);
+            let updated = self
+                .excluded_time()
+                .exclude(|| threads::run_on_new_thread("peer-drop", record));
+            if let Some(updated) = updated {
+                series = updated;
+            }
         }
-        teardown.record_drop(
-            series,
-            is_running.then_some(&peer.identity.name),
-            Instant::now(),
-        );
+
+        let name = &peer.identity.name;
+        teardown.record_drop(series, is_running.then_some(name), Instant::now());
         // The peer may have gone down before the series knew of it.
         if is_running && peer.lifecycle.is_down() {
-            teardown.record_peer_down(&peer.identity.name, Instant::now());
+            teardown.record_peer_down(name, Instant::now());
         }
     }
 
+    /// Records the peers before `dropped` ends, in a series that has not ended a server so far.
+    /// Returns the updated series.
     fn record_before_drop(
         &self,
         dropped: &Arc<Incarnation>,
@@ -68,8 +76,8 @@ impl Scope {
         is_failing: bool,
     ) -> DropSeries {
         let is_first_server = !dropped.identity.is_tool();
-        let view = BEFORE_DROP_HOOK.get().and_then(|look| {
-            look(GuardDropContext {
+        let view = BEFORE_DROP_HOOK.get().and_then(|hook| {
+            hook(GuardDropContext {
                 scope: self,
                 is_failing,
                 is_first_server,
@@ -79,22 +87,27 @@ impl Scope {
         if !is_first_server {
             return DropSeries { server: None, view };
         }
+
         // A crash that has begun must not pass for a consequence of the drop. But the dropped
         // server is not awaited in a healthy test, which may drop it in order to interrupt its
         // work.
         let linked = self.0.peers.running_linked();
         let awaited: Vec<_> = linked
             .iter()
-            .filter(|it| is_failing || !Arc::ptr_eq(it, dropped))
+            .filter(|peer| is_failing || !Arc::ptr_eq(peer, dropped))
             .map(Arc::as_ref)
             .collect();
         io_thread::handle().block_on(exit_detection::wait_until_idle(&awaited));
+
+        // The drop explains neither the exits that have already begun, nor a crash of the dropped
+        // server itself.
         let exiting = linked
             .iter()
             .filter(|peer| exit_detection::check_for_exit(peer) || Arc::ptr_eq(peer, dropped));
         let exempt = exiting
             .map(|peer| Arc::clone(&peer.identity.name))
             .collect();
+
         let server = ServerDrop {
             node: Arc::clone(&dropped.identity.name),
             at: Instant::now(),
@@ -110,8 +123,8 @@ impl Scope {
     /// Records that the code of the test has returned, so that the drops just before were its
     /// teardown.
     pub fn end_teardown(&self) {
-        self.incidents()
-            .record_test_return(self.0.teardown.finish(Instant::now()));
+        let server_drop = self.0.teardown.finish(Instant::now());
+        self.incidents().record_test_return(server_drop);
     }
 
     /// Records that the init hook of a group has passed. Its last drops were no teardown, because

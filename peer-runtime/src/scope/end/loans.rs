@@ -14,6 +14,7 @@ use super::survivors;
 use crate::control::boot::Start;
 use crate::options::StartOptions;
 use crate::scope::handle::Scope;
+use crate::scope::peers::{LoanedPeer, ScopePeers};
 use crate::state::handle::ScopeMembership;
 use crate::state::thread_loan::ThreadLoan;
 
@@ -37,17 +38,17 @@ impl Scope {
         label: Option<Arc<str>>,
         loan: Option<ThreadLoan>,
     ) -> Start {
-        let start = self.start(
-            options,
-            ScopeMembership {
-                linked: true,
-                label,
-                loan: loan.clone(),
-            },
-        );
+        let membership = ScopeMembership {
+            linked: true,
+            label,
+            loan: loan.clone(),
+        };
+        let start = self.start(options, membership);
         if loan.is_none() {
             return start;
         }
+
+        // The peer may be meant for another test, so the end of this scope must wait for its start.
         self.0.loans.add(loan);
         survivors::register(self);
         let peers = Arc::clone(&self.0.peers);
@@ -60,41 +61,47 @@ impl Scope {
     /// Lets the peers that other tests may be using outlive this scope, until those tests have
     /// ended. Returns their names.
     pub(crate) async fn keep_loaned_peers_alive(&self) -> Vec<Arc<str>> {
-        self.0.loans.is_closing.store(true, Ordering::SeqCst);
-        let (mut open, deadline) = (
-            std::mem::take(&mut *self.0.loans.open.lock()),
-            Deadline::after(THREAD_EXIT_TIMEOUT),
-        );
-        for loan in &open {
-            io_thread::within(deadline, loan.wait_for_threads()).await;
-        }
-        open.retain(ThreadLoan::has_live_thread);
-        if !open.is_empty() {
+        let has_open_loans = self.close_loans().await;
+        if has_open_loans {
             self.0.loans.outlast_test.store(true, Ordering::SeqCst);
-            io_thread::within(
-                Deadline::after(PENDING_STARTS_TIMEOUT),
-                self.0.peers.wait_for_pending_starts(),
-            )
-            .await;
+            let deadline = Deadline::after(PENDING_STARTS_TIMEOUT);
+            io_thread::within(deadline, self.0.peers.wait_for_pending_starts()).await;
         }
-        let spared = self.0.peers.keep_loaned_peers_alive();
-        if !open.is_empty() || !spared.is_empty() {
+
+        let loaned_peers = self.0.peers.keep_loaned_peers_alive();
+        if has_open_loans || !loaned_peers.is_empty() {
             survivors::register(self);
         }
-        for (name, loan) in spared.clone() {
-            let peers = Arc::clone(&self.0.peers);
-            io_thread::spawn(async move {
-                loan.wait_for_other_tests().await;
-                let is_free = |peer: &crate::scope::peers::ScopedProcess| {
-                    peer.incarnation.identity.name == name && !peer.is_held
-                };
-                peers
-                    .survivors()
-                    .into_iter()
-                    .filter(is_free)
-                    .for_each(|peer| peer.incarnation.lifecycle.end_with_scope());
-            });
+
+        let mut names = Vec::new();
+        for loaned in loaned_peers {
+            names.push(Arc::clone(&loaned.name));
+            io_thread::spawn(end_after_loan(Arc::clone(&self.0.peers), loaned));
         }
-        spared.into_iter().map(|(name, _)| name).collect()
+        names
+    }
+
+    /// Disowns the test's threads, and waits briefly for those with a loan to exit. Returns whether
+    /// any of those is still alive.
+    async fn close_loans(&self) -> bool {
+        self.0.loans.is_closing.store(true, Ordering::SeqCst);
+        let loans = std::mem::take(&mut *self.0.loans.open.lock());
+
+        let deadline = Deadline::after(THREAD_EXIT_TIMEOUT);
+        for loan in &loans {
+            io_thread::within(deadline, loan.wait_for_threads()).await;
+        }
+        loans.iter().any(ThreadLoan::has_live_thread)
+    }
+}
+
+/// Ends a peer once the tests that may be using it have ended, unless a handle to it is left.
+async fn end_after_loan(peers: Arc<ScopePeers>, loaned: LoanedPeer) {
+    loaned.loan.wait_for_other_tests().await;
+
+    for peer in peers.survivors() {
+        if peer.incarnation.identity.name == loaned.name && !peer.is_held {
+            peer.incarnation.lifecycle.end_with_scope();
+        }
     }
 }

@@ -26,8 +26,8 @@ const BRIEF_EXIT_TIMEOUT: Duration = Duration::from_millis(50);
 /// How long to wait for exiting peers when a test panics. Their crash is then mentioned in a line
 /// before the panic message. This wait counts against the test's time limit.
 const PANIC_EXIT_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long [`wait_for_exiting_peers`] waits for processes to exit. The limit is long because this is the
-/// last chance to record in the report how they exited.
+/// How long [`wait_for_exiting_peers`] waits for processes to exit. The limit is long because this
+/// is the last chance to record in the report how they exited.
 const FINAL_EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Reads the output that the peers have printed so far, and waits briefly for peers that are
@@ -37,10 +37,13 @@ pub fn sync_with_peers(scope: &Scope) {
         .self_and_enclosing()
         .flat_map(|scope| scope.0.peers.running_linked());
     drain_output_and_wait_for_exits(linked.chain(survivors::running_peers()), BRIEF_EXIT_TIMEOUT);
-    if scope
+
+    // A report counts the replies after a printed panic. Read the counters of the connections
+    // before the test closes them.
+    let has_printed_crash = scope
         .self_and_enclosing()
-        .any(|scope| !scope.incidents().printed_crashes().is_empty())
-    {
+        .any(|scope| !scope.incidents().printed_crashes().is_empty());
+    if has_printed_crash {
         peer_inspect::count_replies();
     }
 }
@@ -55,58 +58,50 @@ pub fn wait_for_exiting_peers(scope: &Scope) {
         .iter()
         .flat_map(|group| group.0.peers.running_linked())
         .filter(|peer| exit_detection::is_dying(peer));
-    let peers: Vec<_> = scope
-        .0
-        .peers
-        .running_linked()
-        .into_iter()
-        .chain(of_groups)
-        .chain(survivors::running_peers())
-        .collect();
+    let mut peers = scope.0.peers.running_linked();
+    peers.extend(of_groups);
+    peers.extend(survivors::running_peers());
     drain_output_and_wait_for_exits(peers.iter().cloned(), FINAL_EXIT_TIMEOUT);
+
     // The exit of a crashed process is reported only after its stack has been symbolized.
-    drain_output_and_wait_for_exits(
-        peers.into_iter().filter(|peer| peer.process.has_ended()),
-        EXIT_REPORT_TIMEOUT,
-    );
+    let ended = peers.into_iter().filter(|peer| peer.process.has_ended());
+    drain_output_and_wait_for_exits(ended, EXIT_REPORT_TIMEOUT);
 }
 
 /// Waits until the linked peers of `scope` that cannot recover are gone.
 pub(super) fn wait_for_dying_peers(scope: &Scope) {
-    drain_output_and_wait_for_exits(
-        scope
-            .0
-            .peers
-            .running_linked()
-            .into_iter()
-            .filter(|peer| exit_detection::is_dying(peer)),
-        FINAL_EXIT_TIMEOUT,
-    );
+    let linked = scope.0.peers.running_linked().into_iter();
+    let dying = linked.filter(|peer| exit_detection::is_dying(peer));
+    drain_output_and_wait_for_exits(dying, FINAL_EXIT_TIMEOUT);
 }
 
+/// Blocks until the I/O thread has read the pending output, and then for at most `limit` until
+/// those of `peers` that are exiting are gone. Does nothing without peers.
 fn drain_output_and_wait_for_exits(peers: impl Iterator<Item = Arc<Incarnation>>, limit: Duration) {
-    let (mut has_peers, mut exiting) = (false, Vec::new());
-    for peer in peers {
-        has_peers = true;
-        if exit_detection::check_for_exit(&peer) {
-            exiting.push(peer);
+    let mut peers = peers.peekable();
+    if peers.peek().is_none() {
+        return;
+    }
+    let exiting: Vec<_> = peers
+        .filter(|peer| exit_detection::check_for_exit(peer))
+        .collect();
+
+    // The task sends a message after each of its two steps. A send fails if the receiver has timed
+    // out.
+    let (step_sender, finished_steps) = mpsc::channel();
+    io_thread::spawn(async move {
+        io_thread::read_pending_input().await;
+        let _ = step_sender.send(());
+
+        for peer in exiting {
+            peer.lifecycle.wait_gone().await;
         }
-    }
-    if has_peers {
-        let (done, settled) = mpsc::channel();
-        io_thread::spawn(async move {
-            io_thread::read_pending_input().await;
-            // This send and the next one fail if the receiver has timed out.
-            let _ = done.send(());
-            for peer in exiting {
-                peer.lifecycle.wait_gone().await;
-            }
-            let _ = done.send(());
-        });
-        // If a wait times out, the report shows whatever is known by then.
-        let _ = settled.recv_timeout(PENDING_INPUT_TIMEOUT);
-        let _ = settled.recv_timeout(limit);
-    }
+        let _ = step_sender.send(());
+    });
+
+    // If a wait times out, the report shows whatever is known by then.
+    let _ = finished_steps.recv_timeout(PENDING_INPUT_TIMEOUT);
+    let _ = finished_steps.recv_timeout(limit);
 }
 
 /// Calls [`sync_with_peers`] for the test that the calling thread belongs to, if there is one.
@@ -121,11 +116,12 @@ pub fn sync_failing_test() {
 /// Waits briefly for peers that are exiting.
 pub fn first_unobserved_crash() -> Option<Arc<UnexpectedExit>> {
     let test = current::test_scope()?;
-    drain_output_and_wait_for_exits(
-        test.self_and_enclosing()
-            .flat_map(|scope| scope.0.peers.running_linked()),
-        PANIC_EXIT_TIMEOUT,
-    );
+    let linked = test
+        .self_and_enclosing()
+        .flat_map(|scope| scope.0.peers.running_linked());
+    drain_output_and_wait_for_exits(linked, PANIC_EXIT_TIMEOUT);
+
+    // A crash that the test ignores counts only if there is no other.
     let exits = test
         .self_and_enclosing()
         .flat_map(|scope| scope.incidents().linked_exits());
@@ -138,5 +134,11 @@ pub fn first_unobserved_crash() -> Option<Arc<UnexpectedExit>> {
 /// print the panic. That is the case if the thread belongs to no test, if the report is already
 /// written, or if `PRINTS_LIVE` is set and the test displays its output live.
 pub fn capture_panic<const PRINTS_LIVE: bool>(record: &PanicRecord) -> bool {
-    current::test_scope().is_some_and(|test| test.capture_panic(record, PRINTS_LIVE))
+    let Some(test) = current::test_scope() else {
+        return false;
+    };
+
+    let is_printed = PRINTS_LIVE && test.0.transcript.is_live();
+    let is_recorded = test.panics().add(record, is_printed);
+    is_recorded && !is_printed
 }

@@ -25,17 +25,19 @@ pub(crate) fn send_crashes(scope: &Scope) {
     if scope.is_test() || !node::is_node() {
         return;
     }
+
     let mut sent = SENT.lock();
-    let crashes = scope
+    let crashes: Vec<_> = scope
         .incidents()
         .unsettled()
-        .into_iter()
-        .filter(|it| it.verdict == IncidentJudgement::Fails(None));
-    let crashes = crashes
+        .iter()
+        .filter(|judged| judged.verdict == IncidentJudgement::Fails(None))
         .take(MAX_REPORTED_CRASHES)
-        .filter_map(|it| NestedPeerCrash::from_failure(&it));
-    let earlier = std::mem::replace(&mut *sent, crashes.collect());
-    if earlier != *sent {
+        .filter_map(NestedPeerCrash::from_failure)
+        .collect();
+
+    if crashes != *sent {
+        *sent = crashes;
         node::send_internal_to_origin(NestedPeerCrash::MAILBOX, codec::to_postcard_vec(&*sent));
     }
 }

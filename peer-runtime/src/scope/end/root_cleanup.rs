@@ -10,9 +10,15 @@ use crate::os;
 use crate::output::transcript::Transcript;
 use crate::resources::ScopeResources;
 
-/// The pid of the process that owns the root scope's directory, and the root scope's resources and
-/// transcript.
-static ROOT_RESOURCES: OnceLock<(u32, Arc<ScopeResources>, Arc<Transcript>)> = OnceLock::new();
+/// What the exit handler needs in order to remove the directory of the root scope.
+struct RootResources {
+    /// The process that owns the directory.
+    owner_pid: u32,
+    resources: Arc<ScopeResources>,
+    transcript: Arc<Transcript>,
+}
+
+static ROOT_RESOURCES: OnceLock<RootResources> = OnceLock::new();
 
 /// How the program's scope is ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -40,35 +46,33 @@ pub(super) fn is_ended_by_harness() -> bool {
 /// Runs `end` if the harness is responsible for ending the program's scope. Returns whether a peer
 /// with `PeerDown::Crash` went down while `end` ran.
 pub fn run_harness_cleanup(end: impl FnOnce()) -> bool {
-    if compare_and_set(
-        RootScopeEnd::Harness,
-        RootScopeEnd::HarnessBegun { has_crash: false },
-    ) {
+    let mut state = ROOT_SCOPE_END.lock();
+    let is_responsible = *state == RootScopeEnd::Harness;
+    if is_responsible {
+        *state = RootScopeEnd::HarnessBegun { has_crash: false };
+    }
+    drop(state);
+
+    if is_responsible {
         end();
     }
     *ROOT_SCOPE_END.lock() == RootScopeEnd::HarnessBegun { has_crash: true }
 }
 
-/// Returns whether the I/O thread may call `exit` because a peer went down. Returns false once the
-/// harness has begun to end the scope. The harness does that in an exit handler, so a second call
-/// of `exit` would block the I/O thread, which the harness still needs.
+/// Records that a linked peer went down, and returns whether the I/O thread may call `exit`.
+///
+/// It may not once the harness has begun to end the scope. The harness does that in an exit
+/// handler, so a second call of `exit` would block the I/O thread, which the harness still needs.
 pub(crate) fn may_exit_after_crash() -> bool {
-    let mut end = ROOT_SCOPE_END.lock();
-    *end = if matches!(*end, RootScopeEnd::HarnessBegun { .. }) {
-        RootScopeEnd::HarnessBegun { has_crash: true }
-    } else {
-        RootScopeEnd::Exit
-    };
-    *end == RootScopeEnd::Exit
-}
-
-fn compare_and_set(old: RootScopeEnd, new: RootScopeEnd) -> bool {
-    let mut end = ROOT_SCOPE_END.lock();
-    let is_old = *end == old;
-    if is_old {
-        *end = new;
+    let mut state = ROOT_SCOPE_END.lock();
+    if let RootScopeEnd::HarnessBegun { has_crash } = &mut *state {
+        *has_crash = true;
+        return false;
     }
-    is_old
+
+    // The harness cannot end the scope while the I/O thread is inside `exit`.
+    *state = RootScopeEnd::Exit;
+    true
 }
 
 /// Prepares the program's resources; called before each use of them. If the program is a node, its
@@ -77,26 +81,31 @@ pub(crate) fn prepare_resources(resources: &Arc<ScopeResources>, transcript: &Ar
     if let Some(given) = node::directory() {
         resources.priv_dir.assign_path(given);
     }
+
     ROOT_RESOURCES.get_or_init(|| {
         os::at_exit(remove_directory_at_exit);
-        (
-            std::process::id(),
-            Arc::clone(resources),
-            Arc::clone(transcript),
-        )
+        RootResources {
+            owner_pid: std::process::id(),
+            resources: Arc::clone(resources),
+            transcript: Arc::clone(transcript),
+        }
     });
 }
 
 extern "C" fn remove_directory_at_exit() {
-    let Some((pid, resources, transcript)) = ROOT_RESOURCES.get() else {
+    let Some(root) = ROOT_RESOURCES.get() else {
         return;
     };
     // A forked child must not remove its parent's directory.
-    if *pid == std::process::id() && !is_ended_by_harness() {
-        match resources.end(false) {
-            Ok(None) => {}
-            Ok(Some(path)) => transcript.add_note("", &format!("directory: {}", path.display())),
-            Err(error) => transcript.add_note("", &error.to_string()),
-        }
+    if root.owner_pid != std::process::id() || is_ended_by_harness() {
+        return;
     }
+
+    let keep_directory = false;
+    let note = match root.resources.end(keep_directory) {
+        Ok(None) => return,
+        Ok(Some(kept_directory)) => format!("directory: {}", kept_directory.display()),
+        Err(error) => error.to_string(),
+    };
+    root.transcript.add_note("", &note);
 }

@@ -1,5 +1,8 @@
-//! Records which tests could use the peers that they do not own. `verdict::of_users` combines their
-//! policies.
+//! Records which tests could use the peers that they do not own.
+//!
+//! A test can reach the peers of its groups, and the survivors of other scopes. When it ends, it is
+//! added as a *user*, with its policy, to each incident that these peers have had since it began.
+//! `verdict::judge_for_sharing_tests` later combines the policies of an incident's users.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -10,6 +13,7 @@ use super::survivors;
 use crate::options::Crashes;
 use crate::scope::current::root;
 use crate::scope::handle::Scope;
+use crate::scope::peers::Survivors;
 use crate::state::exit_detection;
 use crate::verdicts::incidents::OwnerHandover;
 use crate::verdicts::verdict::SharingTest;
@@ -18,17 +22,33 @@ use crate::verdicts::warning::IncidentPolicy;
 /// Records the end of a test that began at `since` and has no scope. It may have used a server
 /// through its port.
 pub fn record_user_without_scope(since: Instant) {
-    survivors::scopes_with_survivors()
-        .iter()
-        .for_each(|other| other.add_user_of_survivors(&SharingTest::default(), since, |_| true));
+    for scope in survivors::scopes_with_survivors() {
+        scope.add_user_of_survivors(&SharingTest::default(), since, UserKind::Test);
+    }
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum UserKind {
+    Test,
+    Group,
+}
+
+impl UserKind {
+    /// Whether such a user is added to an incident that has these users already. A group counts
+    /// only for the time of its hooks, and so only for the incidents during no test.
+    fn counts_after(self, earlier_users: &[SharingTest]) -> bool {
+        self == Self::Test || earlier_users.is_empty()
+    }
 }
 
 impl Scope {
-    /// Waits until the peers of this group are idle, and those that are dying are gone. A test that
-    /// has used them has caused no further incident then.
+    /// Waits until the peers of this group are idle, and those that are dying are gone. After that,
+    /// a test that has used them can cause no further incident.
     pub async fn wait_until_peers_idle(&self) {
-        let peers = self.0.peers.peers_to_stop(true);
-        exit_detection::wait_until_idle(&peers.iter().map(Arc::as_ref).collect::<Vec<_>>()).await;
+        let peers = self.0.peers.peers_to_stop(Survivors::Included);
+        let incarnations: Vec<_> = peers.iter().map(Arc::as_ref).collect();
+        exit_detection::wait_until_idle(&incarnations).await;
+
         io_thread::run(io_thread::read_pending_input()).await;
         for peer in peers.iter().filter(|peer| exit_detection::is_dying(peer)) {
             peer.lifecycle.wait_gone().await;
@@ -42,46 +62,25 @@ impl Scope {
     }
 
     /// Records this ending scope as a user of all peers that it could reach, and hands its own
-    /// survivors over to the executable. The peers `lent` may have been started for another test.
-    pub(super) async fn record_sharing_at_end(&self, lent: &[Arc<str>]) {
-        let (user, since) = (
-            user_of_group_peers(self.name(), self.incidents().policy()),
-            self.started_at(),
-        );
-        // A group counts only for the time of its hooks.
-        let is_group = self.incidents().is_open_to_tests();
-        let counts = |earlier: &[SharingTest]| !is_group || earlier.is_empty();
-        let mut others = survivors::scopes_with_survivors();
-        others.retain(|other| self.self_and_enclosing().all(|own| own.id() != other.id()));
-        if !others.is_empty() {
-            // Their peers may have printed a report that has not been read yet.
-            io_thread::run(io_thread::read_pending_input()).await;
-        }
-        others
-            .iter()
-            .for_each(|other| other.add_user_of_survivors(&user, since, counts));
-        for group in self.enclosing_scopes() {
-            group
-                .incidents()
-                .add_sharing_test(since, |_, earlier| counts(earlier).then(|| user.clone()));
-        }
-        let shared = [&self.needed_survivor_names(), lent].concat();
-        if !is_group {
-            let own = SharingTest {
-                policy: IncidentPolicy {
-                    is_strict: false,
-                    ..user.policy
-                },
-                ..user
-            };
-            self.incidents().add_sharing_test(since, |node, _| {
-                is_among(node, &shared).then(|| own.clone())
-            });
+    /// survivors over to the executable. The `loaned_peers` may have been started for another test.
+    pub(super) async fn record_sharing_at_end(&self, loaned_peers: &[Arc<str>]) {
+        let user = user_of_group_peers(self.name(), self.incidents().policy());
+        let kind = if self.incidents().is_open_to_tests() {
+            UserKind::Group
+        } else {
+            UserKind::Test
+        };
+        self.add_user_to_other_scopes(&user, kind).await;
+
+        let shared = [&self.needed_survivor_names(), loaned_peers].concat();
+        if kind == UserKind::Test {
+            let mut owner = user;
+            owner.policy.is_strict = false;
+            self.add_user_of_own_peers(&shared, || owner.clone());
             // The test that has borrowed the thread is unknown.
-            self.incidents().add_sharing_test(since, |node, _| {
-                is_among(node, lent).then(SharingTest::default)
-            });
+            self.add_user_of_own_peers(loaned_peers, SharingTest::default);
         }
+
         self.incidents().record_handover(OwnerHandover {
             at: Instant::now(),
             policy: root().incidents().policy(),
@@ -89,37 +88,71 @@ impl Scope {
         });
     }
 
-    /// The test may have nothing to do with these peers, so it cannot excuse their crashes. It is
+    /// Adds `user`, which stands for this scope, to the incidents of the survivors of other scopes,
+    /// and to those of its groups.
+    async fn add_user_to_other_scopes(&self, user: &SharingTest, kind: UserKind) {
+        let since = self.started_at();
+        let others = self.other_scopes_with_survivors();
+        if !others.is_empty() {
+            // Their peers may have printed a report that has not been read yet.
+            io_thread::run(io_thread::read_pending_input()).await;
+        }
+        for other in &others {
+            other.add_user_of_survivors(user, since, kind);
+        }
+
+        for group in self.enclosing_scopes() {
+            group
+                .incidents()
+                .add_sharing_test(since, |_, earlier_users| {
+                    kind.counts_after(earlier_users).then(|| user.clone())
+                });
+        }
+    }
+
+    /// Adds a user to the incidents of this scope's peers with these `names`.
+    fn add_user_of_own_peers(&self, names: &[Arc<str>], make_user: impl Fn() -> SharingTest) {
+        self.incidents()
+            .add_sharing_test(self.started_at(), |node, _| {
+                is_among(node, names).then(&make_user)
+            });
+    }
+
+    /// Adds `user`, which began at `since`, to the incidents of this scope's survivors.
+    ///
+    /// The user may have nothing to do with these peers, so it cannot excuse their crashes. It is
     /// strict only about the linked peers that were started meanwhile on a thread of no test, as in
     /// a pool.
-    fn add_user_of_survivors(
-        &self,
-        user: &SharingTest,
-        since: Instant,
-        counts: impl Fn(&[SharingTest]) -> bool,
-    ) {
-        let (peers, is_running) = (
-            self.0.peers.processes(),
-            self.is_test() && !self.has_ended(),
-        );
-        self.incidents().add_sharing_test(since, |node, earlier| {
-            let mut all = peers
+    fn add_user_of_survivors(&self, user: &SharingTest, since: Instant, kind: UserKind) {
+        let peers = self.0.peers.processes();
+        let is_running_test = self.is_test() && !self.has_ended();
+
+        let user_of_incident = |node: Option<&str>, earlier_users: &[SharingTest]| {
+            let linked_peer = peers
                 .iter()
                 .filter(|peer| peer.is_linked)
-                .map(|peer| &peer.incarnation.identity);
-            let linked = all.find(|peer| Some(&*peer.name) == node);
-            let is_private =
-                is_running && (node.is_none() || linked.is_some_and(|peer| peer.loan.is_none()));
-            let may_be_own = !self.is_test() && linked.is_some_and(|peer| peer.spawned_at >= since);
+                .map(|peer| &peer.incarnation.identity)
+                .find(|peer| Some(&*peer.name) == node);
+
+            // A running test shares only its unlinked peers and those on loan.
+            let is_private = is_running_test
+                && (node.is_none() || linked_peer.is_some_and(|peer| peer.loan.is_none()));
+            if is_private || !kind.counts_after(earlier_users) {
+                return None;
+            }
+
+            let may_be_started_for_user =
+                !self.is_test() && linked_peer.is_some_and(|peer| peer.spawned_at >= since);
             let policy = IncidentPolicy {
-                is_strict: user.policy.is_strict && may_be_own,
+                is_strict: user.policy.is_strict && may_be_started_for_user,
                 ..user.policy.inherited()
             };
-            (!is_private && counts(earlier)).then(|| SharingTest {
+            Some(SharingTest {
                 policy,
                 ..user.clone()
             })
-        });
+        };
+        self.incidents().add_sharing_test(since, user_of_incident);
     }
 }
 

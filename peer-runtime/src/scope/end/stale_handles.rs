@@ -10,8 +10,13 @@ use crate::scope::handle::Scope;
 use crate::state::handle::PeerHandle;
 use crate::state::peer_state::PeerState;
 
-/// Each stale handle, with a line of text that describes it.
-static STALE_HANDLES: Mutex<Vec<(Weak<PeerHandle>, String)>> = Mutex::new(Vec::new());
+struct StaleHandle {
+    handle: Weak<PeerHandle>,
+    /// The line that describes the handle in a report.
+    line: String,
+}
+
+static STALE_HANDLES: Mutex<Vec<StaleHandle>> = Mutex::new(Vec::new());
 
 impl Scope {
     /// Records the peers that were stopped when this scope ended but that still have a handle.
@@ -25,7 +30,8 @@ impl Scope {
                     peer.name(),
                     self.name()
                 );
-                STALE_HANDLES.lock().push((peer.downgrade(), line));
+                let handle = peer.downgrade();
+                STALE_HANDLES.lock().push(StaleHandle { handle, line });
             }
         }
     }
@@ -33,7 +39,7 @@ impl Scope {
 
 /// Returns a line of text for each peer that ended with its test and still has a handle.
 pub fn describe_stale_handles() -> Vec<String> {
-    let mut stale = STALE_HANDLES.lock();
-    stale.retain(|(handle, _)| handle.strong_count() > 0);
-    stale.iter().map(|(_, line)| line.clone()).collect()
+    let mut handles = STALE_HANDLES.lock();
+    handles.retain(|stale| stale.handle.strong_count() > 0);
+    handles.iter().map(|stale| stale.line.clone()).collect()
 }

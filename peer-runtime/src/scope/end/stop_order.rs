@@ -2,7 +2,8 @@
 //! OTP supervisor.
 //!
 //! A peer can depend on those whose start had returned before its own began. So it stops before
-//! those.
+//! those. Peers whose starts have all overlapped cannot depend on each other in this way, and stop
+//! together as a *batch*. The peers that are still starting stop first.
 
 use std::ops::Range;
 use std::pin::Pin;
@@ -17,60 +18,81 @@ use crate::control::peer::Peer;
 /// From the first poll of a start until it has returned its peer. `None` if it has not returned.
 pub(crate) type StartInterval = Option<Range<Instant>>;
 
-/// Passes the span of `start` to `record`.
+/// Wraps `start`, so that it passes its interval to `record` when it succeeds.
 pub(crate) fn record_start_interval(
     mut start: Start,
     record: impl FnOnce(&Peer, StartInterval) + Send + 'static,
 ) -> Start {
     Start::new(async move {
-        let (began, mut early, mut is_first) = (Instant::now(), None, true);
-        // The first poll never returns a peer. So joined starts overlap, even if one of them is
-        // very quick.
+        let began_at = Instant::now();
+        let mut is_first_poll = true;
+        let mut early_peer = None;
+
+        // The first poll never returns a peer, but keeps it for the second. So joined starts
+        // overlap, even if one of them is very quick.
         let started = std::future::poll_fn(|cx| {
-            match (
-                early
-                    .take()
-                    .unwrap_or_else(|| Pin::new(&mut start).poll(cx)),
-                std::mem::take(&mut is_first),
-            ) {
-                (ready @ Poll::Ready(Ok(_)), true) => {
-                    early = Some(ready);
+            if let Some(peer) = early_peer.take() {
+                return Poll::Ready(Ok(peer));
+            }
+
+            match Pin::new(&mut start).poll(cx) {
+                Poll::Ready(Ok(peer)) if is_first_poll => {
+                    early_peer = Some(peer);
                     cx.waker().wake_by_ref();
                     Poll::Pending
                 }
-                (polled, _) => polled,
+                polled => {
+                    is_first_poll = false;
+                    polled
+                }
             }
         });
-        started
-            .await
-            .inspect(|peer| record(peer, Some(began..Instant::now())))
+
+        let peer = started.await?;
+        record(&peer, Some(began_at..Instant::now()));
+        Ok(peer)
     })
 }
 
-/// Returns the sets of peers that stop together, in order.
-pub(crate) fn group_into_batches<T>(mut peers: Vec<(T, StartInterval)>) -> Vec<Vec<T>> {
-    let unfinished = peers
-        .extract_if(.., |(_, span)| span.is_none())
-        .map(|(peer, _)| peer)
-        .collect();
-    sort::by_key(&mut peers, |(_, span)| span.as_ref().map(|span| span.start));
-    // Each step has the time at which the first of its starts returned.
-    let mut steps: Vec<(Vec<T>, Instant)> = Vec::new();
-    for (peer, span) in peers
-        .into_iter()
-        .filter_map(|(peer, span)| Some((peer, span?)))
-    {
-        match steps.last_mut() {
-            Some((together, returned)) if span.start < *returned => {
-                together.push(peer);
-                *returned = span.end.min(*returned);
-            }
-            _ => steps.push((vec![peer], span.end)),
+/// Peers whose starts have overlapped.
+struct Batch<T> {
+    peers: Vec<T>,
+    /// When the first of their starts returned.
+    first_return: Instant,
+}
+
+/// Returns the batches of peers, in the order in which they stop.
+pub(crate) fn group_into_batches<T>(peers: Vec<(T, StartInterval)>) -> Vec<Vec<T>> {
+    let mut started = Vec::new();
+    let mut still_starting = Vec::new();
+    for (peer, interval) in peers {
+        match interval {
+            Some(interval) => started.push((peer, interval)),
+            None => still_starting.push(peer),
         }
     }
-    let all =
-        std::iter::once(unfinished).chain(steps.into_iter().rev().map(|(together, _)| together));
-    all.filter(|together| !together.is_empty()).collect()
+    sort::by_key(&mut started, |(_, interval)| interval.start);
+
+    let mut batches: Vec<Batch<T>> = Vec::new();
+    for (peer, interval) in started {
+        match batches.last_mut() {
+            Some(batch) if interval.start < batch.first_return => {
+                batch.peers.push(peer);
+                batch.first_return = batch.first_return.min(interval.end);
+            }
+            _ => batches.push(Batch {
+                peers: vec![peer],
+                first_return: interval.end,
+            }),
+        }
+    }
+
+    let mut stop_order = Vec::new();
+    if !still_starting.is_empty() {
+        stop_order.push(still_starting);
+    }
+    stop_order.extend(batches.into_iter().rev().map(|batch| batch.peers));
+    stop_order
 }
 
 #[cfg(test)]

@@ -20,6 +20,7 @@ use crate::verdicts::verdict::{IncidentJudgement, WarningReason};
 /// The scopes that have survivors, oldest first.
 static SCOPES_WITH_SURVIVORS: Mutex<Vec<Scope>> = Mutex::new(Vec::new());
 
+/// Records that `scope` has survivors. The root scope counts only if the harness will end it.
 pub(crate) fn register(scope: &Scope) {
     let mut scopes = SCOPES_WITH_SURVIVORS.lock();
     if (scope.is_test() || is_ended_by_harness())
@@ -48,10 +49,11 @@ pub fn has_survivors() -> bool {
 
 /// Returns the surviving peers that are not down, across all scopes.
 pub(crate) fn running_peers() -> impl Iterator<Item = Arc<Incarnation>> {
-    let all = scopes_with_survivors()
+    let survivors = scopes_with_survivors()
         .into_iter()
         .flat_map(|scope| scope.survivors());
-    all.map(|peer| peer.incarnation)
+    survivors
+        .map(|peer| peer.incarnation)
         .filter(|peer| !peer.lifecycle.is_down())
 }
 
@@ -93,11 +95,18 @@ impl UnlinkedExit {
     pub fn may_explain(&self, time: Instant) -> bool {
         let is_seen_as_error = self.exit.default_verdict_at(Instant::now())
             == IncidentJudgement::Warns(WarningReason::SeenOnlyAsError);
-        self.exit.may_explain_failure_at(time) || self.is_shared && is_seen_as_error
+        self.exit.may_explain_failure_at(time) || (self.is_shared && is_seen_as_error)
     }
 }
 
+/// A survivor of another test, with that test's scope.
+struct SharedSurvivor {
+    owner: Scope,
+    peer: ScopedProcess,
+}
+
 impl Scope {
+    /// Returns the survivors of this scope. In the root scope, every peer counts as one.
     fn survivors(&self) -> Vec<ScopedProcess> {
         if self.is_test() {
             self.0.peers.survivors()
@@ -109,61 +118,77 @@ impl Scope {
     /// Lets the linked peers that still have a handle survive this scope. Returns the names of
     /// those that are running.
     pub fn keep_held_peers_alive(&self) -> Vec<Arc<str>> {
-        let spared = if self.has_ended() {
-            Vec::new()
-        } else {
-            self.0.peers.keep_held_peers_alive()
-        };
-        if !spared.is_empty() {
+        if self.has_ended() {
+            return Vec::new();
+        }
+
+        let held_peers = self.0.peers.keep_held_peers_alive();
+        if !held_peers.is_empty() {
             register(self);
         }
-        spared
+
+        held_peers
             .iter()
             .filter(|peer| !peer.lifecycle.is_down())
             .map(|peer| Arc::clone(&peer.identity.name))
             .collect()
     }
 
-    /// Returns the survivors of other tests that this test may depend on, each with its scope. A
-    /// peer whose own test is still running may be private to that test, so it is left out if this
-    /// test has started the same program itself, unless it has gone down by itself.
-    fn survivors_of_other_tests(&self) -> Vec<(Self, ScopedProcess)> {
+    /// Returns the scopes that have survivors, except this scope and its groups.
+    pub(super) fn other_scopes_with_survivors(&self) -> Vec<Self> {
+        let mut others = scopes_with_survivors();
+        others.retain(|other| {
+            self.self_and_enclosing()
+                .all(|scope| scope.id() != other.id())
+        });
+        others
+    }
+
+    /// Returns the survivors of other tests that this test may depend on.
+    fn survivors_of_other_tests(&self) -> Vec<SharedSurvivor> {
         let mut shared = Vec::new();
-        let has_own = |other: &ScopedProcess| {
-            let mut own = self
-                .self_and_enclosing()
-                .flat_map(|scope| scope.0.peers.processes());
-            own.any(|own| {
-                own.incarnation.identity.nickname() == other.incarnation.identity.nickname()
-            })
-        };
-        for other in scopes_with_survivors()
-            .iter()
-            .filter(|other| self.self_and_enclosing().all(|own| own.id() != other.id()))
-        {
-            let counts = |peer: &ScopedProcess| match other.has_ended() {
-                true => peer.is_still_relevant(),
-                false if !peer.incarnation.lifecycle.is_down() => !has_own(peer),
-                false => peer.unexpected_exit().is_some_and(|exit| {
-                    peer.is_held || peer.is_still_relevant() && exit.at >= self.started_at()
-                }),
-            };
-            shared.extend(
-                other
-                    .survivors()
-                    .into_iter()
-                    .filter(counts)
-                    .map(|peer| (other.clone(), peer)),
-            );
+        for owner in self.other_scopes_with_survivors() {
+            for peer in owner.survivors() {
+                if self.may_depend_on(&peer, &owner) {
+                    let owner = owner.clone();
+                    shared.push(SharedSurvivor { owner, peer });
+                }
+            }
         }
         shared
+    }
+
+    /// Whether this test may depend on `peer`, which is a survivor of `owner`.
+    fn may_depend_on(&self, peer: &ScopedProcess, owner: &Self) -> bool {
+        if owner.has_ended() {
+            return peer.is_still_relevant();
+        }
+
+        // The owner is still running, so the peer may be private to it. That is assumed for a
+        // running peer if this test has started the same program itself.
+        if !peer.incarnation.lifecycle.is_down() {
+            return !self.has_started_same_program(peer);
+        }
+
+        // A peer that is down counts only if it has gone down by itself.
+        let Some(exit) = peer.unexpected_exit() else {
+            return false;
+        };
+        peer.is_held || (peer.is_still_relevant() && exit.at >= self.started_at())
+    }
+
+    fn has_started_same_program(&self, other: &ScopedProcess) -> bool {
+        let nickname = other.incarnation.identity.nickname();
+        self.self_and_enclosing()
+            .flat_map(|scope| scope.0.peers.processes())
+            .any(|peer| peer.incarnation.identity.nickname() == nickname)
     }
 
     /// The survivors of other tests that this test may depend on, in their current state.
     pub fn shared_peer_snapshots(&self) -> Vec<PeerSnapshot> {
         self.survivors_of_other_tests()
             .iter()
-            .map(|(_, peer)| PeerSnapshot::capture(&peer.incarnation))
+            .map(|shared| PeerSnapshot::capture(&shared.peer.incarnation))
             .collect()
     }
 
@@ -172,51 +197,52 @@ impl Scope {
     /// left out.
     pub fn shared_output(&self) -> Vec<Line> {
         let mut lines = Vec::new();
-        for (other, peer) in self.survivors_of_other_tests() {
-            let own = other
-                .0
-                .transcript
-                .logged_lines()
-                .into_iter()
-                .filter(|line| *line.node == *peer.incarnation.identity.name);
-            let from = peer
-                .incarnation
-                .lifecycle
-                .ready_at
-                .get()
-                .map_or(self.started_at(), |at| {
-                    self.test_started_at().max(*at).min(self.started_at())
-                });
-            lines.extend(own.filter_map(|line| {
-                let at = Some(other.started_at() + line.at).filter(|at| *at >= from)?;
-                Some(Line {
-                    at: at.saturating_duration_since(self.started_at()),
-                    is_shown: false,
-                    ..line
-                })
-            }));
+        for SharedSurvivor { owner, peer } in self.survivors_of_other_tests() {
+            let logged_lines = owner.0.transcript.logged_lines();
+            // A plain test may have begun before its scope. Lines from that time count only if the
+            // peer was ready by then.
+            let earliest = match peer.incarnation.lifecycle.ready_at.get() {
+                Some(ready_at) => self.test_started_at().max(*ready_at).min(self.started_at()),
+                None => self.started_at(),
+            };
+
+            for line in logged_lines {
+                let printed_at = owner.started_at() + line.at;
+                if *line.node == *peer.incarnation.identity.name && printed_at >= earliest {
+                    lines.push(Line {
+                        at: printed_at.saturating_duration_since(self.started_at()),
+                        is_shown: false,
+                        ..line
+                    });
+                }
+            }
         }
         lines
     }
 
     /// The exits of the peers that are not linked to this test, but that it may depend on.
     pub fn unlinked_exits(&self) -> Vec<UnlinkedExit> {
-        let own = self
-            .self_and_enclosing()
-            .flat_map(|scope| scope.0.peers.survivors())
-            .filter(|peer| !peer.is_linked);
-        let shared = self
-            .survivors_of_other_tests()
-            .into_iter()
-            .map(|(other, peer)| (peer, other.has_ended()));
-        let all = own.map(|peer| (peer, false)).chain(shared);
-        all.filter_map(|(peer, is_shared)| {
-            Some(UnlinkedExit {
-                exit: peer.unexpected_exit()?,
-                is_shared,
-            })
-        })
-        .collect()
+        let mut exits = Vec::new();
+        for scope in self.self_and_enclosing() {
+            for peer in scope.0.peers.survivors() {
+                if !peer.is_linked
+                    && let Some(exit) = peer.unexpected_exit()
+                {
+                    exits.push(UnlinkedExit {
+                        exit,
+                        is_shared: false,
+                    });
+                }
+            }
+        }
+
+        for SharedSurvivor { owner, peer } in self.survivors_of_other_tests() {
+            let is_shared = owner.has_ended();
+            if let Some(exit) = peer.unexpected_exit() {
+                exits.push(UnlinkedExit { exit, is_shared });
+            }
+        }
+        exits
     }
 
     pub(crate) fn has_ended(&self) -> bool {
@@ -231,9 +257,11 @@ impl Scope {
             .peers
             .retain_survivors(ScopedProcess::is_still_relevant);
         self.0.transcript.detach();
+
         // Shut the test network down only now. If a peer crashes while it is being stopped, the
         // report still needs the packet capture.
         self.network().end();
+
         if self.0.peers.survivors().is_empty()
             && self.incidents().unsettled().is_empty()
             && !self.are_resources_needed()

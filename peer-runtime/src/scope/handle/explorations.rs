@@ -43,8 +43,8 @@ impl Scope {
         self.add_comment(text);
     }
 
-    pub fn set_replay_attachment(&self, replayable: ReplayAttachment) {
-        *self.0.explorations.replay_attachment.lock() = Some(replayable);
+    pub fn set_replay_attachment(&self, attachment: ReplayAttachment) {
+        *self.0.explorations.replay_attachment.lock() = Some(attachment);
     }
 
     pub fn replay_attachment(&self) -> Option<ReplayAttachment> {

@@ -7,7 +7,6 @@ use std::time::Instant;
 
 use peer_base::util::mutex::Mutex;
 use peer_base::util::sort;
-use peer_node::diag::panic::PanicRecord;
 use peer_report::facts::labels::Labels;
 use peer_report::facts::line::Line;
 use peer_report::facts::timeline::BandSpan;
@@ -19,7 +18,7 @@ use crate::snapshot::PeerSnapshot;
 use crate::util::bounded_log::BoundedLog;
 use crate::verdicts::fault_band::FaultBand;
 
-/// The memory limit, in bytes, for the comments that a test adds with `peer::add_comment`.
+/// The memory limit, in bytes, for the comments that a test adds with `peer::comment`.
 const MAX_COMMENT_BYTES: usize = 1 << 20;
 /// The maximum number of fault bands (fault intervals on the timeline) that a test keeps. The
 /// oldest are dropped first.
@@ -70,23 +69,27 @@ impl Scope {
     /// Returns a name for the labels of a new cluster, which no label in this scope or its groups
     /// has yet.
     pub fn reserve_cluster_name(&self) -> String {
-        let labels = self.0.names.all().into_iter().filter_map(|id| id.label);
-        let mut taken: Vec<_> = labels
-            .filter_map(|label| Some(label.split_once('[')?.0.to_owned()))
-            .collect();
-        taken.extend(
-            self.0
-                .enclosing_scopes
-                .iter()
-                .flat_map(|outer| outer.0.records.cluster_names.lock().clone()),
-        );
-        let (mut own, mut name, mut number) =
-            (self.0.records.cluster_names.lock(), "cluster".to_owned(), 1);
-        while taken.contains(&name) || own.contains(&name) {
+        let mut taken = Vec::new();
+        for id in self.0.names.all() {
+            // The label of a member has the form `cluster[0]`.
+            if let Some(label) = id.label
+                && let Some((cluster, _)) = label.split_once('[')
+            {
+                taken.push(cluster.to_owned());
+            }
+        }
+        for group in self.enclosing_scopes() {
+            taken.extend_from_slice(&group.0.records.cluster_names.lock());
+        }
+
+        let mut reserved = self.0.records.cluster_names.lock();
+        let mut name = "cluster".to_owned();
+        let mut number = 1;
+        while taken.contains(&name) || reserved.contains(&name) {
             number += 1;
             name = format!("cluster{number}");
         }
-        own.push(name.clone());
+        reserved.push(name.clone());
         name
     }
 
@@ -131,8 +134,8 @@ impl Scope {
             .unwrap_or(self.started_at())
     }
 
-    pub fn set_test_started_at(&self, at: Instant) {
-        *self.0.records.test_started_at.lock() = Some(at);
+    pub fn set_test_started_at(&self, started_at: Instant) {
+        *self.0.records.test_started_at.lock() = Some(started_at);
     }
 
     pub fn panics(&self) -> &TestPanics {
@@ -159,10 +162,11 @@ impl Scope {
 
     /// The shared servers of this scope and of its groups.
     pub fn shared_servers(&self) -> SharedServers {
-        let mut all = SharedServers::default();
-        self.self_and_enclosing()
-            .for_each(|scope| all.extend(scope.0.records.shared_servers.lock().clone()));
-        all
+        let mut servers = SharedServers::default();
+        for scope in self.self_and_enclosing() {
+            servers.extend(scope.0.records.shared_servers.lock().clone());
+        }
+        servers
     }
 
     /// Stops or resumes the live display of the peers' output. The output is kept in either case.
@@ -186,11 +190,10 @@ impl Scope {
     pub fn add_fault_band(&self, band: &FaultBand) {
         let mut bands = self.0.records.fault_bands.lock();
         // A fault of several peers arrives once from each.
-        if !bands
-            .iter()
-            .next_back()
-            .is_some_and(|last| last.is_same_band(band))
-        {
+        let newest = bands.iter().next_back();
+        let is_repeated = newest.is_some_and(|newest| newest.is_same_band(band));
+        if !is_repeated {
+            // The limit is a number of bands, so each entry has size 1.
             bands.push(band.clone(), 1);
         }
     }
@@ -198,14 +201,8 @@ impl Scope {
     /// Returns the newest band that affects only this peer, which may belong to an enclosing group.
     pub fn last_fault_band_of(&self, node: &str) -> Option<FaultBand> {
         let of_scope = |scope: &Self| {
-            scope
-                .0
-                .records
-                .fault_bands
-                .lock()
-                .iter()
-                .rfind(|band| band.affects_only(node))
-                .cloned()
+            let bands = scope.0.records.fault_bands.lock();
+            bands.iter().rfind(|band| band.affects_only(node)).cloned()
         };
         self.self_and_enclosing()
             .filter_map(of_scope)
@@ -217,16 +214,10 @@ impl Scope {
     pub fn fault_bands(&self) -> Vec<BandSpan> {
         let mut spans = Vec::new();
         for scope in self.self_and_enclosing() {
-            spans.extend(
-                scope
-                    .0
-                    .records
-                    .fault_bands
-                    .lock()
-                    .iter()
-                    .filter_map(|band| band.span(self.started_at())),
-            );
+            let bands = scope.0.records.fault_bands.lock();
+            spans.extend(bands.iter().filter_map(|band| band.span(self.started_at())));
         }
+
         sort::by_key(&mut spans, |span| span.at);
         spans
     }
@@ -251,35 +242,30 @@ impl Scope {
         self.0.records.attachments.lock().clone()
     }
 
-    /// Records a panic from a thread of this scope, for the report. Returns false if the caller
-    /// must print the panic.
-    pub(in crate::scope) fn capture_panic(
-        &self,
-        record: &PanicRecord,
-        prints_if_live: bool,
-    ) -> bool {
-        let is_printed = prints_if_live && self.0.transcript.is_live();
-        self.0.records.panics.add(record, is_printed) && !is_printed
-    }
-
     /// Returns the output of the peers of this scope and of the scopes in `others`, merged by time
-    /// with the panics of this scope's threads. If `last` is true, later panics are printed instead
-    /// of recorded.
-    pub fn collect_output(&self, others: &[Self], last: bool) -> Vec<Line> {
-        self.collect_newest_output(others, last, usize::MAX)
+    /// with the panics of this scope's threads. If `is_final` is true, this scope's output is
+    /// freed, and later panics are printed instead of recorded.
+    pub fn collect_output(&self, others: &[Self], is_final: bool) -> Vec<Line> {
+        self.collect_newest_output(others, is_final, usize::MAX)
     }
 
-    /// Like [`collect_output`](Self::output), but reads and returns only the `newest` lines.
-    pub fn collect_newest_output(&self, others: &[Self], last: bool, newest: usize) -> Vec<Line> {
+    /// Like [`Self::collect_output`], but reads and returns only the newest `max_lines` lines.
+    pub fn collect_newest_output(
+        &self,
+        others: &[Self],
+        is_final: bool,
+        max_lines: usize,
+    ) -> Vec<Line> {
         let mut lines = self.0.transcript.logged_lines_with(
             others.iter().map(|other| &*other.0.transcript),
-            last,
-            newest,
+            is_final,
+            max_lines,
         );
-        lines.extend(self.0.records.panics.take_lines(last));
+        lines.extend(self.0.records.panics.take_lines(is_final));
+
         // The sort is stable, so lines with the same timestamp keep their order.
         sort::by_key(&mut lines, |line| line.at);
-        lines.drain(..lines.len().saturating_sub(newest));
+        lines.drain(..lines.len().saturating_sub(max_lines));
         lines.shrink_to_fit();
         lines
     }

@@ -1,4 +1,13 @@
 //! Ends the scope of a test: stops its peers, and releases its ports, its directory and its hosts.
+//!
+//! A stop has four steps. Each covers all scopes that end together:
+//!
+//! 1. The crashes that have begun run their course, and the peers become idle.
+//! 2. The scopes close, which fails all waits in them, and paused peers resume.
+//! 3. The peers stop in batches, in the reverse order of their starts.
+//! 4. Their hosts and ports are released.
+//!
+//! The directory is cleaned up later, when the verdict is known.
 
 use std::io;
 use std::path::PathBuf;
@@ -14,6 +23,7 @@ use crate::control::peer::Peer;
 use crate::control::task::leaks;
 use crate::hosts::HostLease;
 use crate::scope::end::stop_order;
+use crate::scope::peers::Survivors;
 use crate::state::exit_detection;
 use crate::state::incarnation::Incarnation;
 
@@ -24,19 +34,32 @@ const SCOPE_END_TIMEOUT: Duration = Duration::from_secs(10);
 /// A future that completes when the peers may take no more time to stop.
 pub(in crate::scope) type StopDeadlineFuture<'a> = Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
 
+/// Why the peers of a scope stop.
+#[derive(Clone, Copy)]
+pub(in crate::scope) enum StopCause<'a> {
+    /// The scope ends for the reason `why`. Its survivors keep running.
+    ScopeEnded { why: &'a str },
+    /// The executable is exiting, so all peers stop.
+    RunEnded,
+}
+
 impl Scope {
     /// Removes the scope's directory if the test has passed. Returns the path if the directory is
     /// kept instead. The directory is never removed while a peer that outlives the scope needs it.
     /// Call this after the linked peers have ended.
-    pub fn clean_up_unless_needed(&self, passed: bool) -> io::Result<Option<PathBuf>> {
-        let own = &self.0.resources.priv_dir;
+    pub fn clean_up_unless_needed(&self, has_passed: bool) -> io::Result<Option<PathBuf>> {
         if !self.are_resources_needed() {
-            return self.clean_up(passed);
+            return self.clean_up(has_passed);
         }
-        if !passed {
-            own.keep();
+
+        let directory = &self.0.resources.priv_dir;
+        if !has_passed {
+            directory.keep();
         }
-        Ok(own.created_path().filter(|_| own.is_kept()))
+        match directory.created_path() {
+            Some(path) if directory.is_kept() => Ok(Some(path)),
+            _ => Ok(None),
+        }
     }
 
     /// Returns whether the scope's directory and ports are still needed. They are if a peer that
@@ -49,13 +72,10 @@ impl Scope {
     /// Returns the names of the peers that outlive the scope, and are still running or can be
     /// restarted.
     pub(in crate::scope) fn needed_survivor_names(&self) -> Vec<Arc<str>> {
-        let needed = self
-            .0
-            .peers
-            .survivors()
+        let survivors = self.0.peers.survivors();
+        survivors
             .into_iter()
-            .filter(|peer| peer.is_held || !peer.incarnation.lifecycle.is_down());
-        needed
+            .filter(|peer| peer.is_held || !peer.incarnation.lifecycle.is_down())
             .map(|peer| Arc::clone(&peer.incarnation.identity.name))
             .collect()
     }
@@ -65,217 +85,233 @@ impl Scope {
         !self.0.peers.host_leases().is_empty()
     }
 
-    /// Like [`clear`](Self::clear), but does not keep the directory for surviving peers.
-    pub fn clean_up(&self, passed: bool) -> io::Result<Option<PathBuf>> {
-        let cleaned = self.0.cleanups.run(passed);
+    /// Like [`Self::clean_up_unless_needed`], but does not keep the directory for surviving peers.
+    pub fn clean_up(&self, has_passed: bool) -> io::Result<Option<PathBuf>> {
+        let cleanups_result = self.0.cleanups.run(has_passed);
         self.0.resources.ports.release_all();
-        let own = &self.0.resources.priv_dir;
-        let leases = self.0.peers.host_leases();
-        // The path of the local directory is needed only to find the corresponding directories on
-        // other hosts. Without such hosts, skip `plan`, which would needlessly choose a name for a
-        // directory that has none yet.
-        let here = if leases.is_empty() {
-            None
-        } else {
-            own.planned_path()
-        };
-        let keeps = (!passed || own.is_kept()) && leases.iter().any(HostLease::has_own_dir);
-        let there: Vec<_> = here
-            .iter()
-            .flat_map(|here| {
-                leases
-                    .iter()
-                    .filter_map(|lease| lease.clean_up_directory(here, keeps))
-            })
-            .collect();
-        let kept = self
-            .0
-            .resources
-            .end(!passed)?
-            .or_else(|| there.into_iter().next());
-        if kept.is_some() {
-            Ok(kept)
-        } else {
-            cleaned.map(|()| None)
+
+        let kept_remotely = self.clean_up_remote_directories(has_passed);
+        let kept_locally = self.0.resources.end(!has_passed)?;
+
+        // The path of a kept directory takes precedence over the error of a cleanup.
+        if let Some(path) = kept_locally.or(kept_remotely) {
+            return Ok(Some(path));
         }
+        cleanups_result?;
+        Ok(None)
     }
 
-    /// Calls `cleanup` when the scope is cleared, with whether its owner has passed.
+    /// Removes or keeps the scope's directories on other hosts. Returns the location of the first
+    /// one that is kept.
+    fn clean_up_remote_directories(&self, has_passed: bool) -> Option<PathBuf> {
+        let leases = self.0.peers.host_leases();
+        if leases.is_empty() {
+            // `planned_path` would needlessly choose a name for a directory that has none yet.
+            return None;
+        }
+
+        // The directories on the hosts are named after the local one.
+        let directory = &self.0.resources.priv_dir;
+        let local_path = directory.planned_path()?;
+        let keep =
+            (!has_passed || directory.is_kept()) && leases.iter().any(HostLease::has_own_dir);
+
+        let mut first_kept = None;
+        for lease in &leases {
+            let location = lease.clean_up_directory(&local_path, keep);
+            first_kept = first_kept.or(location);
+        }
+        first_kept
+    }
+
+    /// Calls `cleanup` when the scope is cleaned up. Its argument says whether the owner has
+    /// passed.
     pub fn at_end(&self, cleanup: impl FnOnce(bool) + Send + 'static) {
         self.0.cleanups.add(Box::new(cleanup));
     }
 
-    /// Runs the cleanups of a scope whose directory has another lifetime, unless a surviving peer
-    /// may need them to wait.
-    pub fn run_cleanups(&self, passed: bool) -> io::Result<()> {
+    /// Runs the cleanups, but leaves the directory. Does nothing while a surviving peer may need
+    /// what the cleanups remove.
+    pub fn run_cleanups(&self, has_passed: bool) -> io::Result<()> {
         if self.are_resources_needed() {
             Ok(())
         } else {
-            self.0.cleanups.run(passed)
+            self.0.cleanups.run(has_passed)
         }
     }
 
     /// Waits until the peers that have begun to exit are gone, so that all their crashes are
     /// recorded. In a test, this covers only the linked peers.
     pub async fn wait_for_pending_crashes(&self) {
-        for peer in self.0.peers.find_exiting(!self.is_test()).await {
+        let survivors = if self.is_test() {
+            Survivors::Excluded
+        } else {
+            Survivors::Included
+        };
+        for peer in self.0.peers.find_exiting(survivors).await {
             peer.lifecycle.wait_gone().await;
         }
     }
 
-    /// Stops the linked peers of these scopes, which end for the reason `why`. Without a reason,
-    /// the executable is exiting, and all peers stop.
+    /// Stops the peers of these scopes, and kills those that are left when `too_late` completes.
     pub(in crate::scope) async fn stop_peers(
         scopes: &[&Self],
-        why: Option<&str>,
+        cause: StopCause<'_>,
         too_late: &mut StopDeadlineFuture<'_>,
     ) {
-        Self::prepare_stop(scopes, why.is_none(), too_late).await;
+        let survivors = match cause {
+            StopCause::ScopeEnded { .. } => Survivors::Excluded,
+            StopCause::RunEnded => Survivors::Included,
+        };
+        Self::record_stop(scopes, survivors, too_late).await;
+        Self::let_peers_settle(scopes, survivors, too_late).await;
+
         for scope in scopes {
-            match why {
-                Some(why) => scope.close(why).await,
-                None => scope.incidents().begin_last_stop(),
+            match cause {
+                StopCause::ScopeEnded { why } => scope.close(why).await,
+                StopCause::RunEnded => scope.incidents().begin_last_stop(),
             }
             // A peer may need another one in order to stop.
             for peer in scope.0.peers.all() {
                 peer.current().resume_if_paused().await;
             }
         }
+
         let peers: Vec<_> = scopes
             .iter()
-            .flat_map(|scope| scope.0.peers.with_start_intervals(why.is_none()))
+            .flat_map(|scope| scope.0.peers.with_start_intervals(survivors))
             .collect();
-        peers
-            .iter()
-            .for_each(|(peer, _)| peer.handle.before_final_stop());
-        for together in stop_order::group_into_batches(peers) {
-            stop_together(&together, too_late).await;
+        for (peer, _) in &peers {
+            peer.handle.before_final_stop();
         }
+        for batch in stop_order::group_into_batches(peers) {
+            stop_together(&batch, too_late).await;
+        }
+
         for scope in scopes {
-            // Any start that outlasts this deadline fails, because the scope has ended.
-            run_until_deadline(
-                too_late,
-                io_thread::within(
-                    Deadline::after(SCOPE_END_TIMEOUT),
-                    scope.0.peers.wait_for_pending_starts(),
-                ),
-            )
-            .await;
-            remove_hosts(
-                scope
-                    .0
-                    .peers
-                    .all()
-                    .into_iter()
-                    .filter(|peer| peer.current().lifecycle.is_down()),
-            )
-            .await;
-            scope.0.transcript.flush();
-            if !scope.are_resources_needed() {
-                scope.0.resources.ports.release_all();
-            }
+            scope.release_after_stop(too_late).await;
+        }
+    }
+
+    /// Waits for the starts in progress, and then releases the hosts and ports that no peer needs.
+    async fn release_after_stop(&self, too_late: &mut StopDeadlineFuture<'_>) {
+        // Any start that outlasts this deadline fails, because the scope has ended.
+        let deadline = Deadline::after(SCOPE_END_TIMEOUT);
+        let pending_starts = io_thread::within(deadline, self.0.peers.wait_for_pending_starts());
+        run_until_deadline(too_late, pending_starts).await;
+
+        let peers = self.0.peers.all().into_iter();
+        remove_hosts(peers.filter(|peer| peer.current().lifecycle.is_down())).await;
+
+        self.0.transcript.flush();
+        if !self.are_resources_needed() {
+            self.0.resources.ports.release_all();
         }
     }
 
     /// Refuses further starts, fails all waits, and heals the network.
     async fn close(&self, why: &str) {
-        // If the scope is ended more than once, the first reason is kept.
-        self.0
-            .peers
-            .close(|| drop(self.0.end_reason.set(why.to_owned())));
+        self.0.peers.close(|| {
+            // If the scope is ended more than once, the first reason is kept.
+            let _ = self.0.end_reason.set(why.to_owned());
+        });
         self.0.mailboxes.close(&self.ended_message());
+
+        let barriers = &self.0.barriers;
         for node in self.0.peers.running_nodes() {
             let name = &node.identity.name;
-            self.0
-                .barriers
-                .waits_of_node(name)
-                .iter()
-                .for_each(|_| self.incidents().record_broken_wait(name));
+            for _wait in barriers.waits_of_node(name) {
+                self.incidents().record_broken_wait(name);
+            }
         }
-        self.0
-            .barriers
-            .close(&format!("{}: {why}", self.ended_message()));
+        barriers.close(&format!("{}: {why}", self.ended_message()));
+
         self.network().heal_at_end().await;
     }
 
-    /// Prepares one stop of the peers of these scopes. It lets the crashes that have begun run
-    /// their course, so that the stop neither hides them nor takes the blame.
-    async fn prepare_stop(
+    /// Records when the stop begins, and which peers it does not affect. It lets the crashes that
+    /// have begun run their course, so that the stop neither hides them nor takes the blame.
+    async fn record_stop(
         scopes: &[&Self],
-        with_survivors: bool,
+        survivors: Survivors,
         too_late: &mut StopDeadlineFuture<'_>,
     ) {
         // First ask which peers are exiting, and only then read the clock. The query skips peers
         // that are already down. If the clock were read first, a peer could go down between the two
-        // steps. It would be missing from `ending` although it exited after `since`, so its crash
-        // would be blamed on the end of the scope.
+        // steps. The query would miss it although it exited after `since`, so its crash would be
+        // blamed on the end of the scope.
         let queries: Vec<_> = scopes
             .iter()
-            .map(|scope| scope.0.peers.find_exiting(with_survivors))
+            .map(|scope| scope.0.peers.find_exiting(survivors))
             .collect();
         let since = Instant::now();
-        for (scope, ending) in scopes.iter().zip(queries) {
+
+        for (scope, query) in scopes.iter().zip(queries) {
             // The end of the scope did not cause the crashes of the peers that were already
             // exiting, nor those of the peers that outlive it.
-            let ending = run_until_deadline(too_late, ending)
-                .await
-                .unwrap_or_default();
-            let spared = scope
-                .0
-                .peers
-                .survivors()
-                .into_iter()
-                .filter(|_| !with_survivors);
-            let spared = spared
-                .map(|peer| peer.incarnation)
-                .inspect(|peer| scope.incidents().exempt_from_teardown(&peer.identity.name));
-            let others = ending.into_iter().chain(spared);
-            scope.incidents().record_stop(
-                since,
-                others.map(|peer| Arc::clone(&peer.identity.name)).collect(),
-            );
-        }
-        let stopping = || {
-            scopes
+            let exiting = run_until_deadline(too_late, query).await;
+            let mut unaffected = exiting.unwrap_or_default();
+            if survivors == Survivors::Excluded {
+                for survivor in scope.0.peers.survivors() {
+                    let peer = survivor.incarnation;
+                    scope.incidents().exempt_from_teardown(&peer.identity.name);
+                    unaffected.push(peer);
+                }
+            }
+
+            let names = unaffected
                 .iter()
-                .flat_map(|scope| scope.0.peers.peers_to_stop(with_survivors))
-        };
-        let running: Vec<_> = stopping().collect();
+                .map(|peer| Arc::clone(&peer.identity.name));
+            scope.incidents().record_stop(since, names.collect());
+        }
+    }
+
+    /// Waits until the peers that will stop have finished their work, and then records that their
+    /// end is requested.
+    async fn let_peers_settle(
+        scopes: &[&Self],
+        survivors: Survivors,
+        too_late: &mut StopDeadlineFuture<'_>,
+    ) {
+        let running: Vec<_> = scopes
+            .iter()
+            .flat_map(|scope| scope.0.peers.peers_to_stop(survivors))
+            .collect();
         let peers: Vec<&Incarnation> = running.iter().map(Arc::as_ref).collect();
         run_until_deadline(too_late, exit_detection::wait_for_detached_calls(&peers)).await;
         run_until_deadline(too_late, exit_detection::wait_until_idle(&peers)).await;
-        // From now on, the stop may explain what the peers print.
-        stopping().for_each(|peer| peer.record_end_request());
+
+        // From now on, the stop may explain what the peers print. The peers are listed again,
+        // because they may have changed during the waits.
+        for scope in scopes {
+            for peer in scope.0.peers.peers_to_stop(survivors) {
+                peer.record_end_request();
+            }
+        }
     }
 }
 
 /// Stops these peers according to their shutdown policies, and kills those that are not gone when
 /// `too_late` completes.
 async fn stop_together(peers: &[Peer], too_late: &mut StopDeadlineFuture<'_>) {
-    let longest = peers
+    let longest_grace = peers
         .iter()
         .map(|peer| peer.current().identity.grace_period())
         .filter(|grace| *grace != UNLIMITED)
-        .max();
-    let deadline = Deadline::after(
-        longest
-            .unwrap_or_default()
-            .saturating_add(SCOPE_END_TIMEOUT),
-    );
-    peers
-        .iter()
-        .for_each(|peer| peer.current().lifecycle.end_with_scope());
-    if run_until_deadline(
-        too_late,
-        io_thread::within(deadline, wait_until_all_gone(peers)),
-    )
-    .await
-    .flatten()
-    .is_none()
-    {
-        peers
-            .iter()
-            .for_each(|peer| peer.current().lifecycle.abandon_with_scope());
+        .max()
+        .unwrap_or_default();
+    let deadline = Deadline::after(longest_grace.saturating_add(SCOPE_END_TIMEOUT));
+
+    for peer in peers {
+        peer.current().lifecycle.end_with_scope();
+    }
+    let all_gone = io_thread::within(deadline, wait_until_all_gone(peers));
+    let gone_in_time = run_until_deadline(too_late, all_gone).await.flatten();
+
+    if gone_in_time.is_none() {
+        for peer in peers {
+            peer.current().lifecycle.abandon_with_scope();
+        }
         wait_until_all_gone(peers).await;
     }
 }
@@ -305,13 +341,16 @@ async fn wait_until_all_gone(peers: &[Peer]) {
 /// Concurrently removes the hosts that were created for these peers. Do not pass running peers,
 /// which still need their hosts.
 async fn remove_hosts(peers: impl Iterator<Item = Peer>) {
-    let elsewhere = peers
-        .map(|peer| peer.current())
-        .filter(|peer| peer.identity.host_lease().is_some());
-    let leaving: Vec<_> = elsewhere
-        .map(|peer| io_thread::spawn(leaks::remove_host(peer)))
-        .collect();
-    for left in leaving {
-        let _ = left.await; // If the task panicked, there is nothing left to wait for.
+    let mut removals = Vec::new();
+    for peer in peers {
+        let incarnation = peer.current();
+        if incarnation.identity.host_lease().is_some() {
+            removals.push(io_thread::spawn(leaks::remove_host(incarnation)));
+        }
+    }
+
+    for removal in removals {
+        // If the task panicked, there is nothing left to wait for.
+        let _ = removal.await;
     }
 }
