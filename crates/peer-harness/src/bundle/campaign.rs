@@ -21,28 +21,32 @@ pub(crate) fn write_summary(
     campaign: &Campaign,
     directory: &Path,
 ) -> Result<PathBuf, BundleWriteError> {
-    let write = || {
-        for (shrunk, page) in campaign
-            .findings
-            .iter()
-            .filter_map(|it| it.settled().zip(it.bundle.as_ref()))
-        {
-            // The user may have removed the bundle.
-            if !page.with_file_name(SHRUNK_FILE).exists() && page.exists() {
-                shrunk.files().iter().try_for_each(|(name, text)| {
-                    write_atomically(&page.with_file_name(name), &secrets::mask(text))
-                })?;
-            }
-        }
-        write_atomically(&directory.join(JSON_FILE), &campaign.json().line())?;
-        write_atomically(&directory.join(page::FILE), &page::of_campaign(campaign))
-    };
-    write().map_err(|error| BundleWriteError::Campaign(directory.to_owned(), error))?;
+    write_files(campaign, directory)
+        .map_err(|error| BundleWriteError::Campaign(directory.to_owned(), error))?;
     Ok(directory.join(page::FILE))
 }
 
-/// A reader finds either the old text or the new one, even if this process is killed.
+fn write_files(campaign: &Campaign, directory: &Path) -> io::Result<()> {
+    for finding in &campaign.findings {
+        // The user may have removed the bundle.
+        if let Some(shrunk) = finding.settled()
+            && let Some(page) = &finding.bundle
+            && !page.with_file_name(SHRUNK_FILE).exists()
+            && page.exists()
+        {
+            for (name, text) in &shrunk.files() {
+                write_atomically(&page.with_file_name(name), &secrets::mask(text))?;
+            }
+        }
+    }
+
+    write_atomically(&directory.join(JSON_FILE), &campaign.json().line())?;
+    write_atomically(&directory.join(page::FILE), &page::of_campaign(campaign))
+}
+
+/// Replaces `file`. A reader finds the old text or the new one, even if this process is killed.
 pub(crate) fn write_atomically(file: &Path, text: &str) -> io::Result<()> {
-    let new = file.with_extension("new");
-    fs::write(&new, text).and_then(|()| fs::rename(new, file))
+    let temporary = file.with_extension("new");
+    fs::write(&temporary, text)?;
+    fs::rename(temporary, file)
 }

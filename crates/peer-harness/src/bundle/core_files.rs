@@ -6,12 +6,14 @@
 //! `PEER_DUMP_CORES=1`.
 
 use std::fs::{self, File};
-use std::io::Read;
+use std::io::{self, Read};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use object::{NativeEndian, elf};
 use peer_base::diag::reason::Reason;
-use peer_base::util::setting;
+use peer_base::util::{search_path, setting};
 use peer_report::facts::files::Core;
 use peer_runtime::os;
 use peer_runtime::snapshot::file_search::FileSearchInfo;
@@ -26,29 +28,27 @@ pub(super) const COPY_CORES_VARIABLE: &str = "PEER_DUMP_CORES";
 /// How many leading bytes of a core file are searched for its ELF notes, which follow the program
 /// headers.
 const MAX_NOTE_SEARCH_BYTES: u64 = 4 << 20;
+/// The position of the field `e_type` in an ELF header.
+const ELF_TYPE_BYTES: Range<usize> = 16..18;
+/// In the `NT_PRPSINFO` note, the process id follows the state, the flags and the owner.
+const PRPSINFO_PID_OFFSET: usize = 24;
 
 /// Looks for the core file of `node`. Returns `None` unless the node was killed by a signal that
 /// dumps core. `seen` lists the core files that were already found in the test's directories.
 pub(crate) fn find(node: &FileSearchInfo, seen: &[PathBuf]) -> Option<Core> {
-    let dumps =
+    let may_have_core =
         matches!(node.state, PeerState::Down(Reason::Killed(signal)) if os::dumps_core(signal));
-    let pid = node.pid.filter(|_| dumps)?;
+    if !may_have_core {
+        return None;
+    }
+    let pid = node.pid?;
     let pattern = &os::core_pattern()?;
-    let folder = node
-        .directory
-        .join(Path::new(pattern).parent().unwrap_or(Path::new("")));
-    let is_new = |file: fs::Metadata| {
-        file.is_file() && file.modified().is_ok_and(|at| at >= node.modified_since)
-    };
-    let new = fs::read_dir(folder)
-        .into_iter()
-        .flatten()
-        .flatten()
-        .filter(|file| file.metadata().is_ok_and(is_new));
-    let path = new
-        .map(|file| file.path())
+
+    let pattern_folder = Path::new(pattern).parent().unwrap_or(Path::new(""));
+    let path = files_modified_since(&node.directory.join(pattern_folder), node.modified_since)
         .chain(seen.iter().cloned())
         .find(|path| is_core_of(path, pid));
+
     let program = resolve_program(&node.program);
     let command = match &path {
         Some(path) => Ok(format!(
@@ -56,7 +56,10 @@ pub(crate) fn find(node: &FileSearchInfo, seen: &[PathBuf]) -> Option<Core> {
             shell_quote(&program),
             shell_quote(path)
         )),
-        None => explain_missing_core(pattern, pid, getrlimit(Resource::Core).current != Some(0)),
+        None => {
+            let is_enabled = getrlimit(Resource::Core).current != Some(0);
+            explain_missing_core(pattern, pid, is_enabled)
+        }
     };
     Some(Core {
         node: node.name.clone(),
@@ -66,6 +69,16 @@ pub(crate) fn find(node: &FileSearchInfo, seen: &[PathBuf]) -> Option<Core> {
     })
 }
 
+fn files_modified_since(folder: &Path, since: SystemTime) -> impl Iterator<Item = PathBuf> {
+    let is_new_file = move |metadata: fs::Metadata| {
+        metadata.is_file() && metadata.modified().is_ok_and(|modified| modified >= since)
+    };
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    entries
+        .filter(move |entry| entry.metadata().is_ok_and(is_new_file))
+        .map(|entry| entry.path())
+}
+
 /// Copies the core file and its executable to `cores/<number>` in the bundle, if `PEER_DUMP_CORES`
 /// is set.
 pub(crate) fn copy_if_enabled(
@@ -73,31 +86,40 @@ pub(crate) fn copy_if_enabled(
     bundle: &Path,
     number: usize,
 ) -> Result<(), BundleWriteError> {
-    let Some(path) = core
-        .path
-        .as_ref()
-        .filter(|_| setting::is_on(COPY_CORES_VARIABLE))
-    else {
+    let Some(path) = &core.path else {
         return Ok(());
     };
+    if !setting::is_on(COPY_CORES_VARIABLE) {
+        return Ok(());
+    }
+
     let folder = bundle.join(format!("cores/{number}"));
-    // A core file is readable only by its owner, and `fs::copy` would preserve that. Create a new
-    // file instead, so that the copy gets the same permissions as the rest of the bundle.
-    let copy =
-        |from, to| std::io::copy(&mut File::open(from)?, &mut File::create(folder.join(to))?);
-    let copied = fs::create_dir_all(&folder).and_then(|()| copy(path, "core"));
-    let copied = copied.and_then(|_| copy(&core.program, "executable"));
-    copied
-        .map(drop)
-        .map_err(|error| BundleWriteError::Core(path.clone(), error))
+    let copy = || {
+        fs::create_dir_all(&folder)?;
+        copy_content(path, &folder.join("core"))?;
+        copy_content(&core.program, &folder.join("executable"))
+    };
+    copy().map_err(|error| BundleWriteError::Core(path.clone(), error))
 }
 
+/// Copies into a new file, which gets the same permissions as the rest of the bundle. A core file
+/// is readable only by its owner, and `fs::copy` would preserve that.
+fn copy_content(from: &Path, to: &Path) -> io::Result<()> {
+    io::copy(&mut File::open(from)?, &mut File::create(to)?)?;
+    Ok(())
+}
+
+/// For a process whose core file was not found, returns the command that opens its core dump
+/// anyway, or the reason why there is none. `is_enabled` says whether the limit allows core files.
 fn explain_missing_core(pattern: &str, pid: u32, is_enabled: bool) -> Result<String, String> {
-    match pattern
+    if !is_enabled {
+        return Err("none; run the tests after `ulimit -c unlimited`".to_owned());
+    }
+
+    let handler = pattern
         .strip_prefix(['|', '@'])
-        .and_then(|handler| handler.split_whitespace().next())
-    {
-        _ if !is_enabled => Err("none; run the tests after `ulimit -c unlimited`".to_owned()),
+        .and_then(|command| command.split_whitespace().next());
+    match handler {
         Some(handler) if handler.contains("systemd") => Ok(format!("coredumpctl gdb {pid}")),
         Some(handler) => Err(format!(
             "passed to `{handler}`; to get a core file instead, run \
@@ -111,36 +133,35 @@ fn explain_missing_core(pattern: &str, pid: u32, is_enabled: bool) -> Result<Str
 
 /// Whether these first bytes of a file are an ELF header of type `ET_CORE`.
 pub(super) fn has_core_header(head: &[u8]) -> bool {
-    head.starts_with(b"\x7fELF") && head.get(16..18) == Some(&elf::ET_CORE.to_ne_bytes())
+    head.starts_with(b"\x7fELF") && head.get(ELF_TYPE_BYTES) == Some(&elf::ET_CORE.to_ne_bytes())
 }
 
 /// Whether `path` is the core file of process `pid`. This reads the process id from the
 /// `NT_PRPSINFO` note, because nodes may share a directory and the file name may not contain the
 /// id.
 fn is_core_of(path: &Path, pid: u32) -> bool {
-    let note = [&elf::NT_PRPSINFO.to_ne_bytes()[..], b"CORE\0\0\0\0"].concat();
-    // In the `NT_PRPSINFO` note, the process id follows 24 bytes that hold the state, the flags and
-    // the owner.
-    let is_it = |bytes: &[u8]| bytes.starts_with(&note) && bytes.ends_with(&pid.to_ne_bytes());
-    let head = |bytes| {
-        let mut head = Vec::new();
-        File::open(path)
-            .and_then(|file| file.take(bytes).read_to_end(&mut head))
-            .map(|_| head)
-            .unwrap_or_default()
-    };
-    has_core_header(&head(size_of::<elf::FileHeader64<NativeEndian>>() as u64))
-        && head(MAX_NOTE_SEARCH_BYTES)
-            .windows(note.len() + 24 + size_of::<u32>())
-            .any(is_it)
+    let header_bytes = size_of::<elf::FileHeader64<NativeEndian>>() as u64;
+    let header = read_head(path, header_bytes).unwrap_or_default();
+    if !has_core_header(&header) {
+        return false;
+    }
+
+    // The note's type and padded name come right before its content.
+    let note_start = [&elf::NT_PRPSINFO.to_ne_bytes()[..], b"CORE\0\0\0\0"].concat();
+    let pid = pid.to_ne_bytes();
+    let head = read_head(path, MAX_NOTE_SEARCH_BYTES).unwrap_or_default();
+    head.windows(note_start.len() + PRPSINFO_PID_OFFSET + pid.len())
+        .any(|window| window.starts_with(&note_start) && window.ends_with(&pid))
+}
+
+fn read_head(path: &Path, max_bytes: u64) -> io::Result<Vec<u8>> {
+    let mut head = Vec::new();
+    File::open(path)?.take(max_bytes).read_to_end(&mut head)?;
+    Ok(head)
 }
 
 fn resolve_program(program: &Path) -> PathBuf {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let found = std::env::split_paths(&path)
-        .map(|folder| folder.join(program))
-        .find(|path| path.is_file());
-    found
+    search_path::find_file(&search_path::current(), program)
         .or_else(|| std::path::absolute(program).ok())
         .unwrap_or_default()
 }

@@ -13,7 +13,8 @@ pub(crate) enum BundleWriteError {
     )]
     NoDirectory,
     #[error(
-        "cannot write the test's failure bundle to `{0}`: {1}; set {DUMP_DIR_VARIABLE} to another directory"
+        "cannot write the test's failure bundle to `{0}`: {1}; set {DUMP_DIR_VARIABLE} to another \
+         directory"
     )]
     Bundle(PathBuf, io::Error),
     #[error("cannot update the bundle of `{0}`: {1}")]

@@ -23,9 +23,8 @@ pub(super) fn open_nonblocking(path: &Path) -> io::Result<File> {
 /// Reads the next [`CHUNK_BYTES`] bytes.
 pub(super) fn read_chunk(file: &File) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::with_capacity(CHUNK_BYTES as usize);
-    file.take(CHUNK_BYTES)
-        .read_to_end(&mut bytes)
-        .map(|_| bytes)
+    file.take(CHUNK_BYTES).read_to_end(&mut bytes)?;
+    Ok(bytes)
 }
 
 /// Reads a `part` of a file for its copy. Also returns whether secrets were masked in it.
@@ -55,15 +54,20 @@ pub(super) fn is_binary(path: &Path) -> bool {
         .is_ok_and(|head| head.contains(&0))
 }
 
-/// Compares two files. Their times would not do, because they miss a write within the clock tick of
-/// a copy.
-pub(super) fn are_equal(a: &Path, b: &Path) -> io::Result<bool> {
-    let (a, b) = (open_nonblocking(a)?, open_nonblocking(b)?);
+/// Compares the contents of two files. Their modification times would miss a write that happened
+/// in the same clock tick as the copy.
+pub(super) fn are_equal(left: &Path, right: &Path) -> io::Result<bool> {
+    let left = open_nonblocking(left)?;
+    let right = open_nonblocking(right)?;
+
     loop {
-        match (read_chunk(&a)?, read_chunk(&b)?) {
-            (a, b) if a != b => return Ok(false),
-            (a, _) if a.is_empty() => return Ok(true),
-            _ => {}
+        let left_chunk = read_chunk(&left)?;
+        let right_chunk = read_chunk(&right)?;
+        if left_chunk != right_chunk {
+            return Ok(false);
+        }
+        if left_chunk.is_empty() {
+            return Ok(true);
         }
     }
 }

@@ -19,60 +19,52 @@ pub(crate) fn append_entry(entry: &IndexEntry<'_>) -> Result<(), BundleWriteErro
     let Some(path) = setting::read_text(SUMMARY_VARIABLE) else {
         return Ok(());
     };
+
     let attempt = if entry.attempt.is_empty() {
         String::new()
     } else {
         format!(" on {}", entry.attempt)
     };
-    let what = match entry.verdict {
+    let result = match entry.verdict {
         "passed" => return Ok(()),
         "flaky" => format!("is **flaky**: it passed{attempt}"),
         "skipped" => format!("was skipped: {}", code_span(entry.headline)),
         _ => format!("**failed**{attempt}: {}", code_span(entry.headline)),
     };
     let line = format!(
-        "- {} in {} {what}\n",
+        "- {} in {} {result}\n",
         code_span(entry.name),
         code_span(&run_directory::executable_name())
     );
-    let written = File::options()
-        .append(true)
-        .create(true)
-        .open(&path)
-        .and_then(|mut file| {
-            if file.metadata()?.len() > MAX_SUMMARY_BYTES {
-                return Err(io::Error::other("GitHub accepts only 1 MiB"));
-            }
-            // Append the line in a single write, because other tests append to the same file.
-            file.write_all(line.as_bytes())
-        });
-    written.map_err(|error| BundleWriteError::JobSummary {
+
+    append_line(&path, &line).map_err(|error| BundleWriteError::JobSummary {
         path,
         variable: SUMMARY_VARIABLE,
         error,
     })
 }
 
+fn append_line(path: &str, line: &str) -> io::Result<()> {
+    let mut file = File::options().append(true).create(true).open(path)?;
+    if file.metadata()?.len() > MAX_SUMMARY_BYTES {
+        return Err(io::Error::other("GitHub accepts only 1 MiB"));
+    }
+
+    // Append the line in a single write, because other tests append to the same file.
+    file.write_all(line.as_bytes())
+}
+
 /// Formats `text` as a Markdown code span, so that no character acts as markup. The delimiter is
 /// longer than any run of backticks in the text.
 fn code_span(text: &str) -> String {
-    let longest = text
-        .split(|c| c != '`')
-        .map(str::len)
-        .max()
-        .unwrap_or_default();
-    let (fence, space) = (
-        "`".repeat(longest + 1),
-        if longest > 0 || text.is_empty() {
-            " "
-        } else {
-            ""
-        },
-    );
-    format!(
-        "{fence}{space}{}{space}{fence}",
-        text.replace(['\n', '\r'], " ")
-    )
+    let backtick_runs = text.split(|c| c != '`');
+    let longest_run = backtick_runs.map(str::len).max().unwrap_or_default();
+    let fence = "`".repeat(longest_run + 1);
+
+    let needs_padding = longest_run > 0 || text.is_empty();
+    let padding = if needs_padding { " " } else { "" };
+    let text = text.replace(['\n', '\r'], " ");
+    format!("{fence}{padding}{text}{padding}{fence}")
 }
 
 #[cfg(test)]

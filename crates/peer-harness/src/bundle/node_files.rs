@@ -8,11 +8,15 @@
 //! `other-files/NODE/` has the files elsewhere that changed while the node ran, if the node has
 //! them open for writing or its `args` or `env` name them. A directory there is only listed.
 //! Characters that an upload refuses are percent-encoded, so `db:7000` becomes `db%3A7000`.
+//!
+//! All candidates are listed first. They are then copied, the most useful ones first, within limits
+//! for their number, their size and the time. A file that is left out gets an entry that says why.
 
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::ffi::OsStr;
 use std::fs::{self, File, Metadata};
 use std::io::{self, Write};
+use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -25,7 +29,7 @@ use peer_runtime::os;
 use peer_runtime::resources::{is_link_to_moved_dir, untrusted_links};
 use peer_runtime::snapshot::file_search::FileSearchInfo;
 use peer_runtime::state::peer_state::PeerState;
-use peer_runtime::util::files::{FetchedFile, is_log};
+use peer_runtime::util::files::is_log;
 
 use super::{core_files, file_contents, run_directory};
 
@@ -85,88 +89,90 @@ struct FileToCopy {
     metadata: Metadata,
 }
 
+struct FolderToList {
+    source: PathBuf,
+    bundle_path: String,
+}
+
+/// The bytes of a file that go into the bundle.
+struct FilePart {
+    range: Range<u64>,
+    /// Says which part this is, unless it is the whole file.
+    note: Option<String>,
+}
+
 impl StagedNodeFiles {
     /// Copies the directories of a test and of its groups, and the files that `nodes` write outside
-    /// these directories. The `shared` directories have the data of all tests, so only their logs
-    /// are copied.
+    /// these directories. The `shared_dirs` have the data of all tests, so only their logs are
+    /// copied.
     pub(crate) fn copy(
-        own: Option<PathBuf>,
-        groups: impl Iterator<Item = PathBuf>,
-        shared: BTreeSet<PathBuf>,
+        test_dir: Option<PathBuf>,
+        group_dirs: impl Iterator<Item = PathBuf>,
+        shared_dirs: BTreeSet<PathBuf>,
         nodes: &[FileSearchInfo],
     ) -> Self {
-        let mut files = Self::default();
-        let groups = groups
-            .zip(1..)
-            .map(|(directory, number)| (directory, format!("group-files/{number}")));
-        let folders: VecDeque<_> = own
-            .map(|own| (own, "files".to_owned()))
-            .into_iter()
-            .chain(groups)
-            .collect();
-        let entries = folders.iter().flat_map(|(folder, _)| {
-            fs::read_dir(folder)
-                .into_iter()
-                .flatten()
-                .flatten()
-                .take(MAX_LISTED_ENTRIES)
-        });
-        let moved = entries
-            .map(|entry| entry.path())
-            .filter(|path| is_link_to_moved_dir(path));
-        let roots = folders
-            .iter()
-            .map(|(folder, _)| folder.clone())
-            .chain(moved);
-        let roots: Vec<PathBuf> = roots
-            .filter_map(|folder| folder.canonicalize().ok())
-            .collect();
-        let mut found = files.list_files(folders);
-        let shared = shared
-            .into_iter()
-            .zip(1..)
-            .map(|(directory, number)| (directory, format!("shared-logs/{number}")));
-        let is_in_logs = |file: &Path| {
-            file.parent()
-                .is_some_and(|it| it.ends_with("log") || it.ends_with("logs"))
-        };
-        let all = Self::default().list_files(shared.collect()).into_iter();
-        found.extend(all.filter(|file| is_log(&file.source) || is_in_logs(&file.source)));
-        let elsewhere: BTreeSet<_> = nodes.iter().flat_map(changed_directories).collect();
-        for directory in elsewhere
-            .into_iter()
-            .filter(|it| !roots.iter().any(|root| it.starts_with(root)))
-        {
-            // Do not copy this directory: it may be `HOME` or `/tmp`, and contain unrelated files.
-            files.leave_out(
-                directory,
-                0,
-                "this directory is outside `priv_dir()`, so only its open files are copied",
-            );
+        let mut folders = numbered_folders("group-files", group_dirs);
+        if let Some(source) = test_dir {
+            folders.push_front(FolderToList {
+                source,
+                bundle_path: "files".to_owned(),
+            });
         }
+        let roots = canonical_roots(&folders);
+
+        let mut files = Self::default();
+        let mut found = files.list_files(folders);
+        found.extend(list_shared_logs(shared_dirs));
+        files.leave_out_other_directories(nodes, &roots);
+        files.add_files_elsewhere(&mut found, nodes);
+        files.leave_out_unchanged(&mut found, nodes);
+
+        let binary_files = files.copy_all(found);
+        sort::by_key(&mut files.entries, |entry| {
+            (binary_files.contains(&entry.source), entry.source.clone())
+        });
+        files
+    }
+
+    /// Mentions the directories outside `roots` that the nodes have changed. They are not copied,
+    /// because they may be `HOME` or `/tmp`, and contain unrelated files.
+    fn leave_out_other_directories(&mut self, nodes: &[FileSearchInfo], roots: &[PathBuf]) {
+        let changed: BTreeSet<_> = nodes.iter().flat_map(changed_directories).collect();
+        for directory in changed {
+            if !roots.iter().any(|root| directory.starts_with(root)) {
+                self.leave_out(
+                    directory,
+                    0,
+                    "this directory is outside `priv_dir()`, so only its open files are copied",
+                );
+            }
+        }
+    }
+
+    /// Adds to `found` the other files that local nodes have written, and the files of the nodes on
+    /// other hosts.
+    fn add_files_elsewhere(&mut self, found: &mut Vec<FileToCopy>, nodes: &[FileSearchInfo]) {
         let mut known: HashSet<_> = found
             .iter()
             .map(|file| device_and_inode(&file.metadata))
             .collect();
         let deadline = Deadline::after(COPY_TIMEOUT);
+
         for node in nodes {
-            match node.pid {
-                Some(pid) => found.extend(
-                    files_written_by(node, pid)
-                        .filter(|file| known.insert(device_and_inode(&file.metadata))),
-                ),
-                None => match files.download_from_host(node, deadline) {
+            if let Some(pid) = node.pid {
+                for file in files_written_by(node, pid) {
+                    let is_new = known.insert(device_and_inode(&file.metadata));
+                    if is_new {
+                        found.push(file);
+                    }
+                }
+            } else {
+                match self.download_from_host(node, deadline) {
                     Ok(fetched) => found.extend(fetched),
-                    Err(why) => files.leave_out(node.name.clone().into(), 0, why),
-                },
+                    Err(why) => self.leave_out(node.name.clone().into(), 0, why),
+                }
             }
         }
-        files.leave_out_unchanged(&mut found, nodes);
-        let data = files.copy_all(found);
-        sort::by_key(&mut files.entries, |entry| {
-            (data.contains(&entry.source), entry.source.clone())
-        });
-        files
     }
 
     /// Leaves out the files that are still as the option `files` has copied them.
@@ -180,17 +186,18 @@ impl StagedNodeFiles {
                 Some((device_and_inode(&copy.metadata().ok()?), original))
             })
             .collect();
+
         let deadline = Deadline::after(COPY_TIMEOUT);
         let is_unchanged = |file: &mut FileToCopy| {
-            let is_compared =
-                file.metadata.len() <= MAX_FILE_BYTES && !deadline.remaining().is_zero();
-            let original = originals
-                .get(&device_and_inode(&file.metadata))
-                .filter(|_| is_compared);
+            if file.metadata.len() > MAX_FILE_BYTES || deadline.remaining().is_zero() {
+                return false;
+            }
+            let original = originals.get(&device_and_inode(&file.metadata));
             original.is_some_and(|original| {
                 file_contents::are_equal(original, &file.read_path).unwrap_or(false)
             })
         };
+
         for file in found.extract_if(.., is_unchanged) {
             self.leave_out(
                 file.source,
@@ -212,185 +219,202 @@ impl StagedNodeFiles {
             .remote_directory
             .as_ref()
             .ok_or_else(|| missing("reached through a command prefix"))?;
-        let here = run_directory::create_unique_dir(&run_directory::create()?, ".fetched")?;
-        self.download_dirs.push(here.clone());
-        let files =
-            threads::block_on(io_thread::within(deadline, lease.fetch_files(directory))).flatten();
+        let download_dir = run_directory::create_unique_dir(&run_directory::create()?, ".fetched")?;
+        self.download_dirs.push(download_dir.clone());
+
+        let fetch = io_thread::within(deadline, lease.fetch_files(directory));
+        let fetched = threads::block_on(fetch)
+            .flatten()
+            .ok_or_else(|| missing("which did not send them in time"))?;
+
         let mut found = Vec::new();
-        for FetchedFile {
-            path,
-            size,
-            content,
-        } in files.ok_or_else(|| missing("which did not send them in time"))?
-        {
-            let (source, path) = (directory.join(&path), PathBuf::from(path));
-            match content {
-                _ if path.ancestors().any(is_secret) => {
-                    self.leave_out(source, size, "may hold a secret")
-                }
-                Err(why) => self.leave_out(source, size, why),
-                Ok(bytes) => {
-                    if (bytes.len() as u64) < size {
-                        self.leave_out(
-                            source.clone(),
-                            size,
-                            format!("all but the last {} bytes", bytes.len()),
-                        );
-                    }
-                    let readable = here.join(found.len().to_string());
-                    // After a kill, this copy stays in the directory that CI uploads.
-                    fs::write(
-                        &readable,
-                        secrets::known().mask_file(&bytes, 0..bytes.len()),
-                    )?;
-                    let parts: Vec<String> = path.iter().map(encode_file_name).collect();
-                    let path = format!(
-                        "host-files/{}/{}",
-                        encode_file_name(node.name.as_ref()),
-                        parts.join("/")
-                    );
-                    found.push(FileToCopy {
-                        source,
-                        metadata: readable.metadata()?,
-                        read_path: readable,
-                        bundle_path: path,
-                    });
-                }
+        for file in fetched {
+            let relative_path = PathBuf::from(file.path);
+            let source = directory.join(&relative_path);
+            if relative_path.ancestors().any(is_secret) {
+                self.leave_out(source, file.size, "may hold a secret");
+                continue;
             }
+
+            let bytes = match file.content {
+                Ok(bytes) => bytes,
+                Err(why) => {
+                    self.leave_out(source, file.size, why);
+                    continue;
+                }
+            };
+            if (bytes.len() as u64) < file.size {
+                let omitted = format!("all but the last {} bytes", bytes.len());
+                self.leave_out(source.clone(), file.size, omitted);
+            }
+
+            // Mask this copy, too: after a kill, it stays in the directory that CI uploads.
+            let read_path = download_dir.join(found.len().to_string());
+            fs::write(
+                &read_path,
+                secrets::known().mask_file(&bytes, 0..bytes.len()),
+            )?;
+            found.push(FileToCopy {
+                source,
+                bundle_path: node_bundle_path("host-files", node, relative_path.iter()),
+                metadata: read_path.metadata()?,
+                read_path,
+            });
         }
         Ok(found)
     }
 
     /// Lists files breadth first. The number of entries is limited, and a depth-first walk could
     /// use them all on one large data directory and miss the log of another node.
-    fn list_files(&mut self, mut folders: VecDeque<(PathBuf, String)>) -> Vec<FileToCopy> {
-        let (mut found, mut listed) = (Vec::new(), 0);
-        while let Some((folder, path)) = folders.pop_front() {
-            let share =
-                (MAX_LISTED_ENTRIES - listed).div_ceil(if folders.is_empty() { 1 } else { 2 });
-            let entries =
-                fs::read_dir(&folder).map_err(|error| self.leave_out(folder.clone(), 0, error));
-            let mut entries = entries.into_iter().flatten().flatten();
+    fn list_files(&mut self, mut folders: VecDeque<FolderToList>) -> Vec<FileToCopy> {
+        let mut found = Vec::new();
+        let mut remaining = MAX_LISTED_ENTRIES;
+
+        while let Some(folder) = folders.pop_front() {
+            let mut entries = match fs::read_dir(&folder.source) {
+                Ok(entries) => entries.flatten(),
+                Err(error) => {
+                    self.leave_out(folder.source, 0, error);
+                    continue;
+                }
+            };
+
+            // A folder leaves half of the remaining entries to the folders that are waiting.
+            let share = if folders.is_empty() {
+                remaining
+            } else {
+                remaining.div_ceil(2)
+            };
             for entry in entries.by_ref().take(share) {
-                listed += 1;
-                let (source, path) = (
-                    entry.path(),
-                    format!("{path}/{}", encode_file_name(&entry.file_name())),
-                );
+                remaining -= 1;
+                let source = entry.path();
+                if is_secret(&source) {
+                    self.leave_out(source, 0, "may hold a secret");
+                    continue;
+                }
+
+                let name = encode_file_name(&entry.file_name());
+                let bundle_path = format!("{}/{name}", folder.bundle_path);
                 match entry.metadata() {
-                    _ if is_secret(&source) => self.leave_out(source, 0, "may hold a secret"),
                     Ok(metadata) if metadata.is_dir() || is_link_to_moved_dir(&source) => {
-                        folders.push_back((source, path))
+                        folders.push_back(FolderToList {
+                            source,
+                            bundle_path,
+                        });
                     }
                     Ok(metadata) if metadata.is_file() => found.push(FileToCopy {
                         read_path: source.clone(),
                         source,
-                        bundle_path: path,
+                        bundle_path,
                         metadata,
                     }),
-                    // Skip a relative symlink to a directory, such as the short alias of a node's
-                    // directory. The walk reaches the link's target anyway.
-                    Ok(_)
-                        if source.is_dir()
-                            && fs::read_link(&source)
-                                .is_ok_and(|to| to.is_relative() && !to.starts_with("..")) => {}
-                    Ok(_) => match fs::read_link(&source) {
-                        Ok(to) => {
-                            self.leave_out(source, 0, format!("a link to `{}`", to.display()))
-                        }
-                        Err(_) => self.leave_out(source, 0, "a socket, a pipe or a device"),
-                    },
+                    Ok(_) => self.leave_out_special_file(source),
                     Err(error) => self.leave_out(source, 0, error),
                 }
             }
+
             if entries.next().is_some() {
-                self.leave_out(
-                    folder,
-                    0,
-                    format!("too many entries: only the first {share} are listed"),
-                );
+                let why = format!("too many entries: only the first {share} are listed");
+                self.leave_out(folder.source, 0, why);
             }
         }
         found
     }
 
-    /// Copies logs first and data files last, and small files before large ones. Large logs get
-    /// equal shares of the byte budget. Returns the data files.
+    /// Leaves out an entry that is neither a regular file nor a directory.
+    fn leave_out_special_file(&mut self, source: PathBuf) {
+        let Ok(target) = fs::read_link(&source) else {
+            self.leave_out(source, 0, "a socket, a pipe or a device");
+            return;
+        };
+
+        // A relative symlink to a directory, such as the short alias of a node's directory, needs
+        // no entry. The walk reaches the link's target anyway.
+        let is_alias = source.is_dir() && target.is_relative() && !target.starts_with("..");
+        if !is_alias {
+            self.leave_out(source, 0, format!("a link to `{}`", target.display()));
+        }
+    }
+
+    /// Copies logs first and binary files last, and small files before large ones. Returns the
+    /// source paths of the binary files.
     fn copy_all(&mut self, mut found: Vec<FileToCopy>) -> HashSet<PathBuf> {
         if found.is_empty() {
             return HashSet::new();
         }
+
         for file in take_excess(&mut found) {
-            self.leave_out(
-                file.source,
-                file.metadata.len(),
-                format!("a bundle has at most {MAX_COPIED_FILES} files"),
-            );
+            let why = format!("a bundle has at most {MAX_COPIED_FILES} files");
+            self.leave_out(file.source, file.metadata.len(), why);
         }
-        let data: HashSet<_> = found
+
+        let binary_files: HashSet<_> = found
             .iter()
-            .filter(|it| file_contents::is_binary(&it.read_path))
-            .map(|it| it.source.clone())
+            .filter(|file| file_contents::is_binary(&file.read_path))
+            .map(|file| file.source.clone())
             .collect();
+        let is_binary = |file: &FileToCopy| binary_files.contains(&file.source);
         found.sort_by_cached_key(|file| {
-            (
-                data.contains(&file.source),
-                !is_log(&file.source),
-                file.metadata.len(),
-            )
+            (is_binary(file), !is_log(&file.source), file.metadata.len())
         });
-        let logs = found
+        let log_count = found
             .iter()
-            .filter(|file| is_log(&file.source) && !data.contains(&file.source))
+            .filter(|file| is_log(&file.source) && !is_binary(file))
             .count();
+
         // If the run directory cannot be created, there will be no bundle. The report shows that
         // error.
-        let Ok(run) = run_directory::create() else {
-            return data;
-        };
-        let budget = copy_budget(&run);
-        let (deadline, mut room) = (Deadline::after(COPY_TIMEOUT), budget);
-        for (number, file) in found.into_iter().enumerate() {
-            // Divide the remaining budget into one share for each remaining log, plus one share for
-            // all files that are not logs.
-            let limit = MAX_FILE_BYTES.min(room / (logs.saturating_sub(number) as u64 + 1));
-            let copied = if deadline.remaining().is_zero() {
-                Err(io::Error::other(format!(
-                    "copying took more than {}",
-                    timeouts::format_duration(COPY_TIMEOUT)
-                )))
-            } else {
-                self.copy_one(&file, limit)
-            };
-            let (source, bytes) = (file.source, file.metadata.len());
-            match copied {
+        if let Ok(run) = run_directory::create() {
+            let copied_bytes = self.copy_within_budget(found, log_count, copy_budget(&run));
+            // Ignore write errors: their only effect is that later bundles get a larger budget.
+            let _ = record_copied_bytes(&run, copied_bytes);
+        }
+        binary_files
+    }
+
+    /// Copies `files`, of which the first `log_count` are logs. Large logs get equal shares of the
+    /// `budget`. Returns how many bytes of it were used.
+    fn copy_within_budget(&mut self, files: Vec<FileToCopy>, log_count: usize, budget: u64) -> u64 {
+        let deadline = Deadline::after(COPY_TIMEOUT);
+        let mut copied_bytes = 0;
+
+        for (index, file) in files.into_iter().enumerate() {
+            let bytes = file.metadata.len();
+            if deadline.remaining().is_zero() {
+                let timeout = timeouts::format_duration(COPY_TIMEOUT);
+                self.leave_out(
+                    file.source,
+                    bytes,
+                    format!("copying took more than {timeout}"),
+                );
+                continue;
+            }
+
+            // Each remaining log gets one share, and all other files together get one more.
+            let shares = log_count.saturating_sub(index) as u64 + 1;
+            let limit = MAX_FILE_BYTES.min((budget - copied_bytes) / shares);
+            match self.copy_one(&file, limit) {
                 Ok(note) => {
-                    room -= bytes.min(limit);
+                    copied_bytes += bytes.min(limit);
                     self.entries.push(FileEntry {
-                        source,
+                        source: file.source,
                         bytes,
                         path: Some(file.bundle_path),
                         note,
                     });
                 }
-                Err(why) => self.leave_out(source, bytes, why),
+                Err(why) => self.leave_out(file.source, bytes, why),
             }
         }
-        // Ignore write errors: their only effect is that later bundles get a larger budget.
-        let ledger = File::options()
-            .append(true)
-            .create(true)
-            .open(run.join(COPIED_BYTES_FILE));
-        let _ = ledger
-            .and_then(|mut ledger| ledger.write_all(format!("{}\n", budget - room).as_bytes()));
-        data
+        copied_bytes
     }
 
     /// Copies at most `limit` bytes of the file. Returns a note if the copy is truncated or masked.
     fn copy_one(&mut self, file: &FileToCopy, limit: u64) -> io::Result<Option<String>> {
         untrusted_links::check_path(&file.read_path)?;
         let from = file_contents::open_nonblocking(&file.read_path)?;
-        let (head, bytes) = (file_contents::read_chunk(&from)?, file.metadata.len());
+        let head = file_contents::read_chunk(&from)?;
+
         if core_files::has_core_header(&head) {
             self.core_files.push(file.source.clone());
             return Err(io::Error::other(format!(
@@ -401,45 +425,36 @@ impl StagedNodeFiles {
         if is_secret(&file.source) || String::from_utf8_lossy(&head).contains("PRIVATE KEY-----") {
             return Err(io::Error::other("may hold a secret"));
         }
-        let (start, note) = match bytes.saturating_sub(limit) {
-            0 => (0, None),
-            _ if limit == 0 || head.contains(&0) => {
-                return Err(io::Error::other(format!(
-                    "too large: the file exceeds the limit of {limit} bytes"
-                )));
-            }
-            // Keep the start of an Erlang crash dump, which has the crash reason and the process
-            // list.
-            _ if head.starts_with(b"=erl_crash_dump") => {
-                (0, Some(format!("only the first {limit} bytes")))
-            }
-            excess => (excess, Some(format!("only the last {limit} bytes"))),
-        };
-        let to = match &self.staging_dir {
-            Some(staging) => staging.join(&file.bundle_path),
-            None => self
-                .staging_dir
-                .insert(run_directory::create_unique_dir(
-                    &run_directory::create()?,
-                    ".files",
-                )?)
-                .join(&file.bundle_path),
-        };
-        to.parent().map_or(Ok(()), fs::create_dir_all)?;
-        let (copy, has_secrets) =
-            file_contents::read_masked(from, start..start + bytes.min(limit))?;
-        // Remove a partial copy, because on a full disk the report needs the space. Return the copy
-        // error even if the removal fails.
-        File::create_new(&to)?
-            .write_all(&copy)
-            .inspect_err(|_| drop(fs::remove_file(&to)))?;
-        let masked = has_secrets.then(|| "secrets are masked".to_owned());
-        Ok(note
-            .into_iter()
-            .chain(masked)
-            .reduce(|a, b| format!("{a}; {b}")))
+        let part = choose_part(&head, file.metadata.len(), limit)?;
+
+        let to = self.get_or_create_staging_dir()?.join(&file.bundle_path);
+        if let Some(parent) = to.parent() {
+            fs::create_dir_all(parent)?;
+        }
+        let (content, has_secrets) = file_contents::read_masked(from, part.range)?;
+        if let Err(error) = File::create_new(&to)?.write_all(&content) {
+            // Remove a partial copy, because on a full disk the report needs the space. Return the
+            // copy error even if the removal fails.
+            let _ = fs::remove_file(&to);
+            return Err(error);
+        }
+
+        Ok(match part.note {
+            Some(note) if has_secrets => Some(format!("{note}; secrets are masked")),
+            None if has_secrets => Some("secrets are masked".to_owned()),
+            note => note,
+        })
     }
 
+    fn get_or_create_staging_dir(&mut self) -> io::Result<&Path> {
+        let directory = match self.staging_dir.take() {
+            Some(directory) => directory,
+            None => run_directory::create_unique_dir(&run_directory::create()?, ".files")?,
+        };
+        Ok(self.staging_dir.insert(directory))
+    }
+
+    /// Records for the report that `source` is not copied. `bytes` is its size, or 0 if unknown.
     fn leave_out(&mut self, source: PathBuf, bytes: u64, why: impl ToString) {
         self.entries.push(FileEntry {
             source,
@@ -453,55 +468,140 @@ impl StagedNodeFiles {
         let Some(staging) = &self.staging_dir else {
             return Ok(());
         };
-        fs::read_dir(staging)?
-            .flatten()
-            .try_for_each(|entry| fs::rename(entry.path(), bundle.join(entry.file_name())))
+        for entry in fs::read_dir(staging)?.flatten() {
+            fs::rename(entry.path(), bundle.join(entry.file_name()))?;
+        }
+        Ok(())
     }
 }
 
 impl Drop for StagedNodeFiles {
     fn drop(&mut self) {
-        // Ignore errors: leftovers are removed later, together with the run directory.
-        self.staging_dir
-            .iter()
-            .chain(&self.download_dirs)
-            .for_each(|directory| drop(fs::remove_dir_all(directory)));
+        for directory in self.staging_dir.iter().chain(&self.download_dirs) {
+            // Ignore errors: leftovers are removed later, together with the run directory.
+            let _ = fs::remove_dir_all(directory);
+        }
+    }
+}
+
+/// Gives the directories the bundle paths `<parent>/1`, `<parent>/2` and so on.
+fn numbered_folders(
+    parent: &str,
+    directories: impl Iterator<Item = PathBuf>,
+) -> VecDeque<FolderToList> {
+    directories
+        .zip(1..)
+        .map(|(source, number)| FolderToList {
+            source,
+            bundle_path: format!("{parent}/{number}"),
+        })
+        .collect()
+}
+
+/// Returns the canonical paths of `folders`, and of the moved directories to which they have links.
+fn canonical_roots(folders: &VecDeque<FolderToList>) -> Vec<PathBuf> {
+    let mut roots = Vec::new();
+    for folder in folders {
+        roots.push(folder.source.clone());
+
+        let Ok(entries) = fs::read_dir(&folder.source) else {
+            continue;
+        };
+        let paths = entries
+            .flatten()
+            .take(MAX_LISTED_ENTRIES)
+            .map(|entry| entry.path());
+        roots.extend(paths.filter(|path| is_link_to_moved_dir(path)));
+    }
+
+    roots
+        .iter()
+        .filter_map(|root| root.canonicalize().ok())
+        .collect()
+}
+
+/// Lists the logs in these directories. Their other files get no entry in the report.
+fn list_shared_logs(directories: BTreeSet<PathBuf>) -> Vec<FileToCopy> {
+    let folders = numbered_folders("shared-logs", directories.into_iter());
+    let mut files = StagedNodeFiles::default().list_files(folders);
+
+    let is_log_folder = |folder: &Path| folder.ends_with("log") || folder.ends_with("logs");
+    files.retain(|file| is_log(&file.source) || file.source.parent().is_some_and(is_log_folder));
+    files
+}
+
+/// Chooses at most `limit` bytes of a file that begins with `head`. Fails if no part is useful.
+fn choose_part(head: &[u8], size: u64, limit: u64) -> io::Result<FilePart> {
+    if size <= limit {
+        return Ok(FilePart {
+            range: 0..size,
+            note: None,
+        });
+    }
+
+    let is_binary = head.contains(&0);
+    if limit == 0 || is_binary {
+        return Err(io::Error::other(format!(
+            "too large: the file exceeds the limit of {limit} bytes"
+        )));
+    }
+
+    // The start of an Erlang crash dump has the crash reason and the process list.
+    if head.starts_with(b"=erl_crash_dump") {
+        Ok(FilePart {
+            range: 0..limit,
+            note: Some(format!("only the first {limit} bytes")),
+        })
+    } else {
+        Ok(FilePart {
+            range: size - limit..size,
+            note: Some(format!("only the last {limit} bytes")),
+        })
     }
 }
 
 /// How many bytes an attempt may copy.
 fn copy_budget(run: &Path) -> u64 {
-    let copied: u64 = fs::read_to_string(run.join(COPIED_BYTES_FILE))
-        .unwrap_or_default()
-        .lines()
-        .flat_map(str::parse::<u64>)
-        .sum();
+    let records = fs::read_to_string(run.join(COPIED_BYTES_FILE)).unwrap_or_default();
+    let copied: u64 = records.lines().flat_map(str::parse::<u64>).sum();
+    let budget = RUN_BUDGET_BYTES
+        .saturating_sub(copied)
+        .clamp(MIN_BUDGET_BYTES, MAX_BUNDLE_BYTES);
+
     let free = rustix::fs::statvfs(run)
         .map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
-    RUN_BUDGET_BYTES
-        .saturating_sub(copied)
-        .clamp(MIN_BUDGET_BYTES, MAX_BUNDLE_BYTES)
-        .min(free.saturating_sub(RESERVED_DISK_BYTES))
+    budget.min(free.saturating_sub(RESERVED_DISK_BYTES))
 }
 
-/// Reduces `found` to at most [`MAX_COPIED_FILES`] files, and returns the removed files. Files whose names
-/// differ only in their digits, such as `1.wal` and `2.wal`, form a series. The oldest files of the
-/// longest series are removed first.
+fn record_copied_bytes(run: &Path, bytes: u64) -> io::Result<()> {
+    let path = run.join(COPIED_BYTES_FILE);
+    let mut file = File::options().append(true).create(true).open(path)?;
+    file.write_all(format!("{bytes}\n").as_bytes())
+}
+
+/// Reduces `found` to at most [`MAX_COPIED_FILES`] files, and returns the removed files. Files
+/// whose names differ only in their digits, such as `1.wal` and `2.wal`, form a series. The oldest
+/// files of the longest series are removed first.
 fn take_excess(found: &mut Vec<FileToCopy>) -> Vec<FileToCopy> {
     sort::by_key(found, |file| {
         std::cmp::Reverse(file.metadata.modified().ok())
     });
-    let mut series = HashMap::new();
+
+    // The newest file of each series has rank 1.
+    let mut series_lengths = HashMap::new();
     let mut ranked = Vec::new();
     for file in found.drain(..) {
         let (folder, name) = file.bundle_path.rsplit_once('/').unwrap_or_default();
-        let rank = series
-            .entry((folder.to_owned(), name.replace(char::is_numeric, "")))
-            .or_insert(0);
+        let series = (folder.to_owned(), name.replace(char::is_numeric, ""));
+        let rank = series_lengths.entry(series).or_insert(0);
         *rank += 1;
-        ranked.push(((*rank, !is_log(&file.source)), file));
+
+        // Among files of equal rank, logs come first.
+        let sort_key = (*rank, !is_log(&file.source));
+        ranked.push((sort_key, file));
     }
-    sort::by_key(&mut ranked, |(rank, _)| *rank);
+
+    sort::by_key(&mut ranked, |(sort_key, _)| *sort_key);
     found.extend(ranked.into_iter().map(|(_, file)| file));
     found.split_off(MAX_COPIED_FILES.min(found.len()))
 }
@@ -520,8 +620,12 @@ fn device_and_inode(file: &Metadata) -> (u64, u64) {
 /// Returns the local directories that are named in the node's options and whose entries have
 /// changed since the node started.
 fn changed_directories(node: &FileSearchInfo) -> impl Iterator<Item = PathBuf> {
-    let has_changed =
-        |it: Metadata| it.is_dir() && it.modified().is_ok_and(|at| at >= node.modified_since);
+    let has_changed = |metadata: Metadata| {
+        metadata.is_dir()
+            && metadata
+                .modified()
+                .is_ok_and(|modified| modified >= node.modified_since)
+    };
     let named = node
         .mentioned_paths
         .iter()
@@ -531,54 +635,78 @@ fn changed_directories(node: &FileSearchInfo) -> impl Iterator<Item = PathBuf> {
 
 /// Returns the files that the node has probably written. A file qualifies if it has changed since
 /// the node started, and the node either has it open for writing or names it in its options.
-fn files_written_by(node: &FileSearchInfo, pid: u32) -> impl Iterator<Item = FileToCopy> {
-    let is_up = !matches!(node.state, PeerState::Down(_));
-    let open = is_up
-        .then(|| os::files_open_for_writing(pid))
-        .into_iter()
-        .flatten();
-    let open = open
-        .filter(|(fd, ..)| !(node.shares_output && matches!(fd, 1 | 2)))
-        .map(|(_, name, path)| (name, path));
-    // The test may have written an input file just before it started the node. So a file that the
-    // options name counts as output only if it is a log, or was modified more than `FILE_TIME_TOLERANCE`
-    // after the node started.
-    let is_output = |path: &&PathBuf| {
-        is_log(path)
-            || path
-                .metadata()
-                .and_then(|file| file.modified())
-                .is_ok_and(|at| at > node.modified_since + FILE_TIME_TOLERANCE)
-    };
-    let named = node
-        .mentioned_paths
+fn files_written_by(node: &FileSearchInfo, pid: u32) -> Vec<FileToCopy> {
+    let mut files = Vec::new();
+    if !matches!(node.state, PeerState::Down(_)) {
+        for (fd, source, read_path) in os::files_open_for_writing(pid) {
+            let is_stdout_or_stderr = matches!(fd, 1 | 2);
+            let is_shared_output = node.shares_output && is_stdout_or_stderr;
+            if !is_shared_output {
+                files.extend(file_if_written(node, source, read_path));
+            }
+        }
+    }
+
+    for path in &node.mentioned_paths {
+        if seems_output_of(node, path)
+            && let Ok(source) = path.canonicalize()
+        {
+            files.extend(file_if_written(node, source, path.clone()));
+        }
+    }
+    files
+}
+
+/// Whether a file that the node's options name is its output. The test may have written an input
+/// file just before it started the node. So a file counts only if it is a log, or was modified more
+/// than [`FILE_TIME_TOLERANCE`] after the node started.
+fn seems_output_of(node: &FileSearchInfo, path: &Path) -> bool {
+    if is_log(path) {
+        return true;
+    }
+    let modified = path.metadata().and_then(|metadata| metadata.modified());
+    modified.is_ok_and(|modified| modified > node.modified_since + FILE_TIME_TOLERANCE)
+}
+
+/// Returns the file for `other-files/`, if it is a regular file that has changed since the node
+/// started.
+fn file_if_written(
+    node: &FileSearchInfo,
+    source: PathBuf,
+    read_path: PathBuf,
+) -> Option<FileToCopy> {
+    let metadata = fs::metadata(&read_path).ok()?;
+    let text = source.to_string_lossy();
+    let is_virtual = ["/proc/", "/sys/", "/memfd:"]
         .iter()
-        .filter(is_output)
-        .filter_map(|path| Some((path.canonicalize().ok()?, path.clone())));
-    open.chain(named).filter_map(|(source, readable)| {
-        let metadata = fs::metadata(&readable).ok()?;
-        let text = source.to_string_lossy();
-        let is_virtual = ["/proc/", "/sys/", "/memfd:"]
-            .iter()
-            .any(|start| text.starts_with(start));
-        let source = text
-            .strip_suffix(" (deleted)")
-            .map_or_else(|| source.clone(), PathBuf::from);
-        let parts: Vec<String> = source.iter().skip(1).map(encode_file_name).collect();
-        let path = format!(
-            "other-files/{}/{}",
-            encode_file_name(node.name.as_ref()),
-            parts.join("/")
-        );
-        let is_written =
-            !is_virtual && metadata.is_file() && metadata.modified().ok()? >= node.modified_since;
-        is_written.then_some(FileToCopy {
-            source,
-            read_path: readable,
-            bundle_path: path,
-            metadata,
-        })
+        .any(|prefix| text.starts_with(prefix));
+    if is_virtual || !metadata.is_file() || metadata.modified().ok()? < node.modified_since {
+        return None;
+    }
+
+    let source = match text.strip_suffix(" (deleted)") {
+        Some(original) => PathBuf::from(original),
+        None => source,
+    };
+    let below_root = source.iter().skip(1);
+    let bundle_path = node_bundle_path("other-files", node, below_root);
+    Some(FileToCopy {
+        source,
+        read_path,
+        bundle_path,
+        metadata,
     })
+}
+
+/// Returns `<parent>/<node>/<components>`, with encoded names.
+fn node_bundle_path<'a>(
+    parent: &str,
+    node: &FileSearchInfo,
+    components: impl Iterator<Item = &'a OsStr>,
+) -> String {
+    let node = encode_file_name(node.name.as_ref());
+    let components: Vec<String> = components.map(encode_file_name).collect();
+    format!("{parent}/{node}/{}", components.join("/"))
 }
 
 /// Percent-encodes the characters that GitHub's upload action rejects in a file name. Also encodes
@@ -586,9 +714,11 @@ fn files_written_by(node: &FileSearchInfo, pid: u32) -> impl Iterator<Item = Fil
 fn encode_file_name(name: &OsStr) -> String {
     let mut text = String::new();
     let name = secrets::known().mask_bytes(name.as_encoded_bytes());
+
     for chunk in name.utf8_chunks() {
         for c in chunk.valid().chars() {
-            if c.is_ascii_control() || "\"%*/:<>?\\|".contains(c) || c == '.' && text.is_empty() {
+            let is_leading_dot = c == '.' && text.is_empty();
+            if c.is_ascii_control() || "\"%*/:<>?\\|".contains(c) || is_leading_dot {
                 text += &format!("%{:02X}", u32::from(c));
             } else {
                 text.push(c);

@@ -31,12 +31,9 @@ pub(super) const DUMP_DIR_VARIABLE: &str = "PEER_DUMP_DIR";
 /// The name of the directory of this run.
 pub(super) static NAME: LazyLock<String> = LazyLock::new(|| {
     let runner = client::runner_pid().unwrap_or_else(std::process::id);
+    let started = humantime::format_rfc3339_seconds(start_time(runner));
     // GitHub does not allow colons in the file names of an artifact.
-    format!(
-        "{}-{runner}",
-        humantime::format_rfc3339_seconds(start_time(runner))
-    )
-    .replace(':', ".")
+    format!("{started}-{runner}").replace(':', ".")
 });
 
 pub(crate) fn is_enabled() -> bool {
@@ -46,34 +43,34 @@ pub(crate) fn is_enabled() -> bool {
 /// The directory that contains all run directories. `None` if cargo did not build this executable
 /// and `PEER_DUMP_DIR` names no directory.
 pub(super) fn parent() -> Option<PathBuf> {
+    // A value such as `1` or `off` is a switch, and no path.
     let chosen = setting::read_text(DUMP_DIR_VARIABLE)
         .filter(|text| setting::parse_switch(text).is_err())
         .map(PathBuf::from);
     let Some(target) = cargo::target_dir() else {
         return std::path::absolute(chosen?).ok();
     };
+
     let chosen = chosen.unwrap_or_else(|| "peer-dumps".into());
-    Some(
-        target.join(
-            ["target", "./target"]
-                .iter()
-                .find_map(|own| chosen.strip_prefix(own).ok())
-                .unwrap_or(&chosen),
-        ),
-    )
+    // A leading `target` stands for the target directory, wherever that is.
+    let within_target = ["target", "./target"]
+        .iter()
+        .find_map(|prefix| chosen.strip_prefix(prefix).ok());
+    Some(target.join(within_target.unwrap_or(&chosen)))
 }
 
 /// Removes a run directory if it contains only hidden files, which means that it has no bundle.
 pub(super) fn remove_if_empty(run: &Path) {
     let entries: Vec<_> = fs::read_dir(run).into_iter().flatten().flatten().collect();
-    let is_hidden_file = |it: &fs::DirEntry| {
-        it.file_name().as_encoded_bytes().starts_with(b".") && it.path().is_file()
+    let is_hidden_file = |entry: &fs::DirEntry| {
+        entry.file_name().as_encoded_bytes().starts_with(b".") && entry.path().is_file()
     };
+
     if entries.iter().all(is_hidden_file) {
         // Ignore errors: if another test process is writing a bundle just now, the directory stays.
-        entries
-            .iter()
-            .for_each(|entry| drop(fs::remove_file(entry.path())));
+        for entry in &entries {
+            let _ = fs::remove_file(entry.path());
+        }
         let _ = fs::remove_dir(run);
     }
 }
@@ -87,6 +84,7 @@ pub(super) fn create() -> io::Result<PathBuf> {
         fs::create_dir_all(&parent)?;
         remove_old_runs(&parent)?;
     }
+
     // In CI, use default permissions: a job may run its tests in a container and upload the bundles
     // as another user.
     let created = if setting::is_on("CI") {
@@ -106,22 +104,21 @@ pub(super) fn create() -> io::Result<PathBuf> {
 
 /// Writes a file of this process that belongs to no bundle into the directory of the run.
 pub(crate) fn save_run_file(suffix: &str, text: &str) -> io::Result<PathBuf> {
-    let file = create()?.join(format!(
-        "{}-{}-{suffix}",
-        name::from_program_path(&name::own_executable_path()),
-        std::process::id()
-    ));
-    fs::write(&file, text).map(|()| file)
+    let executable = name::from_program_path(&name::own_executable_path());
+    let pid = std::process::id();
+    let file = create()?.join(format!("{executable}-{pid}-{suffix}"));
+    fs::write(&file, text)?;
+    Ok(file)
 }
 
 /// The name of this executable, prefixed with its package name as in nextest. The prefix is needed
 /// because test targets in different packages often have the same name, such as `tests/it.rs`.
 pub(crate) fn executable_name() -> String {
     let name = name::from_program_path(&name::own_executable_path());
-    let package = std::env::var("CARGO_PKG_NAME")
-        .ok()
-        .filter(|package| package.replace('-', "_") != name);
-    package.map_or_else(|| name.clone(), |package| format!("{package}::{name}"))
+    match std::env::var("CARGO_PKG_NAME") {
+        Ok(package) if package.replace('-', "_") != name => format!("{package}::{name}"),
+        _ => name,
+    }
 }
 
 /// Creates the directory `name`. If it exists, as for a later round of the same test, tries
@@ -142,18 +139,19 @@ pub(super) fn create_unique_dir(parent: &Path, name: &str) -> io::Result<PathBuf
 fn remove_old_runs(parent: &Path) -> io::Result<()> {
     let mut runs = Vec::new();
     for entry in fs::read_dir(parent)? {
-        runs.extend(
-            entry?
-                .file_name()
-                .to_str()
-                .and_then(|name| Some((parse_start_time(name)?, name.to_owned()))),
-        );
+        let name = entry?.file_name();
+        if let Some(name) = name.to_str()
+            && let Some(started) = parse_start_time(name)
+        {
+            runs.push((started, name.to_owned()));
+        }
     }
     sort::by_key(&mut runs, Clone::clone);
+
     // Keep a run whose index has changed recently: a long run may still be adding bundles.
     let changed = |(started, name): &(SystemTime, String)| {
         fs::metadata(parent.join(name).join(page::FILE))
-            .and_then(|list| list.modified())
+            .and_then(|index| index.modified())
             .unwrap_or(*started)
     };
     for (_, old) in retention::expired_runs(&runs, changed) {
@@ -166,8 +164,10 @@ fn remove_old_runs(parent: &Path) -> io::Result<()> {
 /// Parses the start time from the name of a run directory, such as `2026-03-31T09.30.00Z-4711`.
 /// Returns `None` for any other name.
 pub(super) fn parse_start_time(name: &str) -> Option<SystemTime> {
-    let (time, pid) = name.rsplit_once('-').filter(|_| !name.contains(':'))?;
-    pid.parse::<u32>().ok()?;
+    let (time, pid) = name.rsplit_once('-')?;
+    if name.contains(':') || pid.parse::<u32>().is_err() {
+        return None;
+    }
     humantime::parse_rfc3339(&time.replace('.', ":")).ok()
 }
 

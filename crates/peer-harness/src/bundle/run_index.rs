@@ -41,14 +41,18 @@ pub(crate) struct IndexEntry<'a> {
     pub(crate) campaign_page: Option<&'a Path>,
 }
 
+/// Adds a row to the index of this run, or to its journal. A new index takes over the journal.
 pub(crate) fn append_entry(entry: &IndexEntry<'_>) -> io::Result<()> {
     let Some(run) = run_directory::parent().map(|parent| parent.join(&*run_directory::NAME)) else {
         return Ok(());
     };
+
     let journal = lock_journal();
     if !secure_dir::is_own(&run) {
-        return journal?.0.write_all(render_row(entry, &run).as_bytes());
+        // The run has no directory yet, so the row waits in the journal.
+        return journal?.file.write_all(render_row(entry, &run).as_bytes());
     }
+
     let mut index = File::options()
         .append(true)
         .create(true)
@@ -60,21 +64,25 @@ pub(crate) fn append_entry(entry: &IndexEntry<'_>) -> io::Result<()> {
         text = page::of_run(&humantime::format_rfc3339_seconds(started).to_string());
         // If the journal could not be opened, continue without it. The index then lacks only the
         // tests that passed before the first failure.
-        if let Ok(LockedIndexJournal(journal)) = &journal {
-            (&*journal).read_to_string(&mut text)?;
+        if let Ok(journal) = &journal {
+            (&journal.file).read_to_string(&mut text)?;
         }
     }
-    index.write_all((text + &render_row(entry, &run)).as_bytes())
+
+    text += &render_row(entry, &run);
+    index.write_all(text.as_bytes())
 }
 
-struct LockedIndexJournal(File);
+struct LockedIndexJournal {
+    file: File,
+}
 
 impl Drop for LockedIndexJournal {
     fn drop(&mut self) {
         // Unlock explicitly: closing the file is not enough while a forked child shares the
         // descriptor. Ignore errors, because the lock is still released when the last descriptor is
         // closed.
-        let _ = flock(&self.0, FlockOperation::Unlock);
+        let _ = flock(&self.file, FlockOperation::Unlock);
     }
 }
 
@@ -84,61 +92,68 @@ fn lock_journal() -> io::Result<LockedIndexJournal> {
     let folder = resources::priv_dir_base()
         .join(format!("peer-runs-{}", rustix::process::geteuid().as_raw()));
     secure_dir::create_or_open(&folder)?;
+
     let path = folder.join(&*run_directory::NAME);
     if !path.exists() {
-        for old in fs::read_dir(&folder)?.flatten() {
-            let changed = old.metadata().and_then(|old| old.modified());
-            if changed.is_ok_and(|at| at.elapsed().is_ok_and(|age| age > MIN_BUNDLE_RETENTION)) {
-                // Ignore errors: another run may be removing the same file.
-                let _ = fs::remove_file(old.path());
-            }
-        }
+        remove_old_journals(&folder)?;
     }
+
     let file = File::options()
         .read(true)
         .append(true)
         .create(true)
         .open(path)?;
     flock(&file, FlockOperation::LockExclusive)?;
-    Ok(LockedIndexJournal(file))
+    Ok(LockedIndexJournal { file })
+}
+
+fn remove_old_journals(folder: &Path) -> io::Result<()> {
+    for journal in fs::read_dir(folder)?.flatten() {
+        if let Ok(modified) = journal.metadata().and_then(|metadata| metadata.modified())
+            && modified
+                .elapsed()
+                .is_ok_and(|age| age > MIN_BUNDLE_RETENTION)
+        {
+            // Ignore errors: another run may be removing the same file.
+            let _ = fs::remove_file(journal.path());
+        }
+    }
+    Ok(())
+}
+
+/// Returns the attribute that links to `page`, if there is a page inside the directory `run`.
+fn href_attribute(page: Option<&Path>, run: &Path) -> Option<String> {
+    // The path needs no escaping: bundle directory names contain no characters that are special in
+    // a URL.
+    let relative_path = page?.strip_prefix(run).ok()?;
+    Some(format!(" href=\"{}\"", relative_path.display()))
 }
 
 fn render_row(entry: &IndexEntry<'_>, run: &Path) -> String {
     let IndexEntry {
-        name,
         verdict,
         attempt,
         is_retry,
-        took,
-        headline,
-        first_fact: fact,
-        cause_key: cause,
-        page,
-        campaign_page: campaign,
+        ..
     } = entry;
-    let (fact, cause) = (escaped(fact), escaped(cause));
-    let (name, executable, headline) = (
-        escaped(name),
-        escaped(&run_directory::executable_name()),
-        escaped(headline),
-    );
-    // The path needs no escaping: bundle directory names contain no characters that are special in
-    // a URL.
-    let link = |page: &Option<&Path>| {
-        Some(format!(
-            " href=\"{}\"",
-            (*page)?.strip_prefix(run).ok()?.display()
-        ))
+    let fact = escaped(entry.first_fact);
+    let cause = escaped(entry.cause_key);
+    let name = escaped(entry.name);
+    let executable = escaped(&run_directory::executable_name());
+    let headline = escaped(entry.headline);
+
+    let link = href_attribute(entry.page, run).unwrap_or_default();
+    let campaign = match href_attribute(entry.campaign_page, run) {
+        Some(link) => format!(" <a{link}>campaign summary</a>"),
+        None => String::new(),
     };
-    let campaign = link(campaign)
-        .map(|link| format!(" <a{link}>campaign summary</a>"))
-        .unwrap_or_default();
-    let (link, took) = (link(page).unwrap_or_default(), took.as_secs_f64());
+
+    let took = entry.took.as_secs_f64();
     let ended = humantime::format_rfc3339_millis(SystemTime::now());
     format!(
         "<tr data-verdict=\"{verdict}\" data-retry=\"{is_retry}\" data-ended=\"{ended}\" \
          data-cause=\"{cause}\"><td>{verdict}<td><a{link}>{name}</a> \
-         <small>{attempt}{campaign}</small><pre>{headline}</pre><pre>{fact}</pre><td>{executable}<td>{took:.3} \
-         s\n"
+         <small>{attempt}{campaign}</small><pre>{headline}</pre><pre>{fact}</pre>\
+         <td>{executable}<td>{took:.3} s\n"
     )
 }

@@ -22,30 +22,30 @@ const SOURCE_EXTENSIONS: [&str; 8] = ["rs", "c", "cc", "cpp", "h", "erl", "ex", 
 /// machine.
 pub(crate) fn read_excerpts(locations: &[Location]) -> Vec<Excerpt> {
     let mut seen = HashSet::new();
-    locations
-        .iter()
-        .filter(|location| seen.insert(*location))
-        .filter_map(read_excerpt)
-        .take(MAX_EXCERPTS)
-        .collect()
+    let mut excerpts = Vec::new();
+
+    for location in locations {
+        let is_new = seen.insert(location);
+        if is_new && let Some(excerpt) = read_excerpt(location) {
+            excerpts.push(excerpt);
+        }
+        if excerpts.len() == MAX_EXCERPTS {
+            break;
+        }
+    }
+    excerpts
 }
 
 /// Reads the source lines around `location`. Returns `None` if the file or the line does not exist
 /// on this machine, or if the file is not source code.
 fn read_excerpt(location: &Location) -> Option<Excerpt> {
-    let (file, line) = (Path::new(&location.file), location.line as usize);
-    file.extension()?
-        .to_str()
-        .filter(|extension| SOURCE_EXTENSIONS.contains(extension))?;
-    let mut paths = cargo::workspace_root()
-        .into_iter()
-        .chain([PathBuf::new()])
-        .map(|root| root.join(file));
-    let path = paths.find(|path| {
-        fs::metadata(path).is_ok_and(|file| file.is_file() && file.len() <= MAX_SOURCE_BYTES)
-    })?;
-    let source = fs::read_to_string(path).ok()?;
-    source.lines().nth(line.checked_sub(1)?)?;
+    let source = read_source(Path::new(&location.file))?;
+    let line = location.line as usize;
+    let has_line = line > 0 && source.lines().nth(line - 1).is_some();
+    if !has_line {
+        return None;
+    }
+
     let first_line = line.saturating_sub(CONTEXT_LINES).max(1);
     let lines: Vec<&str> = source
         .lines()
@@ -57,4 +57,19 @@ fn read_excerpt(location: &Location) -> Option<Excerpt> {
         first_line,
         text: lines.join("\n"),
     })
+}
+
+/// Reads a source file, whose path may be relative to the workspace or to the working directory.
+fn read_source(file: &Path) -> Option<String> {
+    let extension = file.extension()?.to_str()?;
+    if !SOURCE_EXTENSIONS.contains(&extension) {
+        return None;
+    }
+
+    let in_workspace = cargo::workspace_root().map(|root| root.join(file));
+    let mut candidates = in_workspace.into_iter().chain([PathBuf::from(file)]);
+    let path = candidates.find(|path| {
+        fs::metadata(path).is_ok_and(|file| file.is_file() && file.len() <= MAX_SOURCE_BYTES)
+    })?;
+    fs::read_to_string(path).ok()
 }

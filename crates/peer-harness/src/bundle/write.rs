@@ -32,30 +32,29 @@ impl Bundle<'_> {
         name: &str,
         retried: Option<usize>,
     ) -> Result<PathBuf, BundleWriteError> {
-        let create = || {
-            let executable = run_directory::create()?.join(name::for_file(
-                &run_directory::executable_name(),
-                MAX_NAME_BYTES,
-            ));
-            fs::create_dir_all(&executable)?;
-            let attempt = retried
-                .map(|number| format!("-attempt-{number}"))
-                .unwrap_or_default();
-            run_directory::create_unique_dir(
-                &executable,
-                &(name::for_file(name, MAX_NAME_BYTES) + &attempt),
-            )
-        };
-        with_error_context(create)
+        with_error_context(|| {
+            let executable = name::for_file(&run_directory::executable_name(), MAX_NAME_BYTES);
+            let executable_dir = run_directory::create()?.join(executable);
+            fs::create_dir_all(&executable_dir)?;
+
+            let mut bundle_name = name::for_file(name, MAX_NAME_BYTES);
+            if let Some(number) = retried {
+                bundle_name += &format!("-attempt-{number}");
+            }
+            run_directory::create_unique_dir(&executable_dir, &bundle_name)
+        })
     }
 
     /// Writes the bundle into `directory`, and returns the path of its HTML page.
     pub(crate) fn write(self, directory: &Path) -> Result<PathBuf, BundleWriteError> {
-        // Remove a partly written bundle: it is useless, and on a full disk it takes space from the
-        // next bundle. Return the write error even if the removal fails.
         with_error_context(|| {
-            self.write_files(directory)
-                .inspect_err(|_| drop(fs::remove_dir_all(directory)))
+            let result = self.write_files(directory);
+            if result.is_err() {
+                // A partly written bundle is useless, and on a full disk it takes space from the
+                // next bundle. Return the write error even if the removal fails.
+                let _ = fs::remove_dir_all(directory);
+            }
+            result
         })?;
         Ok(directory.join(page::FILE))
     }
@@ -65,26 +64,35 @@ impl Bundle<'_> {
     pub(crate) fn remove(page: &Path) {
         let mut directories = page.ancestors().skip(1);
         // Ignore errors: leftovers are removed later, together with the run directory.
-        let _ = directories.next().map(fs::remove_dir_all);
-        let _ = directories.next().map(fs::remove_dir);
-        directories
-            .next()
-            .into_iter()
-            .for_each(run_directory::remove_if_empty);
+        if let Some(bundle_dir) = directories.next() {
+            let _ = fs::remove_dir_all(bundle_dir);
+        }
+        if let Some(executable_dir) = directories.next() {
+            let _ = fs::remove_dir(executable_dir);
+        }
+        if let Some(run_dir) = directories.next() {
+            run_directory::remove_if_empty(run_dir);
+        }
     }
 
-    fn write_files(&self, test: &Path) -> io::Result<()> {
-        self.files.map_or(Ok(()), |files| files.move_to(test))?;
-        for (file, content) in self.attachments {
-            let masked = secrets::known().mask_file(content, 0..content.len());
-            fs::write(test.join(file), masked)?;
+    fn write_files(&self, directory: &Path) -> io::Result<()> {
+        if let Some(files) = self.files {
+            files.move_to(directory)?;
         }
-        self.texts
-            .iter()
-            .try_for_each(|(file, text)| fs::write(test.join(file), text))
+
+        for (name, content) in self.attachments {
+            let masked = secrets::known().mask_file(content, 0..content.len());
+            fs::write(directory.join(name), masked)?;
+        }
+
+        for (name, text) in &self.texts {
+            fs::write(directory.join(name), text)?;
+        }
+        Ok(())
     }
 }
 
+/// Runs `write` if there is a directory for bundles, and adds that directory to its error.
 fn with_error_context<T>(write: impl FnOnce() -> io::Result<T>) -> Result<T, BundleWriteError> {
     let directory = run_directory::parent().ok_or(BundleWriteError::NoDirectory)?;
     write().map_err(|error| BundleWriteError::Bundle(directory, error))
