@@ -1,6 +1,6 @@
 //! The outcomes of tests and hooks, as data.
 //!
-//! These modules ask the scope and the peers, and `finished` ends with a `Report`, from which all
+//! These modules ask the scope and the peers, and `finished_unit` builds a `Report`, from which all
 //! formats are made. Errors and panics become data when they fail the test. Only backtraces are
 //! resolved later, and only if they are reported.
 

@@ -65,14 +65,16 @@ impl AttemptOutcome {
         if problem.is_some() {
             secrets::add_from_environment();
         }
+
+        let attempt = Attempt {
+            problem,
+            took,
+            ..Attempt::default()
+        };
         Self {
+            attempt,
             peers,
-            ..Attempt {
-                problem,
-                took,
-                ..Attempt::default()
-            }
-            .into()
+            ..Self::default()
         }
     }
 
@@ -80,129 +82,119 @@ impl AttemptOutcome {
     pub(crate) fn collect_bundle_files(&mut self, scope: &Scope) {
         self.add_network_report(scope);
         self.attempt.bundle.test = scope.activity_log().entries(scope.started_at());
-        self.seed = scope.network().seed();
-        if let Some(scope::ReplayAttachment {
-            variable,
-            file,
-            seed,
-        }) = scope.replay_attachment()
-        {
-            let command =
-                rerun::command_or_executable(scope.name(), rerun::IgnoreStatus::of_plain_test());
-            self.attempt.bundle.replay = Some(Replay {
-                variable,
-                file,
-                command,
-                can_shrink: false,
-                is_rerun: false,
-                rate: None,
-            });
-            self.seed = Some(seed);
-        }
+        self.add_seed_and_replay(scope);
+
         #[cfg(feature = "harness")]
         if self.bundle_contents.files.is_none() && bundle::is_enabled() && !self.attempt.is_skip() {
-            let peers = scope
-                .self_and_enclosing()
-                .flat_map(Scope::peer_snapshots)
-                .chain(scope.shared_peer_snapshots());
-            let nodes: Vec<_> = peers.map(|peer| peer.file_search_info()).collect();
-            let groups = scope.enclosing_scopes().iter().filter_map(Scope::directory);
-            self.bundle_contents.files = Some(bundle::StagedNodeFiles::copy(
-                scope.directory(),
-                groups,
-                scope.shared_servers().directories,
-                &nodes,
-            ));
+            self.bundle_contents.files = Some(copy_node_files(scope));
             self.bundle_contents.dumps = failure_dumps::create_and_attach(scope);
         }
         self.bundle_contents.attachments = scope.attachments();
+    }
+
+    /// Records how to reproduce the attempt's faults.
+    fn add_seed_and_replay(&mut self, scope: &Scope) {
+        self.seed = scope.network().seed();
+        let Some(attachment) = scope.replay_attachment() else {
+            return;
+        };
+
+        let command =
+            rerun::command_or_executable(scope.name(), rerun::IgnoreStatus::of_plain_test());
+        self.attempt.bundle.replay = Some(Replay {
+            variable: attachment.variable,
+            file: attachment.file,
+            command,
+            can_shrink: false,
+            is_rerun: false,
+            rate: None,
+        });
+        self.seed = Some(attachment.seed);
     }
 
     fn add_network_report(&mut self, scope: &Scope) {
         if self.has_network_report || self.attempt.is_skip() {
             return;
         }
+
         // Ignore the error: the loss of the network switch is reported separately.
+        let has_failed = true;
         let NetworkReport {
             doubts,
             traffic,
             files,
-        } = scope.network().report(true).unwrap_or_default();
+        } = scope.network().report(has_failed).unwrap_or_default();
         self.has_network_report = true;
-        self.attempt
-            .comments
-            .extend(doubts.iter().map(ToString::to_string).chain(traffic));
-        files
-            .into_iter()
-            .for_each(|(name, content)| scope.attach(name, content));
+
+        let comments = &mut self.attempt.comments;
+        comments.extend(doubts.iter().map(ToString::to_string));
+        comments.extend(traffic);
+        for (name, content) in files {
+            scope.attach(name, content);
+        }
     }
 
     /// Collects the evidence for the cause of the problem from the peers and their output. Adds
     /// comments about what could not be inspected.
     pub(crate) fn diagnose(&mut self, scope: &Scope, failed_at: Instant) {
-        let Self { attempt, peers, .. } = self;
-        let Some(problem) = &attempt.problem else {
+        let Some(problem) = &self.attempt.problem else {
             return;
         };
         self.failed_at = Some(failed_at);
         if !problem.may_have_cause() {
             return;
         }
-        let evidence = EvidenceCollector {
+
+        let collector = EvidenceCollector {
             scope,
-            peers,
-            output: &attempt.output,
+            peers: &self.peers,
+            output: &self.attempt.output,
             problem,
             failed_at,
-        }
-        .collect();
-        let symptom = attempt.evidence.insert(evidence).symptom.clone();
-        let (cause, nodes) = (attempt.diagnosis().cause, peers.stacks.nodes());
-        // Each node's `notes` say what could not be inspected when its stacks were captured. Add
-        // the notes to the report's comments only if the test timed out and the diagnosis found no
-        // source line. In all other cases, only the bundle contains them.
-        if symptom.has_waited
-            && cause
-                .as_ref()
-                .and_then(FirstCause::head)
-                .is_none_or(|head| head.sites().is_empty())
-        {
-            attempt.comments.extend(
-                nodes
-                    .iter()
-                    .flat_map(|node| node.notes.clone())
-                    .collect::<BTreeSet<_>>(),
-            );
-        }
-        // A source line in the diagnosis does not replace this comment: with the missing names, the
-        // diagnosis might have found a deadlock behind that line.
+        };
+        let evidence = collector.collect();
+        let symptom = evidence.symptom.clone();
+        self.attempt.evidence = Some(evidence);
+
+        let cause = self.attempt.diagnosis().cause;
+        let nodes = self.peers.stacks.nodes();
         if symptom.has_waited {
+            let comments = &mut self.attempt.comments;
+
+            // Each node's `notes` say what could not be inspected when its stacks were captured.
+            // The report needs them only after a time-out for which the diagnosis has no source
+            // line. In all other cases, only the bundle contains them.
+            let head = cause.as_ref().and_then(FirstCause::head);
+            if head.is_none_or(|head| head.sites().is_empty()) {
+                let notes: BTreeSet<_> = nodes.iter().flat_map(|node| node.notes.clone()).collect();
+                comments.extend(notes);
+            }
+
+            // A source line in the diagnosis does not replace this comment: with the missing names,
+            // the diagnosis might have found a deadlock behind that line.
             let unrecognised: BTreeSet<_> =
                 nodes.iter().flat_map(|node| &node.unrecognised).collect();
-            attempt
-                .comments
-                .extend(unrecognised.iter().map(ToString::to_string));
+            comments.extend(unrecognised.iter().map(ToString::to_string));
         }
-        if !attempt.has_proof() && symptom.is_lost_connection {
-            attempt.comments.extend(scope::describe_stale_handles());
+
+        if !self.attempt.has_proof() && symptom.is_lost_connection {
+            self.attempt
+                .comments
+                .extend(scope::describe_stale_handles());
         }
     }
 
     /// Adds the output that other tests' peers printed between the start of this attempt and its
     /// failure.
     pub(crate) fn add_shared_output(&mut self, scope: &Scope) {
-        let Some(until) = self
-            .failed_at
-            .map(|at| at.saturating_duration_since(scope.started_at()))
-        else {
+        let Some(failed_at) = self.failed_at else {
             return;
         };
-        self.attempt.output.extend(
-            scope
-                .shared_output()
-                .into_iter()
-                .filter(|line| line.at <= until),
-        );
+        let until = failed_at.saturating_duration_since(scope.started_at());
+
+        let mut lines = scope.shared_output();
+        lines.retain(|line| line.at <= until);
+        self.attempt.output.extend(lines);
         // The sort is stable, so lines with the same timestamp keep their order.
         sort::by_key(&mut self.attempt.output, |line| line.at);
     }
@@ -210,29 +202,18 @@ impl AttemptOutcome {
     /// Adds the facts about the nodes to the evidence. Call it when the attempt has the output of
     /// all peers.
     pub(crate) fn add_node_facts(&mut self, scope: &Scope) {
-        let (
-            until,
-            Self {
-                attempt:
-                    Attempt {
-                        evidence,
-                        problem,
-                        output,
-                        nodes,
-                        ..
-                    },
-                peers,
-                ..
-            },
-        ) = (self.failure_or_snapshot_time(), self);
-        let (Some(evidence), Some(_), Some(until)) = (evidence, peers.attempt_started_at, until)
-        else {
+        let peers = &self.peers;
+        if peers.attempt_started_at.is_none() {
+            return;
+        }
+        let Some(until) = self.failure_or_snapshot_time() else {
             return;
         };
-        let (nodes, claims) = (
-            node_statuses::collect(scope, peers, nodes),
-            &scope.shared_servers().output_claims,
-        );
+        let Some(evidence) = &mut self.attempt.evidence else {
+            return;
+        };
+
+        let nodes = node_statuses::collect(scope, peers, &self.attempt.nodes);
         for request in &mut evidence.hang.requests {
             let mut ports = nodes
                 .iter()
@@ -242,12 +223,13 @@ impl AttemptOutcome {
                 .find(|port| port.number == request.port)
                 .and_then(|port| port.name.clone());
         }
-        let message = problem.as_ref().map_or("", Problem::message);
+
+        let message = self.attempt.problem.as_ref().map_or("", Problem::message);
         evidence.add_facts(Scene {
             nodes: &nodes,
-            output,
+            output: &self.attempt.output,
             bands: &peers.fault_bands,
-            claims,
+            claims: &scope.shared_servers().output_claims,
             connections: &peers.readings.connections,
             message,
             until,
@@ -263,11 +245,8 @@ impl AttemptOutcome {
             .map(PeerSnapshot::taken_at)
             .chain(self.failed_at)
             .min()?;
-        Some(
-            earliest.saturating_duration_since(
-                self.peers.attempt_started_at.unwrap_or_else(Instant::now),
-            ),
-        )
+        let started_at = self.peers.attempt_started_at.unwrap_or_else(Instant::now);
+        Some(earliest.saturating_duration_since(started_at))
     }
 
     /// Adds a comment for each peer that was traced, if the tracing may have contributed to the
@@ -293,39 +272,43 @@ impl AttemptOutcome {
 
     /// Describes the peers of this process, followed by those of shared fixtures.
     fn describe_nodes(&self) -> Nodes {
-        let (mut nodes, hosted) = (self.peers.describe(), self.attempt.nodes.clone());
-        nodes.own.extend(hosted.own);
-        nodes.shared.extend(hosted.shared);
+        let mut nodes = self.peers.describe();
+        let fixture_nodes = &self.attempt.nodes;
+        nodes.own.extend_from_slice(&fixture_nodes.own);
+        nodes.shared.extend_from_slice(&fixture_nodes.shared);
         nodes
     }
 
     /// Describes the peers for a test in another process.
     pub(crate) fn into_attempt(self) -> Attempt {
-        self.finish(false).0
+        let needs_bundle = false;
+        let (attempt, _) = self.finish(needs_bundle);
+        attempt
     }
 
     /// Describes the peers, and lets go of them. Adds the facts for a bundle if the attempt
-    /// `has_failed`.
+    /// `needs_bundle`.
     #[cfg_attr(
         not(feature = "harness"),
         expect(unused_variables, reason = "there are no bundles")
     )]
-    pub(super) fn finish(mut self, has_failed: bool) -> (Attempt, BundleContents) {
+    pub(super) fn finish(mut self, needs_bundle: bool) -> (Attempt, BundleContents) {
         let earliest = self.failure_or_snapshot_time();
-        self.attempt.failed_at = earliest
-            .filter(|_| self.failed_at.is_some() && self.peers.attempt_started_at.is_some());
+        let has_failure_time = self.failed_at.is_some() && self.peers.attempt_started_at.is_some();
+        self.attempt.failed_at = if has_failure_time { earliest } else { None };
         self.attempt.bundle.seen_at = earliest.unwrap_or(self.attempt.took);
+
         // The snapshots are from the end of the body. The crash that fails the test may have been
         // found only at the stop.
         if matches!(self.attempt.problem, Some(Problem::UnnoticedCrash(_))) {
-            self.peers
-                .own
-                .iter_mut()
-                .for_each(PeerSnapshot::include_later_crash);
+            for peer in &mut self.peers.own {
+                peer.include_later_crash();
+            }
         }
         self.attempt.nodes = self.describe_nodes();
+
         #[cfg(feature = "harness")]
-        if has_failed && bundle::is_enabled() {
+        if needs_bundle && bundle::is_enabled() {
             bundle_facts::add(
                 &mut self.attempt,
                 &self.peers,
@@ -333,13 +316,23 @@ impl AttemptOutcome {
                 &self.bundle_contents.attachments,
             );
         }
-        (
-            Attempt {
-                barriers: self.peers.barrier_waits,
-                bands: self.peers.fault_bands,
-                ..self.attempt
-            },
-            self.bundle_contents,
-        )
+
+        self.attempt.barriers = self.peers.barrier_waits;
+        self.attempt.bands = self.peers.fault_bands;
+        (self.attempt, self.bundle_contents)
     }
+}
+
+/// Copies the files of all peers that the test of `scope` could use.
+#[cfg(feature = "harness")]
+fn copy_node_files(scope: &Scope) -> bundle::StagedNodeFiles {
+    let peers = scope
+        .self_and_enclosing()
+        .flat_map(Scope::peer_snapshots)
+        .chain(scope.shared_peer_snapshots());
+    let nodes: Vec<_> = peers.map(|peer| peer.file_search_info()).collect();
+
+    let group_dirs = scope.enclosing_scopes().iter().filter_map(Scope::directory);
+    let shared_dirs = scope.shared_servers().directories;
+    bundle::StagedNodeFiles::copy(scope.directory(), group_dirs, shared_dirs, &nodes)
 }

@@ -6,80 +6,81 @@ use peer_inspect::ObservedConnection;
 use peer_report::facts::timeline::TestActivity;
 use peer_report::report::Attempt;
 use peer_runtime::scope::BundleAttachment;
-use peer_runtime::snapshot::PeerSnapshot;
 
 use super::peer_snapshots::PeerSnapshots;
 use crate::bundle::{self, StagedNodeFiles};
 
-/// `attempt` must describe `peers` already.
+/// Adds the facts for the bundle to `attempt`, whose nodes must describe `peers` already.
 pub(super) fn add(
     attempt: &mut Attempt,
     peers: &PeerSnapshots,
     files: Option<&StagedNodeFiles>,
     attachments: &[BundleAttachment],
 ) {
-    let Attempt {
-        bundle: facts,
-        nodes,
-        took,
-        ..
-    } = attempt;
-    let since = peers.attempt_started_at.unwrap_or_else(Instant::now);
-    let time = |at: Instant| at.saturating_duration_since(since);
-    facts.started = Some(
-        SystemTime::now()
-            - peers
-                .attempt_started_at
-                .map_or(*took, |since| since.elapsed()),
-    );
-    (facts.stacks, facts.awaits) = (peers.stacks.nodes(), peers.suspended_functions.clone());
-    for hung in peers
-        .own_and_group_peers()
-        .filter_map(PeerSnapshot::hung_stacks)
-    {
-        if facts.stacks.iter().all(|stacks| stacks.node != hung.node) {
+    let facts = &mut attempt.bundle;
+    let started_at = peers.attempt_started_at.unwrap_or_else(Instant::now);
+    let age = peers
+        .attempt_started_at
+        .map_or(attempt.took, |started_at| started_at.elapsed());
+    facts.started = Some(SystemTime::now() - age);
+
+    facts.stacks = peers.stacks.nodes();
+    facts.awaits = peers.suspended_functions.clone();
+    for peer in peers.own_and_group_peers() {
+        if let Some(hung) = peer.hung_stacks()
+            && facts.stacks.iter().all(|stacks| stacks.node != hung.node)
+        {
             facts.stacks.push(hung);
         }
     }
-    facts.attachments = attachments.iter().map(|(name, _)| name.clone()).collect();
-    for ObservedConnection {
-        node,
-        port,
-        seen: [first, last],
-        unanswered_since,
-    } in peers.stacks.connections()
-    {
-        let (at, unanswered) = (
-            time(unanswered_since.map_or(*first, |sent| sent.min(*first))),
-            unanswered_since.map(time),
-        );
-        let (node, took) = (node.clone(), time(*last).saturating_sub(at));
+
+    for connection in peers.stacks.connections() {
         facts
             .test
-            .extend((*last >= since).then_some(TestActivity::Connection {
-                at,
-                took,
-                node,
-                port: *port,
-                unanswered,
-            }));
+            .extend(describe_connection(connection, started_at));
     }
-    let (entries, seen) = files
-        .map(|it| (&it.entries[..], &it.core_files[..]))
-        .unwrap_or_default();
-    facts.files = entries.to_vec();
-    for (node, peer) in nodes
+
+    facts.attachments = attachments.iter().map(|(name, _)| name.clone()).collect();
+    facts.files = files.map(|files| files.entries.clone()).unwrap_or_default();
+    let seen_cores = files.map(|files| &files.core_files[..]).unwrap_or_default();
+
+    let nodes = &mut attempt.nodes;
+    let nodes_in_report_order = nodes
         .own
         .iter_mut()
         .chain(&mut nodes.of_groups)
-        .chain(&mut nodes.shared)
-        .zip(peers.all_in_report_order())
-    {
-        let footprint = peer.file_search_info();
-        (node.activities, node.is_foreign) = (peer.activities(since), !footprint.is_from_workspace);
+        .chain(&mut nodes.shared);
+    for (node, peer) in nodes_in_report_order.zip(peers.all_in_report_order()) {
+        let search_info = peer.file_search_info();
+        node.activities = peer.activities(started_at);
+        node.is_foreign = !search_info.is_from_workspace;
         node.limits = peers.readings.limits.get(peer.name()).cloned();
         facts
             .cores
-            .extend(bundle::core_files::find(&footprint, seen));
+            .extend(bundle::core_files::find(&search_info, seen_cores));
     }
+}
+
+/// Describes a connection for the timeline, unless it was last seen before the attempt started.
+fn describe_connection(
+    connection: &ObservedConnection,
+    started_at: Instant,
+) -> Option<TestActivity> {
+    let [first_seen, last_seen] = connection.seen;
+    if last_seen < started_at {
+        return None;
+    }
+
+    let since_start = |time: Instant| time.saturating_duration_since(started_at);
+    let opened = match connection.unanswered_since {
+        Some(request_sent) => since_start(request_sent.min(first_seen)),
+        None => since_start(first_seen),
+    };
+    Some(TestActivity::Connection {
+        at: opened,
+        took: since_start(last_seen).saturating_sub(opened),
+        node: connection.node.clone(),
+        port: connection.port,
+        unanswered: connection.unanswered_since.map(since_start),
+    })
 }

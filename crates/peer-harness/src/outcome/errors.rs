@@ -21,7 +21,7 @@ impl From<Problem> for UnresolvedProblem {
 }
 
 impl UnresolvedProblem {
-    /// The problem without the text of a `peer::Error`, which asks no node.
+    /// Returns the problem without asking any node. It lacks the text of a `peer::Error`.
     pub(crate) fn preliminary_problem(&self) -> Problem {
         match self {
             Self::Problem(problem) => problem.clone(),
@@ -47,40 +47,37 @@ pub(crate) fn problem_from_boot_error(error: Error) -> Problem {
 
 fn describe_error(error: &BodyError) -> ErrorProblem {
     let mut problem = describe_without_backtrace(error);
-    if let (Some(own), BodyErrorContent::PeerError(error)) = (&mut problem.own, &error.content) {
+    if let BodyErrorContent::PeerError(error) = &error.content
+        && let Some(details) = &mut problem.own
+    {
         let error = error.clone().without_output();
-        (problem.text, own.text_for_hang) =
-            (error.to_string(), error.without_timeout_hint().to_string());
+        problem.text = error.to_string();
+        details.text_for_hang = error.without_timeout_hint().to_string();
     }
     problem
 }
 
 fn describe_without_backtrace(error: &BodyError) -> ErrorProblem {
-    let problem = ErrorProblem {
+    let mut problem = ErrorProblem {
         at: error.at,
         location: error.location.clone(),
         ..ErrorProblem::default()
     };
-    let error = match &error.content {
-        BodyErrorContent::Text(text) => {
-            return ErrorProblem {
-                text: text.clone(),
-                ..problem
-            };
-        }
-        BodyErrorContent::PeerError(error) => error,
-    };
-    let own = OwnError {
+    match &error.content {
+        BodyErrorContent::Text(text) => problem.text = text.clone(),
+        BodyErrorContent::PeerError(error) => problem.own = Some(Box::new(classify(error))),
+    }
+    problem
+}
+
+fn classify(error: &Error) -> OwnError {
+    OwnError {
         text_for_hang: String::new(),
         node: error.node().map(str::to_owned),
         is_timeout: error.is_timeout(),
         is_barrier: error.is_barrier(),
         is_of_node: error.is_panic() || error.is_boot_failed() || error.down_reason().is_some(),
         is_infrastructure: error.is_infrastructure(),
-    };
-    ErrorProblem {
-        own: Some(Box::new(own)),
-        ..problem
     }
 }
 
@@ -90,19 +87,21 @@ fn describe_without_backtrace(error: &BodyError) -> ErrorProblem {
 pub(crate) fn move_panic_into_problem(problem: &mut Problem, scope: &Scope, is_reported: bool) {
     match problem.innermost_mut() {
         Problem::Panicked(panic) => {
-            let frames = panic
-                .number
-                .take()
-                .and_then(|number| scope.panics().remove(number));
-            panic.backtrace = frames
-                .filter(|_| is_reported)
-                .and_then(|frames| frames.format_if_requested());
+            let frames = match panic.number.take() {
+                Some(number) => scope.panics().remove(number),
+                None => None,
+            };
+            panic.backtrace = match frames {
+                Some(frames) if is_reported => frames.format_if_requested(),
+                _ => None,
+            };
         }
         Problem::Rank(failure) => {
-            let panic = scope.panics().take_rank_panic().filter(|_| is_reported);
-            failure.backtrace = panic
-                .map(|panic| panic.backtrace().to_owned())
-                .filter(|text| !text.is_empty());
+            let backtrace = match scope.panics().take_rank_panic() {
+                Some(panic) if is_reported => panic.backtrace().to_owned(),
+                _ => String::new(),
+            };
+            failure.backtrace = (!backtrace.is_empty()).then_some(backtrace);
         }
         _ => {}
     }
@@ -122,15 +121,16 @@ mod tests {
     #[test]
     fn a_node_is_asked_for_a_backtrace_only_after_the_job_has_ended() {
         let bare: fn(Error) -> BodyError = BodyError::from_error;
-        for returned in [bare, |error| BodyError::from_error(Failure::from(error))] {
+        for to_body_error in [bare, |error| BodyError::from_error(Failure::from(error))] {
             let sent = codec::to_postcard_vec(&("no leader", "src/kv.rs:7:5", Some(1_u64)));
             let mut panic: RemotePanic = codec::from_postcard(&sent).unwrap();
             let (ask, asked) = mpsc::channel();
             panic.fetch_with(move |number| {
-                ask.send(number).map(|()| "kv::elect".to_owned()).unwrap()
+                ask.send(number).unwrap();
+                "kv::elect".to_owned()
             });
 
-            let raised = UnresolvedProblem::Error(returned(Error::new(
+            let raised = UnresolvedProblem::Error(to_body_error(Error::new(
                 ErrorKind::Panic(panic),
                 "the call",
                 "",

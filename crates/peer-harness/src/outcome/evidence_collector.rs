@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use peer_base::diag::hang::{HangEvidence, WaitChain};
 use peer_base::diag::location::Location;
+use peer_base::diag::node_id::NodeId;
 use peer_base::diag::reason::Reason;
 use peer_base::util::sort;
 use peer_report::cause::evidence::{
@@ -25,7 +26,7 @@ use peer_runtime::verdicts::warning::Warning;
 use super::node_panics::NodePanic;
 use super::peer_snapshots::{POLLING_FAILURE_WINDOW, PeerSnapshots, missed_barrier};
 
-/// A failed attempt.
+/// The sources of the evidence about one failed attempt.
 pub(super) struct EvidenceCollector<'a> {
     pub(super) scope: &'a Scope,
     pub(super) peers: &'a PeerSnapshots,
@@ -38,17 +39,21 @@ impl EvidenceCollector<'_> {
     /// Collects the evidence. Omits events that the test has already observed, or that its failure
     /// message already shows.
     pub(super) fn collect(&self) -> Evidence {
-        let (text, mut hang) = (self.problem.message(), self.peers.stacks.hang());
+        let text = self.problem.message();
+        let mut hang = self.peers.stacks.hang();
         // A client's error message may contain the server's address. Sort the requests so that
         // those whose port appears in the message come first.
         sort::by_key(&mut hang.requests, |request| {
             !mentions(text, &format!(":{}", request.port))
         });
+
         let barrier = missed_barrier(self.scope, self.problem);
         let symptom = self.classify_symptom(text, barrier.as_ref());
-        let (exits, calls) = (self.collect_exits(), self.collect_calls(&hang, text));
+        let exits = self.collect_exits();
+        let calls = self.collect_calls(&hang, text);
         let panics = self.collect_panics(text, &symptom, &exits);
-        // The facts follow when the output is complete.
+
+        // The facts about the nodes are added later, when the output is complete.
         Evidence {
             symptom,
             exits,
@@ -65,102 +70,135 @@ impl EvidenceCollector<'_> {
     /// Classifies the failure. `text` is the failure message, which may quote errors from any
     /// client library.
     fn classify_symptom(&self, text: &str, barrier: Option<&MissedBarrier>) -> Symptom {
-        let error = self.problem.own_error();
-        let is_subject = |name: &str| {
-            self.problem
-                .node()
-                .is_some_and(|node| node.split('@').next() == Some(name))
+        // The error of a barrier also names the nodes that have arrived, but only the missing ones
+        // matter.
+        let nodes = match barrier {
+            Some(barrier) if !barrier.missing.is_empty() => barrier.missing.clone(),
+            _ => self.nodes_named_by_failure(text),
         };
-        let is_of_rank = matches!(self.problem.innermost(), Problem::Rank(it) if it.is_panic() || it.cause == RankCause::Down);
-        let unlinked = self.scope.unlinked_exits();
-        let mut names: Vec<&str> = self
-            .peers
-            .all_in_report_order()
-            .map(PeerSnapshot::name)
-            .collect();
-        names.extend(unlinked.iter().map(|it| it.exit.node.as_str()));
-        names.retain(|name| is_subject(name) || mentions(text, name));
-        sort::by_key(&mut names, |name| !is_subject(name));
-        // The error of a barrier also names the nodes that have arrived.
-        let missing = barrier
-            .map(|barrier| barrier.missing.clone())
-            .filter(|missing| !missing.is_empty());
+
+        let error = self.problem.own_error();
+        let polling_timed_out_at = self.scope.activity_log().polling_timed_out_at();
         Symptom {
             has_waited: self.problem.is_timeout() || barrier.is_some(),
-            is_polling: self
-                .scope
-                .activity_log()
-                .polling_timed_out_at()
-                .is_some_and(|until| self.failed_at < until + POLLING_FAILURE_WINDOW),
+            is_polling: polling_timed_out_at
+                .is_some_and(|timed_out_at| self.failed_at < timed_out_at + POLLING_FAILURE_WINDOW),
             is_barrier: barrier.is_some() || error.is_some_and(|error| error.is_barrier),
             is_returned: self
                 .peers
                 .own_and_group_peers()
                 .any(|peer| peer.has_returned_error(self.scope.started_at())),
             is_lost_connection: client_errors::is_lost_connection(text),
-            is_explained: barrier.is_none() && error.is_some_and(|error| error.is_of_node)
-                || is_of_rank && !self.problem.is_timeout()
-                || self
-                    .scope
-                    .self_and_enclosing()
-                    .flat_map(|it| it.incidents().failed_starts())
-                    .any(|it| mentions(text, &it)),
+            is_explained: self.failure_explains_itself(text, barrier),
             is_invalid_history: false,
-            nodes: missing.unwrap_or_else(|| {
-                names
-                    .into_iter()
-                    .map(|name| self.peers.node_id(name))
-                    .collect()
-            }),
+            nodes,
         }
     }
 
+    /// Returns the node that the problem is about, followed by those that `text` mentions.
+    fn nodes_named_by_failure(&self, text: &str) -> Vec<NodeId> {
+        let unlinked_exits = self.scope.unlinked_exits();
+        let mut names: Vec<&str> = self
+            .peers
+            .all_in_report_order()
+            .map(PeerSnapshot::name)
+            .collect();
+        names.extend(
+            unlinked_exits
+                .iter()
+                .map(|unlinked| unlinked.exit.node.as_str()),
+        );
+
+        let subject = self.problem.node().and_then(|node| node.split('@').next());
+        let is_subject = |name: &str| subject == Some(name);
+        names.retain(|name| is_subject(name) || mentions(text, name));
+        sort::by_key(&mut names, |name| !is_subject(name));
+
+        names
+            .into_iter()
+            .map(|name| self.peers.node_id(name))
+            .collect()
+    }
+
+    /// Whether the failure already says what went wrong in a node: a panic, an exit or a failed
+    /// start.
+    fn failure_explains_itself(&self, text: &str, barrier: Option<&MissedBarrier>) -> bool {
+        let error = self.problem.own_error();
+        if barrier.is_none() && error.is_some_and(|error| error.is_of_node) {
+            return true;
+        }
+
+        if let Problem::Rank(failure) = self.problem.innermost()
+            && (failure.is_panic() || failure.cause == RankCause::Down)
+            && !self.problem.is_timeout()
+        {
+            return true;
+        }
+
+        self.scope
+            .self_and_enclosing()
+            .flat_map(|scope| scope.incidents().failed_starts())
+            .any(|node| mentions(text, &node))
+    }
+
+    /// Returns the exits of linked and unlinked peers before the failure, oldest first.
     fn collect_exits(&self) -> Vec<Exit> {
-        let linked = self
+        let mut exits = self.collect_linked_exits();
+        for unlinked in self.scope.unlinked_exits() {
+            if unlinked.exit.at <= self.failed_at {
+                exits
+                    .push(self.describe_exit(&unlinked.exit, self.relation_of_unlinked(&unlinked)));
+            }
+        }
+
+        sort::by_key(&mut exits, |exit| std::cmp::Reverse(exit.before));
+        exits
+    }
+
+    fn collect_linked_exits(&self) -> Vec<Exit> {
+        let follows_from_teardown = |exit: &UnexpectedExit| {
+            !exit.ending.exit.is_trap() && self.is_in_teardown(&exit.node, exit.at)
+        };
+        let exits: Vec<_> = self
             .scope
             .self_and_enclosing()
-            .flat_map(|scope| scope.incidents().linked_exits());
-        let is_own = |exit: &UnexpectedExit| {
-            exit.ending.exit.is_trap() || !self.is_in_teardown(&exit.node, exit.at)
-        };
-        let linked: Vec<_> = linked
-            .filter(|exit| exit.may_explain_failure_at(self.failed_at) && is_own(exit))
+            .flat_map(|scope| scope.incidents().linked_exits())
+            .filter(|exit| exit.may_explain_failure_at(self.failed_at))
+            .filter(|exit| !follows_from_teardown(exit))
             .collect();
+
         // A client whose exits the test ignores often fails first when its server crashes.
-        let has_crash = linked
+        let has_crash = exits
             .iter()
             .any(|exit| exit.is_crash() && !exit.is_ignored());
-        let linked = linked.iter().map(|exit| {
-            self.describe_exit(
-                exit,
-                if has_crash && exit.is_ignored() {
-                    Relation::Expected
-                } else {
-                    Relation::Linked
-                },
-            )
-        });
-        let relation = |unlinked: &UnlinkedExit| match unlinked.may_explain(self.failed_at) {
-            false => Relation::Expected,
-            true if self
-                .peers
-                .own_and_group_peers()
-                .any(|peer| peer.name() != unlinked.exit.node) =>
-            {
-                Relation::Unlinked
+        let relation = |exit: &UnexpectedExit| {
+            if has_crash && exit.is_ignored() {
+                Relation::Expected
+            } else {
+                Relation::Linked
             }
-            true => Relation::Only,
         };
-        let unlinked = self
-            .scope
-            .unlinked_exits()
-            .into_iter()
-            .filter(|it| it.exit.at <= self.failed_at);
-        let mut all: Vec<_> = linked
-            .chain(unlinked.map(|it| self.describe_exit(&it.exit, relation(&it))))
-            .collect();
-        sort::by_key(&mut all, |exit| std::cmp::Reverse(exit.before));
-        all
+
+        exits
+            .iter()
+            .map(|exit| self.describe_exit(exit, relation(exit)))
+            .collect()
+    }
+
+    fn relation_of_unlinked(&self, unlinked: &UnlinkedExit) -> Relation {
+        if !unlinked.may_explain(self.failed_at) {
+            return Relation::Expected;
+        }
+
+        let has_other_peers = self
+            .peers
+            .own_and_group_peers()
+            .any(|peer| peer.name() != unlinked.exit.node);
+        if has_other_peers {
+            Relation::Unlinked
+        } else {
+            Relation::Only
+        }
     }
 
     /// Whether an event may follow from the guards that the failing test has dropped.
@@ -170,6 +208,12 @@ impl EvidenceCollector<'_> {
 
     fn describe_exit(&self, exit: &UnexpectedExit, relation: Relation) -> Exit {
         let abort = rustix::process::Signal::ABORT.as_raw();
+        // A panic ends a process with an exit status or with SIGABRT, but with no other signal.
+        let may_follow_panic = match exit.ending.exit {
+            Reason::Killed(signal) => signal == abort,
+            _ => true,
+        };
+
         Exit {
             node: self.peers.node_id(&exit.node),
             what: exit.describe(),
@@ -177,101 +221,106 @@ impl EvidenceCollector<'_> {
             location: exit.location().cloned(),
             before: self.failed_at.saturating_duration_since(exit.at),
             is_crash: exit.is_crash(),
-            may_follow_panic: !matches!(exit.ending.exit, Reason::Killed(signal) if signal != abort),
+            may_follow_panic,
             relation,
         }
     }
 
+    /// Returns the panics of the nodes before the failure, except those that the failure shows.
     fn collect_panics(&self, text: &str, symptom: &Symptom, exits: &[Exit]) -> Vec<Panic> {
         // If the failure mentions a poisoned lock, include panics that the test received as errors:
         // such a panic may have poisoned the lock.
-        let printed = self
-            .peers
-            .panics
-            .uncaught_during_test(self.scope, client_errors::is_poisoned_lock(text));
-        let own = self
+        let panics = if client_errors::is_poisoned_lock(text) {
+            self.peers.panics.uncaught_during_test(self.scope)
+        } else {
+            self.peers.panics.unreceived_during_test(self.scope)
+        };
+        let failure_location = self
             .problem
             .location()
             .map(Location::to_string)
             .unwrap_or_default();
-        let panic = |(at, panic): (usize, &NodePanic)| {
-            let (node, message) = (self.peers.node_id(&panic.node), panic.message.clone());
+
+        let mut described = Vec::new();
+        for (index, panic) in panics.iter().enumerate() {
+            let node = self.peers.node_id(&panic.node);
+            let has_exited = exits.iter().any(|exit| exit.node == node);
+
             // A line of output gets its timestamp when the origin reads it, which may be only after
             // the node has exited. A panic can thus appear to be later than the failure that it
             // caused. So treat every panic on a node that has exited as earlier than the failure.
-            let is_earlier = panic.at <= self.failed_at
-                && !self.is_in_teardown(&panic.node, panic.at)
-                || exits.iter().any(|exit| exit.node == node);
-            if !is_earlier
-                || panic.location == own
-                || mentions(text, &panic.location)
-                || is_abort_notice(panic)
-            {
-                return None;
+            let is_earlier = has_exited
+                || (panic.at <= self.failed_at && !self.is_in_teardown(&panic.node, panic.at));
+            let is_shown = panic.location == failure_location || mentions(text, &panic.location);
+            if !is_earlier || is_shown || is_abort_notice(panic) {
+                continue;
             }
-            let next = printed[at + 1..]
+
+            let next_of_node = panics[index + 1..]
                 .iter()
                 .find(|next| next.node == panic.node);
-            // A panic closes the node's connections, so the test may fail while the panicking
-            // process is still exiting. A panic therefore counts as `Role::Past` only if its
-            // process had already crashed before the failure.
-            let has_crashed =
-                |peer: &&PeerSnapshot| peer.crashed_between(&panic.node, panic.at, self.failed_at);
-            let is_past = |peer: &PeerSnapshot| {
-                peer.inspectable_process().is_some()
-                    || !symptom.nodes.contains(&node) && !exits.iter().any(|exit| exit.node == node)
+            let is_node_involved = has_exited || symptom.nodes.contains(&node);
+            let role = if next_of_node.is_some_and(is_cleanup_notice) {
+                Role::InCleanup
+            } else if let Some(peer) = self.peer_crashed_since(panic)
+                && (peer.inspectable_process().is_some() || !is_node_involved)
+            {
+                // The peer runs again, or the failure has nothing to do with it.
+                Role::Past
+            } else if client_errors::is_consequence(&panic.message) {
+                Role::Consequence
+            } else {
+                Role::Original
             };
-            let role = match () {
-                () if next.is_some_and(is_cleanup_notice) => Role::InCleanup,
-                () if self
-                    .peers
-                    .all_in_report_order()
-                    .find(has_crashed)
-                    .is_some_and(is_past) =>
-                {
-                    Role::Past
-                }
-                () if client_errors::is_consequence(&message) => Role::Consequence,
-                () => Role::Original,
-            };
-            let (raised_at, before) = (
-                Location::parse(&panic.location)?,
-                self.failed_at.saturating_duration_since(panic.at),
-            );
-            let caller = self
-                .peers
-                .panics
-                .find_user_caller(panic, self.output, &self.peers.stacks);
-            let (location, raised_at) = match caller.location {
-                Some(caller) => (caller, Some(raised_at)),
-                None => (raised_at, None),
-            };
-            let lacks_backtrace = caller.lacks_backtrace;
-            let replies = self.peers.panics.replies_after(panic.at);
-            Some(Panic {
-                node,
-                location,
-                raised_at,
-                lacks_backtrace,
-                message,
-                before,
-                status: None,
-                role,
-                replies,
-            })
+            described.extend(self.describe_panic(panic, node, role));
+        }
+        described
+    }
+
+    /// Returns the peer of `panic`, if its process has crashed between the panic and the failure.
+    ///
+    /// A later crash does not count. A panic closes the node's connections, so the test may fail
+    /// while the panicking process is still exiting.
+    fn peer_crashed_since(&self, panic: &NodePanic) -> Option<&PeerSnapshot> {
+        self.peers
+            .all_in_report_order()
+            .find(|peer| peer.crashed_between(&panic.node, panic.at, self.failed_at))
+    }
+
+    /// Returns `None` if the location of the panic cannot be parsed.
+    fn describe_panic(&self, panic: &NodePanic, node: NodeId, role: Role) -> Option<Panic> {
+        let raised_at = Location::parse(&panic.location)?;
+        let panics = &self.peers.panics;
+        let caller = panics.find_user_caller(panic, self.output, &self.peers.stacks);
+
+        // A panic in a library is located at the user's call, if that is known.
+        let (location, raised_at) = match caller.location {
+            Some(call) => (call, Some(raised_at)),
+            None => (raised_at, None),
         };
-        printed.iter().enumerate().filter_map(panic).collect()
+        Some(Panic {
+            node,
+            location,
+            raised_at,
+            lacks_backtrace: caller.lacks_backtrace,
+            message: panic.message.clone(),
+            before: self.failed_at.saturating_duration_since(panic.at),
+            status: None,
+            role,
+            replies: panics.replies_after(panic.at),
+        })
     }
 
     fn collect_lost_errors(&self, message: &str) -> Vec<LostError> {
         let policy = self.scope.incidents().policy();
-        let own = self.scope.incidents().lost_errors();
-        let mut all = Vec::new();
-        for lost in self
+        let of_test = self.scope.incidents().lost_errors();
+        let of_test_and_groups = self
             .scope
             .self_and_enclosing()
-            .flat_map(|scope| scope.incidents().lost_errors())
-        {
+            .flat_map(|scope| scope.incidents().lost_errors());
+
+        let mut errors = Vec::new();
+        for lost in of_test_and_groups {
             let is_in_teardown = lost
                 .node
                 .as_ref()
@@ -293,55 +342,64 @@ impl EvidenceCollector<'_> {
             } else {
                 Warning::Lost
             };
-            all.push(LostError {
+            errors.push(LostError {
                 node: lost.node.as_ref().map(|node| self.peers.node_id(node)),
                 text: lost.text.clone(),
                 before: self.failed_at - lost.at,
                 is_certain: lost.receipt() == ErrorReceipt::Lost,
                 is_panic,
-                is_shared: !own.iter().any(|own| Arc::ptr_eq(own, &lost)),
+                is_shared: !of_test.iter().any(|error| Arc::ptr_eq(error, &lost)),
                 replies: self.peers.panics.replies_after(lost.at),
                 is_expected: policy.allows(warning) || lost.kind == LostErrorKind::NodeDown,
             });
         }
-        sort::by_key(&mut all, |lost| std::cmp::Reverse(lost.before));
-        all
+
+        sort::by_key(&mut errors, |lost| std::cmp::Reverse(lost.before));
+        errors
     }
 
     fn collect_calls(&self, hang: &HangEvidence, text: &str) -> Vec<Call> {
         let in_flight = self.peers.remote_functions().in_flight;
-        let call = |RunningFunction {
-                        node,
-                        function,
-                        place,
-                    }| {
-            let is_it = |(called, chain): &&(String, WaitChain)| {
-                *called == function
-                    && chain
-                        .parties
-                        .first()
-                        .is_some_and(|party| *party.node.name == node)
-            };
-            Call {
-                chain: hang
-                    .calls
-                    .iter()
-                    .find(is_it)
-                    .map(|(_, chain)| chain.clone())
+
+        let mut calls = Vec::new();
+        for RunningFunction {
+            node,
+            function,
+            place,
+        } in self.peers.running_functions()
+        {
+            calls.push(Call {
+                chain: find_wait_chain(hang, &node, &function)
+                    .cloned()
                     .unwrap_or_default(),
                 is_awaited: in_flight.contains(&(node.clone(), function.clone())),
                 is_named: mentions(text, &function),
                 node: self.peers.node_id(&node),
                 function,
                 place,
-            }
-        };
-        self.peers
-            .running_functions()
-            .into_iter()
-            .map(call)
-            .collect()
+            });
+        }
+        calls
     }
+}
+
+/// Finds the chain of waits that begins with the call of `function` in `node`.
+fn find_wait_chain<'a>(
+    hang: &'a HangEvidence,
+    node: &str,
+    function: &str,
+) -> Option<&'a WaitChain> {
+    let begins_in_node = |chain: &WaitChain| {
+        chain
+            .parties
+            .first()
+            .is_some_and(|party| *party.node.name == *node)
+    };
+    let (_, chain) = hang
+        .calls
+        .iter()
+        .find(|(called, chain)| called == function && begins_in_node(chain))?;
+    Some(chain)
 }
 
 /// Whether this panic is only the standard library's notice that another panic cannot unwind.

@@ -14,6 +14,7 @@ const DUMP_TIME_BUDGET: Duration = Duration::from_secs(10);
 pub(super) fn create_and_attach(scope: &Scope) -> Vec<FailureDump> {
     let deadline = Deadline::after(DUMP_TIME_BUDGET);
     let mut attached = Vec::new();
+
     for dump in scope.self_and_enclosing().flat_map(Scope::dumps) {
         if deadline.remaining().is_zero() {
             scope.add_comment(format!(
@@ -21,6 +22,7 @@ pub(super) fn create_and_attach(scope: &Scope) -> Vec<FailureDump> {
             ));
             break;
         }
+
         match run_dump_function(dump.clone(), scope.clone()) {
             Ok(content) => {
                 scope.attach(&dump.file_name, content);

@@ -31,9 +31,15 @@ pub(crate) struct FinishedUnit {
         expect(dead_code, reason = "there are no bundles")
     )]
     pub(crate) bundle_contents: BundleContents,
-    /// The arguments for the command that reruns a failed test: whether the test is ignored, and
-    /// its seed.
-    rerun_arguments: Option<(IgnoreStatus, Option<u64>)>,
+    /// Set for a failed test that can be rerun alone.
+    rerun_arguments: Option<RerunArguments>,
+}
+
+/// The arguments for the command that reruns a failed test.
+#[derive(Clone, Copy)]
+struct RerunArguments {
+    ignore_status: IgnoreStatus,
+    seed: Option<u64>,
 }
 
 impl FinishedUnit {
@@ -45,41 +51,49 @@ impl FinishedUnit {
         mut outcomes: Vec<AttemptOutcome>,
     ) -> Self {
         let last = outcomes.pop();
-        let rerun = last
-            .as_ref()
-            .filter(|_| verdict.fails())
-            .and_then(|last| Some((rerun_mode(subject)?, last.seed)));
-        let (mut last, contents) = last.map(|last| last.finish(verdict.fails())).unzip();
-        last.iter_mut().for_each(Attempt::label_nodes);
-        let attempts: Vec<_> = outcomes
+        let mut attempts: Vec<_> = outcomes
             .into_iter()
             .map(|earlier| earlier.attempt)
-            .chain(last)
             .collect();
+
+        // Only the last attempt gets a bundle and a command to rerun it.
+        let mut rerun_arguments = None;
+        let mut bundle_contents = BundleContents::default();
+        if let Some(last) = last {
+            if verdict.fails()
+                && let Some(ignore_status) = rerun_mode(subject)
+            {
+                rerun_arguments = Some(RerunArguments {
+                    ignore_status,
+                    seed: last.seed,
+                });
+            }
+
+            let (mut attempt, contents) = last.finish(verdict.fails());
+            attempt.label_nodes();
+            attempts.push(attempt);
+            bundle_contents = contents;
+        }
+
         let unit = match subject {
-            ReportSubject::Test(test) => Unit::Test(describe_declaration(test, verdict.is_ok())),
+            ReportSubject::Test(test) => Unit::Test(describe_declaration(test, &verdict)),
             ReportSubject::Hook => Unit::Hook,
             ReportSubject::PlainTest => Unit::PlainTest,
         };
-        let own = matches!(subject, ReportSubject::Hook).then_some(name);
-        let hooks = own
-            .into_iter()
-            .chain(attempts.iter().flat_map(failed_hooks));
-        let hooks = hooks
-            .filter_map(|hook| {
-                Some((
-                    hook.to_owned(),
-                    to_report_location(&Hook::find(hook)?.place),
-                ))
-            })
-            .collect();
-        let (name, attempt) = (name.to_owned(), attempts.len().max(1));
+
+        let mut hook_paths = Vec::new();
+        if matches!(subject, ReportSubject::Hook) {
+            hook_paths.push(name);
+        }
+        hook_paths.extend(attempts.iter().flat_map(failed_hooks));
+        let hooks = hook_paths.into_iter().filter_map(locate_hook).collect();
+
         let report = Report {
-            name,
+            name: name.to_owned(),
             unit,
             verdict,
+            attempt: attempts.len().max(1),
             attempts,
-            attempt,
             round: 1,
             rounds: 1,
             hooks,
@@ -87,8 +101,8 @@ impl FinishedUnit {
         };
         Self {
             report,
-            bundle_contents: contents.unwrap_or_default(),
-            rerun_arguments: rerun,
+            bundle_contents,
+            rerun_arguments,
         }
     }
 
@@ -100,35 +114,39 @@ impl FinishedUnit {
 
     /// Returns the command that reruns the test, perhaps with the schedule in this file.
     pub(crate) fn rerun_command(&self, schedule: Option<&Path>) -> Option<String> {
-        self.rerun_arguments.and_then(|(ignored, seed)| {
-            rerun::command_with_variables(&self.report.name, ignored, seed, schedule)
-        })
+        let RerunArguments {
+            ignore_status,
+            seed,
+        } = self.rerun_arguments?;
+        rerun::command_with_variables(&self.report.name, ignore_status, seed, schedule)
     }
 
-    pub(crate) fn with_round(self, round: u32, rounds: u32) -> Self {
-        Self {
-            report: Report {
-                round,
-                rounds,
-                ..self.report
-            },
-            ..self
-        }
+    pub(crate) fn with_round(mut self, round: u32, rounds: u32) -> Self {
+        self.report.round = round;
+        self.report.rounds = rounds;
+        self
     }
 }
 
-fn describe_declaration(test: &'static Test, is_ok: bool) -> Declaration {
+fn describe_declaration(test: &'static Test, verdict: &TestVerdict) -> Declaration {
     Declaration {
         location: to_report_location(&test.place),
         should_panic: test.should_panic,
         retries: test.retries,
         is_ignored: test.ignore.is_some(),
-        left_out: if !is_ok && runner::is_process_per_test() {
+        // In a process of its own, a test runs without the earlier tests of its sequence.
+        left_out: if !verdict.is_ok() && runner::is_process_per_test() {
             position_in_sequence(test)
         } else {
             0
         },
     }
+}
+
+/// Returns the path of a hook with the location of its declaration.
+fn locate_hook(path: &str) -> Option<(String, Location)> {
+    let hook = Hook::find(path)?;
+    Some((path.to_owned(), to_report_location(&hook.place)))
 }
 
 fn to_report_location(place: &SourceLocation) -> Location {

@@ -1,5 +1,6 @@
-//! The evidence that the host of a shared fixture sends to a test process.
+//! The evidence that a fixture process sends to a test process.
 
+use std::cmp::Reverse;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -36,40 +37,20 @@ pub(crate) struct FixtureEvidence {
 
 impl From<Attempt> for FixtureEvidence {
     fn from(attempt: Attempt) -> Self {
-        let Attempt {
-            problem,
-            invalid_histories,
-            evidence,
-            nodes,
-            output,
-            comments,
-            directory,
-            took,
-            ..
-        } = attempt;
-        let Evidence {
-            symptom,
-            exits,
-            panics,
-            lost_errors,
-            hang,
-            ..
-        } = evidence.unwrap_or_default();
-        let has_waited = symptom.has_waited;
-        let nodes = nodes.own;
+        let evidence = attempt.evidence.unwrap_or_default();
         Self {
-            problem,
-            invalid_histories,
-            has_waited,
-            exits,
-            panics,
-            lost_errors,
-            hang,
-            nodes,
-            output,
-            comments,
-            directory,
-            took,
+            problem: attempt.problem,
+            invalid_histories: attempt.invalid_histories,
+            has_waited: evidence.symptom.has_waited,
+            exits: evidence.exits,
+            panics: evidence.panics,
+            lost_errors: evidence.lost_errors,
+            hang: evidence.hang,
+            nodes: attempt.nodes.own,
+            output: attempt.output,
+            comments: attempt.comments,
+            directory: attempt.directory,
+            took: attempt.took,
         }
     }
 }
@@ -96,11 +77,13 @@ impl FixtureEvidence {
         self.panics
             .retain(|panic| panic.before <= span || has_exited(panic));
         self.lost_errors.retain(|lost| lost.before <= span);
+
+        // Of the earlier output, keep only the last lines of the peers that were already down.
         let (earlier, later): (Vec<_>, Vec<_>) = self
             .output
             .into_iter()
             .partition(|line| line.at + span < age);
-        let is_down = |line: &Line| {
+        let was_already_down = |line: &Line| {
             self.exits
                 .iter()
                 .any(|exit| *exit.node.name == line.node && exit.before > span)
@@ -108,74 +91,63 @@ impl FixtureEvidence {
         let last_words: Vec<_> = earlier
             .into_iter()
             .rev()
-            .filter(is_down)
+            .filter(was_already_down)
             .take(MAX_LINES_BEFORE_TEST)
             .collect();
-        let rebased = |line: Line| Line {
-            at: (line.at + span).saturating_sub(age),
-            ..line
-        };
-        Self {
-            output: last_words
-                .into_iter()
-                .rev()
-                .chain(later)
-                .map(rebased)
-                .collect(),
-            ..self
-        }
-    }
 
-    /// Leaves out the lines that are foreign to a test, with their indented continuations. A crash
-    /// may have its cause in any line, so all stay after one.
-    pub(crate) fn without_foreign_lines(mut self, is_foreign: impl Fn(&str) -> bool) -> Self {
-        let mut is_left_out = false;
-        self.output.retain(|line| {
-            is_left_out =
-                is_left_out && line.text.starts_with(char::is_whitespace) || is_foreign(&line.text);
-            !(is_left_out && self.exits.is_empty() && self.panics.is_empty())
-        });
+        self.output = last_words.into_iter().rev().chain(later).collect();
+        for line in &mut self.output {
+            line.at = (line.at + span).saturating_sub(age);
+        }
         self
     }
 
-    /// Returns the outcome of a hook that has failed in the host.
+    /// Leaves out the lines that are about other tests, with their indented continuations. After a
+    /// crash, all lines stay, because any of them may show its cause.
+    pub(crate) fn without_foreign_lines(mut self, is_foreign: impl Fn(&str) -> bool) -> Self {
+        if !self.exits.is_empty() || !self.panics.is_empty() {
+            return self;
+        }
+
+        let mut is_left_out = false;
+        for line in std::mem::take(&mut self.output) {
+            let continues_foreign_line = is_left_out && line.text.starts_with(char::is_whitespace);
+            is_left_out = continues_foreign_line || is_foreign(&line.text);
+            if !is_left_out {
+                self.output.push(line);
+            }
+        }
+        self
+    }
+
+    /// Returns the outcome of a hook that has failed in the fixture process.
     pub(crate) fn into_outcome(self) -> AttemptOutcome {
-        let Self {
-            problem,
-            invalid_histories,
-            has_waited,
-            exits,
-            panics,
-            lost_errors,
-            hang,
-            nodes,
-            output,
-            comments,
-            directory,
-            took,
-        } = self;
-        let mut evidence = Evidence {
-            exits,
-            panics,
-            lost_errors,
-            hang,
-            ..Evidence::default()
-        };
-        evidence.symptom.has_waited = has_waited;
-        let evidence = problem
-            .as_ref()
-            .is_some_and(Problem::may_have_cause)
-            .then_some(evidence);
         let mut attempt = Attempt {
-            problem,
-            evidence,
-            output,
-            comments,
-            directory,
-            took,
+            problem: self.problem,
+            invalid_histories: self.invalid_histories,
+            output: self.output,
+            comments: self.comments,
+            directory: self.directory,
+            took: self.took,
             ..Attempt::default()
         };
-        (attempt.nodes.own, attempt.invalid_histories) = (nodes, invalid_histories);
+        attempt.nodes.own = self.nodes;
+
+        if attempt
+            .problem
+            .as_ref()
+            .is_some_and(Problem::may_have_cause)
+        {
+            let mut evidence = Evidence {
+                exits: self.exits,
+                panics: self.panics,
+                lost_errors: self.lost_errors,
+                hang: self.hang,
+                ..Evidence::default()
+            };
+            evidence.symptom.has_waited = self.has_waited;
+            attempt.evidence = Some(evidence);
+        }
         attempt.into()
     }
 
@@ -192,26 +164,24 @@ impl FixtureEvidence {
         {
             let evidence = attempt.evidence.get_or_insert_default();
             evidence.exits.extend(self.exits);
-            sort::by_key(&mut evidence.exits, |exit| std::cmp::Reverse(exit.before));
             evidence.panics.extend(self.panics);
-            sort::by_key(&mut evidence.panics, |panic| {
-                std::cmp::Reverse(panic.before)
-            });
-            evidence
-                .lost_errors
-                .extend(self.lost_errors.into_iter().map(|lost| LostError {
-                    is_shared: true,
-                    ..lost
-                }));
-            sort::by_key(&mut evidence.lost_errors, |lost| {
-                std::cmp::Reverse(lost.before)
-            });
+            for mut lost in self.lost_errors {
+                lost.is_shared = true;
+                evidence.lost_errors.push(lost);
+            }
             evidence.hang.extend(self.hang);
+
+            // `before` is the time until the failure, so the oldest events come first.
+            sort::by_key(&mut evidence.exits, |exit| Reverse(exit.before));
+            sort::by_key(&mut evidence.panics, |panic| Reverse(panic.before));
+            sort::by_key(&mut evidence.lost_errors, |lost| Reverse(lost.before));
         }
+
         attempt.nodes.shared.extend(self.nodes);
         attempt.output.extend(self.output);
         sort::by_key(&mut attempt.output, |line| line.at);
         attempt.invalid_histories.extend(self.invalid_histories);
+
         attempt.comments.extend(self.comments);
         if matches!(self.problem, Some(Problem::UnnoticedCrash(_))) {
             attempt.comments.push(
@@ -219,9 +189,11 @@ impl FixtureEvidence {
                     .to_owned(),
             );
         }
-        attempt.comments.extend(
-            self.directory
-                .map(|it| format!("the directory of its shared servers: {}", it.display())),
-        );
+        if let Some(directory) = self.directory {
+            attempt.comments.push(format!(
+                "the directory of its shared servers: {}",
+                directory.display()
+            ));
+        }
     }
 }

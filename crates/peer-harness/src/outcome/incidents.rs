@@ -44,57 +44,66 @@ pub(crate) struct IncidentSummary {
 }
 
 impl IncidentSummary {
-    pub(crate) fn from_incidents(mut incidents: Vec<JudgedIncident>, ended: BodyStatus) -> Self {
-        if ended == BodyStatus::Failed {
+    pub(crate) fn from_incidents(
+        mut incidents: Vec<JudgedIncident>,
+        body_status: BodyStatus,
+    ) -> Self {
+        let problem = if body_status == BodyStatus::Failed {
             incidents.retain(is_missing_in_report);
-            return Self {
-                problem: None,
-                warnings: format_incidents(&incidents, true),
-            };
-        }
-        let mut crashes: Vec<_> = incidents
-            .extract_if(.., |it| it.verdict == IncidentJudgement::Fails(None))
-            .collect();
-        let problem = if crashes.is_empty() {
-            problem_from_forbidden_warnings(incidents.extract_if(.., |it| it.fails()).collect())
+            None
         } else {
-            // The report of the crash has its fatal output, and there is no pass that could prove
-            // less.
-            incidents.retain(|it| match &it.incident {
-                Incident::Printed(printed) => !printed.is_fatal.load(Ordering::Acquire),
-                _ => !it.warning_kind().is_some_and(Warning::is_about_pass),
-            });
-            sort::by_key(&mut crashes, |it| {
-                if let Incident::Exit(exit) = &it.incident {
-                    Some(exit.at)
-                } else {
-                    None
-                }
-            });
-            Some(Problem::UnnoticedCrash(
-                crashes.iter().map(describe_crash).collect(),
-            ))
+            take_problem(&mut incidents)
         };
+
         Self {
             problem,
-            warnings: format_incidents(&incidents, true),
+            warnings: format_incidents(&incidents, format_as_warning),
         }
     }
 
     /// Returns the lines for what the peers of a group did during one of its tests. The group
-    /// answers for these.
+    /// is judged for these incidents, and the test only mentions them.
     pub(crate) fn group_warnings(
         mut incidents: Vec<JudgedIncident>,
-        ended: BodyStatus,
+        body_status: BodyStatus,
     ) -> Vec<String> {
-        incidents.retain(|it| match ended {
-            BodyStatus::Failed => is_missing_in_report(it),
-            BodyStatus::Passed | BodyStatus::CutShort => {
-                it.warning_kind().is_some_and(|kind| !kind.is_about_pass())
-            }
+        incidents.retain(|judged| match body_status {
+            BodyStatus::Failed => is_missing_in_report(judged),
+            BodyStatus::Passed | BodyStatus::CutShort => judged
+                .warning_kind()
+                .is_some_and(|kind| !kind.is_about_pass()),
         });
-        format_incidents(&incidents, true)
+        format_incidents(&incidents, format_as_warning)
     }
+}
+
+/// Removes the incidents that fail a test which has otherwise passed, and returns them as its
+/// problem. Crashes take precedence over the warnings that the policy forbids.
+fn take_problem(incidents: &mut Vec<JudgedIncident>) -> Option<Problem> {
+    let mut crashes: Vec<_> = incidents
+        .extract_if(.., |judged| {
+            judged.verdict == IncidentJudgement::Fails(None)
+        })
+        .collect();
+    if crashes.is_empty() {
+        let forbidden = incidents.extract_if(.., |judged| judged.fails()).collect();
+        return problem_from_forbidden_warnings(forbidden);
+    }
+
+    // The report of the crash already shows the fatal output. A warning that a pass proves little
+    // is pointless, because the test does not pass.
+    incidents.retain(|judged| match &judged.incident {
+        Incident::Printed(printed) => !printed.is_fatal.load(Ordering::Acquire),
+        _ => !judged.warning_kind().is_some_and(Warning::is_about_pass),
+    });
+
+    sort::by_key(&mut crashes, |crash| match &crash.incident {
+        Incident::Exit(exit) => Some(exit.at),
+        _ => None,
+    });
+    Some(Problem::UnnoticedCrash(
+        crashes.iter().map(describe_crash).collect(),
+    ))
 }
 
 fn describe_crash(judged: &JudgedIncident) -> Crash {
@@ -113,24 +122,26 @@ fn describe_crash(judged: &JudgedIncident) -> Crash {
 }
 
 fn problem_from_forbidden_warnings(warnings: Vec<JudgedIncident>) -> Option<Problem> {
-    let leak = |it: &JudgedIncident| {
-        if let Incident::Leak(leak) = &it.incident {
+    let leak = |judged: &JudgedIncident| {
+        if let Incident::Leak(leak) = &judged.incident {
             Some(leak.clone())
         } else {
             None
         }
     };
+
     let mut kinds: Vec<_> = warnings
         .iter()
         .filter_map(JudgedIncident::warning_kind)
         .collect();
     sort::by_key(&mut kinds, |kind| *kind as u32);
     kinds.dedup();
+
     match kinds[..] {
         [] => None,
         [Warning::Leak] => Some(Problem::Leaked(warnings.iter().filter_map(leak).collect())),
         _ => Some(Problem::Warned {
-            lines: format_incidents(&warnings, false),
+            lines: format_incidents(&warnings, ToString::to_string),
             hint: Warning::hint(&kinds),
             locations: warnings
                 .iter()
@@ -140,14 +151,15 @@ fn problem_from_forbidden_warnings(warnings: Vec<JudgedIncident>) -> Option<Prob
     }
 }
 
-/// The report of a failure has its own account of exits, Rust panics, lost errors and leaks.
+/// Whether the report of a failure would not show this incident. That report has its own account of
+/// exits, Rust panics, lost errors and leaks.
 fn is_missing_in_report(judged: &JudgedIncident) -> bool {
     match &judged.incident {
         Incident::Printed(printed) => {
             !printed.is_fatal.load(Ordering::Acquire)
                 && printed
                     .report()
-                    .is_some_and(|it| it.kind != PrintedCrashKind::Panic)
+                    .is_some_and(|report| report.kind != PrintedCrashKind::Panic)
         }
         Incident::NestedCrash { .. } => true,
         _ if matches!(judged.preceding_drop, Some(PrecedingDrop::Server(_))) => true,
@@ -158,53 +170,66 @@ fn is_missing_in_report(judged: &JudgedIncident) -> bool {
     }
 }
 
-/// Returns a line for each distinct incident, up to a limit for each kind. The lines that fail a
-/// strict test are not `labelled` as warnings.
-fn format_incidents(incidents: &[JudgedIncident], labelled: bool) -> Vec<String> {
-    // Repetitions of a printed report may differ in a port or an id. Their line has their number.
-    let key = |it: &JudgedIncident| match &it.incident {
-        Incident::Printed(printed) => printed
-            .report()
-            .map(|report| format!("{} {}", printed.node, report.dedup_key())),
+/// Returns a line for each distinct incident, up to a limit for each kind.
+fn format_incidents(
+    incidents: &[JudgedIncident],
+    format_line: fn(&JudgedIncident) -> String,
+) -> Vec<String> {
+    // Read each key only once, because more output can change a report.
+    let keys: Vec<_> = incidents.iter().map(repetition_key).collect();
+    let mut repetitions = HashMap::new();
+    for key in keys.iter().flatten() {
+        *repetitions.entry(key.clone()).or_insert(0) += 1;
+    }
+
+    let mut seen = HashSet::new();
+    let mut counts_by_kind = HashMap::new();
+    let mut lines = Vec::new();
+    for (incident, key) in incidents.iter().zip(keys) {
+        let mut line = format_line(incident);
+        let times = key.as_ref().map_or(1, |key| repetitions[key]);
+        let is_new = seen.insert(key.unwrap_or_else(|| line.clone()));
+        if !is_new {
+            continue;
+        }
+
+        let count = counts_by_kind.entry(incident.warning_kind()).or_insert(0);
+        *count += 1;
+        if *count > MAX_LINES_PER_KIND {
+            continue;
+        }
+
+        if times > 1 {
+            line += &format!(" (at least {times} times)");
+        }
+        lines.push(line);
+    }
+
+    let left_out = seen.len() - lines.len();
+    if left_out > 0 {
+        lines.push(format!("{left_out} more lines like these are left out"));
+    }
+    lines
+}
+
+fn format_as_warning(judged: &JudgedIncident) -> String {
+    match judged.warning_kind() {
+        Some(kind) => format!("warning ({kind}): {judged}"),
+        None => judged.to_string(),
+    }
+}
+
+/// Returns a text that the repetitions of an incident share, or `None` if they are not counted.
+/// The lines would not do, because repetitions of a printed report may differ in a port or an id.
+fn repetition_key(judged: &JudgedIncident) -> Option<String> {
+    match &judged.incident {
+        Incident::Printed(printed) => {
+            let report = printed.report()?;
+            Some(format!("{} {}", printed.node, report.dedup_key()))
+        }
         Incident::Lost(lost) => Some(lost.to_string()),
         _ => None,
-    };
-    // Read each key only once, because more output can change a report.
-    let (keys, mut repetitions) = (
-        incidents.iter().map(key).collect::<Vec<_>>(),
-        HashMap::new(),
-    );
-    keys.iter()
-        .flatten()
-        .for_each(|key| *repetitions.entry(key.clone()).or_insert(0) += 1);
-    let (mut seen, mut counts, mut lines) = (HashSet::new(), HashMap::new(), Vec::new());
-    for (incident, key) in incidents.iter().zip(keys) {
-        let label = incident
-            .warning_kind()
-            .filter(|_| labelled)
-            .map(|kind| format!("warning ({kind}): "));
-        let line = format!("{}{incident}", label.unwrap_or_default());
-        let times = key
-            .as_ref()
-            .map(|key| repetitions[key])
-            .filter(|times| *times > 1);
-        if seen.insert(key.unwrap_or_else(|| line.clone()))
-            && *counts
-                .entry(incident.warning_kind())
-                .and_modify(|count| *count += 1)
-                .or_insert(1)
-                <= MAX_LINES_PER_KIND
-        {
-            lines.push(
-                line + &times
-                    .map(|times| format!(" (at least {times} times)"))
-                    .unwrap_or_default(),
-            );
-        }
     }
-    let left_out = seen.len() - lines.len();
-    lines.extend((left_out > 0).then(|| format!("{left_out} more lines like these are left out")));
-    lines
 }
 
 #[cfg(test)]
@@ -215,7 +240,7 @@ mod tests {
 
     use super::*;
 
-    fn consequences(is_strict: bool, ended: BodyStatus, faults: usize) -> IncidentSummary {
+    fn consequences(is_strict: bool, body_status: BodyStatus, faults: usize) -> IncidentSummary {
         let incidents = Incidents::new(IncidentPolicy {
             is_strict,
             ..IncidentPolicy::default()
@@ -223,6 +248,7 @@ mod tests {
         incidents
             .raise_warning(WarningMessage::NoTraffic("cut".to_owned()))
             .withdraw();
+
         for number in (0..faults).chain(0..faults) {
             incidents.raise_warning(WarningMessage::NoTraffic(number.to_string()));
         }
@@ -231,7 +257,11 @@ mod tests {
             why: StopEscalation::Suspended,
             place: None,
         });
-        IncidentSummary::from_incidents(incidents.settle(ended.verdict_context(), |_| false), ended)
+
+        IncidentSummary::from_incidents(
+            incidents.settle(body_status.verdict_context(), |_| false),
+            body_status,
+        )
     }
 
     #[test]
@@ -250,7 +280,7 @@ mod tests {
 
     #[test]
     fn a_skipped_test_answers_for_its_peers_but_not_for_its_checks() {
-        let hint = |ended| match consequences(true, ended, 1).problem {
+        let hint = |body_status| match consequences(true, body_status, 1).problem {
             Some(Problem::Warned { hint, .. }) => Some(hint),
             _ => None,
         };

@@ -23,67 +23,69 @@ pub(crate) struct KernelReadings {
 }
 
 impl KernelReadings {
-    /// Call it before anything stops the peers.
+    /// Reads the processes and the limits of the peers. Call it before anything stops them.
     pub(super) fn read(scope: &Scope) -> Self {
-        let own: Vec<PeerSnapshot> = scope
+        let own_and_group_peers: Vec<_> = scope
             .self_and_enclosing()
             .flat_map(Scope::peer_snapshots)
             .collect();
-        let hosted = scope
-            .shared_servers()
-            .processes
-            .into_iter()
-            .map(|(name, (pid, _))| (name, pid));
-        let named = |peer: &PeerSnapshot| Some((peer.name().to_owned(), peer.local_pid()?));
-        let (names, pids): (Vec<_>, Vec<_>) = hosted
-            .chain(
-                scope
-                    .shared_peer_snapshots()
-                    .iter()
-                    .chain(&own)
-                    .filter_map(named),
-            )
-            .unzip();
-        let needs_own = TestFilter::of_this_process().is_one_test()
-            && !scope.shared_servers().processes.is_empty();
-        let this = os::read_process_trees(needs_own.then(std::process::id).as_slice())
-            .into_iter()
-            .flatten()
-            .next();
+
+        let mut names = Vec::new();
+        let mut pids = Vec::new();
+        for (name, (pid, _)) in scope.shared_servers().processes {
+            names.push(name);
+            pids.push(pid);
+        }
+        for peer in scope
+            .shared_peer_snapshots()
+            .iter()
+            .chain(&own_and_group_peers)
+        {
+            if let Some(pid) = peer.local_pid() {
+                names.push(peer.name().to_owned());
+                pids.push(pid);
+            }
+        }
+
         Self {
-            connections: this.map(|it| it.connections).unwrap_or_default(),
+            connections: read_test_connections(scope),
             processes: names
                 .into_iter()
                 .zip(os::read_process_trees(&pids))
                 .collect(),
-            limits: read_peer_limits(&own),
+            limits: read_peer_limits(&own_and_group_peers),
         }
     }
 }
 
+/// Reads the value of [`KernelReadings::connections`].
+fn read_test_connections(scope: &Scope) -> Vec<[SocketAddr; 2]> {
+    if !TestFilter::of_this_process().is_one_test() || scope.shared_servers().processes.is_empty() {
+        return Vec::new();
+    }
+
+    let trees = os::read_process_trees(&[std::process::id()]);
+    let this_process = trees.into_iter().flatten().next();
+    this_process
+        .map(|process| process.connections)
+        .unwrap_or_default()
+}
+
 fn read_peer_limits(peers: &[PeerSnapshot]) -> HashMap<String, Limits> {
-    let (peers, pids): (Vec<_>, Vec<_>) = peers
+    let local_peers: Vec<_> = peers
         .iter()
-        .filter_map(|it| Some((it, it.local_pid()?)))
-        .unzip();
-    let with_ports = |((peer, pid), limits): ((&PeerSnapshot, &u32), Limits)| {
-        let open_ports = if peer.ports().is_empty() {
+        .filter_map(|peer| Some((peer, peer.local_pid()?)))
+        .collect();
+    let pids: Vec<_> = local_peers.iter().map(|(_, pid)| *pid).collect();
+
+    let mut limits_by_name = HashMap::new();
+    for ((peer, pid), mut limits) in local_peers.into_iter().zip(os::read_limits(&pids)) {
+        limits.open_ports = if peer.ports().is_empty() {
             None
         } else {
-            os::read_open_ports(*pid)
+            os::read_open_ports(pid)
         };
-        (
-            peer.name().to_owned(),
-            Limits {
-                open_ports,
-                ..limits
-            },
-        )
-    };
-    peers
-        .into_iter()
-        .zip(&pids)
-        .zip(os::read_limits(&pids))
-        .map(with_ports)
-        .collect()
+        limits_by_name.insert(peer.name().to_owned(), limits);
+    }
+    limits_by_name
 }

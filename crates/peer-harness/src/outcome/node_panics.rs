@@ -3,7 +3,7 @@
 //!
 //! The output alone is not enough, because a server's own panic hook may print nothing.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -38,19 +38,39 @@ pub(super) struct NodePanic {
     is_received: bool,
 }
 
+impl NodePanic {
+    fn site(&self) -> PanicSite {
+        PanicSite {
+            node: self.node.clone(),
+            location: self.location.clone(),
+        }
+    }
+
+    /// Whether both panics have the same node, file and line. Their columns may differ.
+    fn is_on_same_line(&self, other: &Self) -> bool {
+        let file_and_line = self.location.split(':').take(2);
+        self.node == other.node && file_and_line.eq(other.location.split(':').take(2))
+    }
+}
+
+/// A source location in one node.
+#[derive(Clone, PartialEq, Eq, Hash)]
+struct PanicSite {
+    node: String,
+    location: String,
+}
+
 /// The information that the nodes returned when they were asked about their panics.
 #[derive(Clone, Default)]
 pub(crate) struct NodePanics {
     /// Panics that were not printed in the usual form, because the server installed its own panic
     /// hook.
     unprinted: Vec<NodePanic>,
-    /// The node name and source location of each panic that the node's program caught.
-    caught: HashSet<(String, String)>,
-    /// For each panic inside a library: the node name, the panic's location, and the location of
-    /// the call in the user's code.
-    callers: Vec<(String, String, Location)>,
-    /// Numbers of calls and requests that the nodes have answered, each with a time after which
-    /// they did.
+    /// The panics that the node's program caught.
+    caught: HashSet<PanicSite>,
+    /// For each panic inside a library, the location of the call in the user's code.
+    callers: HashMap<PanicSite, Location>,
+    /// Each entry is a time, and a number of calls and requests that the nodes answered after it.
     replies: Vec<(Instant, usize)>,
 }
 
@@ -61,80 +81,93 @@ impl NodePanics {
         peers: impl Iterator<Item = &'a PeerSnapshot> + Clone,
         deadline: Deadline,
     ) -> Self {
-        let (mut all, printed) = (Self::default(), printed_panics(scope));
+        let mut panics = Self::default();
+        let printed = printed_panics(scope);
+
         for peer in peers.clone() {
-            let (node, asked) = (peer.name(), SystemTime::now());
-            let list = peer.query_panic_backtrace(
-                LIST_ALL_PANICS,
-                Deadline::after(PANIC_LIST_TIMEOUT.min(deadline.remaining())),
-            );
-            let mut numbers = Vec::new();
-            for PanicListEntry {
-                number,
-                age,
-                location,
-                message,
-            } in list
+            let asked_at = SystemTime::now();
+            let list_deadline = Deadline::after(PANIC_LIST_TIMEOUT.min(deadline.remaining()));
+            let list = peer.query_panic_backtrace(LIST_ALL_PANICS, list_deadline);
+
+            let mut listed = Vec::new();
+            for entry in list
                 .lines()
-                .filter_map(|line| PanicListEntry::parse(line, asked))
+                .filter_map(|line| PanicListEntry::parse(line, asked_at))
             {
-                numbers.push((location, number));
-                if let Some(at) = Instant::now().checked_sub(age)
-                    && !printed
-                        .iter()
-                        .any(|it| it.node == node && it.location == location)
-                {
-                    all.unprinted.push(NodePanic {
-                        at,
-                        node: node.into(),
-                        location: location.into(),
-                        message: message.into(),
-                        is_received: scope
-                            .self_and_enclosing()
-                            .any(|it| it.incidents().has_unprinted_panic(node, location)),
-                    });
-                }
+                panics.add_unless_printed(scope, peer.name(), &entry, &printed);
+                listed.push(entry);
             }
-            let unknown = all
-                .uncaught_during_test(scope, false)
-                .into_iter()
-                .filter(|panic| panic.node == node);
-            for location in unknown.map(|panic| panic.location).collect::<HashSet<_>>() {
-                if peer.has_caught_panic(&location, deadline) {
-                    all.caught.insert((node.into(), location));
-                } else if let Some((_, number)) = numbers
-                    .iter()
-                    .rfind(|(at, _)| *at == location)
-                    .filter(|_| is_in_library(&location))
-                {
-                    let root = cargo::workspace_root().unwrap_or_default();
-                    let caller = user_location(
-                        &peer.query_panic_backtrace(*number, deadline),
-                        &root.to_string_lossy(),
-                    );
-                    all.callers
-                        .extend(caller.map(|caller| (node.into(), location, caller)));
-                }
-            }
+            panics.query_details(scope, peer, &listed, deadline);
         }
-        if !all.uncaught_during_test(scope, false).is_empty()
+
+        if !panics.unreceived_during_test(scope).is_empty()
             || !scope.incidents().lost_errors().is_empty()
         {
-            let pids: Vec<_> = peers.clone().filter_map(PeerSnapshot::local_pid).collect();
-            all.replies = peer_inspect::replies(
-                &pids,
-                &peers
-                    .clone()
-                    .filter_map(PeerSnapshot::probed_port)
-                    .collect::<Vec<_>>(),
-            );
-            let calls = peers
-                .flat_map(|peer| peer.activities(scope.started_at()))
-                .filter(|it| it.kind == ActivityKind::Call);
-            all.replies
-                .extend(calls.map(|call| (scope.started_at() + call.at, 1)));
+            panics.replies = count_replies(scope, peers);
         }
-        all
+        panics
+    }
+
+    fn add_unless_printed(
+        &mut self,
+        scope: &Scope,
+        node: &str,
+        entry: &PanicListEntry<'_>,
+        printed: &[NodePanic],
+    ) {
+        let Some(at) = Instant::now().checked_sub(entry.age) else {
+            return;
+        };
+        let location = entry.location;
+        let is_printed = printed
+            .iter()
+            .any(|panic| panic.node == node && panic.location == location);
+        if is_printed {
+            return;
+        }
+
+        let is_received = scope
+            .self_and_enclosing()
+            .any(|scope| scope.incidents().has_unprinted_panic(node, location));
+        self.unprinted.push(NodePanic {
+            at,
+            node: node.into(),
+            location: location.into(),
+            message: entry.message.into(),
+            is_received,
+        });
+    }
+
+    /// Asks `peer` which of its unreceived panics it has caught. For any other panic in a library,
+    /// asks for the backtrace, which shows the caller in the user's code.
+    fn query_details(
+        &mut self,
+        scope: &Scope,
+        peer: &PeerSnapshot,
+        listed: &[PanicListEntry<'_>],
+        deadline: Deadline,
+    ) {
+        let sites: HashSet<_> = self
+            .unreceived_during_test(scope)
+            .iter()
+            .filter(|panic| panic.node == peer.name())
+            .map(NodePanic::site)
+            .collect();
+
+        for site in sites {
+            if peer.has_caught_panic(&site.location, deadline) {
+                self.caught.insert(site);
+            } else if let Some(newest) =
+                listed.iter().rfind(|entry| entry.location == site.location)
+                && is_in_library(&site.location)
+            {
+                let root = cargo::workspace_root().unwrap_or_default();
+                let backtrace = peer.query_panic_backtrace(newest.number, deadline);
+                if let Some(caller) = user_location(&backtrace, &root.to_string_lossy()) {
+                    self.callers.entry(site).or_insert(caller);
+                }
+            }
+        }
     }
 
     /// Returns how many calls and requests the nodes are known to have answered after `time`.
@@ -146,46 +179,36 @@ impl NodePanics {
             .sum()
     }
 
-    /// Returns the uncaught panics since the start of the test, oldest first. Panics that a caller
-    /// received as an error are included only if `with_received` is true.
-    pub(super) fn uncaught_during_test(
-        &self,
-        scope: &Scope,
-        with_received: bool,
-    ) -> Vec<NodePanic> {
-        let mut all = printed_panics(scope);
+    /// Returns the uncaught panics since the start of the test, oldest first.
+    pub(super) fn uncaught_during_test(&self, scope: &Scope) -> Vec<NodePanic> {
+        let is_during_test = |panic: &NodePanic| panic.at >= scope.started_at();
+        let mut panics = printed_panics(scope);
+        panics.retain(is_during_test);
+
         // Avoid duplicates. A node may have listed a panic before the origin read that panic in the
-        // node's output. The panic is then in both `self.unprinted` and `all`.
-        let is_new = |all: &[NodePanic], it: &NodePanic| {
-            let is_same = |known: &NodePanic| {
-                known
-                    .location
-                    .split(':')
-                    .take(2)
-                    .eq(it.location.split(':').take(2))
-            };
-            !all.iter().any(|known| {
-                known.node == it.node && known.at >= scope.started_at() && is_same(known)
-            })
-        };
-        all.extend(
-            self.unprinted
-                .iter()
-                .filter(|it| is_new(&all, it))
-                .cloned()
-                .collect::<Vec<_>>(),
-        );
-        all.retain(|it| {
-            with_received || !it.is_received && !scope.incidents().has_stopped_before(it.at)
-        });
-        all.retain(|it| {
-            it.at >= scope.started_at()
-                && !self
-                    .caught
-                    .contains(&(it.node.clone(), it.location.clone()))
-        });
-        sort::by_key(&mut all, |panic| panic.at);
-        all
+        // node's output. The panic is then in `self.unprinted`, although it was printed.
+        let is_printed =
+            |panic: &NodePanic| panics.iter().any(|printed| printed.is_on_same_line(panic));
+        let unprinted: Vec<_> = self
+            .unprinted
+            .iter()
+            .filter(|panic| is_during_test(panic) && !is_printed(panic))
+            .cloned()
+            .collect();
+        panics.extend(unprinted);
+
+        panics.retain(|panic| !self.caught.contains(&panic.site()));
+        sort::by_key(&mut panics, |panic| panic.at);
+        panics
+    }
+
+    /// Like [`Self::uncaught_during_test`], but without the panics that a caller received as an
+    /// error, and those after the scope began to stop its peers.
+    pub(super) fn unreceived_during_test(&self, scope: &Scope) -> Vec<NodePanic> {
+        let mut panics = self.uncaught_during_test(scope);
+        panics
+            .retain(|panic| !panic.is_received && !scope.incidents().has_stopped_before(panic.at));
+        panics
     }
 
     /// Finds the line in the user's code that called the library in which `panic` happened.
@@ -199,18 +222,18 @@ impl NodePanics {
         if !is_in_library(location) {
             return PanicCallSite::default();
         }
+
         let lines = output
             .iter()
             .filter(|line| line.node == *node)
             .map(|line| line.text.as_str());
         let backtrace = printed_panic::lines_behind(lines, location);
-        let asked = self
-            .callers
-            .iter()
-            .find(|(of, at, _)| of == node && at == location)
-            .map(|(.., caller)| caller.clone());
-        let caller =
-            asked.or_else(|| user_location(&backtrace, stacks.root(node).unwrap_or_default()));
+
+        // The backtrace that the node has sent on request takes precedence over a printed one.
+        let caller = match self.callers.get(&panic.site()) {
+            Some(caller) => Some(caller.clone()),
+            None => user_location(&backtrace, stacks.root(node).unwrap_or_default()),
+        };
         let has_backtrace = printed_panic::has_backtrace(&backtrace)
             || backtrace.contains(panic::BACKTRACE_HEADING);
         PanicCallSite {
@@ -231,29 +254,48 @@ pub(super) struct PanicCallSite {
 
 fn is_in_library(location: &str) -> bool {
     Location::parse(location)
-        .is_some_and(|it| it.file.ends_with(".rs") && !is_user_file(&it.file, ""))
+        .is_some_and(|parsed| parsed.file.ends_with(".rs") && !is_user_file(&parsed.file, ""))
 }
 
 /// Returns the panics that the peers of `scope` and of its groups have printed.
 fn printed_panics(scope: &Scope) -> Vec<NodePanic> {
-    let all = scope
+    let crashes = scope
         .self_and_enclosing()
         .flat_map(|scope| scope.incidents().printed_crashes());
-    all.filter_map(|printed| {
-        let (
-            PrintedCrashReport {
+
+    crashes
+        .filter_map(|printed| {
+            let PrintedCrashReport {
                 location, message, ..
-            },
-            at,
-        ) = (printed.report()?, printed.at);
-        let is_received = printed.is_received.load(Ordering::Acquire);
-        Some(NodePanic {
-            at,
-            node: printed.node.to_string(),
-            location: location?,
-            message,
-            is_received,
+            } = printed.report()?;
+            Some(NodePanic {
+                at: printed.at,
+                node: printed.node.to_string(),
+                location: location?,
+                message,
+                is_received: printed.is_received.load(Ordering::Acquire),
+            })
         })
-    })
-    .collect()
+        .collect()
+}
+
+/// Counts the requests and the remote calls that `peers` have answered, for
+/// [`NodePanics::replies`].
+fn count_replies<'a>(
+    scope: &Scope,
+    peers: impl Iterator<Item = &'a PeerSnapshot> + Clone,
+) -> Vec<(Instant, usize)> {
+    let pids: Vec<_> = peers.clone().filter_map(PeerSnapshot::local_pid).collect();
+    let client_ports: Vec<_> = peers
+        .clone()
+        .filter_map(PeerSnapshot::probed_port)
+        .collect();
+    let mut replies = peer_inspect::replies(&pids, &client_ports);
+
+    for activity in peers.flat_map(|peer| peer.activities(scope.started_at())) {
+        if activity.kind == ActivityKind::Call {
+            replies.push((scope.started_at() + activity.at, 1));
+        }
+    }
+    replies
 }

@@ -1,4 +1,11 @@
 //! The peers of an attempt, as a report shows them.
+//!
+//! A plain snapshot is cheap. *Inspecting* the peers is slow: it captures their stacks and tasks,
+//! and asks them for their panics. So they are inspected only after a failure or a sign of trouble.
+//!
+//! A test that returns an error drops its guards before the harness sees that error, and a guard
+//! may end a peer. The peers are therefore also recorded before such a drop, and the report uses
+//! that record if it shows them as they were at the failure.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -57,6 +64,24 @@ struct SnapshotsBeforeDrop {
     is_inspected: bool,
 }
 
+impl SnapshotsBeforeDrop {
+    /// Whether these snapshots show the peers as they were when `problem` arose.
+    fn shows_failure(&self, scope: &Scope, problem: &Problem) -> bool {
+        if problem.is_seen_late() || problem.at() <= self.taken_at {
+            return true;
+        }
+
+        // A helper that owns the guard may have returned its error to a caller that panics. All
+        // peers are then gone, although none has exited by itself.
+        self.is_inspected
+            && scope
+                .peer_snapshots()
+                .iter()
+                .all(|peer| peer.inspectable_process().is_none())
+            && scope.incidents().linked_exits().is_empty()
+    }
+}
+
 /// The failure for which the peers are inspected.
 struct InspectedFailure {
     failed_at: Instant,
@@ -72,7 +97,7 @@ impl InspectedFailure {
         let with_awaits = problem.is_timeout()
             || scope
                 .self_and_enclosing()
-                .any(|it| !it.barriers().missed().is_empty());
+                .any(|scope| !scope.barriers().missed().is_empty());
         let is_interrupted = matches!(problem, Problem::Interrupted);
         let may_be_late =
             problem.is_timeout() && !problem.is_abandoned() && problem.own_error().is_none();
@@ -93,92 +118,69 @@ impl PeerSnapshots {
             .iter()
             .flat_map(Scope::peer_snapshots)
             .collect();
-        let (since, barriers) = (
-            Some(scope.started_at()),
-            scope.barriers().describe_own_waits(),
-        );
-        let (own, shared) = (scope.peer_snapshots(), scope.shared_peer_snapshots());
+
         Self {
-            attempt_started_at: since,
-            own,
-            barrier_waits: barriers,
+            attempt_started_at: Some(scope.started_at()),
+            barrier_waits: scope.barriers().describe_own_waits(),
+            own: scope.peer_snapshots(),
             of_groups,
-            shared,
+            shared: scope.shared_peer_snapshots(),
             fault_bands: scope.fault_bands(),
             ..Self::default()
         }
     }
 
-    /// Like [`of`](Self::of), but after a failure it also captures the peers' stacks, because the
+    /// Like [`Self::capture`], but after a failure it also captures the peers' stacks, because the
     /// cause may be on another node.
     pub(crate) fn capture_for_result(scope: &Scope, problem: Option<&Problem>) -> Self {
-        let before = scope
+        let before_drop = scope
             .take_snapshot_before_teardown()
             .and_then(|view| view.downcast::<SnapshotsBeforeDrop>().ok());
         let Some(problem) = problem.filter(|problem| !problem.is_skip()) else {
             return Self::capture(scope);
         };
-        let now =
-            || Self::capture_for_failure(scope, InspectedFailure::from_problem(scope, problem));
-        // A helper that owns the guard may have returned its error to a caller that panics.
-        let is_all_dropped = || {
-            scope
-                .peer_snapshots()
-                .iter()
-                .all(|peer| peer.inspectable_process().is_none())
-                && scope.incidents().linked_exits().is_empty()
-        };
-        let is_at_failure = |before: &Arc<SnapshotsBeforeDrop>| {
-            problem.is_seen_late()
-                || problem.at() <= before.taken_at
-                || before.is_inspected && is_all_dropped()
-        };
-        match before.filter(is_at_failure) {
-            Some(before) if before.is_inspected => before.peers.clone(),
-            Some(before) => Self {
-                own: before.peers.own.clone(),
-                ..now()
-            },
-            None => now(),
+
+        let before_drop = before_drop.filter(|snapshots| snapshots.shows_failure(scope, problem));
+        if let Some(before_drop) = &before_drop
+            && before_drop.is_inspected
+        {
+            return before_drop.peers.clone();
         }
+
+        let failure = InspectedFailure::from_problem(scope, problem);
+        let mut peers = Self::capture_for_failure(scope, failure);
+        if let Some(before_drop) = before_drop {
+            peers.own = before_drop.peers.own.clone();
+        }
+        peers
     }
 
-    /// Takes the snapshot from before the guards of a returning test, if it has any.
+    /// Takes the snapshots from before the returning test dropped its guards, if it had any.
     pub(crate) fn take_from_before_teardown(scope: &Scope) -> Option<Self> {
-        Some(
-            scope
-                .take_snapshot_before_teardown()?
-                .downcast_ref::<SnapshotsBeforeDrop>()?
-                .peers
-                .clone(),
-        )
+        let view = scope.take_snapshot_before_teardown()?;
+        let before_drop = view.downcast_ref::<SnapshotsBeforeDrop>()?;
+        Some(before_drop.peers.clone())
     }
 
-    fn capture_for_failure(
-        scope: &Scope,
-        InspectedFailure {
-            failed_at,
-            with_awaits,
-            is_interrupted,
-            may_be_late,
-        }: InspectedFailure,
-    ) -> Self {
+    fn capture_for_failure(scope: &Scope, failure: InspectedFailure) -> Self {
         let readings = KernelReadings::read(scope);
         let deadline = Deadline::after(NODE_QUERY_TIMEOUT);
-        let peers = Self::capture_with_stacks(scope, with_awaits, deadline);
-        let left = deadline.remaining();
+        let peers = Self::capture_with_stacks(scope, failure.with_awaits, deadline);
+        // The time of the inspection does not count against the queries.
+        let remaining_query_time = deadline.remaining();
+
+        let requests_since = failure.may_be_late.then(|| scope.started_at());
         peers.stacks.inspect(
-            may_be_late.then(|| scope.started_at()),
-            failed_at,
-            is_interrupted,
+            requests_since,
+            failure.failed_at,
+            failure.is_interrupted,
             &peers.remote_functions(),
         );
+
+        let deadline = Deadline::after(remaining_query_time);
+        let panics = NodePanics::query_nodes(scope, peers.own_and_group_peers(), deadline);
         Self {
-            panics: NodePanics::query_nodes(
-                scope,
-                peers.own_and_group_peers(),
-                Deadline::after(left),
-            ),
+            panics,
             readings,
             ..peers
         }
@@ -186,56 +188,51 @@ impl PeerSnapshots {
 
     /// Records the peers before a guard ends one of them. The test may be returning an error, but
     /// may also pass. So the slow inspection needs a sign of trouble.
-    fn capture_before_drop(
-        GuardDropContext {
-            scope,
-            is_failing,
-            is_first_server,
-            earlier_snapshot: earlier,
-        }: GuardDropContext<'_>,
-    ) -> Option<PreDropView> {
-        let is_inspected = |view: &PreDropView| {
-            view.downcast_ref::<SnapshotsBeforeDrop>()
-                .is_some_and(|it| it.is_inspected)
-        };
-        if let Some(earlier) = earlier.filter(is_inspected) {
+    fn capture_before_drop(context: GuardDropContext<'_>) -> Option<PreDropView> {
+        if let Some(earlier) = context.earlier_snapshot
+            && let Some(snapshots) = earlier.downcast_ref::<SnapshotsBeforeDrop>()
+            && snapshots.is_inspected
+        {
             return Some(earlier);
         }
-        let at = Instant::now();
+
+        let scope = context.scope;
+        let taken_at = Instant::now();
         scope::sync_with_peers(scope);
-        let peers = Self::capture(scope);
+        let mut peers = Self::capture(scope);
+
         let has_calls = !peers.remote_functions().in_flight.is_empty();
-        let has_polled = scope
+        let has_polled_in_vain = scope
             .activity_log()
             .polling_timed_out_at()
-            .is_some_and(|until| at < until + POLLING_FAILURE_WINDOW);
+            .is_some_and(|timed_out_at| taken_at < timed_out_at + POLLING_FAILURE_WINDOW);
         let pids: Vec<_> = peers
             .own_and_group_peers()
-            .filter_map(|peer| peer.inspectable_process()?.1)
+            .filter_map(inspectable_pid)
             .collect();
-        let is_inspected = is_failing || has_calls || has_polled || peer_inspect::may_hang(&pids);
-        let moment = InspectedFailure {
-            failed_at: at,
-            with_awaits: has_calls,
-            is_interrupted: false,
-            may_be_late: true,
-        };
-        let peers = if is_inspected {
-            Self::capture_for_failure(scope, moment)
-        } else {
-            peers
-        };
-        (is_inspected || is_first_server).then(|| {
-            Arc::new(SnapshotsBeforeDrop {
-                peers,
-                taken_at: at,
-                is_inspected,
-            }) as PreDropView
-        })
+        let has_trouble =
+            context.is_failing || has_calls || has_polled_in_vain || peer_inspect::may_hang(&pids);
+
+        if has_trouble {
+            let failure = InspectedFailure {
+                failed_at: taken_at,
+                with_awaits: has_calls,
+                is_interrupted: false,
+                may_be_late: true,
+            };
+            peers = Self::capture_for_failure(scope, failure);
+        } else if !context.is_first_server {
+            return None;
+        }
+        Some(Arc::new(SnapshotsBeforeDrop {
+            peers,
+            taken_at,
+            is_inspected: has_trouble,
+        }))
     }
 
     /// Monitors the connections to the peers until the returned `Watch` is dropped, so that
-    /// [`after`](Self::after) can report the requests that are unanswered.
+    /// [`Self::capture_for_result`] can report the requests that are unanswered.
     pub(crate) fn watch_connections(scope: &Scope) -> Watch {
         scope::set_before_drop_hook(Self::capture_before_drop);
         let scope = scope.clone();
@@ -243,12 +240,12 @@ impl PeerSnapshots {
             scope
                 .self_and_enclosing()
                 .flat_map(Scope::peer_snapshots)
-                .filter_map(|peer| peer.inspectable_process()?.1)
+                .filter_map(|peer| inspectable_pid(&peer))
                 .collect()
         })
     }
 
-    /// Like [`of`](Self::of), but also captures the stacks. If `with_awaits` is true, also finds
+    /// Like [`Self::capture`], but also captures the stacks. If `with_awaits` is true, also finds
     /// where async functions are waiting.
     #[cfg(feature = "harness")]
     pub(crate) fn capture_and_inspect(
@@ -257,55 +254,65 @@ impl PeerSnapshots {
         deadline: Deadline,
     ) -> Self {
         let peers = Self::capture_with_stacks(scope, with_awaits, deadline);
-        peers
-            .stacks
-            .inspect(None, Instant::now(), false, &peers.remote_functions());
+        let is_interrupted = false;
+        peers.stacks.inspect(
+            None,
+            Instant::now(),
+            is_interrupted,
+            &peers.remote_functions(),
+        );
         peers
     }
 
     fn capture_with_stacks(scope: &Scope, with_awaits: bool, deadline: Deadline) -> Self {
-        let peers = Self::capture(scope);
+        let mut peers = Self::capture(scope);
         if !peer_inspect::CAN_INSPECT {
             return peers;
         }
-        let ask = |name: &str| {
-            peers
-                .own_and_group_peers()
-                .find(|peer| peer.name() == name)?
-                .query_stacks(deadline)
-        };
-        let stacks = Stacks::of(
-            peers
-                .own_and_group_peers()
-                .filter_map(|peer| Some((peer.id(), peer.inspectable_process()?.1)))
-                .collect(),
-            ask,
-        );
+
+        peers.stacks = peers.capture_stacks(deadline);
         // Thread stacks do not show where async functions are waiting, so the nodes must be asked.
         // Answering runs user code in the node, so ask only if `with_awaits` is true.
-        let waiting = peers
-            .own_and_group_peers()
-            .filter(|peer| with_awaits && !peer.is_at_barrier());
-        let awaits = waiting.flat_map(|peer| {
-            let places = peer.query_await_locations(deadline).into_iter();
-            places.map(|(function, place)| RunningFunction {
-                node: peer.name().to_owned(),
-                function,
-                place: Place::of_reply(place),
-            })
-        });
-        Self {
-            suspended_functions: awaits.collect(),
-            stacks,
-            ..peers
+        if with_awaits {
+            peers.suspended_functions = peers.query_suspended_functions(deadline);
         }
+        peers
+    }
+
+    fn capture_stacks(&self, deadline: Deadline) -> Stacks {
+        let processes = self.own_and_group_peers().filter_map(|peer| {
+            let (_, local_pid) = peer.inspectable_process()?;
+            Some((peer.id(), local_pid))
+        });
+        let query_node = |name: &str| {
+            let peer = self
+                .own_and_group_peers()
+                .find(|peer| peer.name() == name)?;
+            peer.query_stacks(deadline)
+        };
+        Stacks::of(processes.collect(), query_node)
+    }
+
+    fn query_suspended_functions(&self, deadline: Deadline) -> Vec<RunningFunction> {
+        let mut functions = Vec::new();
+        for peer in self.own_and_group_peers() {
+            if peer.is_at_barrier() {
+                continue;
+            }
+
+            for (function, place) in peer.query_await_locations(deadline) {
+                functions.push(RunningFunction {
+                    node: peer.name().to_owned(),
+                    function,
+                    place: Place::of_reply(place),
+                });
+            }
+        }
+        functions
     }
 
     pub(crate) fn has_any(&self) -> bool {
-        self.own_and_group_peers()
-            .chain(&self.shared)
-            .next()
-            .is_some()
+        self.all_in_report_order().next().is_some()
     }
 
     /// All peers, in the order in which a report lists them.
@@ -327,8 +334,7 @@ impl PeerSnapshots {
     /// Returns the registered remote functions and the calls in flight, which are needed to
     /// interpret the stacks.
     pub(crate) fn remote_functions(&self) -> RemoteFunctionPaths {
-        let all = self.own.iter().chain(&self.of_groups);
-        let in_flight = all.flat_map(|peer| {
+        let in_flight = self.own_and_group_peers().flat_map(|peer| {
             peer.functions_in_flight()
                 .map(|call| (peer.name().to_owned(), call.to_owned()))
         });
@@ -343,6 +349,7 @@ impl PeerSnapshots {
         if self.stacks.is_empty() && self.suspended_functions.is_empty() {
             return Vec::new();
         }
+
         let threads = self.stacks.running(&self.remote_functions());
         let of_thread = |(node, function, trace)| RunningFunction {
             node,
@@ -359,16 +366,16 @@ impl PeerSnapshots {
     /// Describes the peers as plain data.
     pub(super) fn describe(&self) -> Nodes {
         let running = self.running_functions();
-        let all = |peers: &[PeerSnapshot]| {
+        let describe_all = |peers: &[PeerSnapshot]| {
             peers
                 .iter()
                 .map(|peer| describe_peer(peer, &running))
                 .collect()
         };
         Nodes {
-            own: all(&self.own),
-            of_groups: all(&self.of_groups),
-            shared: all(&self.shared),
+            own: describe_all(&self.own),
+            of_groups: describe_all(&self.of_groups),
+            shared: describe_all(&self.shared),
         }
     }
 }
@@ -376,31 +383,51 @@ impl PeerSnapshots {
 /// Returns the barrier whose time-out the problem reports. The error may have passed through a
 /// node, and so be only text.
 pub(super) fn missed_barrier(scope: &Scope, problem: &Problem) -> Option<MissedBarrier> {
-    let text = Some(problem.message()).filter(|text| mentions_timeout(text))?;
-    let named =
-        |barrier: MissedBarrier| Some((text.find(&format!("`{}`", barrier.name))?, barrier));
-    let missed = scope
+    let text = problem.message();
+    if !mentions_timeout(text) {
+        return None;
+    }
+
+    // If the text names several barriers, the first one counts.
+    let position_in_text = |barrier: &MissedBarrier| text.find(&format!("`{}`", barrier.name));
+    scope
         .self_and_enclosing()
-        .flat_map(|scope| scope.barriers().missed());
-    missed
-        .filter_map(named)
-        .min_by_key(|(at, _)| *at)
-        .map(|(_, barrier)| barrier)
+        .flat_map(|scope| scope.barriers().missed())
+        .filter(|barrier| position_in_text(barrier).is_some())
+        .min_by_key(position_in_text)
+}
+
+/// Returns the process id of a peer that runs on this machine and can be inspected.
+fn inspectable_pid(peer: &PeerSnapshot) -> Option<u32> {
+    let (_, local_pid) = peer.inspectable_process()?;
+    local_pid
 }
 
 /// Describes a peer. Adds the current source location to each call in flight, and lists the
 /// functions that were started by a cast.
 fn describe_peer(peer: &PeerSnapshot, running: &[RunningFunction]) -> Description {
-    let mut running: Vec<_> = running.iter().filter(|it| it.node == peer.name()).collect();
+    let mut unmatched: Vec<_> = running
+        .iter()
+        .filter(|running| running.node == peer.name())
+        .collect();
     let mut description = peer.description_with_locations(|call| {
-        let at = running.iter().position(|it| it.function == call)?;
-        Some(&running.remove(at).place.innermost)
-    });
-    running.retain(|it| !peer.functions_in_flight().any(|call| call == it.function));
-    description.calls.extend(
-        running
+        let index = unmatched
             .iter()
-            .map(|it| format!("`{}` {}, by a cast", it.function, it.place.innermost)),
-    );
+            .position(|running| running.function == call)?;
+        let matched = unmatched.remove(index);
+        Some(&matched.place.innermost)
+    });
+
+    for RunningFunction {
+        function, place, ..
+    } in unmatched
+    {
+        let is_called = peer.functions_in_flight().any(|call| call == function);
+        if !is_called {
+            description
+                .calls
+                .push(format!("`{function}` {}, by a cast", place.innermost));
+        }
+    }
     description
 }
