@@ -61,13 +61,16 @@ pub(super) fn install_for_tests() {
 
 /// Installs the exit handler for a process that may or may not run tests. Further calls do nothing.
 pub(super) fn install_for_program() {
-    if INSTALLER_PID.swap(std::process::id(), Ordering::SeqCst) == 0 {
-        if cargo::has_test_executable_name() {
-            client::record_runner(std::os::unix::process::parent_id());
-        }
-        scope::let_harness_end_root();
-        os::at_exit_with_status(on_exit);
+    let earlier_installer = INSTALLER_PID.swap(std::process::id(), Ordering::SeqCst);
+    if earlier_installer != 0 {
+        return;
     }
+
+    if cargo::has_test_executable_name() {
+        client::record_runner(std::os::unix::process::parent_id());
+    }
+    scope::let_harness_end_root();
+    os::at_exit_with_status(on_exit);
 }
 
 #[cfg(feature = "harness")]
@@ -110,54 +113,71 @@ pub(super) fn unregister_plain_test(scope: &Scope) {
         .retain(|running| running.id() != scope.id());
 }
 
-extern "C" fn on_exit(passed: c_int, _: *mut c_void) {
+extern "C" fn on_exit(requested_status: c_int, _: *mut c_void) {
     if INSTALLER_PID.load(Ordering::SeqCst) != std::process::id() {
         return;
     }
-    let (running, sink) = (running::names(), MAIN_SINK.get());
-    let is_early = MAIN_HAS_FAILED.get().is_none() && (sink.is_some() || !running.is_empty());
+
+    let running_tests = running::names();
+    let sink = MAIN_SINK.get();
+    let has_peer_main = sink.is_some();
+    let is_early_exit =
+        MAIN_HAS_FAILED.get().is_none() && (has_peer_main || !running_tests.is_empty());
+
     // Under `peer::main!()`, neither a test nor an abandoned thread can choose the status by
     // calling `exit`.
-    let status = sink.map_or(passed, |_| {
-        if MAIN_HAS_FAILED.get() == Some(&false) {
-            0
-        } else {
-            FAILURE_STATUS.into()
-        }
-    });
-    // The exiting thread has already lost its thread-locals, so clean up on a new thread. Without
-    // the cleanup, the keeper still kills all peers. It is left out while the scheduler of
-    // `peer::main!()` could start further tests.
-    let clean_up = || _ = threads::run_on_new_thread("peer-exit", move || finish_run(status));
-    let has_late_crash = !(is_early && sink.is_some()) && scope::run_harness_cleanup(clean_up);
-    if is_early {
-        report::early_exit(running, sink);
-    }
-    // The parent process sees only the lowest eight bits of the status.
-    let must_fail = is_early || has_late_crash || HAS_CRASH.load(Ordering::SeqCst);
-    let status = if must_fail && status & 0xff == 0 {
-        FAILURE_STATUS.into()
+    let mut status = if !has_peer_main {
+        requested_status
+    } else if MAIN_HAS_FAILED.get() == Some(&false) {
+        0
     } else {
-        status
+        FAILURE_STATUS.into()
     };
-    if is_early || status != passed {
-        // This skips the remaining exit handlers, among them these two.
+
+    // The cleanup is left out while the scheduler of `peer::main!()` could start further tests.
+    // The keeper then still kills all peers.
+    let has_late_crash = if is_early_exit && has_peer_main {
+        false
+    } else {
+        scope::run_harness_cleanup(|| {
+            // The exiting thread has already lost its thread-locals.
+            threads::run_on_new_thread("peer-exit", move || finish_run(status));
+        })
+    };
+    if is_early_exit {
+        report::early_exit(running_tests, sink);
+    }
+
+    let must_fail = is_early_exit || has_late_crash || HAS_CRASH.load(Ordering::SeqCst);
+    // The parent process sees only the lowest eight bits of the status.
+    let seems_successful = status & 0xff == 0;
+    if must_fail && seems_successful {
+        status = FAILURE_STATUS.into();
+    }
+
+    if is_early_exit || status != requested_status {
+        // `exit_now` skips the remaining exit handlers, which would make these two calls.
         hosts::disconnect_all();
         client::end_keeper();
         os::exit_now(status)
     }
 }
 
+/// Ends the scopes that are left, reports their incidents and the plain tests, and cleans up.
 fn finish_run(status: c_int) {
-    CLOSE_GROUPS.get().inspect(|close| close());
-    let seems_failed = || HAS_FAILED_TEST.load(Ordering::SeqCst) || ended_tests::any_seems_failed();
-    // Only the Linux back end passes the real exit status to the exit handler. With the portable
-    // back end, rely on the recorded test failures instead.
-    let has_failed = status != 0 || !os::IS_LINUX_BACKEND && seems_failed();
-    let unfinished = std::mem::take(&mut *RUNNING_PLAIN_TESTS.lock());
-    unfinished.iter().for_each(scope::wait_for_exiting_peers);
+    if let Some(close_groups) = CLOSE_GROUPS.get() {
+        close_groups();
+    }
+    let has_failed = is_failure(status);
+
+    let unfinished_tests = std::mem::take(&mut *RUNNING_PLAIN_TESTS.lock());
+    for test in &unfinished_tests {
+        scope::wait_for_exiting_peers(test);
+    }
+
     let mut remaining = scope::remaining_scopes();
-    let runs_tests = runs_tests(!remaining.is_empty());
+    let has_peers = !remaining.is_empty();
+    let runs_tests = runs_tests(has_peers);
     if !runs_tests {
         // A program has no verdict that a crash could change, unless its user asks for one with
         // strict mode.
@@ -166,55 +186,62 @@ fn finish_run(status: c_int) {
             ..IncidentPolicy::default()
         });
     }
-    // A scope without peers can still have warnings about its checks.
+    // Include the root scope even if it has no peers: it can still have warnings about its checks.
     remaining.retain(Scope::is_test);
     remaining.push(scope::root().clone());
-    let occasion = if runs_tests {
-        ScopeEndReason::RunEnded
+
+    end_scopes(&unfinished_tests, ScopeEndReason::ProcessExit);
+    if runs_tests {
+        end_scopes(&remaining, ScopeEndReason::RunEnded);
     } else {
-        ScopeEndReason::ProcessExit
-    };
-    for (scopes, occasion) in [
-        (&unfinished, ScopeEndReason::ProcessExit),
-        (&remaining, occasion),
-    ] {
-        io_thread::handle().block_on(Scope::end(&Vec::from_iter(scopes), occasion));
+        end_scopes(&remaining, ScopeEndReason::ProcessExit);
     }
     report::flush_live();
+
     // After a failure, only the peers matter, and not the checks that were cut short.
-    let ended = if has_failed {
+    let body_status = if has_failed {
         BodyStatus::CutShort
     } else {
         BodyStatus::Passed
     };
-    for scope in remaining.iter().chain(&unfinished) {
-        report_incidents(IncidentSummary::from_incidents(
-            scope.incidents().settle(ended.verdict_context(), |_| false),
-            ended,
-        ));
+    for scope in remaining.iter().chain(&unfinished_tests) {
+        report_scope_incidents(scope, body_status);
     }
-    let CheckReply { failures, warnings } = used_fixtures::check_remaining_incidents();
-    report_incidents(IncidentSummary {
-        problem: None,
-        warnings,
-    });
-    failures.iter().for_each(|failure| {
-        report_incidents(IncidentSummary {
-            problem: failure.problem(),
-            warnings: Vec::new(),
-        })
-    });
+    report_fixture_incidents();
     if ended_tests::any_has_crash() {
         fail_run();
     }
-    let has_passed = !(has_failed && runs_tests || HAS_CRASH.load(Ordering::SeqCst));
-    ended_tests::report_and_clean_up_all(has_failed, has_passed);
+
+    // The exit status of a program without tests is no verdict.
+    let is_failed_run = has_failed && runs_tests;
+    let has_passed = !is_failed_run && !HAS_CRASH.load(Ordering::SeqCst);
+    ended_tests::report_and_clean_up_all(ended_tests::RunResult {
+        has_failed_test: has_failed,
+        has_passed,
+    });
     if !has_passed {
         used_fixtures::keep_all_directories();
     }
-    for scope in remaining.iter().chain(&unfinished) {
+    for scope in remaining.iter().chain(&unfinished_tests) {
         report::print_cleanup_result("", scope.clean_up(has_passed));
     }
+}
+
+/// Whether the process is exiting with a failure.
+fn is_failure(status: c_int) -> bool {
+    if status != 0 {
+        return true;
+    }
+
+    // Only the Linux back end passes the real exit status to the exit handler. With the portable
+    // back end, rely on the recorded test failures instead.
+    !os::IS_LINUX_BACKEND
+        && (HAS_FAILED_TEST.load(Ordering::SeqCst) || ended_tests::any_seems_failed())
+}
+
+fn end_scopes(scopes: &[Scope], reason: ScopeEndReason<'_>) {
+    let scopes: Vec<&Scope> = scopes.iter().collect();
+    io_thread::handle().block_on(Scope::end(&scopes, reason));
 }
 
 /// Whether this process is a test executable. It may have its own `main`, and it may be stripped
@@ -222,26 +249,54 @@ fn finish_run(status: c_int) {
 fn runs_tests(has_peers: bool) -> bool {
     HAS_HARNESS.load(Ordering::SeqCst)
         || cargo::has_test_executable_name()
-        || has_peers && runner::has_libtest()
+        || (has_peers && runner::has_libtest())
 }
 
-fn report_incidents(IncidentSummary { problem, warnings }: IncidentSummary) {
-    warnings
-        .into_iter()
-        .for_each(|line| report::print_note("", &RunNote::Warning(line)));
-    let (lines, hint) = match problem {
-        None => return,
-        Some(Problem::UnnoticedCrash(exits)) => {
-            (exits.into_iter().map(|exit| exit.text).collect(), None)
-        }
-        Some(Problem::Warned { lines, hint, .. }) => (lines, Some(hint)),
-        Some(problem) => (vec![problem.to_string()], None),
+fn report_scope_incidents(scope: &Scope, body_status: BodyStatus) {
+    let incidents = scope
+        .incidents()
+        .settle(body_status.verdict_context(), |_| false);
+    let summary = IncidentSummary::from_incidents(incidents, body_status);
+
+    print_warnings(summary.warnings);
+    if let Some(problem) = summary.problem {
+        print_and_fail_run(problem);
+    }
+}
+
+fn report_fixture_incidents() {
+    let CheckReply { failures, warnings } = used_fixtures::check_remaining_incidents();
+    print_warnings(warnings);
+    for problem in failures.iter().filter_map(|failure| failure.problem()) {
+        print_and_fail_run(problem);
+    }
+}
+
+fn print_warnings(warnings: Vec<String>) {
+    for line in warnings {
+        report::print_note("", &RunNote::Warning(line));
+    }
+}
+
+fn print_and_fail_run(problem: Problem) {
+    let print_failure = |text: &str| {
+        let line = format!("{text}; no test expected this, so the run fails");
+        report::print_note("", &RunNote::Problem(line));
     };
-    let lines = lines
-        .into_iter()
-        .map(|line| format!("{line}; no test expected this, so the run fails"));
-    lines
-        .chain(hint)
-        .for_each(|line| report::print_note("", &RunNote::Problem(line)));
+
+    match problem {
+        Problem::UnnoticedCrash(crashes) => {
+            for crash in crashes {
+                print_failure(&crash.text);
+            }
+        }
+        Problem::Warned { lines, hint, .. } => {
+            for line in lines {
+                print_failure(&line);
+            }
+            report::print_note("", &RunNote::Problem(hint));
+        }
+        problem => print_failure(&problem.to_string()),
+    }
     fail_run();
 }

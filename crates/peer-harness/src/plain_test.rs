@@ -7,7 +7,7 @@
 //!
 //! Libtest does not tell this library whether a test passed. A panic or a returned `Failure` is
 //! therefore reported immediately, while libtest still captures the output. For any other failure,
-//! the peers' output goes into that capture as it arrives (`report/forwarded.rs`). All other
+//! the peers' output goes into that capture as it arrives (`report/output_forwarder.rs`). All other
 //! evidence waits for the exit of the process, and is kept if the run fails.
 //!
 //! A linked peer outlives a plain test that has left a handle to it, for example in a static, and a
@@ -57,7 +57,7 @@ use crate::context::selection::TestFilter;
 
 pub(crate) use thread_lineage::track_threads;
 
-use self::running_test::PlainTest;
+use self::running_test::{PlainTest, TestThread};
 use self::thread_lineage::{ThreadOwner, ThreadRelation, TopLevelThread};
 
 pub(crate) const THREAD_HOOKS: TestThreadHooks = TestThreadHooks {
@@ -74,93 +74,110 @@ thread_local! {
 
 fn existing_scope() -> Option<Scope> {
     match thread_lineage::current_relation() {
-        ThreadRelation::TopLevel(founder) => Some(
-            founder
-                .test
-                .get()?
-                .as_ref()
-                .inspect(|test| test.unmute_if_panic_caught())?
-                .scope()
-                .clone(),
-        ),
+        ThreadRelation::TopLevel(thread) => {
+            let test = thread.plain_test()?;
+            test.unmute_if_panic_caught();
+            Some(test.scope().clone())
+        }
         ThreadRelation::Descendant(owner, _) => inherited_scope(&owner),
         ThreadRelation::StartedByStatic | ThreadRelation::Unknown => None,
     }
 }
 
-/// Returns the scope of `owner`. A thread that outlives its test belongs to the whole executable.
+/// Returns the scope that a thread inherits from `owner`. Returns `None` if the thread has outlived
+/// its test, because it then belongs to the whole executable.
 fn inherited_scope(owner: &ThreadOwner) -> Option<Scope> {
-    match owner {
-        ThreadOwner::Scope(scope) => Some(scope),
-        ThreadOwner::TopLevel(founder) => founder.test.get()?.as_ref().map(PlainTest::scope),
-    }
-    .filter(|scope| scope.owns_spawned_threads())
-    .cloned()
+    let scope = match owner {
+        ThreadOwner::Scope(scope) => scope,
+        ThreadOwner::TopLevel(thread) => thread.plain_test()?.scope(),
+    };
+    scope.owns_spawned_threads().then(|| scope.clone())
 }
 
 fn get_or_create_scope() -> Option<Scope> {
-    let own = existing_scope().or_else(|| (!IS_CLASSIFIED.replace(true)).then(begin_plain_test)?);
-    let is_inside = |test: &Scope| {
-        own.as_ref().is_none_or(|own| {
-            test.enclosing_scopes()
-                .iter()
-                .any(|group| group.id() == own.id())
-        })
+    let mut thread_scope = existing_scope();
+    if thread_scope.is_none() && !IS_CLASSIFIED.get() {
+        IS_CLASSIFIED.set(true);
+        thread_scope = begin_plain_test();
+    }
+
+    // The only test of this process gets the threads without a scope, and those of its groups.
+    let Some(test) = only_running_test() else {
+        return thread_scope;
     };
-    only_running_test().filter(is_inside).or(own)
+    let is_group_of_test = |scope: &Scope| {
+        test.enclosing_scopes()
+            .iter()
+            .any(|group| group.id() == scope.id())
+    };
+    if thread_scope.as_ref().is_none_or(is_group_of_test) {
+        Some(test)
+    } else {
+        thread_scope
+    }
 }
 
 /// Returns the running test, if this process runs no other. Every thread works for that test.
 fn only_running_test() -> Option<Scope> {
-    // A campaign runs several rounds of its test at once.
-    let running = TestFilter::of_this_process().is_one_test().then(|| {
-        [
-            concurrent::running_scopes(),
-            exit_handler::running_plain_tests(),
-        ]
-        .concat()
-    })?;
-    <[Scope; 1]>::try_from(running)
-        .ok()
-        .map(|[test]| test)
-        .filter(Scope::owns_spawned_threads)
+    if !TestFilter::of_this_process().is_one_test() {
+        return None;
+    }
+
+    // There may still be several scopes, because a campaign runs several rounds of its test at
+    // once.
+    let mut running = concurrent::running_scopes();
+    running.extend(exit_handler::running_plain_tests());
+    let [test] = <[Scope; 1]>::try_from(running).ok()?;
+    test.owns_spawned_threads().then_some(test)
 }
 
 /// Begins the plain test of the calling thread, if there is one.
 fn begin_plain_test() -> Option<Scope> {
-    // The name of an exiting thread cannot be read, but such a thread has no lineage any more.
-    let founder = match thread_lineage::current_relation() {
-        ThreadRelation::TopLevel(founder) => Some(founder).inspect(|own| own.record_name()),
-        ThreadRelation::Descendant(ThreadOwner::TopLevel(founder), _) => Some(founder),
-        ThreadRelation::Unknown if libtest_thread::runs_test() => {
-            thread_lineage::register_as_top_level().inspect(|own| own.record_name())
-        }
-        _ => None,
-    };
-    if let Some(founder) = founder {
-        let name = founder
-            .name
-            .get()
-            .cloned()
-            .flatten()
-            .filter(|name| libtest_thread::is_test_name(name));
-        founder.test.get_or_init(|| {
-            name.inspect(|_| install_handlers())
-                .map(|name| PlainTest::begin(name, founder.started_at))
+    if let Some(thread) = find_top_level_thread() {
+        let thread_name = thread.name.get().cloned().flatten();
+        let test_name = thread_name.filter(|name| libtest_thread::is_test_name(name));
+        thread.test.get_or_init(|| {
+            let name = test_name?;
+            install_handlers();
+            Some(PlainTest::begin(name, thread.started_at))
         });
     }
+
     let scope = existing_scope();
-    if scope.is_none() && std::thread::current().name() != Some("main") && runner::has_libtest() {
+    if scope.is_none() && !is_main_thread() && runner::has_libtest() {
         install_handlers();
     }
     exit_handler::install_for_program();
     scope
 }
 
+/// Returns the top-level thread that the calling thread is, or descends from. Its name is recorded.
+fn find_top_level_thread() -> Option<Arc<TopLevelThread>> {
+    let this_thread = match thread_lineage::current_relation() {
+        ThreadRelation::TopLevel(thread) => thread,
+        ThreadRelation::Descendant(ThreadOwner::TopLevel(ancestor), _) => return Some(ancestor),
+        ThreadRelation::Unknown if libtest_thread::runs_test() => {
+            thread_lineage::register_as_top_level()?
+        }
+        _ => return None,
+    };
+
+    // The name of an exiting thread cannot be read, but such a thread has no lineage any more.
+    this_thread.record_name();
+    Some(this_thread)
+}
+
+fn is_main_thread() -> bool {
+    std::thread::current().name() == Some("main")
+}
+
+/// Returns a loan if one test has started the calling thread while other tests are running. The
+/// thread may belong to a pool, and be working for one of those.
 fn current_loan() -> Option<ThreadLoan> {
     if only_running_test().is_some() {
         return None;
     }
+
     let (owner, threads) = match thread_lineage::current_relation() {
         ThreadRelation::Descendant(owner, threads) => (owner, threads),
         ThreadRelation::Unknown => {
@@ -170,27 +187,27 @@ fn current_loan() -> Option<ThreadLoan> {
         _ => return None,
     };
     let scope = inherited_scope(&owner).filter(Scope::is_test)?;
-    let own = match owner {
-        ThreadOwner::TopLevel(founder) => founder
+
+    let test_lifetime = match owner {
+        ThreadOwner::TopLevel(thread) => thread
             .presence
             .lock()
             .as_ref()
             .map(RunningTestGuard::lifetime),
         ThreadOwner::Scope(_) => None,
     };
-    let other_tests = concurrent::other_running_tests(&scope, own.as_ref(), runner::has_libtest());
+    let other_tests =
+        concurrent::other_running_tests(&scope, test_lifetime.as_ref(), runner::has_libtest());
     (!other_tests.is_empty()).then_some(ThreadLoan {
         threads,
         other_tests,
     })
 }
 
+/// Warns once if this build cannot tell which test has started the calling thread.
 fn warn_if_not_followed() {
     static WARNED: Once = Once::new();
-    if !thread_lineage::is_tracking_threads()
-        && !TESTS.is_empty()
-        && std::thread::current().name() != Some("main")
-    {
+    if !thread_lineage::is_tracking_threads() && !TESTS.is_empty() && !is_main_thread() {
         let text = "in this build, a thread does not belong to the test that has started it, so \
                     its peers, ports and directory last until the executable exits; pass the \
                     test's `peer::scope()` to it, and call `enter()` there";
@@ -207,19 +224,18 @@ pub(super) struct AnnotatedTestGuard {
 
 impl AnnotatedTestGuard {
     pub(super) fn new() -> Self {
-        let founder = if let ThreadRelation::TopLevel(founder) = thread_lineage::current_relation()
-        {
-            Some(founder)
-        } else {
-            None
+        let test_thread = match thread_lineage::current_relation() {
+            ThreadRelation::TopLevel(thread) => Some(thread),
+            _ => None,
         };
-        if let Some(founder) = &founder {
-            founder.is_annotated.store(true, Ordering::SeqCst);
-            founder.presence.lock().take();
+        if let Some(thread) = &test_thread {
+            thread.is_annotated.store(true, Ordering::SeqCst);
+            thread.presence.lock().take();
         }
+
         Self {
             was_classified: IS_CLASSIFIED.replace(true),
-            test_thread: founder,
+            test_thread,
         }
     }
 }
@@ -227,37 +243,38 @@ impl AnnotatedTestGuard {
 impl Drop for AnnotatedTestGuard {
     fn drop(&mut self) {
         IS_CLASSIFIED.set(self.was_classified);
-        self.test_thread
-            .iter()
-            .for_each(|founder| founder.is_annotated.store(false, Ordering::SeqCst));
+        if let Some(thread) = &self.test_thread {
+            thread.is_annotated.store(false, Ordering::SeqCst);
+        }
     }
 }
 
-/// Passes the running plain test of the calling thread to `act`, and whether this is the test's own
-/// thread.
-fn with_current_test<T>(act: impl FnOnce(&PlainTest, bool) -> T) -> Option<T> {
+/// Calls `act` with the running plain test of the calling thread. Returns `None` if there is none.
+fn with_current_test<T>(act: impl FnOnce(&PlainTest, TestThread) -> T) -> Option<T> {
     match thread_lineage::current_relation() {
-        ThreadRelation::TopLevel(founder) => Some(act(founder.test.get()?.as_ref()?, true)),
-        ThreadRelation::Descendant(ThreadOwner::TopLevel(founder), _) => founder
-            .test
-            .get()?
-            .as_ref()
-            .filter(|test| test.scope().owns_spawned_threads())
-            .map(|test| act(test, false)),
+        ThreadRelation::TopLevel(thread) => Some(act(thread.plain_test()?, TestThread::TopLevel)),
+        ThreadRelation::Descendant(ThreadOwner::TopLevel(ancestor), _) => {
+            let test = ancestor.plain_test()?;
+            if !test.scope().owns_spawned_threads() {
+                return None;
+            }
+            Some(act(test, TestThread::Descendant))
+        }
         _ => None,
     }
 }
 
 /// Installs the handlers that observe test failures and process exit when libtest runs the tests.
 pub(super) fn install_handlers() {
-    static WATCHED: Once = Once::new();
-    WATCHED.call_once(|| {
+    static INSTALLED: Once = Once::new();
+    INSTALLED.call_once(|| {
         client::record_runner(std::os::unix::process::parent_id());
         exit_handler::install_for_tests();
         failure::set_observer(on_failure);
         panic::set_after_print_hook(report::print_postponed);
         failure::set_debug_hook(on_failure_printed);
     });
+
     // A thread that is panicking cannot change the panic hook.
     if !std::thread::panicking() {
         panic::record_panics(PanicOutput::Capture(on_panic));
@@ -284,36 +301,43 @@ fn flush_output() {
 /// Handles a panic. Always returns false, so that the previous panic hook prints the panic and
 /// libtest captures that output.
 fn on_panic(record: &PanicRecord) -> bool {
-    let (message, location) = (record.message.clone(), Location::parse(&record.location));
     let problem = Problem::Panicked(PanicProblem {
-        message,
+        message: record.message.clone(),
         at: Some(SystemTime::now()),
-        location,
+        location: Location::parse(&record.location),
         number: None,
         backtrace: None,
     });
-    let is_test = with_current_test(|test, is_own| test.report_panic(problem, is_own)).is_some();
-    // Record the failure only for a plain test. A `#[peer_test]` reports its own verdict, and its
-    // threads can be recognized by their scope.
-    if is_test || scope::existing_scope().is_none() && libtest_thread::runs_test() {
+    let reported = with_current_test(|test, thread| test.report_panic(problem, thread));
+    let is_plain_test = reported.is_some();
+
+    // Record the failure only for a plain test, which may have no scope yet. A `#[peer_test]`
+    // reports its own verdict, and its threads can be recognized by their scope.
+    if is_plain_test || (scope::existing_scope().is_none() && libtest_thread::runs_test()) {
         exit_handler::record_test_failure();
     }
+
     // If a linked peer of a `#[peer_test]` has crashed, print the crash now, before the panic
     // message. The test's report also shows the crash, but only after the panic message and a
     // possibly long backtrace.
-    if !is_test && let Some(crash) = scope::first_unobserved_crash() {
+    if !is_plain_test && let Some(crash) = scope::first_unobserved_crash() {
         report::print_captured(&crash.to_string());
     }
     false
 }
 
-/// Returns the report that follows the failure, if it is due now.
+/// Called when a `Failure` is formatted with `Debug`. Returns the report to print after it, if that
+/// report cannot wait.
 fn on_failure_printed(failure: &Failure) -> Option<String> {
-    // Count the failure only if it is printed as the test's result. The test may also log a failure
-    // that it has handled.
-    let problem = || outcome::problem_from_body_error(BodyError::from_failure(failure));
-    with_current_test(|test, is_own| {
-        (is_own && libtest_thread::is_printing_result())
-            .then(|| test.record_printed_error(problem()))?
-    })?
+    let report = with_current_test(|test, thread| {
+        // Count the failure only if it is printed as the test's result. The test may also log a
+        // failure that it has handled.
+        if thread != TestThread::TopLevel || !libtest_thread::is_printing_result() {
+            return None;
+        }
+
+        let problem = outcome::problem_from_body_error(BodyError::from_failure(failure));
+        test.record_printed_error(problem)
+    });
+    report.flatten()
 }

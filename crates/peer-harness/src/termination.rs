@@ -3,9 +3,9 @@
 //!
 //! If a test installs its own handler, that handler takes precedence.
 
-use std::io::Read;
+use std::io::{self, Read};
 use std::os::unix::net::UnixStream;
-use std::sync::{Condvar, LazyLock, Mutex, PoisonError};
+use std::sync::{Condvar, LazyLock, Mutex, MutexGuard, PoisonError};
 
 use peer_base::util::timeouts::INTERRUPT_GRACE;
 use peer_base::util::{setting, threads};
@@ -16,6 +16,9 @@ use crate::context::runner;
 use crate::report;
 use crate::run::CancelToken;
 
+/// A shell reports the death by a signal as this number plus that of the signal.
+const SIGNAL_STATUS_BASE: i32 = 128;
+
 /// How many tests have started and are not reported yet.
 static UNREPORTED_TESTS: Mutex<usize> = Mutex::new(0);
 static TEST_REPORTED: Condvar = Condvar::new();
@@ -23,33 +26,19 @@ static TEST_REPORTED: Condvar = Condvar::new();
 /// The functions that run after the reports, just before the signal ends the process.
 static TERMINATION_CALLBACKS: Mutex<Vec<fn()>> = Mutex::new(Vec::new());
 
-/// Makes `step` run if a signal terminates this process.
-pub(crate) fn on_termination(step: fn()) {
+/// Makes `callback` run if a signal terminates this process.
+pub(crate) fn on_termination(callback: fn()) {
     LazyLock::force(&CANCEL);
-    TERMINATION_CALLBACKS
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner)
-        .push(step);
+    lock(&TERMINATION_CALLBACKS).push(callback);
 }
 
+/// The token that a termination signal interrupts. Its first use installs the signal handlers.
 pub(crate) static CANCEL: LazyLock<CancelToken> = LazyLock::new(|| {
     if !cfg!(feature = "harness") {
         return CancelToken::default();
     }
-    // Under nextest, also handle SIGINT: a cancelled CI job sends it, and nextest forwards it.
-    // Without nextest, Ctrl-C terminates libtest at once, unless a campaign has to write its
-    // summary.
-    let waits = runner::is_nextest() || setting::is_on("PEER_CAMPAIGN");
-    let signals: &[_] = if waits {
-        &[Signal::TERM, Signal::INT]
-    } else {
-        &[Signal::TERM]
-    };
-    let watched = UnixStream::pair().and_then(|(reader, writer)| {
-        threads::spawn("peer-signals", move || wait_for_signal_and_exit(reader))
-            .map(|_| os::defer_signals(signals, writer))
-    });
-    if let Err(error) = watched {
+
+    if let Err(error) = watch_signals() {
         report::print_problems(&[format!(
             "cannot watch signals: {error}; SIGTERM will leave no report"
         )]);
@@ -57,18 +46,32 @@ pub(crate) static CANCEL: LazyLock<CancelToken> = LazyLock::new(|| {
     CancelToken::default()
 });
 
+/// Starts a thread, to which the signal handlers pass the signal's number through a socket.
+fn watch_signals() -> io::Result<()> {
+    // Under nextest, also handle SIGINT: a cancelled CI job sends it, and nextest forwards it.
+    // Without nextest, Ctrl-C terminates libtest at once, unless a campaign has to write its
+    // summary.
+    let handles_sigint = runner::is_nextest() || setting::is_on("PEER_CAMPAIGN");
+    let signals: &[_] = if handles_sigint {
+        &[Signal::TERM, Signal::INT]
+    } else {
+        &[Signal::TERM]
+    };
+
+    let (reader, writer) = UnixStream::pair()?;
+    threads::spawn("peer-signals", move || wait_for_signal_and_exit(reader))?;
+    os::defer_signals(signals, writer);
+    Ok(())
+}
+
 /// Calls `test`, which runs and reports one test. If a termination signal has arrived, this
 /// function then blocks forever, to keep libtest from starting the next test.
 pub(crate) fn defer_during<T>(test: impl FnOnce(&CancelToken) -> T) -> T {
-    let count = || {
-        UNREPORTED_TESTS
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    };
-    *count() += 1;
+    *lock(&UNREPORTED_TESTS) += 1;
     let result = test(&CANCEL);
-    *count() -= 1;
+    *lock(&UNREPORTED_TESTS) -= 1;
     TEST_REPORTED.notify_all();
+
     while CANCEL.is_interrupted() {
         std::thread::park();
     }
@@ -76,19 +79,29 @@ pub(crate) fn defer_during<T>(test: impl FnOnce(&CancelToken) -> T) -> T {
 }
 
 fn wait_for_signal_and_exit(mut signals: UnixStream) {
-    let mut signal = [0];
-    if signals.read_exact(&mut signal).is_ok() {
-        CANCEL.interrupt();
-        let count = UNREPORTED_TESTS
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        drop(TEST_REPORTED.wait_timeout_while(count, INTERRUPT_GRACE, |count| *count > 0));
-        let steps = TERMINATION_CALLBACKS
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone();
-        steps.into_iter().for_each(|step| step());
-        os::die_of_signal(signal[0].into());
-        os::exit_now(128 + i32::from(signal[0]));
+    let mut byte = [0];
+    if signals.read_exact(&mut byte).is_err() {
+        return;
     }
+    let signal = i32::from(byte[0]);
+
+    CANCEL.interrupt();
+    wait_for_reports();
+    let callbacks = lock(&TERMINATION_CALLBACKS).clone();
+    for callback in callbacks {
+        callback();
+    }
+
+    os::die_of_signal(signal);
+    os::exit_now(SIGNAL_STATUS_BASE + signal);
+}
+
+/// Waits until all running tests are reported, but no longer than [`INTERRUPT_GRACE`].
+fn wait_for_reports() {
+    let count = lock(&UNREPORTED_TESTS);
+    let _guard = TEST_REPORTED.wait_timeout_while(count, INTERRUPT_GRACE, |count| *count > 0);
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,5 +1,9 @@
 //! Stores the evidence of finished plain tests until the process exits.
 //!
+//! Libtest does not reveal the result of a test. A test *seems* to have failed if it has panicked
+//! or printed a `Failure`. It stays *undecided* until the exit status shows whether any test has
+//! failed.
+//!
 //! If the run fails, plain tests keep their directories. For those that seem to have passed, the
 //! limit is 256 MiB in total, and nothing is kept on other hosts. A test that has passed after a
 //! panic, as with `#[should_panic]`, then leaves a bundle, too.
@@ -9,6 +13,7 @@ use std::path::{Path, PathBuf};
 use peer_base::util::mutex::Mutex;
 use peer_report::facts::line::Line;
 use peer_report::problem::Problem;
+use peer_runtime::resources::is_link_to_moved_dir;
 use peer_runtime::scope::Scope;
 
 use super::evidence;
@@ -48,11 +53,20 @@ pub(super) struct EndedTest {
     pub(super) lines_if_failed: Vec<String>,
 }
 
+/// What the exit of the process shows about the run.
+#[derive(Clone, Copy)]
+pub(crate) struct RunResult {
+    /// Whether libtest has failed a test.
+    pub(crate) has_failed_test: bool,
+    /// A run can also fail without a failed test, because of a crash.
+    pub(crate) has_passed: bool,
+}
+
 struct UndecidedTests {
     tests: Vec<EndedTest>,
     /// The total size of the directories that count towards [`MAX_UNDECIDED_BYTES`].
     directory_bytes: u64,
-    /// The last output of each test that has had peers and gets no report.
+    /// The name and the last output of each test that has had peers and gets no report.
     outputs: Vec<(String, Vec<Line>)>,
     /// Whether a test that gets no report has used shared servers.
     has_shared_output: bool,
@@ -69,76 +83,98 @@ static UNDECIDED_TESTS: Mutex<UndecidedTests> = Mutex::new(UndecidedTests {
 /// process exit.
 pub(super) fn add(mut test: EndedTest) {
     let scope = test.scope.clone();
-    if !test.seems_failed() {
+    let seems_failed = test.seems_failed();
+    if !seems_failed {
         test.lines_if_failed.clear();
         print_warnings(&scope, std::mem::take(&mut test.warnings_if_passed));
     }
+
+    // A report needs the peers. So does a test that seems to have failed and used other hosts: only
+    // the scope's records of its peers contain the peers' directories on those hosts.
     let may_get_report =
         test.is_only_test || test.outcome.attempt.problem.is_some() || test.crash.is_some();
-    // If the test seems to have failed and used other hosts, do not call `forget_peers` below. Only
-    // the scope's records of its peers contain the peers' directories on the other hosts.
-    if may_get_report || test.seems_failed() && scope.has_other_hosts() {
-        return UNDECIDED_TESTS.lock().tests.push(test);
+    let needs_peers = may_get_report || (seems_failed && scope.has_other_hosts());
+    if needs_peers {
+        UNDECIDED_TESTS.lock().tests.push(test);
+        return;
     }
-    let has_peers = std::mem::take(&mut test.outcome).peers.has_any();
-    // Free the output, unless a peer outlives the test and may still print.
-    let last = scope.collect_newest_output(&[], !scope.are_resources_needed(), MAX_UNDECIDED_LINES);
-    if has_peers && !test.seems_failed() {
-        UNDECIDED_TESTS
-            .lock()
-            .outputs
-            .push((scope.name().to_owned(), last));
-    }
-    if !test.seems_failed() {
-        UNDECIDED_TESTS.lock().has_shared_output |= used_fixtures::has_any(&scope);
-        run_cleanups(&scope, true);
-    }
-    if test.seems_failed()
-        || !scope.has_other_hosts() && scope.directory().is_some_and(|own| try_reserve_space(&own))
-    {
+
+    // Free the evidence. Also free the output, unless a peer outlives the test and may still print.
+    let has_peers = test.outcome.peers.has_any();
+    test.outcome = AttemptOutcome::default();
+    let frees_output = !scope.are_resources_needed();
+    let last_lines = scope.collect_newest_output(&[], frees_output, MAX_UNDECIDED_LINES);
+
+    if seems_failed {
         UNDECIDED_TESTS.lock().tests.push(test);
     } else {
-        report::print_cleanup_result(scope.name(), scope.clean_up_unless_needed(true));
+        if has_peers {
+            let name = scope.name().to_owned();
+            UNDECIDED_TESTS.lock().outputs.push((name, last_lines));
+        }
+        add_seemingly_passed(test);
     }
     scope.forget_peers();
 }
 
+/// Runs the cleanups of a test that shows no sign of failure. Keeps its directory until the process
+/// exits, if there is room for it.
+fn add_seemingly_passed(test: EndedTest) {
+    let scope = &test.scope;
+    if used_fixtures::has_any(scope) {
+        UNDECIDED_TESTS.lock().has_shared_output = true;
+    }
+    let has_passed = true;
+    run_cleanups(scope, has_passed);
+
+    let keeps_directory = match scope.directory() {
+        Some(directory) if !scope.has_other_hosts() => try_reserve_space(&directory),
+        _ => false,
+    };
+    if keeps_directory {
+        UNDECIDED_TESTS.lock().tests.push(test);
+    } else {
+        report::print_cleanup_result(scope.name(), scope.clean_up_unless_needed(has_passed));
+    }
+}
+
 fn run_cleanups(scope: &Scope, has_passed: bool) {
-    report::print_cleanup_result(scope.name(), scope.run_cleanups(has_passed).map(|()| None));
+    if let Err(error) = scope.run_cleanups(has_passed) {
+        report::print_cleanup_result(scope.name(), Err(error));
+    }
 }
 
 fn print_warnings(scope: &Scope, lines: Vec<String>) {
-    lines
-        .into_iter()
-        .for_each(|line| report::print_note(scope.name(), &RunNote::Warning(line)));
+    for line in lines {
+        report::print_note(scope.name(), &RunNote::Warning(line));
+    }
 }
 
-/// Adds the size of `directory` to the total, unless that would exceed [`MAX_UNDECIDED_BYTES`]. Returns
-/// whether the directory fits.
+/// Adds the size of `directory` to the total, unless that would exceed [`MAX_UNDECIDED_BYTES`].
+/// Returns whether the directory fits.
 fn try_reserve_space(directory: &Path) -> bool {
     let size = size_of_files(directory);
-    let mut waiting = UNDECIDED_TESTS.lock();
-    let fits = waiting.directory_bytes.saturating_add(size) <= MAX_UNDECIDED_BYTES;
-    waiting.directory_bytes += if fits { size } else { 0 };
+    let mut undecided = UNDECIDED_TESTS.lock();
+    let fits = undecided.directory_bytes.saturating_add(size) <= MAX_UNDECIDED_BYTES;
+    if fits {
+        undecided.directory_bytes += size;
+    }
     fits
 }
 
 fn size_of_files(directory: &Path) -> u64 {
+    let Ok(entries) = std::fs::read_dir(directory) else {
+        return 0;
+    };
+
     let size = |entry: std::fs::DirEntry| match entry.metadata() {
-        Ok(found)
-            if found.is_dir() || peer_runtime::resources::is_link_to_moved_dir(&entry.path()) =>
-        {
+        Ok(metadata) if metadata.is_dir() || is_link_to_moved_dir(&entry.path()) => {
             size_of_files(&entry.path())
         }
-        Ok(found) => found.len(),
+        Ok(metadata) => metadata.len(),
         Err(_) => 0,
     };
-    std::fs::read_dir(directory)
-        .into_iter()
-        .flatten()
-        .flatten()
-        .map(size)
-        .fold(0, u64::saturating_add)
+    entries.flatten().map(size).fold(0, u64::saturating_add)
 }
 
 /// Whether any finished plain test has panicked or printed a `Failure`.
@@ -160,40 +196,56 @@ pub(crate) fn any_has_crash() -> bool {
 }
 
 /// Prints the reports that have not been printed yet, and removes the tests' directories if the run
-/// `has_passed`. A run fails if libtest has failed a test, which is `has_failed_test`, or because
-/// of a crash.
-pub(crate) fn report_and_clean_up_all(has_failed_test: bool, has_passed: bool) {
+/// has passed.
+pub(crate) fn report_and_clean_up_all(run: RunResult) {
     report::print_all_postponed();
+
     let tests = std::mem::take(&mut UNDECIDED_TESTS.lock().tests);
-    let kept: Vec<_> = tests
-        .into_iter()
-        .filter_map(|test| test.report_and_clean_up(has_failed_test, has_passed))
-        .collect();
+    let mut kept_directories = Vec::new();
+    for test in tests {
+        if let Some(directory) = test.report_and_clean_up(run) {
+            kept_directories.push(directory);
+        }
+    }
+
+    if run.has_failed_test {
+        save_unreported_output();
+    }
+    if let Some(parent) = kept_directories.first().and_then(|first| first.parent()) {
+        print_kept_directories(parent);
+    }
+}
+
+/// Saves the last output of the peers of the tests without a report, and says where it is. One of
+/// these tests may be the one that has failed.
+fn save_unreported_output() {
     let mut outputs = std::mem::take(&mut UNDECIDED_TESTS.lock().outputs);
-    if has_failed_test && UNDECIDED_TESTS.lock().has_shared_output {
+    if UNDECIDED_TESTS.lock().has_shared_output {
         outputs.extend(used_fixtures::function_outputs());
     }
-    if has_failed_test && !outputs.is_empty() {
-        let section = |(test, lines): &(String, Vec<Line>)| {
-            lines
-                .iter()
-                .fold(format!("\n---- {test} ----\n"), |text, line| {
-                    text + &format!("{line}\n")
-                })
-        };
-        let file = report::save_output(&outputs.iter().map(section).collect::<String>());
-        let file = file.map(|file| {
-            format!(
-                "; the last output of the other tests' peers is in {}",
-                file.display()
-            )
-        });
-        let text = format!("{FULL_REPORT_HINT}{}", file.unwrap_or_default());
-        report::print_note("", &RunNote::Problem(text));
-    }
-    let Some(parent) = kept.first().and_then(|first| first.parent()) else {
+    if outputs.is_empty() {
         return;
-    };
+    }
+
+    let mut content = String::new();
+    for (test, lines) in outputs {
+        content += &format!("\n---- {test} ----\n");
+        for line in lines {
+            content += &format!("{line}\n");
+        }
+    }
+
+    let mut note = FULL_REPORT_HINT.to_owned();
+    if let Some(file) = report::save_output(&content) {
+        note += &format!(
+            "; the last output of the other tests' peers is in {}",
+            file.display()
+        );
+    }
+    report::print_note("", &RunNote::Problem(note));
+}
+
+fn print_kept_directories(parent: &Path) {
     // The portable back end does not learn the exit status.
     let why = if peer_base::os::IS_LINUX_BACKEND {
         "the run failed"
@@ -212,87 +264,103 @@ impl EndedTest {
         !self.reports.is_empty() || self.outcome.attempt.problem.is_some()
     }
 
-    /// Reports the test if it has failed or has a crash, and clears its scope. Returns the
+    /// Reports the test if it has failed or has a crash, and cleans up its scope. Returns the
     /// directory that the test keeps in a failed run, unless a report names it.
-    fn report_and_clean_up(mut self, has_failed_test: bool, has_passed: bool) -> Option<PathBuf> {
+    fn report_and_clean_up(mut self, run: RunResult) -> Option<PathBuf> {
         let scope = self.scope.clone();
-        // The failure of a test that runs alone needs no sign. But its crash explains more than an
-        // unknown error.
-        let has_failed =
-            has_failed_test && (self.seems_failed() || self.is_only_test && self.crash.is_none());
-        let has_report = has_failed || self.crash.is_some();
-        print_warnings(
-            &scope,
-            std::mem::take(if has_failed {
-                &mut self.lines_if_failed
-            } else {
-                &mut self.warnings_if_passed
-            }),
-        );
-        if has_report {
-            self.report(has_failed);
+        let has_failed = self.counts_as_failed(run);
+        let lines = if has_failed {
+            &mut self.lines_if_failed
         } else {
-            self.reports.iter().for_each(PlainTestReport::withdraw);
-            if runner::is_nextest() {
-                report::print_muted(&scope.collect_output(&[], false));
-            }
+            &mut self.warnings_if_passed
+        };
+        print_warnings(&scope, std::mem::take(lines));
+
+        let has_report = has_failed || self.crash.is_some();
+        if has_report {
+            self.report(run);
+        } else {
+            self.withdraw_reports();
         }
+
         run_cleanups(&scope, !has_report);
-        let cleared = scope.clean_up_unless_needed(has_passed);
+        let cleanup_result = scope.clean_up_unless_needed(run.has_passed);
         scope.forget_peers();
-        match cleared {
-            Ok(kept) if !has_passed => kept.filter(|_| !has_report),
-            cleared => {
-                report::print_cleanup_result(scope.name(), cleared);
-                None
-            }
+
+        if !run.has_passed
+            && let Ok(kept_directory) = cleanup_result
+        {
+            return if has_report { None } else { kept_directory };
+        }
+        report::print_cleanup_result(scope.name(), cleanup_result);
+        None
+    }
+
+    fn counts_as_failed(&self, run: RunResult) -> bool {
+        // The only test of a failed run must have failed, even without a sign of it. But if it has
+        // a crash, it is reported for that crash, which explains more than an unknown error.
+        let has_failed_silently = self.is_only_test && self.crash.is_none();
+        run.has_failed_test && (self.seems_failed() || has_failed_silently)
+    }
+
+    /// Takes back the reports of a test that has passed after all, and shows its muted output.
+    fn withdraw_reports(&self) {
+        for report in &self.reports {
+            report.withdraw();
+        }
+        if runner::is_nextest() {
+            report::print_muted(&self.scope.collect_output(&[], false));
         }
     }
 
-    fn report(self, has_failed: bool) {
-        let is_silent =
+    /// Prints what the earlier reports of the test lack, and confirms its last report.
+    fn report(mut self, run: RunResult) {
+        let has_failed = self.counts_as_failed(run);
+        let lacks_report =
             !self.seems_failed() && evidence::is_worth_a_report(&self.scope, &self.outcome);
-        let Self {
-            scope,
-            mut reports,
-            mut outcome,
-            crash,
-            fixture_evidence: of_hosts,
-            ..
-        } = self;
-        match crash {
-            Some(crash) if !has_failed => {
-                outcome = evidence::diagnose_late_problem(&scope, outcome, crash);
-                of_hosts
-                    .into_iter()
-                    .for_each(|remote| remote.add_to(&mut outcome.attempt));
+        let scope = &self.scope;
+        let mut outcome = self.outcome;
+
+        match self.crash {
+            Some(crash) if has_failed => print_crash_of_failed_test(scope, &outcome, crash),
+            Some(crash) => {
+                outcome = evidence::diagnose_late_problem(scope, outcome, crash);
+                for evidence in self.fixture_evidence {
+                    evidence.add_to(&mut outcome.attempt);
+                }
             }
-            Some(Problem::Warned { .. }) => {}
-            Some(_) if outcome.attempt.has_proof() => {}
-            // Print the crash in a separate note, for two reasons. Libtest may have hidden the
-            // report of the panic. The crash may also have happened after that report was written.
-            Some(Problem::UnnoticedCrash(exits)) => {
-                exits.into_iter().for_each(|exit| {
-                    report::print_note(scope.name(), &RunNote::Problem(exit.text))
-                });
-            }
-            Some(crash) => report::print_note(scope.name(), &RunNote::Problem(crash.to_string())),
-            None if is_silent => {
+            None if lacks_report => {
                 let error = Problem::error(format!(
                     "see libtest's output for the reason\n\n{FULL_REPORT_HINT}"
                 ));
-                outcome = evidence::diagnose_late_problem(&scope, outcome, error);
+                outcome = evidence::diagnose_late_problem(scope, outcome, error);
             }
-            _ => {}
+            None => {}
         }
+
         if outcome.attempt.problem.is_some() {
             let report = PlainTestReport::new(scope.name(), outcome);
             report.print();
-            reports.push(report);
+            self.reports.push(report);
         }
-        reports
-            .last()
-            .into_iter()
-            .for_each(PlainTestReport::confirm);
+        if let Some(report) = self.reports.last() {
+            report.confirm();
+        }
+    }
+}
+
+/// Prints the crash in a separate note, unless `outcome` proves a cause. Libtest may have hidden
+/// the report of the test's panic, or the crash may have happened after that report was written.
+fn print_crash_of_failed_test(scope: &Scope, outcome: &AttemptOutcome, crash: Problem) {
+    if matches!(crash, Problem::Warned { .. }) || outcome.attempt.has_proof() {
+        return;
+    }
+
+    if let Problem::UnnoticedCrash(exits) = crash {
+        for exit in exits {
+            report::print_note(scope.name(), &RunNote::Problem(exit.text));
+        }
+    } else {
+        report::print_note(scope.name(), &RunNote::Problem(crash.to_string()));
     }
 }

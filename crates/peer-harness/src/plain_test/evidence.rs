@@ -3,7 +3,6 @@
 
 use peer_base::util::io_thread;
 use peer_report::problem::Problem;
-use peer_report::report::Attempt;
 use peer_runtime::scope::{self, Scope};
 
 use crate::outcome::{AttemptOutcome, PeerSnapshots};
@@ -14,14 +13,13 @@ use crate::run::shared::used_fixtures;
 /// captures the peers' stacks.
 pub(super) fn capture(scope: &Scope, problem: Option<Problem>) -> AttemptOutcome {
     if problem.is_none() {
-        // The test may have returned a foreign error. Lines that a host read later would seem to
-        // follow that failure.
+        // The test may have returned an error that this library cannot see. Lines that a fixture
+        // process read later would seem to follow that failure.
         used_fixtures::drain_output(scope);
     }
-    let (took, failed_at) = (
-        scope.started_at().elapsed(),
-        problem.as_ref().map(Problem::at),
-    );
+    let took = scope.started_at().elapsed();
+    let failed_at = problem.as_ref().map(Problem::at);
+
     if problem.is_some() {
         // Wait for peers that are in the middle of crashing, so that the report includes their
         // crashes. A `#[peer_test]` needs no such wait, because it is diagnosed after its scope has
@@ -30,9 +28,11 @@ pub(super) fn capture(scope: &Scope, problem: Option<Problem>) -> AttemptOutcome
         scope::wait_for_exiting_peers(scope);
         io_thread::handle().block_on(scope.wait_for_pending_crashes());
     }
+
     let peers = PeerSnapshots::capture_for_result(scope, problem.as_ref());
     let mut outcome = AttemptOutcome::new(problem, took, peers);
-    (outcome.failed_at, outcome.attempt.directory) = (failed_at, scope.directory());
+    outcome.failed_at = failed_at;
+    outcome.attempt.directory = scope.directory();
     outcome
 }
 
@@ -50,12 +50,15 @@ pub(super) fn diagnose(scope: &Scope, mut outcome: AttemptOutcome) -> AttemptOut
     outcome.add_tracing_comments();
     outcome.attempt.output = scope.collect_output(&[], false);
     outcome.attempt.drop_repeated_output();
-    if let Some(at) = outcome.failed_at {
-        outcome.diagnose(scope, at);
-        used_fixtures::add_evidence(scope, &mut outcome.attempt, at);
+
+    if let Some(failed_at) = outcome.failed_at {
+        outcome.diagnose(scope, failed_at);
+        used_fixtures::add_evidence(scope, &mut outcome.attempt, failed_at);
     }
     outcome.add_shared_output(scope);
     outcome.add_node_facts(scope);
+
+    // The test's own comments come first.
     outcome.attempt.comments.splice(0..0, scope.take_comments());
     nemesis::add_evidence(&mut outcome, scope);
     outcome
@@ -68,14 +71,9 @@ pub(super) fn diagnose_late_problem(
     outcome: AttemptOutcome,
     problem: Problem,
 ) -> AttemptOutcome {
-    let AttemptOutcome {
-        attempt: Attempt {
-            took, directory, ..
-        },
-        peers,
-        ..
-    } = outcome;
-    let mut outcome = AttemptOutcome::new(Some(problem), took, peers);
-    (outcome.failed_at, outcome.attempt.directory) = (Some(scope.started_at() + took), directory);
-    diagnose(scope, outcome)
+    let took = outcome.attempt.took;
+    let mut replaced = AttemptOutcome::new(Some(problem), took, outcome.peers);
+    replaced.failed_at = Some(scope.started_at() + took);
+    replaced.attempt.directory = outcome.attempt.directory;
+    diagnose(scope, replaced)
 }

@@ -20,41 +20,24 @@ use crate::report::PlainTestReport;
 use crate::{exit_handler, run, termination};
 
 /// Inspects the peers of a test that is still running when a `#[peer_test]` would time out, and
-/// again each time that its age has doubled. Dropping it ends that.
+/// again each time that its age has doubled. Dropping the watchdog cancels the inspections.
 pub(super) struct HangWatchdog(AbortHandle);
 
 impl HangWatchdog {
     pub(super) fn start(scope: &Scope) -> Self {
-        static WATCHED: Once = Once::new();
+        static INSTALLED: Once = Once::new();
         if runner::is_nextest() {
-            // That is how nextest ends a slow test.
-            WATCHED.call_once(|| termination::on_termination(report_interrupted));
+            // Nextest ends a slow test with SIGTERM.
+            INSTALLED.call_once(|| termination::on_termination(report_interrupted));
         }
+
         let factor = RunSettings::default()
             .or_environment()
             .ok()
             .and_then(|settings| settings.timetrap_factor);
-        let (limit, scope) = (
-            run::scale_time_limit(run::DEFAULT_TIMETRAP, factor.unwrap_or(1.0)),
-            scope.clone(),
-        );
-        let ring = async move {
-            let (mut age, mut pause) = (limit, limit);
-            loop {
-                Deadline::after_unless_debugging(pause).wait().await;
-                let (scope, (done, is_reported)) = (scope.clone(), oneshot::channel());
-                // If the thread cannot be started, nothing is printed.
-                let _ = threads::spawn("peer-report", move || {
-                    // The send fails if the test has ended.
-                    let _ = done.send(report_defect(&scope, age));
-                });
-                if is_reported.await == Ok(true) {
-                    return;
-                }
-                (age, pause) = (age.saturating_mul(2), age);
-            }
-        };
-        Self(io_thread::spawn(ring).abort_handle())
+        let time_limit = run::scale_time_limit(run::DEFAULT_TIMETRAP, factor.unwrap_or(1.0));
+        let task = io_thread::spawn(inspect_until_defect(scope.clone(), time_limit));
+        Self(task.abort_handle())
     }
 }
 
@@ -64,24 +47,47 @@ impl Drop for HangWatchdog {
     }
 }
 
-/// The test may just be slow, so only a defect is worth a report. Returns whether there is one.
+/// Inspects the peers after `time_limit`, and each time that the test's age has doubled.
+async fn inspect_until_defect(scope: Scope, time_limit: Duration) {
+    let mut age = time_limit;
+    let mut pause = time_limit;
+    loop {
+        Deadline::after_unless_debugging(pause).wait().await;
+
+        let scope = scope.clone();
+        let (sender, has_defect) = oneshot::channel();
+        // If the thread cannot be started, nothing is printed.
+        let _ = threads::spawn("peer-report", move || {
+            let has_defect = report_defect(&scope, age);
+            // The send fails if the test has ended.
+            let _ = sender.send(has_defect);
+        });
+        if has_defect.await == Ok(true) {
+            return;
+        }
+
+        pause = age;
+        age = age.saturating_mul(2);
+    }
+}
+
+/// Prints a report if the peers show a proven defect, and returns whether they do. Without a proof,
+/// the test may just be slow.
 fn report_defect(scope: &Scope, age: Duration) -> bool {
-    let outcome = evidence::diagnose(
-        scope,
-        evidence::capture(scope, Some(Problem::TimedOut(age))),
-    );
-    let is_expected = |proof: &Counted| {
+    let outcome = evidence::capture(scope, Some(Problem::TimedOut(age)));
+    let outcome = evidence::diagnose(scope, outcome);
+
+    let is_allowed_panic = |proof: &Counted| {
         matches!(proof.finding, Finding::Panic(Panic { status: None, .. }))
             && scope.incidents().policy().allows(Warning::Panic)
     };
-    let has_defect = outcome
-        .attempt
-        .diagnosis()
-        .cause
-        .is_some_and(|cause| !cause.proofs.iter().all(is_expected));
+    let cause = outcome.attempt.diagnosis().cause;
+    let has_defect = cause.is_some_and(|cause| !cause.proofs.iter().all(is_allowed_panic));
+
+    if has_defect {
+        PlainTestReport::new(scope.name(), outcome).print();
+    }
     has_defect
-        .then(|| PlainTestReport::new(scope.name(), outcome).print())
-        .is_some()
 }
 
 fn report_interrupted() {

@@ -20,11 +20,17 @@ pub(super) fn is_test_name(name: &str) -> bool {
 
 /// Whether the calling thread runs a test, in a build that does not know who has started a thread.
 pub(super) fn runs_test() -> bool {
-    std::thread::current()
+    let thread = std::thread::current();
+    let has_test_name = thread
         .name()
-        .is_some_and(|name| name != "main" && is_test_name(name))
-        && (!TestFilter::of_this_process().exact_names().is_empty()
-            || may_be_called_by(libtest::TEST_CALLER_SYMBOLS))
+        .is_some_and(|name| name != "main" && is_test_name(name));
+    if !has_test_name {
+        return false;
+    }
+
+    // The name is proof enough if the command line has selected exactly that test.
+    let is_selected_by_name = !TestFilter::of_this_process().exact_names().is_empty();
+    is_selected_by_name || may_be_called_by(libtest::TEST_CALLER_SYMBOLS)
 }
 
 /// Whether the calling thread is printing the error that its test has returned.
@@ -32,6 +38,7 @@ pub(super) fn is_printing_result() -> bool {
     may_be_called_by(libtest::PRINT_RESULT_SYMBOLS)
 }
 
+/// Whether one of `functions` is on the calling thread's stack. Without symbols, any may be.
 fn may_be_called_by(functions: &'static [&'static str]) -> bool {
     name_contains(&callers(), functions) || !has_symbols()
 }

@@ -11,6 +11,7 @@ use peer_inspect::Watch;
 use peer_report::problem::Problem;
 use peer_runtime::os::functions::has_symbols;
 use peer_runtime::scope::{Scope, ScopeEndReason};
+use peer_runtime::verdicts::incident::JudgedIncident;
 use peer_runtime::verdicts::verdict::VerdictContext;
 
 use super::ended_tests::{self, EndedTest};
@@ -20,14 +21,23 @@ use crate::context::runner;
 use crate::context::selection::TestFilter;
 use crate::event::RunNote;
 use crate::exit_handler;
-use crate::outcome::{self, FixtureEvidence, IncidentSummary, PeerSnapshots};
+use crate::outcome::{AttemptOutcome, BodyStatus, FixtureEvidence, IncidentSummary, PeerSnapshots};
 use crate::report::{self, LibtestReporter, OutputForwarder, PlainTestReport};
 use crate::run::shared::used_fixtures;
 use crate::run::shared::wire::CheckReply;
 
-/// The maximum number of failures that are reported immediately, of the test's own thread and of
-/// its other threads. A test that catches its panics may panic any number of times.
+/// The maximum number of failures that are reported immediately, for each kind of [`TestThread`]. A
+/// test that catches its panics may panic any number of times.
 const MAX_IMMEDIATE_REPORTS: usize = 3;
+
+/// The kinds of threads that belong to a plain test.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum TestThread {
+    /// The test's own thread, which libtest has started.
+    TopLevel,
+    /// A thread that the test has started, directly or not.
+    Descendant,
+}
 
 pub(super) struct PlainTest {
     scope: Scope,
@@ -51,8 +61,15 @@ struct PlainTestState {
     unreported: Option<Problem>,
     /// Whether the error that the test has returned is reported.
     has_reported_returned_error: bool,
-    forwarded: Option<OutputForwarder>,
-    watchers: Option<(Watch, HangWatchdog)>,
+    forwarder: Option<OutputForwarder>,
+    /// `None` once the test has ended.
+    watchers: Option<Watchers>,
+}
+
+/// Guards that observe the peers for as long as the test runs.
+struct Watchers {
+    _connections: Watch,
+    _hangs: HangWatchdog,
 }
 
 /// The state that is shared with the scope's crash listener. When a peer with `PeerDown::Crash`
@@ -66,33 +83,46 @@ struct CrashListenerState {
 }
 
 impl PlainTest {
-    /// The thread of the test has run `since` that time.
-    pub(super) fn begin(name: String, since: Option<Instant>) -> Self {
-        let live = LibtestReporter::default()
-            .is_live()
-            .then(|| report::live_sink().output_callback(&name));
-        let forwarded = live.is_none().then(OutputForwarder::start).flatten();
-        let show = live.or_else(|| forwarded.as_ref().map(OutputForwarder::output_callback));
-        let link = Arc::<Mutex<CrashListenerState>>::default();
-        let listener = {
-            let (link, name) = (Arc::clone(&link), name.clone());
-            move |report| end_scope_after_crash(&link, &name, report)
+    /// Creates the scope of the test `name`, whose thread has been running since `started_at`.
+    pub(super) fn begin(name: String, started_at: Instant) -> Self {
+        // The peers' output is either shown live, or forwarded into the output that libtest
+        // captures.
+        let is_live = LibtestReporter::default().is_live();
+        let forwarder = if is_live {
+            None
+        } else {
+            OutputForwarder::start()
         };
-        let scope = Scope::for_test(name, show, Arc::new(listener), Vec::new());
-        since.inspect(|since| scope.set_test_started_at(*since));
-        link.lock().scope = Some(scope.clone());
+        let output_sink = if is_live {
+            Some(report::live_sink().output_callback(&name))
+        } else {
+            forwarder.as_ref().map(OutputForwarder::output_callback)
+        };
+
+        let listener_state = Arc::<Mutex<CrashListenerState>>::default();
+        let listener = {
+            let listener_state = Arc::clone(&listener_state);
+            let name = name.clone();
+            move |report| end_scope_after_crash(&listener_state, &name, report)
+        };
+
+        let scope = Scope::for_test(name, output_sink, Arc::new(listener), Vec::new());
+        scope.set_test_started_at(started_at);
+        listener_state.lock().scope = Some(scope.clone());
         exit_handler::register_plain_test(&scope);
+
+        let watchers = Watchers {
+            _connections: PeerSnapshots::watch_connections(&scope),
+            _hangs: HangWatchdog::start(&scope),
+        };
         let state = PlainTestState {
-            forwarded,
-            watchers: Some((
-                PeerSnapshots::watch_connections(&scope),
-                HangWatchdog::start(&scope),
-            )),
+            forwarder,
+            watchers: Some(watchers),
             ..PlainTestState::default()
         };
         Self {
             scope,
-            listener_state: link,
+            listener_state,
             state: Mutex::new(state),
             is_unwinding: AtomicBool::new(false),
             pid: std::process::id(),
@@ -107,63 +137,77 @@ impl PlainTest {
         self.pid != std::process::id()
     }
 
-    /// Reports a panic on the test's own thread or on another one. This happens
-    /// before the thread unwinds, while the peers are still running.
-    pub(super) fn report_panic(&self, problem: Problem, is_own_thread: bool) {
+    /// Reports a panic of the calling thread. This happens before the thread unwinds, while the
+    /// peers are still running.
+    pub(super) fn report_panic(&self, problem: Problem, thread: TestThread) {
         if self.is_forked() {
             return;
         }
         let mut state = self.state.lock();
-        let is_passed_on = |message: &str| {
-            PROPAGATED_PANIC_MESSAGES
-                .iter()
-                .any(|part| message.contains(part))
-        };
-        if state.other_thread_reports > 0 && problem.panic_message().is_some_and(is_passed_on) {
+        if state.other_thread_reports > 0 && is_propagated_panic(&problem) {
             return;
         }
-        let earlier = if is_own_thread {
-            state.reports.len() - state.other_thread_reports
-        } else {
-            state.other_thread_reports
+
+        let earlier_reports = match thread {
+            TestThread::TopLevel => state.reports.len() - state.other_thread_reports,
+            TestThread::Descendant => state.other_thread_reports,
         };
-        if earlier == MAX_IMMEDIATE_REPORTS || state.watchers.is_none() {
+        let has_ended = state.watchers.is_none();
+        if earlier_reports == MAX_IMMEDIATE_REPORTS || has_ended {
             state.unreported = Some(problem);
             return;
         }
+
         state.unreported = None;
-        if let Some(report) = self.build_report(problem) {
-            if is_own_thread
-                && report.has_bundle()
-                && (state.forwarded.is_some() || runner::is_nextest())
-            {
-                self.is_unwinding.store(true, Ordering::SeqCst);
-                self.scope.set_muted(true);
-            }
-            report::flush_live();
-            state.forwarded.iter().for_each(OutputForwarder::flush);
-            report.postpone();
-            state.reports.push(report);
-            state.other_thread_reports += usize::from(!is_own_thread);
+        let Some(report) = self.build_report(problem) else {
+            return;
+        };
+
+        // Keep the report the last output of the test. The peers' later lines go to its bundle.
+        if thread == TestThread::TopLevel
+            && report.has_bundle()
+            && (state.forwarder.is_some() || runner::is_nextest())
+        {
+            self.is_unwinding.store(true, Ordering::SeqCst);
+            self.scope.set_muted(true);
+        }
+        report::flush_live();
+        if let Some(forwarder) = &state.forwarder {
+            forwarder.flush();
+        }
+
+        report.postpone();
+        state.reports.push(report);
+        if thread == TestThread::Descendant {
+            state.other_thread_reports += 1;
         }
     }
 
+    /// Builds the report on a new thread, because the calling one may be panicking. Returns `None`
+    /// if a report would add nothing to libtest's output, or if that thread fails.
     fn build_report(&self, problem: Problem) -> Option<PlainTestReport> {
         let scope = self.scope.clone();
-        threads::run_on_new_thread("peer-report", move || {
-            let outcome = Some(evidence::capture(&scope, Some(problem)))
-                .filter(|it| evidence::is_worth_a_report(&scope, it))?;
-            Some(PlainTestReport::new(
-                scope.name(),
-                evidence::diagnose(&scope, outcome),
-            ))
-        })?
+        let build = move || {
+            let outcome = evidence::capture(&scope, Some(problem));
+            if !evidence::is_worth_a_report(&scope, &outcome) {
+                return None;
+            }
+
+            let outcome = evidence::diagnose(&scope, outcome);
+            Some(PlainTestReport::new(scope.name(), outcome))
+        };
+        threads::run_on_new_thread("peer-report", build).flatten()
     }
 
     /// Shows the peers' output again if the test has caught its panic. Must run on the test's own
     /// thread.
     pub(super) fn unmute_if_panic_caught(&self) {
-        if !std::thread::panicking() && self.is_unwinding.swap(false, Ordering::SeqCst) {
+        if std::thread::panicking() {
+            return;
+        }
+
+        let was_unwinding = self.is_unwinding.swap(false, Ordering::SeqCst);
+        if was_unwinding {
             self.scope.set_muted(false);
         }
     }
@@ -174,14 +218,17 @@ impl PlainTest {
     pub(super) fn record_printed_error(&self, problem: Problem) -> Option<String> {
         self.scope.end_teardown();
         let mut state = self.state.lock();
-        if state.forwarded.is_none() || self.is_forked() || !has_symbols() {
+        if state.forwarder.is_none() || self.is_forked() || !has_symbols() {
             state.unreported = Some(problem);
             return None;
         }
+
         // One error may contain several failures.
-        if std::mem::replace(&mut state.has_reported_returned_error, true) {
+        if state.has_reported_returned_error {
             return None;
         }
+        state.has_reported_returned_error = true;
+
         state.unreported = None;
         self.scope.set_muted(true);
         let report = self.build_report(problem)?;
@@ -192,8 +239,11 @@ impl PlainTest {
 
     /// Waits until the forwarded output so far is in the test's captured output.
     pub(super) fn flush_output(&self) {
-        if let Some(state) = self.state.try_lock().filter(|_| !self.is_forked()) {
-            state.forwarded.iter().for_each(OutputForwarder::flush);
+        if let Some(state) = self.state.try_lock()
+            && !self.is_forked()
+            && let Some(forwarder) = &state.forwarder
+        {
+            forwarder.flush();
         }
     }
 
@@ -202,55 +252,55 @@ impl PlainTest {
         if self.is_forked() {
             // Leak the state. Dropping the `Watch` would acquire a lock that the I/O thread uses,
             // and that thread does not exist in the child.
-            return std::mem::forget(
-                self.state
-                    .try_lock()
-                    .map(|mut state| std::mem::take(&mut *state)),
-            );
+            if let Some(mut state) = self.state.try_lock() {
+                std::mem::forget(std::mem::take(&mut *state));
+            }
+            return;
         }
+
         self.scope.end_teardown();
         exit_handler::unregister_plain_test(&self.scope);
-        let (scope, link, state) = (
-            self.scope.clone(),
-            Arc::clone(&self.listener_state),
-            std::mem::take(&mut *self.state.lock()),
-        );
+        let scope = self.scope.clone();
+        let listener_state = Arc::clone(&self.listener_state);
+        let state = std::mem::take(&mut *self.state.lock());
+
         // Finish on a new thread. Tokio needs thread-locals, and those of the current thread may
         // already have been destroyed. Dropping the watch needs them, too, and would otherwise
         // start a second thread.
         threads::run_on_new_thread("peer-test-end", move || {
-            let PlainTestState {
-                reports,
-                unreported,
-                watchers: _watchers,
-                ..
-            } = { state };
-            ended_tests::add(end_scope_and_collect(scope, &link, reports, unreported));
+            // The forwarding of output ends before the scope, and the watchers end after it.
+            drop(state.forwarder);
+            let ended =
+                end_scope_and_collect(scope, &listener_state, state.reports, state.unreported);
+            ended_tests::add(ended);
+            drop(state.watchers);
         });
     }
 }
 
+/// Whether this panic only passes on that of another thread.
+fn is_propagated_panic(problem: &Problem) -> bool {
+    let Some(message) = problem.panic_message() else {
+        return false;
+    };
+    PROPAGATED_PANIC_MESSAGES
+        .iter()
+        .any(|part| message.contains(part))
+}
+
 /// Ends the test's scope because a linked peer went down. The thread of a plain test cannot be
 /// stopped. But once the scope has ended, the operations that the thread is waiting for fail.
-fn end_scope_after_crash(link: &Mutex<CrashListenerState>, test: &str, report: String) {
-    report::live_sink().send_note(
-        test,
-        RunNote::Problem(format!(
-            "a linked peer went down, so the run fails: {report}"
-        )),
-    );
+fn end_scope_after_crash(listener_state: &Mutex<CrashListenerState>, test: &str, report: String) {
+    let note = format!("a linked peer went down, so the run fails: {report}");
+    report::live_sink().send_note(test, RunNote::Problem(note));
     exit_handler::fail_run();
-    let mut link = link.lock();
-    link.crash.get_or_insert(report);
-    if let Some(scope) = link.scope.clone() {
+
+    let mut state = listener_state.lock();
+    state.crash.get_or_insert(report);
+    if let Some(scope) = state.scope.clone() {
         io_thread::spawn(async move {
-            Scope::end(
-                &[&scope],
-                ScopeEndReason::DuringTest {
-                    why: "a linked peer went down",
-                },
-            )
-            .await;
+            let why = "a linked peer went down";
+            Scope::end(&[&scope], ScopeEndReason::DuringTest { why }).await;
         });
     }
 }
@@ -258,74 +308,89 @@ fn end_scope_after_crash(link: &Mutex<CrashListenerState>, test: &str, report: S
 /// Ends the scope of a test, and collects what its report may need.
 fn end_scope_and_collect(
     scope: Scope,
-    link: &Mutex<CrashListenerState>,
+    listener_state: &Mutex<CrashListenerState>,
     reports: Vec<PlainTestReport>,
     problem: Option<Problem>,
 ) -> EndedTest {
-    let note = |note| report::print_note(scope.name(), &note);
-    let is_alone = TestFilter::of_this_process().is_one_test();
-    // The exit status may yet show that the test has returned an error.
-    let before_guards = (is_alone && problem.is_none())
-        .then(|| PeerSnapshots::take_from_before_teardown(&scope))
-        .flatten();
-    if is_alone {
-        // The lines that the peers have printed so far must not count as those of the teardown.
-        io_thread::handle().block_on(io_thread::run(io_thread::read_pending_input()));
-    }
-    let mut outcome = evidence::capture(&scope, problem);
-    outcome.peers = before_guards
-        .filter(|_| !scope.incidents().has_failure())
-        .unwrap_or(outcome.peers);
-    if !evidence::is_worth_a_report(&scope, &outcome) {
-        outcome.attempt.problem = None;
-    } else if outcome.attempt.problem.is_some() {
-        outcome.collect_bundle_files(&scope);
-    }
-    for name in scope.keep_held_peers_alive() {
-        note(RunNote::Problem(format!(
-            "`{name}` runs until this executable exits, since a handle to it outlives the test; if \
-             several tests share this server, start it with `peer::start`, or better in a \
-             `#[peer::shared]` function"
-        )));
-    }
-    if runner::is_nextest() {
-        // Only the exit of the process shows whether this output belongs into a bundle.
-        scope.set_muted(true);
-    }
-    let incidents = scope
-        .end_and_judge(
-            ScopeEndReason::without_deadline("the test ended"),
-            VerdictContext::Test,
-        )
-        .incidents;
+    let mut outcome = capture_final_outcome(&scope, problem);
+    let incidents = end_scope(&scope);
     if let Some(report) = reports.last() {
         report.save_teardown_output(&scope.collect_output(&[], false));
     }
-    // Only the end of the process shows whether a test that panicked has passed.
-    let IncidentSummary { problem, warnings } =
-        IncidentSummary::from_incidents(incidents.clone(), outcome::BodyStatus::Passed);
+
+    // Only the end of the process shows whether a test that panicked has passed. So the incidents
+    // are summarized for both cases.
+    let if_passed = IncidentSummary::from_incidents(incidents.clone(), BodyStatus::Passed);
     let CheckReply {
-        failures: of_hosts,
-        warnings: shared,
+        failures: fixture_evidence,
+        warnings: fixture_warnings,
     } = used_fixtures::check_incidents(&scope);
-    let problem = problem.or_else(|| of_hosts.first().and_then(FixtureEvidence::problem));
-    let crash = std::mem::take(&mut *link.lock())
+    let final_listener_state = std::mem::take(&mut *listener_state.lock());
+    let crash = final_listener_state
         .crash
         .map(Problem::Crashed)
-        .or(problem);
+        .or(if_passed.problem)
+        .or_else(|| fixture_evidence.first().and_then(FixtureEvidence::problem));
+
     if outcome.attempt.problem.is_some() {
         outcome = evidence::diagnose(&scope, outcome);
     }
-    let remarks = IncidentSummary::from_incidents(incidents, outcome::BodyStatus::Failed).warnings;
-    let [warnings, remarks] = [warnings, remarks].map(|own| [own, shared.clone()].concat());
+    let if_failed = IncidentSummary::from_incidents(incidents, BodyStatus::Failed);
+
     EndedTest {
-        is_only_test: is_alone,
+        is_only_test: TestFilter::of_this_process().is_one_test(),
         scope,
         reports,
         outcome,
         crash,
-        fixture_evidence: of_hosts,
-        warnings_if_passed: warnings,
-        lines_if_failed: remarks,
+        fixture_evidence,
+        warnings_if_passed: [if_passed.warnings, fixture_warnings.clone()].concat(),
+        lines_if_failed: [if_failed.warnings, fixture_warnings].concat(),
     }
+}
+
+/// Records the peers before they stop, and their files if there is a `problem` to report.
+fn capture_final_outcome(scope: &Scope, problem: Option<Problem>) -> AttemptOutcome {
+    let mut peers_before_guards = None;
+    if TestFilter::of_this_process().is_one_test() {
+        if problem.is_none() {
+            // The exit status may yet show that the test has returned an error.
+            peers_before_guards = PeerSnapshots::take_from_before_teardown(scope);
+        }
+        // The lines that the peers have printed so far must not count as those of the teardown.
+        io_thread::handle().block_on(io_thread::run(io_thread::read_pending_input()));
+    }
+
+    let mut outcome = evidence::capture(scope, problem);
+    if let Some(peers) = peers_before_guards
+        && !scope.incidents().has_failure()
+    {
+        outcome.peers = peers;
+    }
+
+    if !evidence::is_worth_a_report(scope, &outcome) {
+        outcome.attempt.problem = None;
+    } else if outcome.attempt.problem.is_some() {
+        outcome.collect_bundle_files(scope);
+    }
+    outcome
+}
+
+/// Stops the linked peers to which no handle is left, and returns the incidents of the test.
+fn end_scope(scope: &Scope) -> Vec<JudgedIncident> {
+    for name in scope.keep_held_peers_alive() {
+        let note = format!(
+            "`{name}` runs until this executable exits, since a handle to it outlives the test; if \
+             several tests share this server, start it with `peer::start`, or better in a \
+             `#[peer::shared]` function"
+        );
+        report::print_note(scope.name(), &RunNote::Problem(note));
+    }
+
+    if runner::is_nextest() {
+        // Only the exit of the process shows whether the peers' further output belongs in a bundle.
+        scope.set_muted(true);
+    }
+    let reason = ScopeEndReason::without_deadline("the test ended");
+    scope.end_and_judge(reason, VerdictContext::Test).incidents
 }

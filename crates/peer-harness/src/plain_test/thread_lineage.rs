@@ -1,11 +1,10 @@
 //! Records which test has started a thread.
 //!
-//! Libtest starts each test's thread from the main thread. Such a thread is a *founder*, and may
-//! never call this library itself: a time-out attribute runs the whole body on another thread. So
-//! the threads that descend from a founder share one record, in which any of them can begin the
-//! test.
+//! Libtest starts each test's thread from the main thread. Such a *top-level thread* may never call
+//! this library itself: a time-out attribute runs the whole body on another thread. So the threads
+//! that descend from a top-level thread share one record, in which any of them can begin the test.
 //!
-//! The owner reaches a new thread through the wrapper of `pthread_create`. A pool that one test
+//! A new thread learns its owner through the wrapper of `pthread_create`. A pool that one test
 //! starts may later work for another test, and nothing shows for which. So a thread that was
 //! started inside the initializer of a static, or that outlives its test, uses the root scope. What
 //! any other thread takes while other tests run is a *loan* (`scope/end/loans.rs` in
@@ -43,7 +42,7 @@ enum ThreadLineage {
     Descendant(DescendantThread),
 }
 
-#[derive(Default)]
+/// The record that a top-level thread shares with its descendants.
 pub(super) struct TopLevelThread {
     /// The name of the thread. It is set before another thread can read it.
     pub(super) name: OnceLock<Option<String>>,
@@ -51,26 +50,32 @@ pub(super) struct TopLevelThread {
     pub(super) test: OnceLock<Option<PlainTest>>,
     /// Whether the thread is running a `#[peer_test]`, which has a scope of its own.
     pub(super) is_annotated: AtomicBool,
-    pub(super) started_at: Option<Instant>,
+    pub(super) started_at: Instant,
+    /// Counts the thread as a running test, until it exits or begins a `#[peer_test]`.
     pub(super) presence: Mutex<Option<RunningTestGuard>>,
 }
 
-/// Ends the test of a founder when its thread exits. The thread began at the given time.
-struct TopLevelThreadGuard(Arc<TopLevelThread>, Instant);
+/// Ends the test of a top-level thread when that thread exits.
+struct TopLevelThreadGuard {
+    thread: Arc<TopLevelThread>,
+}
 
 impl Drop for TopLevelThreadGuard {
     fn drop(&mut self) {
-        match self.0.test.get_or_init(|| None) {
-            Some(test) => test.end(),
-            None if self.0.presence.lock().is_some()
-                && scope::has_survivors()
-                && runner::has_libtest() =>
-            {
-                scope::record_user_without_scope(self.1);
-            }
-            None => {}
+        let thread = &self.thread;
+        // Filling the cell keeps a descendant from beginning the test later.
+        let test = thread.test.get_or_init(|| None);
+        if let Some(test) = test {
+            test.end();
+        } else if thread.presence.lock().is_some()
+            && scope::has_survivors()
+            && runner::has_libtest()
+        {
+            // A test without a scope may still have used a surviving server through its port.
+            scope::record_user_without_scope(thread.started_at);
         }
-        self.0.presence.lock().take();
+
+        thread.presence.lock().take();
     }
 }
 
@@ -81,20 +86,76 @@ pub(super) enum ThreadOwner {
     TopLevel(Arc<TopLevelThread>),
 }
 
-struct DescendantThread {
+/// What a thread passes on to the threads that it starts.
+#[derive(Clone)]
+struct Ancestry {
     owner: ThreadOwner,
-    /// Dropped when the thread exits.
-    _exit_signal: watch::Sender<()>,
     /// The ancestors between the owner and this thread, and then this thread.
     thread_lifetimes: Vec<LifetimeWatch>,
     /// The functions that were running when this thread and its ancestors were started.
     spawn_sites: BTreeSet<usize>,
+}
+
+impl Ancestry {
+    fn new(owner: ThreadOwner) -> Self {
+        Self {
+            owner,
+            thread_lifetimes: Vec::new(),
+            spawn_sites: BTreeSet::new(),
+        }
+    }
+}
+
+struct DescendantThread {
+    ancestry: Ancestry,
+    /// Dropped when the thread exits.
+    _exit_signal: watch::Sender<()>,
     is_started_by_static: OnceCell<bool>,
+}
+
+impl DescendantThread {
+    fn new(mut ancestry: Ancestry) -> Self {
+        let (exit_signal, lifetime) = watch::channel(());
+        // `has_changed` fails once the sender is dropped.
+        let is_alive = |ancestor: &LifetimeWatch| ancestor.has_changed().is_ok();
+        ancestry.thread_lifetimes.retain(is_alive);
+        ancestry.thread_lifetimes.push(lifetime);
+
+        Self {
+            ancestry,
+            _exit_signal: exit_signal,
+            is_started_by_static: OnceCell::new(),
+        }
+    }
+
+    fn is_started_by_static(&self) -> bool {
+        *self.is_started_by_static.get_or_init(|| {
+            let spawn_sites: Vec<_> = self.ancestry.spawn_sites.iter().copied().collect();
+            name_contains(&spawn_sites, STATIC_INIT_SYMBOLS)
+        })
+    }
+
+    fn relation(&self) -> ThreadRelation {
+        if !TestFilter::of_this_process().is_one_test() && self.is_started_by_static() {
+            return ThreadRelation::StartedByStatic;
+        }
+
+        let ancestry = &self.ancestry;
+        ThreadRelation::Descendant(ancestry.owner.clone(), ancestry.thread_lifetimes.clone())
+    }
+}
+
+/// The kind of a thread that is about to start.
+enum NewThread {
+    TopLevel,
+    Descendant(Ancestry),
+    Untracked,
 }
 
 /// How the calling thread is related to a test.
 pub(super) enum ThreadRelation {
     TopLevel(Arc<TopLevelThread>),
+    /// The lifetimes are those of the thread and of its ancestors below the owner.
     Descendant(ThreadOwner, Vec<LifetimeWatch>),
     /// The initializer of a static has started the thread, so it serves all tests.
     StartedByStatic,
@@ -113,65 +174,70 @@ pub(super) fn is_tracking_threads() -> bool {
     HAS_SEEN_SPAWN.load(Ordering::Relaxed)
 }
 
-/// Runs on a thread that is starting another one.
+/// Runs on a thread that is starting another one. Returns the code that the new thread runs first.
 fn prologue_for_new_thread() -> Option<ThreadPrologue> {
     HAS_SEEN_SPAWN.store(true, Ordering::Relaxed);
     if threads::is_spawning_own() {
         return None;
     }
-    let first = |owner| (owner, Vec::new(), BTreeSet::new());
-    let inherited = LINEAGE.try_with(|own| match (scope::entered_scope(), &*own.borrow()) {
-        (Some(scope), _) => Ok(first(ThreadOwner::Scope(scope))),
-        (None, Some(ThreadLineage::Descendant(own))) => Ok((
-            own.owner.clone(),
-            own.thread_lifetimes.clone(),
-            own.spawn_sites.clone(),
-        )),
-        (None, Some(ThreadLineage::TopLevel(TopLevelThreadGuard(own, _))))
-            if !own.is_annotated.load(Ordering::SeqCst) =>
-        {
-            own.record_name();
-            Ok(first(ThreadOwner::TopLevel(Arc::clone(own))))
+
+    let new_thread = LINEAGE.try_with(|parent| classify_new_thread(parent.borrow().as_ref()));
+    let lineage = match new_thread.ok()? {
+        NewThread::TopLevel => ThreadLineage::TopLevel(TopLevelThreadGuard::new()),
+        NewThread::Descendant(mut ancestry) => {
+            ancestry.spawn_sites.extend(callers());
+            ThreadLineage::Descendant(DescendantThread::new(ancestry))
         }
-        (None, own) => Err(matches!(own, Some(ThreadLineage::Main))),
-    });
-    let lineage = match inherited.ok()? {
-        Ok((owner, mut threads, mut sites)) => {
-            let (_thread, lifetime) = watch::channel(());
-            threads.retain(|ancestor| ancestor.has_changed().is_ok());
-            threads.push(lifetime);
-            sites.extend(callers());
-            ThreadLineage::Descendant(DescendantThread {
-                owner,
-                _exit_signal: _thread,
-                thread_lifetimes: threads,
-                spawn_sites: sites,
-                is_started_by_static: OnceCell::new(),
-            })
-        }
-        Err(true) => ThreadLineage::TopLevel(TopLevelThreadGuard::new()),
-        Err(false) => return None,
+        NewThread::Untracked => return None,
     };
-    // This is the first thread-local with a destructor, so those of the test are destroyed before
-    // its scope ends.
+
+    // `LINEAGE` becomes the thread's first thread-local with a destructor, and so is destroyed
+    // last. The test's own thread-locals are therefore destroyed before its scope ends.
     Some(Box::new(move || LINEAGE.set(Some(lineage))))
+}
+
+/// Decides what a new thread inherits from the calling thread, whose lineage is `parent`.
+fn classify_new_thread(parent: Option<&ThreadLineage>) -> NewThread {
+    if let Some(scope) = scope::entered_scope() {
+        return NewThread::Descendant(Ancestry::new(ThreadOwner::Scope(scope)));
+    }
+
+    match parent {
+        Some(ThreadLineage::Main) => NewThread::TopLevel,
+        Some(ThreadLineage::TopLevel(TopLevelThreadGuard { thread })) => {
+            if thread.is_annotated.load(Ordering::SeqCst) {
+                return NewThread::Untracked;
+            }
+
+            // The new thread may begin the test, and then needs its name.
+            thread.record_name();
+            NewThread::Descendant(Ancestry::new(ThreadOwner::TopLevel(Arc::clone(thread))))
+        }
+        Some(ThreadLineage::Descendant(parent)) => NewThread::Descendant(parent.ancestry.clone()),
+        None => NewThread::Untracked,
+    }
 }
 
 impl TopLevelThreadGuard {
     fn new() -> Self {
-        Self(
-            Arc::new(TopLevelThread {
-                started_at: Some(Instant::now()),
-                presence: Mutex::new(Some(RunningTestGuard::for_libtest_thread())),
-                ..TopLevelThread::default()
-            }),
-            Instant::now(),
-        )
+        let thread = Arc::new(TopLevelThread {
+            name: OnceLock::new(),
+            test: OnceLock::new(),
+            is_annotated: AtomicBool::new(false),
+            started_at: Instant::now(),
+            presence: Mutex::new(Some(RunningTestGuard::for_libtest_thread())),
+        });
+        Self { thread }
     }
 }
 
 impl TopLevelThread {
-    /// Must run on the founder's own thread.
+    /// Returns the thread's plain test, if that has begun.
+    pub(super) fn plain_test(&self) -> Option<&PlainTest> {
+        self.test.get()?.as_ref()
+    }
+
+    /// Records the name of the calling thread, which must be this top-level thread.
     pub(super) fn record_name(&self) {
         self.name
             .get_or_init(|| std::thread::current().name().map(str::to_owned));
@@ -179,36 +245,21 @@ impl TopLevelThread {
 }
 
 pub(super) fn current_relation() -> ThreadRelation {
-    let relation = LINEAGE.try_with(|own| match &*own.borrow() {
-        Some(ThreadLineage::TopLevel(TopLevelThreadGuard(own, _))) => {
-            ThreadRelation::TopLevel(Arc::clone(own))
-        }
-        Some(ThreadLineage::Descendant(DescendantThread {
-            owner,
-            thread_lifetimes: threads,
-            spawn_sites: sites,
-            is_started_by_static: is_of_static,
-            ..
-        })) => {
-            let find =
-                || name_contains(&Vec::from_iter(sites.iter().copied()), STATIC_INIT_SYMBOLS);
-            match !TestFilter::of_this_process().is_one_test() && *is_of_static.get_or_init(find) {
-                true => ThreadRelation::StartedByStatic,
-                false => ThreadRelation::Descendant(owner.clone(), threads.clone()),
-            }
-        }
+    let relation = LINEAGE.try_with(|lineage| match &*lineage.borrow() {
+        Some(ThreadLineage::TopLevel(guard)) => ThreadRelation::TopLevel(Arc::clone(&guard.thread)),
+        Some(ThreadLineage::Descendant(thread)) => thread.relation(),
         Some(ThreadLineage::Main) | None => ThreadRelation::Unknown,
     });
     relation.unwrap_or(ThreadRelation::Unknown)
 }
 
-/// Makes the calling thread a founder, where threads cannot be followed. Returns `None` if the
-/// thread is exiting.
+/// Makes the calling thread a top-level thread, in a build that cannot follow threads. Returns
+/// `None` if the thread is exiting.
 pub(super) fn register_as_top_level() -> Option<Arc<TopLevelThread>> {
-    let founding = TopLevelThreadGuard::new();
-    let founder = Arc::clone(&founding.0);
+    let guard = TopLevelThreadGuard::new();
+    let thread = Arc::clone(&guard.thread);
     LINEAGE
-        .try_with(|own| own.replace(Some(ThreadLineage::TopLevel(founding))))
-        .ok()
-        .map(|_| founder)
+        .try_with(|lineage| lineage.replace(Some(ThreadLineage::TopLevel(guard))))
+        .ok()?;
+    Some(thread)
 }
