@@ -10,38 +10,45 @@ use peer_node::node::await_location::{WakerCloneStacks, poll_capturing_stacks};
 use tokio::sync::Notify;
 
 /// What is known about the `await` at which a future is suspended.
-pub(crate) struct AwaitPoint(WakerCloneStacks, Option<OwnFuture>);
+pub(crate) struct AwaitPoint {
+    /// The stacks at which the future has cloned its waker during one poll.
+    waker_clones: WakerCloneStacks,
+    /// The state of the future, unless that poll has completed it.
+    future: Option<OwnFuture>,
+}
 
 impl AwaitPoint {
     /// Returns the source location. This reads debug information, which may take seconds.
     pub(crate) fn trace(self) -> Option<UserTrace> {
         // A future that nothing can wake, such as `pending()`, does not clone its waker.
-        self.0.trace().or_else(|| self.1?.trace())
+        self.waker_clones.trace().or_else(|| self.future?.trace())
     }
 }
 
-/// Runs a future. Each time `look` is notified, calls `say` with the place at which the future
-/// waits.
+/// Runs a future. Each time `query` is notified, calls `answer` with the `await` at which the
+/// future is suspended.
 pub(crate) async fn run_with_await_queries<T>(
     mut future: Pin<Box<dyn Future<Output = T>>>,
-    look: &Notify,
-    say: impl Fn(AwaitPoint),
+    query: &Notify,
+    answer: impl Fn(AwaitPoint),
 ) -> T {
     loop {
+        let run = poll_fn(|cx| __rust_begin_short_backtrace(|| future.as_mut().poll(cx)));
         tokio::select! {
-            result = poll_fn(|cx| __rust_begin_short_backtrace(|| future.as_mut().poll(cx))) => return result,
-            () = look.notified() => {}
+            result = run => return result,
+            () = query.notified() => {}
         }
-        let again = |cx: &mut Context<'_>| {
-            Poll::Ready(poll_capturing_stacks(cx.waker(), |cx| {
-                future.as_mut().poll(cx)
-            }))
+
+        let poll_once = |cx: &mut Context<'_>| {
+            let captured = poll_capturing_stacks(cx.waker(), |cx| future.as_mut().poll(cx));
+            Poll::Ready(captured)
         };
-        let (polled, clones) = poll_fn(again).await;
-        say(AwaitPoint(
-            clones,
-            polled.is_pending().then(|| OwnFuture::at(&future)),
-        ));
+        let (polled, waker_clones) = poll_fn(poll_once).await;
+        answer(AwaitPoint {
+            waker_clones,
+            future: polled.is_pending().then(|| OwnFuture::at(&future)),
+        });
+
         if let Poll::Ready(result) = polled {
             return result;
         }

@@ -28,26 +28,32 @@ impl BootProgress {
 /// Which failed boot ends the wait.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum BootErrorOrder {
+    /// The failed boot of the lowest rank, once all lower ranks have booted.
     ByRank,
+    /// The boot that fails first.
     ByTime,
 }
 
 /// Waits until all peers have booted. An error kills those that are still booting.
 pub(crate) async fn wait_for_all(
     mut boots: Vec<BootProgress>,
-    first: BootErrorOrder,
+    error_order: BootErrorOrder,
 ) -> Result<Vec<Peer>, Error> {
     poll_fn(|cx| {
         // A node of another release is spawned only when its start is polled again after the build.
-        boots.iter_mut().for_each(|boot| boot.advance(cx));
+        for boot in &mut boots {
+            boot.advance(cx);
+        }
+
         let mut peers = Vec::new();
         for boot in &boots {
             match boot {
                 BootProgress::Ended(result) => peers.push(result.clone()?),
-                BootProgress::Pending(_) if first == BootErrorOrder::ByRank => break,
+                BootProgress::Pending(_) if error_order == BootErrorOrder::ByRank => break,
                 BootProgress::Pending(_) => {}
             }
         }
+
         if peers.len() == boots.len() {
             Poll::Ready(Ok(peers))
         } else {

@@ -1,5 +1,9 @@
 //! Prints a line for each `PEER_` variable that does nothing. Such a line is no warning, so it
 //! never fails a run.
+//!
+//! A misspelled name, a missing feature and a missing other variable are found before `main`. A
+//! variable that only some tests use is *pending*: it gets its line at the exit, unless a test has
+//! used it. A run may have many processes, and only the first one to claim a line prints it.
 
 use std::ffi::OsString;
 use std::sync::OnceLock;
@@ -22,42 +26,65 @@ mod spelling;
 /// A variable that is set, and what a test must do to use it.
 type PendingVariable = (&'static str, &'static str);
 
-/// The variables that this process checks at its exit, with its id, which a forked child does not
-/// have.
-static PENDING_VARIABLES: OnceLock<(u32, Vec<PendingVariable>)> = OnceLock::new();
-
-/// Makes the use of a variable take the turn of its line, so that no process of the run prints that
-/// line afterwards.
-pub(crate) fn share_uses_across_run() {
-    variables::ON_USE.get_or_init(|| {
-        |name| {
-            if setting::read_text(name).is_some() {
-                once_per_run::try_claim(name);
-            }
-        }
-    });
+/// The variables that a process checks at its exit.
+struct ExitCheck {
+    /// A forked child has another id, and skips the check.
+    pid: u32,
+    variables: Vec<PendingVariable>,
 }
 
-/// Runs before `main`, so that it also covers a run whose tests never call this library.
+static EXIT_CHECK: OnceLock<ExitCheck> = OnceLock::new();
+
+/// Makes each use of a variable known to the whole run, so that no process calls it unused later.
+pub(crate) fn share_uses_across_run() {
+    variables::ON_USE.get_or_init(|| suppress_unused_line);
+}
+
+/// Claims the line about the variable `name`, without printing it.
+fn suppress_unused_line(name: &str) {
+    if setting::read_text(name).is_some() {
+        once_per_run::try_claim(name);
+    }
+}
+
+/// Checks the variables. It runs before `main`, so that it also covers a run whose tests never call
+/// this library.
 pub(crate) fn check_environment(args: &[OsString]) {
-    let (mut lines, awaited) = check_known_variables(setting::read_text, has_feature);
-    let names = std::env::vars_os().filter(|(_, value)| !value.is_empty());
-    lines.extend(names.filter_map(|(name, _)| {
-        let meant = spelling::suggest_correction(name.to_str()?)?;
-        Some(format!(
-            "`peer` has no variable {}; did you mean {meant}?",
-            name.display()
-        ))
-    }));
-    if lines.is_empty() && awaited.is_empty() || !runs_tests(args) {
+    let (mut lines, pending) = check_known_variables(setting::read_text, has_feature);
+    lines.extend(check_spelling());
+    let has_findings = !lines.is_empty() || !pending.is_empty();
+    if !has_findings || !runs_tests(args) {
         return;
     }
-    lines
-        .into_iter()
-        .filter(|line| once_per_run::try_claim(line))
-        .for_each(print_line);
-    PENDING_VARIABLES.get_or_init(|| (std::process::id(), awaited));
+
+    for line in lines {
+        let is_first = once_per_run::try_claim(&line);
+        if is_first {
+            print_line(line);
+        }
+    }
+
+    EXIT_CHECK.get_or_init(|| ExitCheck {
+        pid: std::process::id(),
+        variables: pending,
+    });
     os::at_exit(report_unused);
+}
+
+/// Returns a line for each variable whose name seems to be misspelled.
+fn check_spelling() -> Vec<String> {
+    let mut lines = Vec::new();
+    for (name, value) in std::env::vars_os() {
+        if !value.is_empty()
+            && let Some(name) = name.to_str()
+            && let Some(meant) = spelling::suggest_correction(name)
+        {
+            lines.push(format!(
+                "`peer` has no variable {name}; did you mean {meant}?"
+            ));
+        }
+    }
+    lines
 }
 
 /// Returns the lines about known variables that are certain before any test runs, and the variables
@@ -66,7 +93,8 @@ fn check_known_variables(
     value: impl Fn(&str) -> Option<String>,
     has_feature: fn(&str) -> bool,
 ) -> (Vec<String>, Vec<PendingVariable>) {
-    // To turn off what does not happen anyway is no mistake.
+    // A variable that is set to "off" gets no line, because it asks for nothing. A seed is no
+    // switch, so any value counts.
     let is_on =
         |name| value(name).is_some_and(|text| name == "PEER_SEED" || !setting::is_off(&text));
     let is_met = |need: &Prerequisite| match *need {
@@ -74,84 +102,96 @@ fn check_known_variables(
         Prerequisite::Variable(other) => is_on(other),
         Prerequisite::Test(_) => false,
     };
-    let (mut lines, mut awaited) = (Vec::new(), Vec::new());
+
+    let mut lines = Vec::new();
+    let mut pending = Vec::new();
     for known in KNOWN_VARIABLES.iter().filter(|known| is_on(known.name)) {
         let name = known.name;
         match known.needs.iter().find(|need| !is_met(need)) {
-            Some(Prerequisite::Feature(it)) => lines.push(format!(
-                "{name} has no effect without the feature `{it}` of `peer`"
+            Some(Prerequisite::Feature(feature)) => lines.push(format!(
+                "{name} has no effect without the feature `{feature}` of `peer`"
             )),
             Some(Prerequisite::Variable(other)) => {
                 lines.push(format!("{name} has no effect without {other}"))
             }
-            Some(Prerequisite::Test(does)) => awaited.push((name, *does)),
+            Some(Prerequisite::Test(action)) => pending.push((name, *action)),
             None => {}
         }
     }
+
     if has_feature("faults") && value("PEER_CAMPAIGN").is_some_and(|text| text == "1") {
         lines.push(
             "PEER_CAMPAIGN=1 means one second; write a time with its unit, such as 10m".to_owned(),
         );
     }
-    (lines, awaited)
+    (lines, pending)
 }
 
+/// Whether this feature of the crate `peer` is enabled. Some show only in link-time tables.
 fn has_feature(feature: &str) -> bool {
-    let features = [
-        ("faults", !PEER_TRIALS.is_empty()),
-        ("harness", cfg!(feature = "harness")),
-        ("hosts", hosts::IS_ENABLED),
-        (
-            "servers",
-            declare::SHARED
-                .iter()
-                .any(|function| function.module.starts_with("peer::servers")),
-        ),
-    ];
-    features.contains(&(feature, true))
+    match feature {
+        "faults" => !PEER_TRIALS.is_empty(),
+        "harness" => cfg!(feature = "harness"),
+        "hosts" => hosts::IS_ENABLED,
+        "servers" => declare::SHARED
+            .iter()
+            .any(|function| function.module.starts_with("peer::servers")),
+        _ => false,
+    }
 }
 
 /// Whether this process runs tests for the user. A copy that a test or its keeper has started only
 /// inherits variables.
 fn runs_tests(args: &[OsString]) -> bool {
+    let has_tests = declare::is_test_executable() || cargo::has_test_executable_name();
+    let only_prints = args
+        .iter()
+        .any(|arg| arg == "--list" || arg == "--help" || arg == "-h");
+    if !has_tests || only_prints {
+        return false;
+    }
+
     let parent = processes::executable(std::os::unix::process::parent_id());
-    (declare::is_test_executable() || cargo::has_test_executable_name())
-        && !args
-            .iter()
-            .any(|arg| arg == "--list" || arg == "--help" || arg == "-h")
-        && !parent
-            .canonicalize()
-            .is_ok_and(|parent| parent == name::own_executable_path())
+    let is_copy_of_parent = parent
+        .canonicalize()
+        .is_ok_and(|parent| parent == name::own_executable_path());
+    !is_copy_of_parent
 }
 
-/// Another process of the run may still use a variable, so each line speaks only for the tests of
-/// this process.
+/// Prints a line for each pending variable that was not used. Another process of the run may still
+/// use it, so the line speaks only for the tests of this process.
 extern "C" fn report_unused() {
-    let Some((_, awaited)) = PENDING_VARIABLES
-        .get()
-        .filter(|(pid, _)| *pid == std::process::id())
-    else {
+    let Some(check) = EXIT_CHECK.get() else {
         return;
     };
-    let test = TestFilter::of_this_process()
-        .exact_names()
-        .first()
-        .filter(|_| runner::is_process_per_test());
-    let tests = match test {
-        Some(test) => format!("`{test}` and tests like it"),
-        None => format!(
-            "the selected tests of `{}` and tests like them",
-            name::from_program_path(&name::own_executable_path())
-        ),
-    };
-    for (name, does) in awaited
-        .iter()
-        .filter(|(name, _)| !variables::is_used(name) && once_per_run::try_claim(name))
-    {
-        print_line(format!(
-            "`peer` did not use {name} for {tests}: it applies only to a test that {does}"
-        ));
+    if check.pid != std::process::id() {
+        return;
     }
+
+    let tests = describe_selected_tests();
+    for (name, action) in &check.variables {
+        if variables::is_used(name) {
+            continue;
+        }
+
+        let is_first = once_per_run::try_claim(name);
+        if is_first {
+            print_line(format!(
+                "`peer` did not use {name} for {tests}: it applies only to a test that {action}"
+            ));
+        }
+    }
+}
+
+fn describe_selected_tests() -> String {
+    if let Some(test) = TestFilter::of_this_process().exact_names().first()
+        && runner::is_process_per_test()
+    {
+        return format!("`{test}` and tests like it");
+    }
+
+    let executable = name::from_program_path(&name::own_executable_path());
+    format!("the selected tests of `{executable}` and tests like them")
 }
 
 fn print_line(line: String) {
@@ -165,9 +205,13 @@ mod tests {
     #[test]
     fn the_first_unmet_need_decides() {
         let of = |name: &str, value: &str, features| {
-            check_known_variables(|it| (it == name).then(|| value.to_owned()), features)
+            check_known_variables(
+                |variable| (variable == name).then(|| value.to_owned()),
+                features,
+            )
         };
-        let [all, none]: [fn(&str) -> bool; 2] = [|_| true, |_| false];
+        let all: fn(&str) -> bool = |_| true;
+        let none: fn(&str) -> bool = |_| false;
         assert_eq!(
             of("PEER_CAMPAIGN", "5h", all),
             (vec![], vec![("PEER_CAMPAIGN", "runs a nemesis")])

@@ -60,20 +60,19 @@ fn plan_boots(
 ) -> Result<Vec<BootProgress>, Error> {
     let scope = scope::require_open(OPERATION)?;
     let name = scope.reserve_cluster_name();
-    let boot = |member: &Member| {
+    let members = Member::reserve_all(count, ports, &scope)?;
+
+    let mut boots = Vec::new();
+    for member in &members {
         let label = format!("{name}[{}]", member.rank());
-        let options = member.add_ports_and_endpoint(
-            options(member).map_err(|failure| options_error(&label, &failure))?,
-        );
+        let options = options(member).map_err(|failure| options_error(&label, &failure))?;
+        let options = member.add_ports_and_endpoint(options);
+
         let label = options.name.is_none().then_some(label);
-        Ok(BootProgress::Pending(scope::ct_peer_labelled(
-            &name, options, label,
-        )))
-    };
-    Member::reserve_all(count, ports, &scope)?
-        .iter()
-        .map(boot)
-        .collect()
+        let start = scope::ct_peer_labelled(&name, options, label);
+        boots.push(BootProgress::Pending(start));
+    }
+    Ok(boots)
 }
 
 async fn wait_for_members(boots: Result<Vec<BootProgress>, Error>) -> Result<Nodes, Error> {
@@ -83,10 +82,10 @@ async fn wait_for_members(boots: Result<Vec<BootProgress>, Error>) -> Result<Nod
 }
 
 fn options_error(label: &str, failure: &Failure) -> Error {
-    let own = failure.error().downcast_ref().cloned();
-    own.unwrap_or_else(|| Error::new(ErrorKind::BadOption, OPERATION, failure.to_string()))
-        .note(&format!(
-            "in the options of `{label}`, at {}",
-            failure.location()
-        ))
+    let error = match failure.error().downcast_ref::<Error>() {
+        Some(error) => error.clone(),
+        None => Error::new(ErrorKind::BadOption, OPERATION, failure.to_string()),
+    };
+    let location = failure.location();
+    error.note(&format!("in the options of `{label}`, at {location}"))
 }

@@ -1,5 +1,5 @@
-//! The call of a shared function: it asks the function's host, and makes the calling test a user of
-//! its servers.
+//! The call of a shared function. It asks the function's fixture process for the result, and makes
+//! the calling test a user of the function's servers.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -18,11 +18,12 @@ use crate::run::shared::wire::{FixtureAddress, FixtureRequest, OpenReply};
 use crate::run::shared::{FixtureClient, files, used_fixtures};
 use crate::run::{self, CancelToken};
 
-/// How many times its own limit a function may take, with its builds and its calls, before that
-/// counts for a calling one.
+/// When one shared function calls another, the wait is free for this multiple of the called
+/// function's time limit, including its builds and calls. The rest counts against the caller's
+/// limit.
 const NESTED_CALL_LIMIT_FACTOR: f64 = 10.0;
 
-/// In the host of a shared function, the test that has called it first.
+/// The test that has first called the shared function. It is set only in a fixture process.
 pub(crate) static FIRST_CALLER: OnceLock<String> = OnceLock::new();
 
 /// Returns the encoded result of `function`. Generated code calls it.
@@ -37,15 +38,24 @@ pub async fn call_shared(
     let arguments =
         Result::from_iter(arguments).map_err(|why| function.error(ErrorKind::Codec, why))?;
     let scope = scope::require_open(&format!("the shared function `{}`", function.name))?;
-    let (done, reply) = oneshot::channel();
-    let ask = move || drop(done.send(call_in_fixture_process(function, arguments, &scope)));
-    // A thread of the test could pass its test network on to the host. If no thread starts, the
-    // reply is missing.
-    io_thread::spawn(async { drop(threads::spawn("peer-shared", ask)) });
-    match reply
+
+    let (sender, receiver) = oneshot::channel();
+    let call = move || {
+        let result = call_in_fixture_process(function, arguments, &scope);
+        // The send fails if the caller has stopped waiting.
+        let _ = sender.send(result);
+    };
+    // The I/O thread starts the new thread, because a thread of the test could pass its test
+    // network on to the fixture process.
+    io_thread::spawn(async {
+        // If no thread starts, the sender is dropped, and the receiver gets an error.
+        let _ = threads::spawn("peer-shared", call);
+    });
+
+    let result = receiver
         .await
-        .unwrap_or_else(|_| Err(Problem::NotRun("no thread could be started".to_owned())))
-    {
+        .unwrap_or_else(|_| Err(Problem::NotRun("no thread could be started".to_owned())));
+    match result {
         Ok(value) => Ok(value),
         Err(Problem::Skipped(why)) if scope::entered_scope().is_some() => skip(why),
         Err(Problem::Skipped(why)) => Err(function
@@ -60,45 +70,28 @@ fn call_in_fixture_process(
     arguments: EncodedArguments,
     scope: &Scope,
 ) -> Result<Vec<u8>, Problem> {
-    let (id, test) = (
-        function.id(),
-        FIRST_CALLER
-            .get()
-            .map_or(scope.name(), String::as_str)
-            .to_owned(),
-    );
+    let id = function.id();
+    let test = FIRST_CALLER.get().map_or(scope.name(), String::as_str);
     let address = FixtureAddress {
         name: function.name.to_owned(),
         socket: files::function_socket(function, &arguments),
         is_hook: false,
     };
-    let open = || {
-        FixtureClient::open(
-            address,
-            &id,
-            &FixtureRequest::Open {
-                test: Some(test),
-                arguments,
-            },
-            &CancelToken::default(),
-        )
+    let request = FixtureRequest::Open {
+        test: Some(test.to_owned()),
+        arguments,
     };
-    // The function has its own time limit. In a host, the wait counts in the end, so that a cycle
-    // of calls times out.
-    let of_host = |_| {
-        run::scale_time_limit(
-            function.timetrap.unwrap_or(run::DEFAULT_TIMETRAP),
-            NESTED_CALL_LIMIT_FACTOR,
-        )
-    };
-    let (client, opened) = scope
+
+    let open = || FixtureClient::open(address, &id, &request, &CancelToken::default());
+    let (client, reply) = scope
         .excluded_time()
-        .exclude_up_to(FIRST_CALLER.get().map_or(Duration::MAX, of_host), open)?;
-    let result = match opened {
+        .exclude_up_to(max_excluded_wait(function), open)?;
+
+    let result = match reply {
         OpenReply::Ready(value, _) => Ok(value),
-        OpenReply::Refused(remote) => Err(remote.problem().unwrap_or(Problem::Interrupted)),
+        OpenReply::Refused(evidence) => Err(evidence.problem().unwrap_or(Problem::Interrupted)),
         OpenReply::FailedBefore { test, headline } => {
-            // Their output would repeat the error in each report.
+            // The output of the shared functions would repeat the error in each report.
             used_fixtures::forget_functions(scope);
             return Err(Problem::error(format!(
                 "{headline}\nthe whole error is in the output of `{test}`"
@@ -107,6 +100,19 @@ fn call_in_fixture_process(
     };
     used_fixtures::add(scope, Arc::new(client));
     result
+}
+
+/// How much of the wait for `function` does not count against the caller's time limit.
+fn max_excluded_wait(function: &SharedFunction) -> Duration {
+    let is_fixture_process = FIRST_CALLER.get().is_some();
+    if !is_fixture_process {
+        // The function has its own time limit.
+        return Duration::MAX;
+    }
+
+    // The wait must count in the end, so that a cycle of calls times out.
+    let time_limit = function.timetrap.unwrap_or(run::DEFAULT_TIMETRAP);
+    run::scale_time_limit(time_limit, NESTED_CALL_LIMIT_FACTOR)
 }
 
 /// Says that the lines with `text` in the output of shared servers are about the calling test. The
@@ -123,14 +129,10 @@ fn call_in_fixture_process(
 /// ```
 pub fn claim_output(text: impl Into<String>) {
     let scope = scope::scope();
-    if [
-        concurrent::running_scopes(),
-        exit_handler::running_plain_tests(),
-    ]
-    .concat()
-    .iter()
-    .any(|test| test.id() == scope.id())
-    {
+    let mut running_tests = concurrent::running_scopes();
+    running_tests.extend(exit_handler::running_plain_tests());
+
+    if running_tests.iter().any(|test| test.id() == scope.id()) {
         used_fixtures::claim_output(&scope, text.into());
     }
 }

@@ -1,6 +1,7 @@
 //! The node's side of an `everywhere` test. The body has its own thread and runtime, so the node
 //! keeps answering the origin even if the body blocks.
 
+use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, OnceLock, mpsc};
 use std::time::SystemTime;
@@ -50,11 +51,11 @@ pub(super) struct RankAssignment {
     pub(super) names: Vec<String>,
     /// For each rank, the number that identifies its process in mailbox addresses.
     pub(super) homes: Vec<u128>,
-    /// Receives the notes of all ranks.
-    pub(super) notes: Address<RankMessage>,
+    /// Receives the messages of all ranks.
+    pub(super) origin_mailbox: Address<RankMessage>,
 }
 
-/// The rank of this process, and the address for its notes. A node runs one rank of one test.
+/// The rank of this process, and the address for its messages. A node runs one rank of one test.
 static RANK_AND_ORIGIN: OnceLock<(usize, Address<RankMessage>)> = OnceLock::new();
 
 /// The remote functions that the origin calls. Every test executable registers them.
@@ -93,15 +94,14 @@ pub(crate) static RANK_FUNCTIONS: [RemoteFunction; 2] = [
 
 /// Sends a comment of this rank to the origin. Returns false if this process is not a rank.
 pub(crate) fn forward_comment(text: &str) -> bool {
-    RANK_AND_ORIGIN
-        .get()
-        .map(|(rank, to)| {
-            to.send(RankMessage::Comment {
-                rank: *rank,
-                text: text.to_owned(),
-            })
-        })
-        .is_some()
+    let Some((rank, origin)) = RANK_AND_ORIGIN.get() else {
+        return false;
+    };
+    origin.send(RankMessage::Comment {
+        rank: *rank,
+        text: text.to_owned(),
+    });
+    true
 }
 
 /// If this process is a rank, has its origin mask `secret`.
@@ -117,12 +117,12 @@ pub(super) fn is_failing() -> bool {
     panic::any_recorded() || failure::any_created()
 }
 
-/// Runs the body of a test in this node. The job and the result are passed as bytes, to avoid
-/// compiling their types for every encoding that [`answer`] supports. One encoding is enough,
+/// Runs the body of a test in this node. The assignment and the result are passed as bytes, to
+/// avoid compiling their types for every encoding that [`answer`] supports. One encoding is enough,
 /// because the origin and the node are the same build.
-pub(super) async fn run_rank(job: Vec<u8>) -> Vec<u8> {
-    let result = match codec::from_postcard(&job) {
-        Ok(job) => run_assignment(job).await,
+pub(super) async fn run_rank(assignment: Vec<u8>) -> Vec<u8> {
+    let result = match codec::from_postcard(&assignment) {
+        Ok(assignment) => run_assignment(assignment).await,
         Err(problem) => Err(rank_error_from_text(format!(
             "cannot decode the rank's job: {problem}"
         ))),
@@ -139,30 +139,34 @@ pub(super) fn decode_result(encoded: &[u8]) -> Result<(), RankError> {
     })
 }
 
-async fn run_assignment(job: RankAssignment) -> Result<(), RankError> {
-    let Some((test, body)) = find_test(&job) else {
+async fn run_assignment(assignment: RankAssignment) -> Result<(), RankError> {
+    let Some((test, body)) = find_test(&assignment) else {
         return Err(rank_error_from_text(format!(
             "this executable has no `everywhere` test `{}::{}`",
-            job.module, job.name
+            assignment.module, assignment.name
         )));
     };
     // Each attempt boots new nodes, so `RANK_AND_ORIGIN` is still unset.
-    let _ = RANK_AND_ORIGIN.set((job.rank, job.notes.clone()));
-    let (done, outcome) = oneshot::channel();
+    let _ = RANK_AND_ORIGIN.set((assignment.rank, assignment.origin_mailbox.clone()));
+
+    let (result_sender, result_receiver) = oneshot::channel();
     let run = move || {
         os::install_signal_stack();
-        run_body(test, body, Rank::new(job.rank, job.names, job.homes), done);
+        let rank = Rank::new(assignment.rank, assignment.names, assignment.homes);
+        run_body(test, body, rank, result_sender);
     };
     if let Err(error) = threads::spawn(&test.path(), run) {
         return Err(rank_error_from_text(format!(
             "cannot start a thread for the test body: {error}"
         )));
     }
-    let outcome = outcome.await.unwrap_or_else(|_| {
+
+    let outcome = result_receiver.await.unwrap_or_else(|_| {
         Err(rank_error_from_text(
             "the thread of the test body has finished".to_owned(),
         ))
     });
+
     if outcome.is_ok() {
         // Only a rank that passed ends its scope. A failed rank reports at once, and the origin
         // then stops its node.
@@ -177,10 +181,10 @@ async fn run_assignment(job: RankAssignment) -> Result<(), RankError> {
     outcome
 }
 
-fn find_test(job: &RankAssignment) -> Option<(&'static Test, RankBody)> {
+fn find_test(assignment: &RankAssignment) -> Option<(&'static Test, RankBody)> {
     let test = TESTS
         .iter()
-        .find(|test| test.module == job.module && test.name == job.name)?;
+        .find(|test| test.module == assignment.module && test.name == assignment.name)?;
     match test.body {
         Body::Everywhere(body) => Some((test, body)),
         Body::Here(_) | Body::Scenario(_) => None,
@@ -197,65 +201,73 @@ fn rank_error_from_text(text: String) -> RankError {
 }
 
 /// Installs a callback through which the origin can ask where the test body currently is. The body
-/// must run on the calling thread. Returns the arguments for [`await_point::run_with_await_queries`].
+/// must run on the calling thread. Returns the arguments for
+/// [`await_point::run_with_await_queries`].
 fn install_location_query(test: &Test) -> (Arc<Notify>, impl Fn(await_point::AwaitPoint) + use<>) {
-    let (thread, look) = (OwnThread::current(), Arc::new(Notify::new()));
-    let (say, said) = mpsc::channel::<await_point::AwaitPoint>();
-    let (asked, said) = (Arc::clone(&look), Mutex::new(said));
-    let place = move || {
-        // If the body is blocking its thread, that thread's stack gives the location. Otherwise ask
-        // the body's future at which `await` it is suspended.
-        let trace = thread.trace().or_else(|| {
-            asked.notify_one();
-            said.lock()
-                .recv_timeout(WAIT_LOCATION_TIMEOUT)
-                .ok()?
-                .trace()
-        });
-        trace.map(|trace| trace.format_with_callers())
-    };
-    // `RANK_BODY` is still unset, because a node runs only one rank of one test.
-    let _ = node::RANK_BODY.set((test.qualified_path(), Box::new(place)));
-    (look, move |place| drop(say.send(place))) // The node may be ending.
-}
+    let thread = OwnThread::current();
+    let query = Arc::new(Notify::new());
+    let (answer_sender, answers) = mpsc::channel::<await_point::AwaitPoint>();
 
-fn run_body(test: &Test, body: RankBody, rank: Rank, done: oneshot::Sender<Result<(), RankError>>) {
-    let runtime = match test.runtime_spec(false).build(os::install_signal_stack) {
-        Ok(runtime) => runtime,
-        // Sending fails, here and below, if the origin has stopped waiting for the result.
-        Err(error) => {
-            return drop(done.send(Err(rank_error_from_text(format!(
-                "cannot start the tokio runtime: {error}"
-            )))));
+    let locate_body = {
+        let query = Arc::clone(&query);
+        let answers = Mutex::new(answers);
+        move || {
+            // If the body is blocking its thread, that thread's stack gives the location. Otherwise
+            // ask the body's future at which `await` it is suspended.
+            let trace = thread.trace().or_else(|| {
+                query.notify_one();
+                let answers = answers.lock();
+                let await_point = answers.recv_timeout(WAIT_LOCATION_TIMEOUT).ok()?;
+                await_point.trace()
+            });
+            trace.map(|trace| trace.format_with_callers())
         }
     };
+    // `RANK_BODY` is still unset, because a node runs only one rank of one test.
+    let _ = node::RANK_BODY.set((test.qualified_path(), Box::new(locate_body)));
+
+    let answer = move |await_point| {
+        // The send may fail if the node is ending.
+        let _ = answer_sender.send(await_point);
+    };
+    (query, answer)
+}
+
+fn run_body(
+    test: &Test,
+    body: RankBody,
+    rank: Rank,
+    result_sender: oneshot::Sender<Result<(), RankError>>,
+) {
+    let has_init_hooks = false;
+    let runtime_spec = test.runtime_spec(has_init_hooks);
+    let runtime = match runtime_spec.build(os::install_signal_stack) {
+        Ok(runtime) => runtime,
+        Err(error) => {
+            let error = rank_error_from_text(format!("cannot start the tokio runtime: {error}"));
+            // Sending fails, here and below, if the origin has stopped waiting for the result.
+            let _ = result_sender.send(Err(error));
+            return;
+        }
+    };
+
     let inputs = Inputs {
         rank: Some(rank),
         ..Inputs::default()
     };
-    let (look, say) = install_location_query(test);
+    let (query, answer) = install_location_query(test);
     let body = Box::pin(async move { body(&inputs).await });
     let result = catch_unwind(AssertUnwindSafe(|| {
-        block_on_body(
-            &runtime,
-            await_point::run_with_await_queries(body, &look, say),
-        )
+        let body = await_point::run_with_await_queries(body, &query, answer);
+        block_on_body(&runtime, body)
     }));
+
     let result = match result {
         Ok(result) => result.map_err(rank_error_from_body),
-        Err(payload) => Err(match payload.downcast::<SkipPayload>() {
-            Ok(skip) => RankError::Skipped {
-                why: skip.0,
-                at: true_time(),
-            },
-            Err(payload) => {
-                let (panic, at) = panic::from_payload_with_time(payload);
-                RankError::Panicked { panic, at }
-            }
-        }),
+        Err(payload) => Err(rank_error_from_unwind(payload)),
     };
     // Send the result before dropping the runtime, because the drop may take a long time.
-    drop(done.send(result));
+    let _ = result_sender.send(result);
 }
 
 /// Why the body did not pass, as its node reports it.
@@ -275,6 +287,19 @@ pub(super) enum RankError {
         why: String,
         at: SystemTime,
     },
+}
+
+fn rank_error_from_unwind(payload: Box<dyn Any + Send>) -> RankError {
+    match payload.downcast::<SkipPayload>() {
+        Ok(skip) => RankError::Skipped {
+            why: skip.0,
+            at: true_time(),
+        },
+        Err(payload) => {
+            let (panic, at) = panic::from_payload_with_time(payload);
+            RankError::Panicked { panic, at }
+        }
+    }
 }
 
 fn rank_error_from_body(error: BodyError) -> RankError {

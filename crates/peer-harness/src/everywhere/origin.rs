@@ -31,7 +31,7 @@ const FIRST_CAUSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How much longer the test then waits for a node that seems to crash, but may live on.
 const SUSPECTED_CRASH_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// The name of the mailbox for the ranks' notes, chosen so that no test uses it by accident.
+/// The name of the mailbox for the ranks' messages, chosen so that no test uses it by accident.
 const RANK_MAILBOX: &str = "peer: notes of ranks";
 
 /// The encoded result of a rank, or why its call failed.
@@ -40,12 +40,18 @@ type RankResult = Result<Vec<u8>, Error>;
 /// The running and the failed ranks of a test.
 struct RankTracker {
     nodes: Vec<Peer>,
+    /// The call that runs the body in each rank. It returns the rank with its result.
     calls: PendingFutures<(usize, RankResult)>,
     running: Vec<usize>,
-    /// Each failure, with its panic, whose backtrace is still in the node.
-    failed: Vec<(RankFailure, Option<RemotePanic>)>,
+    failed: Vec<FailedRank>,
     messages: Mailbox<RankMessage>,
     scope: Scope,
+}
+
+struct FailedRank {
+    failure: RankFailure,
+    /// The rank's panic, whose backtrace is still in the node.
+    panic: Option<RemotePanic>,
 }
 
 /// Runs the body of `test` on all `nodes` until all have passed or one has failed.
@@ -53,9 +59,13 @@ pub(crate) async fn run(test: &'static Test, nodes: &[Peer]) -> Result<(), Probl
     let scope = scope::scope();
     let _barriers = RankBarrierGuard::new(&scope, nodes);
     let mut ranks = RankTracker::start(test, nodes, scope);
-    while ranks.failed.is_empty() && ranks.wait_for_next_result(Deadline::after(UNLIMITED)).await {}
+
+    ranks
+        .wait_while(Deadline::after(UNLIMITED), |ranks| ranks.failed.is_empty())
+        .await;
     ranks.wait_for_earlier_failures().await;
     ranks.drain_messages().await;
+
     // Drop the pending calls. Otherwise the report would list each unfinished rank twice: as a
     // running rank, and as a call in flight.
     ranks.calls.clear();
@@ -72,7 +82,7 @@ pub(crate) async fn run(test: &'static Test, nodes: &[Peer]) -> Result<(), Probl
 
 impl RankTracker {
     fn start(test: &'static Test, nodes: &[Peer], scope: Scope) -> Self {
-        let notes = peer_node::node::route::mailbox::<RankMessage>(RANK_MAILBOX);
+        let messages = peer_node::node::route::mailbox::<RankMessage>(RANK_MAILBOX);
         let names: Vec<String> = nodes.iter().map(Peer::node).collect();
         // A node's `home` is the number that identifies its process in mailbox addresses. The node
         // sent this number in its hello message.
@@ -80,33 +90,46 @@ impl RankTracker {
             .iter()
             .map(|node| node.handle.current().link.home_id().unwrap_or_default())
             .collect();
+
         let mut calls: PendingFutures<_> = Vec::new();
         for (rank, node) in nodes.iter().enumerate() {
-            let job = RankAssignment {
+            let assignment = RankAssignment {
                 module: test.module.to_owned(),
                 name: test.name.to_owned(),
                 rank,
                 names: names.clone(),
                 homes: homes.clone(),
-                notes: notes.address(),
+                origin_mailbox: messages.address(),
             };
-            let shown = CallName {
+            let call_name = CallName {
                 function: test.qualified_path().into(),
                 rank: Some(rank),
             };
+            let arguments = (codec::to_postcard_vec(&assignment),);
             let call = node
-                .call_as(shown, node::run_rank, (codec::to_postcard_vec(&job),))
+                .call_as(call_name, node::run_rank, arguments)
                 .timeout(UNLIMITED);
             calls.push(Box::pin(async move { (rank, call.await) }));
         }
+
         let running = (0..nodes.len()).collect();
         Self {
             nodes: nodes.to_vec(),
             calls,
             running,
             failed: Vec::new(),
-            messages: notes,
+            messages,
             scope,
+        }
+    }
+
+    /// Records results while `condition` holds, until no rank is running or the deadline passes.
+    async fn wait_while(&mut self, deadline: Deadline, condition: impl Fn(&Self) -> bool) {
+        while condition(self) {
+            let has_result = self.wait_for_next_result(deadline).await;
+            if !has_result {
+                break;
+            }
         }
     }
 
@@ -116,8 +139,8 @@ impl RankTracker {
         loop {
             tokio::select! {
                 biased;
-                // Poll notes first, because a rank sends its notes before its result.
-                Ok(said) = self.messages.recv_within(UNLIMITED) => self.handle_message(said),
+                // Poll the messages first, because a rank sends them before its result.
+                Ok(message) = self.messages.recv_within(UNLIMITED) => self.handle_message(message),
                 ended = io_thread::within(deadline, io_thread::next_completed(&mut self.calls)) => {
                     let Some(Some((rank, outcome))) = ended else { return false };
                     self.record_result(rank, outcome);
@@ -127,8 +150,8 @@ impl RankTracker {
         }
     }
 
-    fn handle_message(&self, note: RankMessage) {
-        match note {
+    fn handle_message(&self, message: RankMessage) {
+        match message {
             RankMessage::Comment { rank, text } => {
                 self.scope.add_comment(format!("rank {rank}: {text}"))
             }
@@ -139,63 +162,17 @@ impl RankTracker {
     fn record_result(&mut self, rank: usize, result: RankResult) {
         self.running.retain(|other| *other != rank);
         let node = &self.nodes[rank];
-        let of = |cause, message| RankFailure {
-            rank,
-            node: node.node(),
-            cause,
-            message,
-            ..RankFailure::default()
+
+        let failed = match result.map(|encoded| node::decode_result(&encoded)) {
+            Ok(Ok(())) => {
+                let barriers = self.scope.barriers();
+                barriers.on_rank_finished(&node.handle.id().name, &node.node());
+                return;
+            }
+            Ok(Err(error)) => FailedRank::from_body_error(rank, node, error),
+            Err(error) => FailedRank::from_call_error(rank, node, &error),
         };
-        self.failed
-            .push(match result.map(|result| node::decode_result(&result)) {
-                Ok(Ok(())) => {
-                    return self
-                        .scope
-                        .barriers()
-                        .on_rank_finished(&node.handle.id().name, &node.node());
-                }
-                Ok(Err(RankError::Panicked { mut panic, at })) => {
-                    node.handle
-                        .current()
-                        .record_panic_received(panic.location());
-                    attach_lazy_backtrace(&node.handle.current(), &mut panic);
-                    let failure = of(RankCause::Panicked, panic.message().to_owned());
-                    (
-                        RankFailure {
-                            at: Some(at),
-                            location: Location::parse(panic.location()),
-                            ..failure
-                        },
-                        Some(panic),
-                    )
-                }
-                Ok(Err(RankError::Failed {
-                    text,
-                    place: location,
-                    infrastructure: is_infrastructure,
-                    at,
-                })) => (
-                    RankFailure {
-                        at: Some(at),
-                        location,
-                        is_infrastructure,
-                        ..of(RankCause::Failed, text)
-                    },
-                    None,
-                ),
-                Ok(Err(RankError::Skipped { why, at })) => (
-                    RankFailure {
-                        at: Some(at),
-                        ..of(RankCause::Skipped, why)
-                    },
-                    None,
-                ),
-                Err(error) => match error.down_reason() {
-                    // Omit the node's output, which the report shows elsewhere.
-                    Some(reason) => (of(RankCause::Down, reason.to_string()), None),
-                    None => (of(RankCause::Lost, error.to_string()), None),
-                },
-            });
+        self.failed.push(failed);
     }
 
     /// After the first failure, waits for ranks that may have failed earlier but report later. Asks
@@ -205,7 +182,30 @@ impl RankTracker {
         if self.failed.is_empty() {
             return;
         }
+
         let deadline = Deadline::after(FIRST_CAUSE_TIMEOUT);
+        let mut questions = self.ask_running_ranks();
+        let mut suspects = Vec::new();
+        while let Some(Some((rank, is_failing))) =
+            io_thread::within(deadline, io_thread::next_completed(&mut questions)).await
+        {
+            if is_failing.unwrap_or(true) {
+                suspects.push(rank);
+            }
+        }
+
+        let has_running_suspect =
+            |ranks: &Self| suspects.iter().any(|rank| ranks.running.contains(rank));
+        self.wait_while(deadline, has_running_suspect).await;
+
+        self.wait_for_nodes(check_for_exit, SUSPECTED_CRASH_TIMEOUT)
+            .await;
+        // The exit of a crashed node is reported only after its stack has been symbolized.
+        self.wait_for_nodes(is_dying, EXIT_REPORT_TIMEOUT).await;
+    }
+
+    /// Asks each running rank whether it is failing. Each future returns a rank with its answer.
+    fn ask_running_ranks(&self) -> PendingFutures<(usize, Result<bool, Error>)> {
         let mut questions: PendingFutures<_> = Vec::new();
         for &rank in &self.running {
             let question =
@@ -214,52 +214,103 @@ impl RankTracker {
                 (rank, question.timeout(FIRST_CAUSE_TIMEOUT).await)
             }));
         }
-        let mut suspects = Vec::new();
-        while let Some(Some(answer)) =
-            io_thread::within(deadline, io_thread::next_completed(&mut questions)).await
-        {
-            match answer {
-                (_, Ok(false)) => {}
-                (rank, _) => suspects.push(rank),
-            }
-        }
-        while suspects.iter().any(|rank| self.running.contains(rank))
-            && self.wait_for_next_result(deadline).await
-        {}
-        self.wait_for_nodes(check_for_exit, SUSPECTED_CRASH_TIMEOUT)
-            .await;
-        // The exit of a crashed node is reported only after its stack has been symbolized.
-        self.wait_for_nodes(is_dying, EXIT_REPORT_TIMEOUT).await;
+        questions
     }
 
     /// Waits for the running ranks whose nodes are selected.
     async fn wait_for_nodes(&mut self, is_selected: fn(&Incarnation) -> bool, limit: Duration) {
-        let deadline = Deadline::after(limit);
-        while self
-            .running
-            .iter()
-            .any(|rank| is_selected(&self.nodes[*rank].handle.current()))
-            && self.wait_for_next_result(deadline).await
-        {}
+        let has_selected_node = |ranks: &Self| {
+            ranks
+                .running
+                .iter()
+                .any(|rank| is_selected(&ranks.nodes[*rank].handle.current()))
+        };
+        self.wait_while(Deadline::after(limit), has_selected_node)
+            .await;
     }
 
     async fn drain_messages(&mut self) {
-        while let Ok(said) = self.messages.recv_within(std::time::Duration::ZERO).await {
-            self.handle_message(said);
+        while let Ok(message) = self.messages.recv_within(Duration::ZERO).await {
+            self.handle_message(message);
         }
     }
 
     /// Returns the first failure. A skip counts only if nothing failed.
     fn take_first_failure(&mut self) -> Option<RankFailure> {
-        sort::by_key(&mut self.failed, |(failure, _)| failure.order());
+        sort::by_key(&mut self.failed, |rank| rank.failure.order());
         let mut failed = self.failed.drain(..);
-        let (mut first, panic) = failed.next()?;
+        let FailedRank {
+            failure: mut first,
+            panic,
+        } = failed.next()?;
         self.scope.panics().set_rank_panic(panic);
+
         first.then = failed
-            .map(|(other, _)| format!("{}, {}", other.subject(), other.reason()))
+            .map(|later| format!("{}, {}", later.failure.subject(), later.failure.reason()))
             .collect();
         first.running = self.running.clone();
         Some(first)
+    }
+}
+
+impl FailedRank {
+    fn new(rank: usize, node: &Peer, cause: RankCause, message: String) -> Self {
+        let failure = RankFailure {
+            rank,
+            node: node.node(),
+            cause,
+            message,
+            ..RankFailure::default()
+        };
+        Self {
+            failure,
+            panic: None,
+        }
+    }
+
+    /// Describes a rank that has reported its own failure. A panic is recorded as received.
+    fn from_body_error(rank: usize, node: &Peer, error: RankError) -> Self {
+        match error {
+            RankError::Panicked { mut panic, at } => {
+                node.handle
+                    .current()
+                    .record_panic_received(panic.location());
+                attach_lazy_backtrace(&node.handle.current(), &mut panic);
+
+                let message = panic.message().to_owned();
+                let mut failed = Self::new(rank, node, RankCause::Panicked, message);
+                failed.failure.at = Some(at);
+                failed.failure.location = Location::parse(panic.location());
+                failed.panic = Some(panic);
+                failed
+            }
+            RankError::Failed {
+                text,
+                place,
+                infrastructure,
+                at,
+            } => {
+                let mut failed = Self::new(rank, node, RankCause::Failed, text);
+                failed.failure.at = Some(at);
+                failed.failure.location = place;
+                failed.failure.is_infrastructure = infrastructure;
+                failed
+            }
+            RankError::Skipped { why, at } => {
+                let mut failed = Self::new(rank, node, RankCause::Skipped, why);
+                failed.failure.at = Some(at);
+                failed
+            }
+        }
+    }
+
+    /// Describes a rank whose call has ended without a result of the body.
+    fn from_call_error(rank: usize, node: &Peer, error: &Error) -> Self {
+        match error.down_reason() {
+            // Omit the node's output, which the report shows elsewhere.
+            Some(reason) => Self::new(rank, node, RankCause::Down, reason.to_string()),
+            None => Self::new(rank, node, RankCause::Lost, error.to_string()),
+        }
     }
 }
 
@@ -268,12 +319,8 @@ struct RankBarrierGuard(Scope);
 
 impl RankBarrierGuard {
     fn new(scope: &Scope, nodes: &[Peer]) -> Self {
-        scope.barriers().restrict_to_ranks(Some(
-            nodes
-                .iter()
-                .map(|node| node.handle.id().name.to_string())
-                .collect(),
-        ));
+        let names = nodes.iter().map(|node| node.handle.id().name.to_string());
+        scope.barriers().restrict_to_ranks(Some(names.collect()));
         Self(scope.clone())
     }
 }

@@ -7,27 +7,31 @@ use std::{fs, io};
 use peer_runtime::process::run_identity::RunIdentity;
 use peer_runtime::resources::user_dir;
 
-/// The beginning of the names of the files that record a turn. The pid of the run follows it.
+/// The beginning of the names of the files that record a claim. The pid of the run follows it.
 const MARKER_FILE_PREFIX: &str = "noted-";
 
-/// Whether no process of this run has asked with this `key` before. In case of doubt, a line is
-/// repeated.
+/// Claims the line with this `key`. Returns false if a process of this run has claimed it before.
+/// After an error, it returns true, so that the line is repeated rather than lost.
 pub(super) fn try_claim(key: &str) -> bool {
     let run = RunIdentity::whole_invocation();
     let directory = user_dir::path();
-    let turn = directory.join(run.file_name(MARKER_FILE_PREFIX, key));
-    // In a run of one executable, only the host of a shared function can have taken the turn.
+    let marker = directory.join(run.file_name(MARKER_FILE_PREFIX, key));
+
+    // In a run of one executable, only a fixture process can have claimed the line.
     if !run.outlives_this_process() {
-        return !turn.exists();
+        return !marker.exists();
     }
+
     if user_dir::create_or_open(&directory).is_err() {
         return true;
     }
-    if let Err(error) = fs::File::create_new(turn) {
+    if let Err(error) = fs::File::create_new(marker) {
         return error.kind() != io::ErrorKind::AlreadyExists;
     }
-    // Ignore errors: another process may be removing the same files.
-    RunIdentity::stale_files(&directory, MARKER_FILE_PREFIX)
-        .for_each(|file| drop(fs::remove_file(file)));
+
+    for file in RunIdentity::stale_files(&directory, MARKER_FILE_PREFIX) {
+        // Ignore errors: another process may be removing the same files.
+        let _ = fs::remove_file(file);
+    }
     true
 }

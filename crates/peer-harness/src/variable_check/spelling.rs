@@ -5,6 +5,10 @@ use peer_base::util::variables::KNOWN_VARIABLES;
 
 const PREFIX: &str = "PEER_";
 
+/// A name may have one typo for this many characters after the prefix, up to [`MAX_TYPOS`].
+const CHARACTERS_PER_TYPO: usize = 4;
+const MAX_TYPOS: usize = 2;
+
 /// Likely variables of a server that resemble ours by chance.
 const UNRELATED_VARIABLES: [&str; 6] = [
     "PEER_GRACE",
@@ -17,22 +21,27 @@ const UNRELATED_VARIABLES: [&str; 6] = [
 
 /// Returns the variable that the unknown `name` probably stands for.
 pub(super) fn suggest_correction(name: &str) -> Option<&'static str> {
-    let (typed, known) = (name.to_ascii_uppercase(), || {
-        KNOWN_VARIABLES.iter().map(|known| known.name)
-    });
+    let typed = name.to_ascii_uppercase();
     let is_foreign = !typed.starts_with(PREFIX)
         || UNRELATED_VARIABLES.contains(&&*typed)
         || name.ends_with(char::is_numeric);
-    if is_foreign || known().any(|known| known == name) {
+    if is_foreign || KNOWN_VARIABLES.iter().any(|known| known.name == name) {
         return None;
     }
+
+    // This synonym differs in too many letters to count as a typo.
     let typed = typed.replace("TIMEOUT_FACTOR", "TIMETRAP_FACTOR");
-    let distance = |known: &&str| strsim::osa_distance(&typed, known);
-    let is_near = |known: &&str| distance(known) <= ((known.len() - PREFIX.len()) / 4).min(2);
-    let continues = |known: &&str| known.starts_with(&format!("{typed}_"));
-    known()
-        .filter(|known| is_near(known) || continues(known))
-        .min_by_key(distance)
+    KNOWN_VARIABLES
+        .iter()
+        .map(|known| known.name)
+        .filter(|known| resembles(&typed, known))
+        .min_by_key(|known| strsim::osa_distance(&typed, known))
+}
+
+/// Whether `typed` is the name `known` with a few typos, or without its last words.
+fn resembles(typed: &str, known: &str) -> bool {
+    let allowed_typos = MAX_TYPOS.min((known.len() - PREFIX.len()) / CHARACTERS_PER_TYPO);
+    strsim::osa_distance(typed, known) <= allowed_typos || known.starts_with(&format!("{typed}_"))
 }
 
 #[cfg(test)]
