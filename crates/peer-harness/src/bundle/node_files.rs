@@ -12,8 +12,10 @@
 //! All candidates are listed first. They are then copied, the most useful ones first, within limits
 //! for their number, their size and the time. A file that is left out gets an entry that says why.
 
+mod budget;
+mod candidates;
+
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
-use std::ffi::OsStr;
 use std::fs::{self, File, Metadata};
 use std::io::{self, Write};
 use std::ops::Range;
@@ -22,32 +24,24 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use peer_base::text::secrets;
-use peer_base::util::timeouts::{self, Deadline, FILE_TIME_TOLERANCE};
+use peer_base::util::timeouts::{self, Deadline};
 use peer_base::util::{io_thread, sort, threads};
 use peer_report::facts::files::FileEntry;
-use peer_runtime::os;
 use peer_runtime::resources::{is_link_to_moved_dir, untrusted_links};
 use peer_runtime::snapshot::file_search::FileSearchInfo;
-use peer_runtime::state::peer_state::PeerState;
 use peer_runtime::util::files::is_log;
 
+use self::budget::{copy_budget, record_copied_bytes};
+use self::candidates::{
+    FileToCopy, changed_directories, encode_file_name, files_written_by, node_bundle_path,
+};
 use super::{core_files, file_contents, run_directory};
 
 /// How long a failed attempt may copy files into its bundle.
 const COPY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The maximum number of bytes that an attempt copies from one file, and from all files together.
+/// The maximum number of bytes that an attempt copies from one file.
 const MAX_FILE_BYTES: u64 = 16 << 20;
-const MAX_BUNDLE_BYTES: u64 = 64 << 20;
-/// Once a run has copied this many bytes into bundles, each further bundle is limited to
-/// [`MIN_BUDGET_BYTES`].
-const RUN_BUDGET_BYTES: u64 = 1 << 30;
-const MIN_BUDGET_BYTES: u64 = 1 << 20;
-/// The file in the run directory in which each attempt records how many bytes it has copied.
-const COPIED_BYTES_FILE: &str = "copied-bytes.txt";
-/// The free disk space, in bytes, that must remain after copying, so that reports can still be
-/// written.
-const RESERVED_DISK_BYTES: u64 = 32 << 20;
 /// Names of files and directories that usually hold credentials. The list includes the
 /// configuration files of an Erlang release, because they can contain the values of a CI job's
 /// environment variables.
@@ -78,15 +72,6 @@ pub(crate) struct StagedNodeFiles {
     download_dirs: Vec<PathBuf>,
     pub(crate) entries: Vec<FileEntry>,
     pub(crate) core_files: Vec<PathBuf>,
-}
-
-struct FileToCopy {
-    source: PathBuf,
-    /// The path to read the file from. It differs from `source` for a file that a node has open,
-    /// because that file may have been deleted.
-    read_path: PathBuf,
-    bundle_path: String,
-    metadata: Metadata,
 }
 
 struct FolderToList {
@@ -560,25 +545,6 @@ fn choose_part(head: &[u8], size: u64, limit: u64) -> io::Result<FilePart> {
     }
 }
 
-/// How many bytes an attempt may copy.
-fn copy_budget(run: &Path) -> u64 {
-    let records = fs::read_to_string(run.join(COPIED_BYTES_FILE)).unwrap_or_default();
-    let copied: u64 = records.lines().flat_map(str::parse::<u64>).sum();
-    let budget = RUN_BUDGET_BYTES
-        .saturating_sub(copied)
-        .clamp(MIN_BUDGET_BYTES, MAX_BUNDLE_BYTES);
-
-    let free = rustix::fs::statvfs(run)
-        .map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
-    budget.min(free.saturating_sub(RESERVED_DISK_BYTES))
-}
-
-fn record_copied_bytes(run: &Path, bytes: u64) -> io::Result<()> {
-    let path = run.join(COPIED_BYTES_FILE);
-    let mut file = File::options().append(true).create(true).open(path)?;
-    file.write_all(format!("{bytes}\n").as_bytes())
-}
-
 /// Reduces `found` to at most [`MAX_COPIED_FILES`] files, and returns the removed files. Files
 /// whose names differ only in their digits, such as `1.wal` and `2.wal`, form a series. The oldest
 /// files of the longest series are removed first.
@@ -615,134 +581,4 @@ fn is_secret(path: &Path) -> bool {
 
 fn device_and_inode(file: &Metadata) -> (u64, u64) {
     (file.dev(), file.ino())
-}
-
-/// Returns the local directories that are named in the node's options and whose entries have
-/// changed since the node started.
-fn changed_directories(node: &FileSearchInfo) -> impl Iterator<Item = PathBuf> {
-    let has_changed = |metadata: Metadata| {
-        metadata.is_dir()
-            && metadata
-                .modified()
-                .is_ok_and(|modified| modified >= node.modified_since)
-    };
-    let named = node
-        .mentioned_paths
-        .iter()
-        .filter(move |path| node.pid.is_some() && path.metadata().is_ok_and(has_changed));
-    named.filter_map(|path| path.canonicalize().ok())
-}
-
-/// Returns the files that the node has probably written. A file qualifies if it has changed since
-/// the node started, and the node either has it open for writing or names it in its options.
-fn files_written_by(node: &FileSearchInfo, pid: u32) -> Vec<FileToCopy> {
-    let mut files = Vec::new();
-    if !matches!(node.state, PeerState::Down(_)) {
-        for (fd, source, read_path) in os::files_open_for_writing(pid) {
-            let is_stdout_or_stderr = matches!(fd, 1 | 2);
-            let is_shared_output = node.shares_output && is_stdout_or_stderr;
-            if !is_shared_output {
-                files.extend(file_if_written(node, source, read_path));
-            }
-        }
-    }
-
-    for path in &node.mentioned_paths {
-        if seems_output_of(node, path)
-            && let Ok(source) = path.canonicalize()
-        {
-            files.extend(file_if_written(node, source, path.clone()));
-        }
-    }
-    files
-}
-
-/// Whether a file that the node's options name is its output. The test may have written an input
-/// file just before it started the node. So a file counts only if it is a log, or was modified more
-/// than [`FILE_TIME_TOLERANCE`] after the node started.
-fn seems_output_of(node: &FileSearchInfo, path: &Path) -> bool {
-    if is_log(path) {
-        return true;
-    }
-    let modified = path.metadata().and_then(|metadata| metadata.modified());
-    modified.is_ok_and(|modified| modified > node.modified_since + FILE_TIME_TOLERANCE)
-}
-
-/// Returns the file for `other-files/`, if it is a regular file that has changed since the node
-/// started.
-fn file_if_written(
-    node: &FileSearchInfo,
-    source: PathBuf,
-    read_path: PathBuf,
-) -> Option<FileToCopy> {
-    let metadata = fs::metadata(&read_path).ok()?;
-    let text = source.to_string_lossy();
-    let is_virtual = ["/proc/", "/sys/", "/memfd:"]
-        .iter()
-        .any(|prefix| text.starts_with(prefix));
-    if is_virtual || !metadata.is_file() || metadata.modified().ok()? < node.modified_since {
-        return None;
-    }
-
-    let source = match text.strip_suffix(" (deleted)") {
-        Some(original) => PathBuf::from(original),
-        None => source,
-    };
-    let below_root = source.iter().skip(1);
-    let bundle_path = node_bundle_path("other-files", node, below_root);
-    Some(FileToCopy {
-        source,
-        read_path,
-        bundle_path,
-        metadata,
-    })
-}
-
-/// Returns `<parent>/<node>/<components>`, with encoded names.
-fn node_bundle_path<'a>(
-    parent: &str,
-    node: &FileSearchInfo,
-    components: impl Iterator<Item = &'a OsStr>,
-) -> String {
-    let node = encode_file_name(node.name.as_ref());
-    let components: Vec<String> = components.map(encode_file_name).collect();
-    format!("{parent}/{node}/{}", components.join("/"))
-}
-
-/// Percent-encodes the characters that GitHub's upload action rejects in a file name. Also encodes
-/// a leading dot, because the action omits hidden files. Masks secrets.
-fn encode_file_name(name: &OsStr) -> String {
-    let mut text = String::new();
-    let name = secrets::known().mask_bytes(name.as_encoded_bytes());
-
-    for chunk in name.utf8_chunks() {
-        for c in chunk.valid().chars() {
-            let is_leading_dot = c == '.' && text.is_empty();
-            if c.is_ascii_control() || "\"%*/:<>?\\|".contains(c) || is_leading_dot {
-                text += &format!("%{:02X}", u32::from(c));
-            } else {
-                text.push(c);
-            }
-        }
-        text.extend(chunk.invalid().iter().map(|byte| format!("%{byte:02X}")));
-    }
-    text
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_run_with_many_copies_gets_less_room() {
-        let run = run_directory::create_unique_dir(&std::env::temp_dir(), "peer-budget").unwrap();
-        assert_eq!(copy_budget(&run), MAX_BUNDLE_BYTES);
-        fs::write(
-            run.join(COPIED_BYTES_FILE),
-            format!("{MAX_BUNDLE_BYTES}\n").repeat(16),
-        )
-        .unwrap();
-        assert_eq!(copy_budget(&run), MIN_BUDGET_BYTES);
-        fs::remove_dir_all(run).unwrap();
-    }
 }

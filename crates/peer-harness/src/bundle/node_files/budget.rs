@@ -1,0 +1,55 @@
+//! Limits the bytes that the attempts of a run copy into their bundles.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::Path;
+
+/// The maximum number of bytes that an attempt copies from all files together.
+const MAX_BUNDLE_BYTES: u64 = 64 << 20;
+/// Once a run has copied this many bytes into bundles, each further bundle is limited to
+/// [`MIN_BUDGET_BYTES`].
+const RUN_BUDGET_BYTES: u64 = 1 << 30;
+const MIN_BUDGET_BYTES: u64 = 1 << 20;
+/// The file in the run directory in which each attempt records how many bytes it has copied.
+const COPIED_BYTES_FILE: &str = "copied-bytes.txt";
+/// The free disk space, in bytes, that must remain after copying, so that reports can still be
+/// written.
+const RESERVED_DISK_BYTES: u64 = 32 << 20;
+
+/// How many bytes an attempt may copy.
+pub(super) fn copy_budget(run: &Path) -> u64 {
+    let records = fs::read_to_string(run.join(COPIED_BYTES_FILE)).unwrap_or_default();
+    let copied: u64 = records.lines().flat_map(str::parse::<u64>).sum();
+    let budget = RUN_BUDGET_BYTES
+        .saturating_sub(copied)
+        .clamp(MIN_BUDGET_BYTES, MAX_BUNDLE_BYTES);
+
+    let free = rustix::fs::statvfs(run)
+        .map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+    budget.min(free.saturating_sub(RESERVED_DISK_BYTES))
+}
+
+pub(super) fn record_copied_bytes(run: &Path, bytes: u64) -> io::Result<()> {
+    let path = run.join(COPIED_BYTES_FILE);
+    let mut file = File::options().append(true).create(true).open(path)?;
+    file.write_all(format!("{bytes}\n").as_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::bundle::run_directory;
+
+    #[test]
+    fn a_run_with_many_copies_gets_less_room() {
+        let run = run_directory::create_unique_dir(&std::env::temp_dir(), "peer-budget").unwrap();
+        assert_eq!(copy_budget(&run), MAX_BUNDLE_BYTES);
+        fs::write(
+            run.join(COPIED_BYTES_FILE),
+            format!("{MAX_BUNDLE_BYTES}\n").repeat(16),
+        )
+        .unwrap();
+        assert_eq!(copy_budget(&run), MIN_BUDGET_BYTES);
+        fs::remove_dir_all(run).unwrap();
+    }
+}

@@ -1,0 +1,133 @@
+//! Finds the files that a node has written, and chooses their paths in a bundle.
+
+use std::ffi::OsStr;
+use std::fs::{self, Metadata};
+use std::path::{Path, PathBuf};
+
+use peer_base::text::secrets;
+use peer_base::util::timeouts::FILE_TIME_TOLERANCE;
+use peer_runtime::os;
+use peer_runtime::snapshot::file_search::FileSearchInfo;
+use peer_runtime::state::peer_state::PeerState;
+use peer_runtime::util::files::is_log;
+
+pub(super) struct FileToCopy {
+    pub(super) source: PathBuf,
+    /// The path to read the file from. It differs from `source` for a file that a node has open,
+    /// because that file may have been deleted.
+    pub(super) read_path: PathBuf,
+    pub(super) bundle_path: String,
+    pub(super) metadata: Metadata,
+}
+
+/// Returns the local directories that are named in the node's options and whose entries have
+/// changed since the node started.
+pub(super) fn changed_directories(node: &FileSearchInfo) -> impl Iterator<Item = PathBuf> {
+    let has_changed = |metadata: Metadata| {
+        metadata.is_dir()
+            && metadata
+                .modified()
+                .is_ok_and(|modified| modified >= node.modified_since)
+    };
+    let named = node
+        .mentioned_paths
+        .iter()
+        .filter(move |path| node.pid.is_some() && path.metadata().is_ok_and(has_changed));
+    named.filter_map(|path| path.canonicalize().ok())
+}
+
+/// Returns the files that the node has probably written. A file qualifies if it has changed since
+/// the node started, and the node either has it open for writing or names it in its options.
+pub(super) fn files_written_by(node: &FileSearchInfo, pid: u32) -> Vec<FileToCopy> {
+    let mut files = Vec::new();
+    if !matches!(node.state, PeerState::Down(_)) {
+        for (fd, source, read_path) in os::files_open_for_writing(pid) {
+            let is_stdout_or_stderr = matches!(fd, 1 | 2);
+            let is_shared_output = node.shares_output && is_stdout_or_stderr;
+            if !is_shared_output {
+                files.extend(file_if_written(node, source, read_path));
+            }
+        }
+    }
+
+    for path in &node.mentioned_paths {
+        if seems_output_of(node, path)
+            && let Ok(source) = path.canonicalize()
+        {
+            files.extend(file_if_written(node, source, path.clone()));
+        }
+    }
+    files
+}
+
+/// Whether a file that the node's options name is its output. The test may have written an input
+/// file just before it started the node. So a file counts only if it is a log, or was modified more
+/// than [`FILE_TIME_TOLERANCE`] after the node started.
+fn seems_output_of(node: &FileSearchInfo, path: &Path) -> bool {
+    if is_log(path) {
+        return true;
+    }
+    let modified = path.metadata().and_then(|metadata| metadata.modified());
+    modified.is_ok_and(|modified| modified > node.modified_since + FILE_TIME_TOLERANCE)
+}
+
+/// Returns the file for `other-files/`, if it is a regular file that has changed since the node
+/// started.
+fn file_if_written(
+    node: &FileSearchInfo,
+    source: PathBuf,
+    read_path: PathBuf,
+) -> Option<FileToCopy> {
+    let metadata = fs::metadata(&read_path).ok()?;
+    let text = source.to_string_lossy();
+    let is_virtual = ["/proc/", "/sys/", "/memfd:"]
+        .iter()
+        .any(|prefix| text.starts_with(prefix));
+    if is_virtual || !metadata.is_file() || metadata.modified().ok()? < node.modified_since {
+        return None;
+    }
+
+    let source = match text.strip_suffix(" (deleted)") {
+        Some(original) => PathBuf::from(original),
+        None => source,
+    };
+    let below_root = source.iter().skip(1);
+    let bundle_path = node_bundle_path("other-files", node, below_root);
+    Some(FileToCopy {
+        source,
+        read_path,
+        bundle_path,
+        metadata,
+    })
+}
+
+/// Returns `<parent>/<node>/<components>`, with encoded names.
+pub(super) fn node_bundle_path<'a>(
+    parent: &str,
+    node: &FileSearchInfo,
+    components: impl Iterator<Item = &'a OsStr>,
+) -> String {
+    let node = encode_file_name(node.name.as_ref());
+    let components: Vec<String> = components.map(encode_file_name).collect();
+    format!("{parent}/{node}/{}", components.join("/"))
+}
+
+/// Percent-encodes the characters that GitHub's upload action rejects in a file name. Also encodes
+/// a leading dot, because the action omits hidden files. Masks secrets.
+pub(super) fn encode_file_name(name: &OsStr) -> String {
+    let mut text = String::new();
+    let name = secrets::known().mask_bytes(name.as_encoded_bytes());
+
+    for chunk in name.utf8_chunks() {
+        for c in chunk.valid().chars() {
+            let is_leading_dot = c == '.' && text.is_empty();
+            if c.is_ascii_control() || "\"%*/:<>?\\|".contains(c) || is_leading_dot {
+                text += &format!("%{:02X}", u32::from(c));
+            } else {
+                text.push(c);
+            }
+        }
+        text.extend(chunk.invalid().iter().map(|byte| format!("%{byte:02X}")));
+    }
+    text
+}
