@@ -1,5 +1,5 @@
-//! The control of a peer. `resolve` and `boot` start it, its `task` runs it until it is gone, and
-//! most other files are the methods of [`Peer`](crate::Peer).
+//! The control of a peer. `boot` starts it, with the steps `resolve` and `spawn`. Its `task` runs
+//! it until it is gone, and most other files are the methods of [`Peer`](crate::Peer).
 //!
 //! It may use every subject except `scope`, which it sees only as the owner of a peer.
 
@@ -12,5 +12,6 @@ pub mod peer;
 pub mod peer_dirs;
 mod resolve;
 pub mod restart;
+mod spawn;
 pub(crate) mod task;
 pub(crate) mod tool;

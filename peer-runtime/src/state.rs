@@ -3,7 +3,7 @@
 //! the past, for reports.
 //!
 //! It may use `faults`, and the subjects before that one in `lib.rs`.
-//! It sees a scope only through the traits `Owner` and `Adopter`.
+//! It sees a scope only through the traits `PeerOwner` and `OwningScope`.
 
 pub(crate) mod address;
 pub(crate) mod boot_failure;

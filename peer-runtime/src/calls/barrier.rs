@@ -29,51 +29,55 @@ pub(super) fn arrive(
     // A node that runs this library checks the name before sending it, so an invalid name is a
     // protocol error.
     barrier::check_name(name).map_err(|error| Reason::Protocol(error.to_string()))?;
-    let (arrived, barrier, since) = (Arc::clone(peer), Arc::from(name), Instant::now());
-    let answer: BarrierCallback = Box::new(move |verdict| {
-        arrived
+
+    let waiting_peer = Arc::clone(peer);
+    let barrier_name = Arc::from(name);
+    let arrived_at = Instant::now();
+    let on_outcome: BarrierCallback = Box::new(move |outcome| {
+        waiting_peer
             .activities
-            .add(ActivityKind::Barrier, barrier, since);
-        let verdict = truncate_to_frame(verdict, arrived.link.frame_limit);
-        // The send fails if the connection is closed. In that case the node has exited and no
-        // longer waits for the answer.
-        arrived
-            .link
-            .outbox
-            .send(&message::to_frame(&ToPeer::Barrier { id, verdict }));
+            .add(ActivityKind::Barrier, barrier_name, arrived_at);
+        send_outcome(&waiting_peer, id, outcome);
     });
-    let who = BarrierParticipant::Node(Arc::clone(&peer.identity.name));
-    peer.owner.arrive(
-        who,
-        BarrierArrival {
-            id,
-            name: name.to_owned(),
-            members,
-            timeout,
-            on_outcome: answer,
-        },
-    );
+
+    let arrival = BarrierArrival {
+        id,
+        name: name.to_owned(),
+        members,
+        timeout,
+        on_outcome,
+    };
+    peer.owner.arrive(participant(peer), arrival);
     Ok(())
 }
 
 pub(super) fn withdraw(peer: &Incarnation, id: u64) {
-    peer.owner.withdraw(
-        &BarrierParticipant::Node(Arc::clone(&peer.identity.name)),
-        id,
-    );
+    peer.owner.withdraw(&participant(peer), id);
 }
 
-/// Truncates the text of the verdict so that the message fits into the frame limit of the
+fn participant(peer: &Incarnation) -> BarrierParticipant {
+    BarrierParticipant::Node(Arc::clone(&peer.identity.name))
+}
+
+fn send_outcome(peer: &Incarnation, id: u64, outcome: BarrierOutcome) {
+    let verdict = truncate_to_frame(outcome, peer.link.frame_limit);
+    let frame = message::to_frame(&ToPeer::Barrier { id, verdict });
+    // The send fails if the connection is closed. In that case the node has exited and no longer
+    // waits for the answer.
+    peer.link.outbox.send(&frame);
+}
+
+/// Truncates the text of the outcome so that the message fits into the frame limit of the
 /// connection.
-fn truncate_to_frame(mut verdict: BarrierOutcome, limit: usize) -> BarrierOutcome {
+fn truncate_to_frame(mut outcome: BarrierOutcome, limit: usize) -> BarrierOutcome {
     let room = limit.saturating_sub(RESERVED_FRAME_BYTES);
-    if let BarrierOutcome::Broken(BrokenBarrier { text, output, .. }) = &mut verdict {
+    if let BarrierOutcome::Broken(BrokenBarrier { text, output, .. }) = &mut outcome {
         text.truncate(truncate::prefix(text, room).len());
         if text.len() + output.len() > room {
             output.clear();
         }
     }
-    verdict
+    outcome
 }
 
 #[cfg(test)]
@@ -86,7 +90,7 @@ mod tests {
     #[test]
     fn a_long_explanation_is_truncated_to_the_frame_limit() {
         let reason = Reason::Protocol("no magic".repeat(100));
-        let story = |text: usize, output: usize| {
+        let broken_barrier = |text: usize, output: usize| {
             BarrierOutcome::Broken(BrokenBarrier {
                 node: Some("n".repeat(128)),
                 output: "\u{20ac}".repeat(output),
@@ -97,10 +101,12 @@ mod tests {
                 .with_hint("h".repeat(100))
             })
         };
+
         for (text, output) in [(10, 10), (10, 2_000), (1_100, 200), (2_000, 2_000)] {
-            let whole = story(text, output);
+            let whole = broken_barrier(text, output);
             let verdict = truncate_to_frame(whole.clone(), 4_096);
             assert_eq!(verdict == whole, text + output < 100, "{text} {output}");
+
             let mut frame = Vec::new();
             let answer = ToPeer::Barrier {
                 id: u64::MAX,

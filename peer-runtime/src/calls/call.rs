@@ -23,6 +23,7 @@ use peer_node::protocol::wire::message::CallRefusal;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 
+use super::send::EncodedCall;
 use super::spawned_tasks::{self, TokioTaskId};
 use super::{lost_errors, node_queries};
 use crate::link::pending_calls::{CallAnswer, CallName, CallerKind, ReceivedAnswer};
@@ -85,7 +86,7 @@ struct UntypedCall {
     timeout: Duration,
     state: CallState,
     created_in: Option<TokioTaskId>,
-    /// Known from the first poll on.
+    /// Who receives the result. The first poll sets this field.
     caller: CallerKind,
 }
 
@@ -101,6 +102,7 @@ pub(super) struct CallCompletion<R> {
 }
 
 enum CallState {
+    /// The call was refused before it could be sent. The first poll takes the error.
     Failed(Option<Error>),
     Unsent {
         seq: u64,
@@ -117,13 +119,14 @@ impl<R> Call<R> {
     pub(crate) fn new(
         peer: Arc<Incarnation>,
         name: CallName,
-        frame: Result<(u64, Vec<u8>), Error>,
+        encoded: Result<EncodedCall, Error>,
         decode: fn(&[u8]) -> Result<R, codec::CodecError>,
     ) -> Self {
-        let state = match frame {
-            Ok((seq, frame)) => CallState::Unsent { seq, frame },
+        let state = match encoded {
+            Ok(EncodedCall { seq, frame }) => CallState::Unsent { seq, frame },
             Err(error) => CallState::Failed(Some(error)),
         };
+
         let created_in = TokioTaskId::current();
         Self {
             call: UntypedCall {
@@ -150,36 +153,26 @@ impl<R> Call<R> {
     }
 
     pub(super) fn poll_outcome(&mut self, cx: &mut Context<'_>) -> Poll<CallCompletion<R>> {
-        let CallCompletion {
-            result,
-            at,
-            returned_err,
-            is_negative,
-        } = ready!(self.call.poll(cx));
-        let result = result.and_then(|payload| self.decode_reply(payload));
+        let encoded = ready!(self.call.poll(cx));
         Poll::Ready(CallCompletion {
-            result,
-            at,
-            returned_err,
-            is_negative,
+            result: encoded
+                .result
+                .and_then(|payload| self.decode_reply(payload)),
+            at: encoded.at,
+            returned_err: encoded.returned_err,
+            is_negative: encoded.is_negative,
         })
     }
 
     fn decode_reply(&self, payload: Vec<u8>) -> Result<R, Error> {
-        let undecoded = |problem: codec::CodecError| {
-            self.call.decode_error(
-                payload.len(),
-                std::any::type_name::<R>(),
-                &problem.to_string(),
-            )
-        };
-        let result = (self.decode)(&payload).map_err(undecoded)?;
-        if codec::is_err::<R>(&payload) {
+        let result = (self.decode)(&payload).map_err(|problem| {
+            let type_name = std::any::type_name::<R>();
             self.call
-                .peer
-                .link
-                .calls
-                .record_returned_err(self.call.name.display_name());
+                .decode_error(payload.len(), type_name, &problem.to_string())
+        })?;
+
+        if codec::is_err::<R>(&payload) {
+            self.call.record_returned_err();
         }
         buffers::recycle(payload);
         Ok(result)
@@ -188,15 +181,16 @@ impl<R> Call<R> {
     /// Returns the failure that the test misses if it never gets this outcome.
     pub(super) fn error_if_lost(&self, outcome: &CallCompletion<R>) -> Option<LostError> {
         let failure = match &outcome.result {
-            Ok(_) => lost_errors::from_call_failure(
-                &self.call.name,
-                outcome.returned_err.as_ref()?,
-                outcome.at,
-            ),
+            Ok(_) => {
+                let returned_err = outcome.returned_err.as_ref()?;
+                lost_errors::from_call_failure(&self.call.name, returned_err, outcome.at)
+            }
             Err(error) => lost_errors::from_call_error(error, outcome.at)?,
         };
+
         match self.call.caller {
             CallerKind::Test => Some(failure),
+            // An attempt of `eventually` may fail, so only its panic matters.
             CallerKind::Attempt if failure.kind == LostErrorKind::Panic => Some(failure),
             CallerKind::Attempt | CallerKind::Library => None,
         }
@@ -207,8 +201,8 @@ impl<R> Call<R> {
         self.call.error(ErrorKind::Returned, text)
     }
 
-    /// Returns the result for the code that awaits a future which the task `created_in` has
-    /// created.
+    /// Returns the result for the caller, and tracks whether a failure in it reaches the test.
+    /// `created_in` is the task that created the future which the caller awaits.
     pub(super) fn deliver_result(
         &self,
         mut outcome: CallCompletion<R>,
@@ -231,97 +225,109 @@ impl UntypedCall {
         format!("call to `{}`", self.name)
     }
 
-    fn error(&self, kind: ErrorKind, what: impl Into<String>) -> Error {
-        self.peer.error(kind, self.operation(), what)
+    fn error(&self, kind: ErrorKind, message: impl Into<String>) -> Error {
+        self.peer.error(kind, self.operation(), message)
     }
 
-    fn send(&mut self) -> Result<(), Error> {
+    fn record_returned_err(&self) {
+        self.peer
+            .link
+            .calls
+            .record_returned_err(self.name.display_name());
+    }
+
+    fn send_if_unsent(&mut self) -> Result<(), Error> {
         let CallState::Unsent { seq, frame } = &mut self.state else {
             return Ok(());
         };
-        let (seq, frame) = (*seq, std::mem::take(frame));
+        let seq = *seq;
+        let frame = std::mem::take(frame);
         self.state = CallState::Done;
-        self.peer
-            .check_running(|| self.operation())
-            .inspect_err(|_| self.peer.observe(Observation::Error))?;
+
+        if let Err(error) = self.peer.check_running(|| self.operation()) {
+            self.peer.observe(Observation::Error);
+            return Err(error);
+        }
+
         if !self.peer.owner.errors_reach_test() {
             self.caller = CallerKind::Library;
         } else if poll_result::is_in_attempt() {
             self.caller = CallerKind::Attempt;
         }
-        let answer = self.peer.link.calls.add(
-            seq,
-            self.name.clone(),
-            self.caller,
-            Deadline::after_unless_debugging(self.timeout),
-        );
+
+        let link = &self.peer.link;
+        let deadline = Deadline::after_unless_debugging(self.timeout);
+        let answer = link
+            .calls
+            .add(seq, self.name.clone(), self.caller, deadline);
         // If the connection is closed, the send fails, and the call is answered with the reason why
         // the peer went down.
-        self.peer.link.outbox.send(&frame);
+        link.outbox.send(&frame);
         buffers::recycle(frame);
+
         self.state = CallState::Sent { seq, answer };
         Ok(())
     }
 
     /// Returns the encoded result.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<CallCompletion<Vec<u8>>> {
-        let ReceivedAnswer { answer, mut at } = match ready!(self.poll_arrival(cx)) {
-            Ok(arrival) => arrival,
+        let completion = match ready!(self.poll_arrival(cx)) {
+            Ok(arrival) => self.complete(arrival),
             Err(error) => {
-                let at = self
-                    .peer
-                    .lifecycle
-                    .end_began_at()
-                    .unwrap_or_else(Instant::now);
-                return Poll::Ready(CallCompletion {
+                let end_began_at = self.peer.lifecycle.end_began_at();
+                CallCompletion {
                     result: Err(error),
-                    at,
+                    at: end_began_at.unwrap_or_else(Instant::now),
                     returned_err: None,
                     is_negative: false,
-                });
+                }
             }
+        };
+        Poll::Ready(completion)
+    }
+
+    fn complete(&self, arrival: ReceivedAnswer) -> CallCompletion<Vec<u8>> {
+        let completed_at = match arrival.answer {
+            // A crash is reported late, and the errors that it causes in other nodes may overtake
+            // it. So use the time at which the node began to go down.
+            CallAnswer::Down(_) => self.peer.lifecycle.end_began_at().unwrap_or(arrival.at),
+            _ => arrival.at,
         };
 
         let mut returned_err = None;
         let mut is_negative = false;
-        match &answer {
-            CallAnswer::Reply(payload) => {
-                returned_err = answer.describe_failure();
-                is_negative = value::is_negative(payload);
-            }
-            // A crash is reported late, and the errors that it causes in other nodes may overtake
-            // it.
-            CallAnswer::Down(_) => at = self.peer.lifecycle.end_began_at().unwrap_or(at),
-            _ => {}
+        if let CallAnswer::Reply(payload) = &arrival.answer {
+            returned_err = arrival.answer.describe_failure();
+            is_negative = value::is_negative(payload);
         }
-        Poll::Ready(CallCompletion {
-            result: self.answer_to_result(answer),
-            at,
+
+        CallCompletion {
+            result: self.answer_to_result(arrival.answer),
+            at: completed_at,
             returned_err,
             is_negative,
-        })
+        }
     }
 
+    /// Sends the call at the first poll, and then waits for its answer.
     fn poll_arrival(&mut self, cx: &mut Context<'_>) -> Poll<Result<ReceivedAnswer, Error>> {
-        self.send()?;
+        self.send_if_unsent()?;
+
         let arrival = match &mut self.state {
             CallState::Failed(error) => {
-                let polled_again = || {
-                    Error::new(
-                        ErrorKind::Io,
-                        "call",
-                        "the future was polled again after it had failed",
-                    )
-                };
-                return Poll::Ready(Err(error.take().unwrap_or_else(polled_again)));
+                let error = error.take().unwrap_or_else(|| {
+                    let message = "the future was polled again after it had failed";
+                    Error::new(ErrorKind::Io, "call", message)
+                });
+                return Poll::Ready(Err(error));
             }
             // The fallback should never be needed, because every pending call is answered before
             // its sender is dropped.
             CallState::Sent { answer, .. } => ready!(Pin::new(answer).poll(cx))
                 .unwrap_or_else(|_| ReceivedAnswer::now(CallAnswer::TimedOut)),
             CallState::Unsent { .. } | CallState::Done => {
-                let what = "the future was polled after completion";
-                return Poll::Ready(Err(Error::new(ErrorKind::Io, self.operation(), what)));
+                let message = "the future was polled after completion";
+                return Poll::Ready(Err(Error::new(ErrorKind::Io, self.operation(), message)));
             }
         };
         self.state = CallState::Done;
@@ -329,80 +335,74 @@ impl UntypedCall {
     }
 
     fn answer_to_result(&self, answer: CallAnswer) -> Result<Vec<u8>, Error> {
-        Err(match answer {
-            CallAnswer::Reply(payload) => return Ok(payload),
+        match answer {
+            CallAnswer::Reply(payload) => Ok(payload),
             CallAnswer::Panic(mut panic) => {
                 self.peer.record_panic_received(panic.location());
                 node_queries::attach_lazy_backtrace(&self.peer, &mut panic);
-                self.error(ErrorKind::Panic(panic), "")
+                Err(self.error(ErrorKind::Panic(panic), ""))
             }
-            CallAnswer::Raised(exception) => self.error(ErrorKind::Raised(exception), ""),
+            CallAnswer::Raised(exception) => Err(self.error(ErrorKind::Raised(exception), "")),
             CallAnswer::Refused(refusal, text) => {
-                let kind = match refusal {
-                    CallRefusal::Undef => ErrorKind::Undef,
-                    CallRefusal::BadArg => ErrorKind::BadArg,
-                    CallRefusal::TooLarge => ErrorKind::TooLarge,
-                    CallRefusal::Codec => ErrorKind::Codec,
-                    CallRefusal::NotRun => ErrorKind::Io,
-                    CallRefusal::Returned => ErrorKind::Returned,
-                };
                 if refusal == CallRefusal::Returned {
-                    self.peer
-                        .link
-                        .calls
-                        .record_returned_err(self.name.display_name());
+                    self.record_returned_err();
                 }
-                if refusal == CallRefusal::Undef {
-                    let outdated = cargo::outdated_warning(&self.peer.identity.command_line)
-                        .map(|outdated| format!("\n{outdated}"));
-                    self.error(kind, text + &outdated.unwrap_or_default())
-                        .hint(UNDEF_HINT)
-                } else {
-                    self.error(kind, text)
-                }
+                Err(self.refusal_error(refusal, text))
             }
-            CallAnswer::TimedOut => {
-                let error = Error::timeout(self.operation(), self.timeout, "reply")
-                    .on(self.peer.identity.node());
-                let is_stalled = self
-                    .peer
-                    .is_sync_stalled
-                    .as_ref()
-                    .is_some_and(|flag| flag.load(Ordering::Relaxed));
-                let fault = self
-                    .peer
-                    .pause
-                    .is_paused()
-                    .then_some(PAUSED_HINT)
-                    .or(is_stalled.then_some(STALLED_SYNC_HINT));
-                let error = if fault.is_some() {
-                    error
-                } else {
-                    error.timeout_hint(STILL_RUNNING_HINT)
-                };
-                let network = address::loopback_hint(&self.peer)
-                    .map(|it| format!("if it waits for another node: {it}"));
-                let hints: Vec<String> = fault
-                    .map(str::to_owned)
-                    .into_iter()
-                    .chain(network)
-                    .collect();
-                let error = if hints.is_empty() {
-                    error
-                } else {
-                    error.hint(hints.join("\n"))
-                };
-                error.output(self.peer.console.last_lines())
-            }
+            CallAnswer::TimedOut => Err(self.timeout_error()),
             CallAnswer::Down(reason) => {
                 self.peer.observe(Observation::Error);
-                let what = format!("the node went down: {}", self.peer.explain(&reason));
-                self.error(ErrorKind::NoConnection(Some(reason)), what)
+                let message = format!("the node went down: {}", self.peer.explain(&reason));
+                Err(self.error(ErrorKind::NoConnection(Some(reason)), message))
             }
-        })
+        }
     }
 
-    fn decode_error(&self, length: usize, wanted: &str, problem: &str) -> Error {
+    fn refusal_error(&self, refusal: CallRefusal, text: String) -> Error {
+        match refusal {
+            CallRefusal::Undef => {
+                let text = match cargo::outdated_warning(&self.peer.identity.command_line) {
+                    Some(outdated) => format!("{text}\n{outdated}"),
+                    None => text,
+                };
+                self.error(ErrorKind::Undef, text).hint(UNDEF_HINT)
+            }
+            CallRefusal::BadArg => self.error(ErrorKind::BadArg, text),
+            CallRefusal::TooLarge => self.error(ErrorKind::TooLarge, text),
+            CallRefusal::Codec => self.error(ErrorKind::Codec, text),
+            CallRefusal::NotRun => self.error(ErrorKind::Io, text),
+            CallRefusal::Returned => self.error(ErrorKind::Returned, text),
+        }
+    }
+
+    fn timeout_error(&self) -> Error {
+        let peer = &self.peer;
+        let mut error =
+            Error::timeout(self.operation(), self.timeout, "reply").on(peer.identity.node());
+        let is_sync_stalled = peer
+            .is_sync_stalled
+            .as_ref()
+            .is_some_and(|flag| flag.load(Ordering::Relaxed));
+
+        let mut hints = Vec::new();
+        if peer.pause.is_paused() {
+            hints.push(PAUSED_HINT.to_owned());
+        } else if is_sync_stalled {
+            hints.push(STALLED_SYNC_HINT.to_owned());
+        } else {
+            error = error.timeout_hint(STILL_RUNNING_HINT);
+        }
+        if let Some(loopback_hint) = address::loopback_hint(peer) {
+            hints.push(format!("if it waits for another node: {loopback_hint}"));
+        }
+
+        if !hints.is_empty() {
+            error = error.hint(hints.join("\n"));
+        }
+        error.output(peer.console.last_lines())
+    }
+
+    fn decode_error(&self, length: usize, type_name: &str, problem: &str) -> Error {
         let bytes = if length == 1 {
             "1 byte".to_owned()
         } else {
@@ -410,7 +410,7 @@ impl UntypedCall {
         };
         self.error(
             ErrorKind::Codec,
-            format!("cannot decode the reply of {bytes} as `{wanted}`: {problem}"),
+            format!("cannot decode the reply of {bytes} as `{type_name}`: {problem}"),
         )
     }
 }
@@ -429,7 +429,8 @@ impl Drop for UntypedCall {
         let CallState::Sent { seq, answer } = &mut self.state else {
             return;
         };
-        // From now on, an answer stays with the I/O thread.
+
+        // Close the channel first, so that the I/O thread handles an answer that arrives later.
         answer.close();
         match answer.try_recv() {
             Ok(arrival) if self.caller == CallerKind::Test => {

@@ -52,11 +52,11 @@ impl<R> Future for CallAll<R> {
     type Output = Result<Vec<R>, Error>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let mut all = ready!(self.0.poll(cx));
-        if all.iter().any(|call| call.outcome.result.is_err()) {
-            all = vec![first_failure(all)];
+        let mut calls = ready!(self.0.poll(cx));
+        if calls.iter().any(|call| call.outcome.result.is_err()) {
+            calls = vec![first_failure(calls)];
         }
-        Poll::Ready(self.0.deliver_results(all))
+        Poll::Ready(self.0.deliver_results(calls))
     }
 }
 
@@ -64,12 +64,12 @@ impl<R> Future for TryCallAll<R> {
     type Output = Vec<Result<R, Error>>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let all = ready!(self.0.poll(cx));
-        Poll::Ready(self.0.deliver_results(all))
+        let calls = ready!(self.0.poll(cx));
+        Poll::Ready(self.0.deliver_results(calls))
     }
 }
 
-/// What both futures share.
+/// The calls of one function on several nodes. [`CallAll`] and [`TryCallAll`] both wrap this type.
 pub(crate) struct CallBatch<R> {
     /// The peers that have not been called yet. A restart before the first poll replaces their
     /// processes.
@@ -97,6 +97,7 @@ impl<R: serde::Serialize + serde::de::DeserializeOwned> CallBatch<R> {
     ) -> Self {
         let mut arguments = Vec::new();
         let encoded = F::encode(args, &mut arguments);
+
         Self {
             peers,
             function: type_name::<F>(),
@@ -136,21 +137,26 @@ impl<R> CallBatch<R> {
             return Poll::Pending;
         }
 
-        let all = self.take_ended();
-        let negative = all.iter().filter(|ended| ended.outcome.is_negative).count();
-        poll_result::record_negative_answers::<R>(negative, all.len());
-        Poll::Ready(all)
+        let calls = self.take_ended();
+        let negative_count = calls
+            .iter()
+            .filter(|ended| ended.outcome.is_negative)
+            .count();
+        poll_result::record_negative_answers::<R>(negative_count, calls.len());
+        Poll::Ready(calls)
     }
 
     fn call_to(&self, handle: &PeerHandle) -> Call<R> {
         let peer = handle.current();
-        let frame = send::encode_typed_call(&peer, self.function, &|out| {
-            buffers::extend(out, self.arguments.as_ref().map_err(ValueError::clone)?);
+        let encoded = send::encode_typed_call(&peer, self.function, &|out| {
+            let arguments = self.arguments.as_ref().map_err(ValueError::clone)?;
+            buffers::extend(out, arguments);
             Ok(())
         });
-        Call::new(peer, CallName::new(self.function), frame, self.decode).timeout(self.timeout)
+        Call::new(peer, CallName::new(self.function), encoded, self.decode).timeout(self.timeout)
     }
 
+    /// Returns the calls that have ended, and drops the others.
     fn take_ended(&mut self) -> Vec<EndedCall<R>> {
         self.sent
             .drain(..)
@@ -163,8 +169,9 @@ impl<R> CallBatch<R> {
             .collect()
     }
 
-    fn deliver_results<C: FromIterator<Result<R, Error>>>(&self, all: Vec<EndedCall<R>>) -> C {
-        all.into_iter()
+    fn deliver_results<C: FromIterator<Result<R, Error>>>(&self, calls: Vec<EndedCall<R>>) -> C {
+        calls
+            .into_iter()
             .map(|ended| ended.call.deliver_result(ended.outcome, self.created_in))
             .collect()
     }

@@ -1,4 +1,12 @@
 //! Reads the frames and the console text that one peer sends.
+//!
+//! The control connection is a pair of pipes, or a socket that the node opens. Its first frame is
+//! the node's hello, which has the token of the boot specification. Its last frame is `Bye`, and
+//! what follows that frame is console text. A pipe may also have such text before the first frame.
+//!
+//! Each stream has a reader task on the I/O thread. A reader completes calls and delivers messages
+//! itself. It passes what concerns the life of the peer to the control task, as a
+//! [`ConnectionEvent`].
 
 use std::collections::BTreeSet;
 use std::io;
@@ -36,6 +44,8 @@ use crate::verdicts::owner::PeerEvent;
 /// This is more than a pipe or a socket can buffer.
 const MAX_DRAIN_BYTES: usize = 8 << 20;
 
+const CONSOLE_BUFFER_BYTES: usize = 8 << 10;
+
 #[derive(Debug)]
 pub(crate) enum ConnectionEvent {
     Hello,
@@ -69,40 +79,40 @@ type MessageInterceptor = fn(&ConnectionContext, &ToOrigin<'_>, &[u8]) -> bool;
 
 impl ConnectionContext {
     /// Attaches the origin's ends of the peer's pipes, and sends the boot specification as the
-    /// first frame.
+    /// first frame. `frames` is `None` if the control connection does not use the pipes.
     pub(crate) fn attach(
         self,
         stdin: OwnedFd,
         frames: Option<OwnedFd>,
         console: Option<OwnedFd>,
         listener: Option<ControlListener>,
-        boot: &[u8],
+        boot_frame: &[u8],
         tasks: &mut Vec<JoinHandle<()>>,
     ) -> io::Result<()> {
         self.spawn_console_reader(console, tasks)?;
-        let Some(frames) = frames else {
+
+        if let Some(frames) = frames {
+            self.peer.link.outbox.open(stdin)?;
+            self.peer.link.outbox.send(boot_frame);
+
+            let reader = FrameReader {
+                stream: FrameStream::text_then_frames(self.peer.link.frame_limit),
+                reader: AsyncFdReader::new(frames)?,
+                context: self,
+            };
+            tasks.push(io_thread::spawn(reader.run()));
+        } else {
             // The pipe is empty, so one write sends the whole frame. `EPIPE` means that the process
             // has exited. Ignore that error, because the exit status is more informative.
-            match rustix::io::write(&stdin, boot) {
+            match rustix::io::write(&stdin, boot_frame) {
                 Ok(_) | Err(rustix::io::Errno::PIPE) => {}
                 Err(error) => return Err(error.into()),
             }
+
             if let Some(listener) = listener {
                 tasks.push(io_thread::spawn(self.accept_and_read(listener)));
             }
-            return Ok(());
-        };
-        self.peer.link.outbox.open(stdin)?;
-        self.peer.link.outbox.send(boot);
-        let stream = FrameStream::text_then_frames(self.peer.link.frame_limit);
-        tasks.push(io_thread::spawn(
-            FrameReader {
-                reader: AsyncFdReader::new(frames)?,
-                stream,
-                context: self,
-            }
-            .run(),
-        ));
+        }
         Ok(())
     }
 
@@ -113,11 +123,10 @@ impl ConnectionContext {
         tasks: &mut Vec<JoinHandle<()>>,
     ) -> io::Result<()> {
         if let Some(console) = console {
-            let (peer, console) = (Arc::clone(&self.peer), AsyncFdReader::new(console)?);
             let relay = read_console(
-                peer,
+                Arc::clone(&self.peer),
                 OutputSource::Console,
-                console,
+                AsyncFdReader::new(console)?,
                 self.process_exited.clone(),
                 |_| {},
             );
@@ -127,31 +136,36 @@ impl ConnectionContext {
     }
 
     async fn accept_and_read(self, listener: ControlListener) {
-        let mut ending = self.process_exited.clone();
-        let caller = tokio::select! {
-            caller = listener.accept(self.token, self.peer.link.frame_limit) => caller,
-            () = io_thread::wait_until_set(&mut ending) => return,
+        let mut process_exited = self.process_exited.clone();
+        let accepted = tokio::select! {
+            accepted = listener.accept(self.token, self.peer.link.frame_limit) => accepted,
+            () = io_thread::wait_until_set(&mut process_exited) => return,
         };
         let AcceptedConnection {
             reader,
             write,
             stream,
             hello,
-        } = match caller {
-            Ok(caller) => caller,
-            Err(failed) => return self.report_read_error(&failed.error),
+        } = match accepted {
+            Ok(connection) => connection,
+            Err(failure) => {
+                self.report_read_error(&failure.error);
+                return;
+            }
         };
+
         if let Err(error) = self.peer.link.outbox.open(write) {
-            return self.report_read_error(&error);
+            self.report_read_error(&error);
+            return;
         }
         self.handle_hello(hello);
-        FrameReader {
+
+        let frame_reader = FrameReader {
             reader,
             stream,
             context: self,
-        }
-        .run()
-        .await;
+        };
+        frame_reader.run().await;
     }
 
     pub(crate) fn report(&self, event: ConnectionEvent) {
@@ -161,9 +175,8 @@ impl ConnectionContext {
 
     /// Reports that the origin cannot read the connection.
     pub(crate) fn report_read_error(&self, error: &io::Error) {
-        self.report(ConnectionEvent::Ended(Some(Reason::Unheard(
-            error.to_string(),
-        ))));
+        let reason = Reason::Unheard(error.to_string());
+        self.report(ConnectionEvent::Ended(Some(reason)));
     }
 
     fn handle_hello(&self, hello: NodeHello) {
@@ -182,50 +195,52 @@ impl FrameReader {
     /// Handles incoming data until the connection closes, or until the process has exited and all
     /// remaining data is handled.
     pub(crate) async fn run(mut self) {
-        let mut ending = self.context.process_exited.clone();
+        let result = self.read_to_end().await;
+        if result.is_ok() {
+            let text = self.stream.take_remaining_text();
+            forward_output(&self.context.peer, OutputSource::Console, text);
+        }
+        self.context.report(ConnectionEvent::Ended(result.err()));
+    }
+
+    /// Fails only if the peer violates the protocol. A failed read counts as the end of the stream.
+    async fn read_to_end(&mut self) -> Result<(), Reason> {
+        let mut process_exited = self.context.process_exited.clone();
         // Create this future outside the loop, to avoid registering and removing a waiter for every
         // message.
-        let mut ended = pin!(io_thread::wait_until_set(&mut ending));
-        let mut is_full = false;
-        let why = loop {
-            match self.handle_buffered() {
-                Ok(NextRead::ControlTask) => {
-                    tokio::task::yield_now().await;
-                    continue;
-                }
-                Ok(_) => {}
-                Err(reason) => break Some(reason),
+        let mut exit = pin!(io_thread::wait_until_set(&mut process_exited));
+
+        let mut has_filled_buffer = false;
+        loop {
+            let next = self.handle_buffered()?;
+            if next == NextRead::ControlTask {
+                tokio::task::yield_now().await;
+                continue;
             }
+
             // Wake the callers before acknowledging the data. The acknowledgement sends a packet,
             // which would delay them.
             if self.stream.sender_awaits_acks() {
                 self.reader.acknowledge();
             }
             // Yield, so that a peer that sends continuously cannot monopolize the I/O thread.
-            if is_full {
+            if has_filled_buffer {
                 tokio::task::yield_now().await;
             }
-            let room = self.stream.unfilled_mut().len();
-            tokio::select! {
+
+            let free_bytes = self.stream.unfilled_mut().len();
+            let read = tokio::select! {
                 biased;
-                () = &mut ended => break self.drain().err(),
-                read = self.reader.read(self.stream.unfilled_mut()) => match read {
-                    Ok(bytes) if bytes > 0 => {
-                        is_full = bytes == room;
-                        self.stream.mark_filled(bytes);
-                    }
-                    _ => break None,
-                },
-            }
-        };
-        if why.is_none() {
-            forward_output(
-                &self.context.peer,
-                OutputSource::Console,
-                self.stream.take_remaining_text(),
-            );
+                () = &mut exit => return self.drain(),
+                read = self.reader.read(self.stream.unfilled_mut()) => read,
+            };
+            let length = match read {
+                Ok(0) | Err(_) => return Ok(()),
+                Ok(length) => length,
+            };
+            has_filled_buffer = length == free_bytes;
+            self.stream.mark_filled(length);
         }
-        self.context.report(ConnectionEvent::Ended(why));
     }
 
     /// Reads the data that has already arrived. Does not wait for the end of the stream, because a
@@ -237,29 +252,35 @@ impl FrameReader {
         {
             drained += bytes;
             self.stream.mark_filled(bytes);
-            while self.handle_buffered()? == NextRead::ControlTask {}
+
+            // The process has exited, so go on without yielding to the control task.
+            loop {
+                let next = self.handle_buffered()?;
+                if next != NextRead::ControlTask {
+                    break;
+                }
+            }
         }
         Ok(())
     }
 
+    /// Handles the buffered data until more is needed, or until the control task must run.
     fn handle_buffered(&mut self) -> Result<NextRead, Reason> {
         let context = &self.context;
         context.has_received_data.store(true, Ordering::Relaxed);
         context.peer.link.outbox.on_data_received();
+
         loop {
-            let item = self
-                .stream
-                .next()
-                .map_err(|problem| Reason::Protocol(problem.to_string()))?;
+            let item = self.stream.next().map_err(protocol_error)?;
             match item {
                 None => return Ok(NextRead::Frames),
                 Some(StreamItem::Console(text)) => {
                     forward_output(&context.peer, OutputSource::Console, text)
                 }
                 Some(StreamItem::Frame(frame)) if context.peer.link.hello.get().is_none() => {
-                    context.handle_hello(
-                        handshake::read_hello(frame, &context.token).map_err(Reason::Protocol)?,
-                    );
+                    let hello =
+                        handshake::read_hello(frame, &context.token).map_err(Reason::Protocol)?;
+                    context.handle_hello(hello);
                 }
                 Some(StreamItem::Frame(frame)) => match handle_frame(context, frame)? {
                     NextRead::Frames => {}
@@ -297,20 +318,21 @@ pub(crate) fn record_hello(peer: &Incarnation, hello: NodeHello) {
     if peer.process.has_descendant(hello.os_pid) {
         *peer.link.pid_behind_prefix.lock() = Some(hello.os_pid);
     }
+
     // This cannot fail, because a second hello is rejected as a protocol error.
     let _ = peer.link.hello.set(hello);
 }
 
 /// Completes the call number `seq` with `answer`.
 pub(crate) fn complete_call(peer: &Incarnation, seq: u64, answer: CallAnswer) {
-    let Some((mut call, is_kept)) = peer.link.calls.remove(seq) else {
+    let Some((mut call, belongs_in_timeline)) = peer.link.calls.remove(seq) else {
         return;
     };
 
     // Record the call before its caller wakes, because the timeline ends when that caller fails its
     // test.
     let error = answer.describe_failure().map(|text| one_line(&text));
-    if is_kept || error.is_some() {
+    if belongs_in_timeline || error.is_some() {
         peer.activities.add_with_error(
             ActivityKind::Call,
             call.name.display_name(),
@@ -318,17 +340,20 @@ pub(crate) fn complete_call(peer: &Incarnation, seq: u64, answer: CallAnswer) {
             error,
         );
     }
-    if let Some(unheard) = call.send_answer(answer) {
-        lost_errors::record_abandoned_answer(peer, &call.name, &unheard);
+
+    if let Some(abandoned) = call.send_answer(answer) {
+        lost_errors::record_abandoned_answer(peer, &call.name, &abandoned);
     }
 }
 
 /// Forwards output to the console. The output may contain a crash notice, which means that the node
 /// is crashing and is waiting to be inspected. In that case, copies the node's stack first.
 fn forward_output(peer: &Incarnation, source: OutputSource, bytes: &[u8]) {
-    let Some((line, notice)) = CrashNotice::find(bytes) else {
-        return peer.console.print(source, bytes);
+    let Some((notice_range, notice)) = CrashNotice::find(bytes) else {
+        peer.console.print(source, bytes);
+        return;
     };
+
     peer.crash_site
         .capture_stack(peer.identity.os_pid(), notice);
     // The send fails if the connection is closed. The node then stops waiting after a while and
@@ -336,8 +361,13 @@ fn forward_output(peer: &Incarnation, source: OutputSource, bytes: &[u8]) {
     peer.link
         .outbox
         .send(&message::to_frame(&ToPeer::CrashSeen));
-    peer.console.print(source, &bytes[..line.start]);
-    peer.console.print(source, &bytes[line.end..]);
+
+    peer.console.print(source, &bytes[..notice_range.start]);
+    peer.console.print(source, &bytes[notice_range.end..]);
+}
+
+fn protocol_error(problem: impl ToString) -> Reason {
+    Reason::Protocol(problem.to_string())
 }
 
 fn handle_frame(context: &ConnectionContext, frame: &[u8]) -> Result<NextRead, Reason> {
@@ -348,14 +378,24 @@ fn handle_frame(context: &ConnectionContext, frame: &[u8]) -> Result<NextRead, R
         complete_call(peer, seq, CallAnswer::Panic(panic));
         return Ok(NextRead::Frames);
     }
-    let (message, payload) = message::decode::<ToOrigin<'_>>(frame)
-        .map_err(|problem| Reason::Protocol(problem.to_string()))?;
-    if context
-        .intercept
-        .is_some_and(|intercept| intercept(context, &message, payload))
-    {
-        return Ok(NextRead::Frames);
+
+    let (message, payload) = message::decode::<ToOrigin<'_>>(frame).map_err(protocol_error)?;
+    if let Some(intercept) = context.intercept {
+        let is_handled = intercept(context, &message, payload);
+        if is_handled {
+            return Ok(NextRead::Frames);
+        }
     }
+
+    handle_message(context, message, payload)
+}
+
+fn handle_message(
+    context: &ConnectionContext,
+    message: ToOrigin<'_>,
+    payload: &[u8],
+) -> Result<NextRead, Reason> {
+    let peer = &context.peer;
     match message {
         ToOrigin::Reply { seq } => {
             complete_call(peer, seq, CallAnswer::Reply(buffers::copy(payload)))
@@ -365,18 +405,7 @@ fn handle_frame(context: &ConnectionContext, frame: &[u8]) -> Result<NextRead, R
             complete_call(peer, seq, CallAnswer::Refused(refusal, text.to_owned()))
         }
         ToOrigin::Message { to, .. } if to.name() == NestedPeerCrash::MAILBOX => {
-            let (all, own) = (
-                codec::from_postcard(payload)
-                    .map_err(|error| Reason::Protocol(error.to_string()))?,
-                &peer.identity,
-            );
-            peer.incidents().set_nested_crashes(
-                &own.name,
-                own.spawned_at,
-                own.options.given.crashes,
-                all,
-            );
-            peer.notify_owner(PeerEvent::VerdictMayChange);
+            record_nested_crashes(peer, payload)?;
         }
         ToOrigin::Message {
             to,
@@ -426,46 +455,71 @@ fn handle_frame(context: &ConnectionContext, frame: &[u8]) -> Result<NextRead, R
     Ok(NextRead::Frames)
 }
 
+/// Records the list of unnoticed crashes among the peers that this node has started.
+fn record_nested_crashes(peer: &Incarnation, payload: &[u8]) -> Result<(), Reason> {
+    let unnoticed = codec::from_postcard(payload).map_err(protocol_error)?;
+
+    let identity = &peer.identity;
+    peer.incidents().set_nested_crashes(
+        &identity.name,
+        identity.spawned_at,
+        identity.options.given.crashes,
+        unnoticed,
+    );
+    peer.notify_owner(PeerEvent::VerdictMayChange);
+    Ok(())
+}
+
 /// Relays a peer's console output until the pipe closes, or until the process has exited and the
-/// remaining output is read. `seen` is called with the output that is read before the process
-/// exits.
+/// remaining output is read. `on_output` is called with the bytes of each read.
 pub(crate) async fn read_console(
     peer: Arc<Incarnation>,
     source: OutputSource,
     reader: AsyncFdReader,
-    mut ending: watch::Receiver<bool>,
-    mut seen: impl FnMut(&[u8]) + Send,
+    mut process_exited: watch::Receiver<bool>,
+    mut on_output: impl FnMut(&[u8]) + Send,
 ) {
-    let (mut buffer, mut joiner) = (vec![0; 8 << 10], NoticeJoiner::default());
+    let mut buffer = vec![0; CONSOLE_BUFFER_BYTES];
+    // A crash notice may be split between two reads.
+    let mut joiner = NoticeJoiner::default();
+
     loop {
-        let bytes = tokio::select! {
+        let read = tokio::select! {
             biased;
-            () = io_thread::wait_until_set(&mut ending) => break,
-            read = reader.read(&mut buffer) => match read {
-                Ok(bytes) if bytes > 0 => bytes,
-                _ => {
-                    peer.console.print(source, joiner.rest());
-                    peer.link.probe.lock().on_console_closed();
-                    return exit_detection::probe_link(&peer);
-                }
-            },
+            () = io_thread::wait_until_set(&mut process_exited) => break,
+            read = reader.read(&mut buffer) => read,
         };
-        forward_output(&peer, source, &joiner.push(&buffer[..bytes]));
-        seen(&buffer[..bytes]);
+        let length = match read {
+            Ok(0) | Err(_) => {
+                peer.console.print(source, joiner.rest());
+                peer.link.probe.lock().on_console_closed();
+                exit_detection::probe_link(&peer);
+                return;
+            }
+            Ok(length) => length,
+        };
+
+        forward_output(&peer, source, &joiner.push(&buffer[..length]));
+        on_output(&buffer[..length]);
+
         // Yield, so that a peer that prints continuously cannot monopolize the I/O thread.
-        if bytes == buffer.len() {
+        if length == buffer.len() {
             tokio::task::yield_now().await;
         }
     }
+
+    // The process has exited, but a child may keep the pipe open. So read only what has arrived.
     let mut drained = 0;
     while drained < MAX_DRAIN_BYTES
-        && let TryReadOutcome::Bytes(bytes) = reader.try_read(&mut buffer)
+        && let TryReadOutcome::Bytes(length) = reader.try_read(&mut buffer)
     {
-        forward_output(&peer, source, &joiner.push(&buffer[..bytes]));
-        seen(&buffer[..bytes]);
+        forward_output(&peer, source, &joiner.push(&buffer[..length]));
+        on_output(&buffer[..length]);
+        // A short read counts as a full one, which also limits the number of reads.
         drained += buffer.len();
     }
     peer.console.print(source, joiner.rest());
+
     if drained >= MAX_DRAIN_BYTES {
         peer.console.note(
             "a process that left the node's process group is still printing; its output is no \

@@ -48,29 +48,28 @@ impl<R> EndedCall<R> {
 
 /// Returns the call that failed first, with the other failures added to its error. At least one
 /// call must have failed.
-pub(super) fn first_failure<R>(mut all: Vec<EndedCall<R>>) -> EndedCall<R> {
+pub(super) fn first_failure<R>(mut calls: Vec<EndedCall<R>>) -> EndedCall<R> {
     // An `Err` that a function returns as its value may be only data, but it can explain why the
     // other nodes hang.
-    if !all.iter().any(EndedCall::has_definite_error) {
-        for EndedCall { call, outcome } in &mut all {
+    if !calls.iter().any(EndedCall::has_definite_error) {
+        for EndedCall { call, outcome } in &mut calls {
             if let Some(text) = &outcome.returned_err {
                 outcome.result = Err(call.returned_error(text));
             }
         }
     }
 
-    let failed = all
+    let position = calls
         .iter()
         .enumerate()
-        .filter(|(_, ended)| ended.outcome.result.is_err());
-    let position = failed
+        .filter(|(_, ended)| ended.outcome.result.is_err())
         .min_by_key(|(_, ended)| ended.outcome.at)
         .map_or(0, |(position, _)| position);
-    let leading_panics = record_panics(&all, &all[position]);
-    let mut first = all.remove(position);
+    let leading_panics = record_panics(&calls, &calls[position]);
+    let mut first = calls.remove(position);
 
     if let Err(mut error) = first.outcome.result {
-        for other in &all {
+        for other in &calls {
             if let Some(text) = other.failure_text() {
                 let node = other.call.peer().identity.node();
                 error = error.note(&format!("also on node `{node}`: {}", one_line(&text)));
@@ -84,35 +83,37 @@ pub(super) fn first_failure<R>(mut all: Vec<EndedCall<R>>) -> EndedCall<R> {
 
 /// Makes incidents of the panics, unless a panic at one source location is all that went wrong. A
 /// test that expects the error of one node would otherwise miss the panic of another.
-fn record_panics<R>(all: &[EndedCall<R>], first: &EndedCall<R>) -> LeadingPanics {
-    let mut leading = LeadingPanics(Vec::new());
-    if all
+fn record_panics<R>(calls: &[EndedCall<R>], first: &EndedCall<R>) -> LeadingPanics {
+    let is_one_panic = calls
         .iter()
         .filter(|ended| ended.has_definite_error())
-        .all(|ended| ended.has_same_panic(first))
-    {
-        return leading;
+        .all(|ended| ended.has_same_panic(first));
+    if is_one_panic {
+        return LeadingPanics(Vec::new());
     }
 
-    for ended in all.iter().filter(|ended| ended.panic_location().is_some()) {
-        let Some(failure) = ended.call.error_if_lost(&ended.outcome) else {
+    let mut leading = Vec::new();
+    for ended in calls
+        .iter()
+        .filter(|ended| ended.panic_location().is_some())
+    {
+        let Some(mut failure) = ended.call.error_if_lost(&ended.outcome) else {
             continue;
         };
-        let incident = lost_errors::record(
-            ended.call.peer(),
-            LostError {
-                kind: LostErrorKind::ListedPanic,
-                ..failure
-            },
-        );
-        if ended.has_same_panic(first) {
-            leading.0.extend(incident);
+        failure.kind = LostErrorKind::ListedPanic;
+
+        let recorded = lost_errors::record(ended.call.peer(), failure);
+        if let Some(panic) = recorded
+            && ended.has_same_panic(first)
+        {
+            leading.push(panic);
         }
     }
-    leading
+    LeadingPanics(leading)
 }
 
-/// The panics that the test receives by asking the error for its panic.
+/// The panics at the source location of the first failure. All of them count as received once the
+/// test asks the combined error for its panic.
 struct LeadingPanics(Vec<Arc<LostError>>);
 
 impl ErrorWatcher for LeadingPanics {

@@ -10,36 +10,38 @@ use tokio::time::MissedTickBehavior;
 use super::connection::ConnectionEvent;
 use crate::state::incarnation::Incarnation;
 
+/// Pings the peer periodically, and reports to `events` if it stays silent for too long. The reader
+/// of the connection sets `has_received_data`.
 pub(crate) async fn send_heartbeats(
     peer: &Incarnation,
-    needed: bool,
-    heard: &AtomicBool,
+    has_received_data: &AtomicBool,
     events: &mpsc::UnboundedSender<ConnectionEvent>,
 ) {
-    if !needed {
-        return;
-    }
-    let mut beat = tokio::time::interval(heartbeat_interval());
+    let mut interval = tokio::time::interval(heartbeat_interval());
     // If the origin itself was suspended, `Delay` leaves time to read pending data before the next
     // heartbeat.
-    beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
     let mut missed = 0;
     loop {
-        beat.tick().await;
+        interval.tick().await;
         if peer.link.hello.get().is_none() {
             continue;
         }
+
+        let has_answered = has_received_data.swap(false, Ordering::Relaxed);
         // A paused peer cannot answer.
-        missed = if heard.swap(false, Ordering::Relaxed) || peer.pause.is_paused() {
-            0
+        if has_answered || peer.pause.is_paused() {
+            missed = 0;
         } else {
-            missed + 1
-        };
+            missed += 1;
+        }
         if missed >= MAX_MISSED_HEARTBEATS {
             // The send fails if the control process has already finished.
             let _ = events.send(ConnectionEvent::HeartbeatsMissed);
             return;
         }
+
         peer.link.probe.lock().on_ping_sent();
         peer.link.outbox.send(&message::to_frame(&ToPeer::Ping));
     }

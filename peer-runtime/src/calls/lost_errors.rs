@@ -13,32 +13,32 @@ use crate::verdicts::incident::Incident;
 use crate::verdicts::lost_error::{ErrorReceipt, LostError, LostErrorKind};
 use crate::verdicts::owner::PeerEvent;
 
-/// The node has reported that a cast has failed, or that it has lost a message.
+/// Records the node's report that a cast has failed, or that it has lost a message.
 pub(super) fn record_from_node(peer: &Incarnation, text: &str) {
     record(peer, LostError::new(LostErrorKind::Error, text));
     peer.console.note(text);
 }
 
-/// A cast or a message could not be sent to the peer.
+/// Records that a cast or a message could not be sent to the peer.
 pub(crate) fn record_unsent(peer: &Incarnation, error: &Error) {
     let status = peer.lifecycle.status();
     let is_down = error.is_noconnection() && status.state != PeerState::Booting;
     let is_ended_by_test = status.is_stopping
         || peer.lifecycle.exit_allowance.is_allowed()
         || peer.lifecycle.has_allowed_exit();
-    if !(is_down && is_ended_by_test) {
-        let kind = if is_down {
-            LostErrorKind::NodeDown
-        } else {
-            LostErrorKind::Error
-        };
-        record(peer, LostError::new(kind, &error.unwatched_summary()));
+
+    let lost_error = |kind| LostError::new(kind, &error.unwatched_summary());
+    if !is_down {
+        record(peer, lost_error(LostErrorKind::Error));
+    } else if !is_ended_by_test {
+        record(peer, lost_error(LostErrorKind::NodeDown));
     }
+
     peer.console
         .note(&error.clone().without_output().to_string());
 }
 
-/// A message of the peer has not reached an open mailbox.
+/// Records that a message of the peer has not reached an open mailbox.
 pub(super) fn record_undelivered(peer: &Incarnation, problem: &DeliveryProblem) {
     let text = problem.to_string();
     // A node that has outlived its test may go on sending to it.
@@ -49,16 +49,18 @@ pub(super) fn record_undelivered(peer: &Incarnation, problem: &DeliveryProblem) 
     peer.notify_owner(PeerEvent::Note(&text));
 }
 
-/// The caller has stopped waiting for this answer.
+/// Records the failure, if any, in an answer for which the caller has stopped waiting.
 pub(super) fn record_abandoned_answer(
     peer: &Incarnation,
     name: &CallName,
     arrival: &ReceivedAnswer,
 ) {
     // The node has printed its panic, which is an incident already.
-    if !matches!(arrival.answer, CallAnswer::Panic(_))
-        && let Some(failure) = arrival.answer.describe_failure()
-    {
+    if matches!(arrival.answer, CallAnswer::Panic(_)) {
+        return;
+    }
+
+    if let Some(failure) = arrival.answer.describe_failure() {
         record(peer, from_call_failure(name, &failure, arrival.at));
     }
 }
@@ -87,13 +89,11 @@ pub(super) fn from_call_error(error: &Error, at: Instant) -> Option<LostError> {
     })
 }
 
-/// Adds the error to the incidents, unless the test had begun to end the peer before it.
+/// Adds the error to the incidents. Returns `None`, and records nothing, if the test had begun to
+/// end the peer before the error.
 pub(super) fn record(peer: &Incarnation, lost: LostError) -> Option<Arc<LostError>> {
-    if peer
-        .lifecycle
-        .end_requested_at
-        .get()
-        .is_some_and(|request| *request <= lost.at)
+    if let Some(requested_at) = peer.lifecycle.end_requested_at.get()
+        && *requested_at <= lost.at
     {
         return None;
     }
@@ -105,6 +105,7 @@ pub(super) fn record(peer: &Incarnation, lost: LostError) -> Option<Arc<LostErro
         ..lost
     });
     peer.incidents().add(Incident::Lost(Arc::clone(&lost)));
+
     if lost.kind == LostErrorKind::Error && lost.receipt() == ErrorReceipt::Lost {
         peer.notify_owner(PeerEvent::Lost(&lost));
     }

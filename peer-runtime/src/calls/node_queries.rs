@@ -1,6 +1,8 @@
-//! Backtraces of panics in a node. The origin fetches a backtrace from the node only when the
-//! backtrace is first read. Before stopping the node, the origin fetches every backtrace that may
-//! still be read.
+//! The queries that the origin sends to a Rust node for its errors and reports: backtraces, stacks,
+//! and the locations at which async functions wait.
+//!
+//! The origin fetches the backtrace of a panic only when the backtrace is first read. Before
+//! stopping the node, the origin fetches every backtrace that may still be read.
 
 use std::sync::{Arc, LazyLock};
 
@@ -18,26 +20,22 @@ use crate::state::incarnation::Incarnation;
 
 /// Makes `panic` fetch its backtrace on demand from the peer that reported the panic.
 pub fn attach_lazy_backtrace(peer: &Arc<Incarnation>, panic: &mut RemotePanic) {
-    let of = Arc::downgrade(peer);
-    let backtrace = panic.fetch_with(move |number| {
-        of.upgrade()
-            .map(|peer| fetch_with_default_timeout(&peer, number))
-            .unwrap_or_default()
+    let weak_peer = Arc::downgrade(peer);
+    let backtrace = panic.fetch_with(move |panic_number| match weak_peer.upgrade() {
+        Some(peer) => fetch_backtrace(&peer, panic_number, Deadline::after(BACKTRACE_TIMEOUT)),
+        None => String::new(),
     });
-    let mut all = peer.link.backtraces.lock();
-    all.retain(|backtrace| backtrace.strong_count() > 0);
-    all.extend(backtrace);
-}
 
-fn fetch_with_default_timeout(peer: &Incarnation, panic: u64) -> String {
-    fetch_backtrace(peer, panic, Deadline::after(BACKTRACE_TIMEOUT))
+    let mut backtraces = peer.link.backtraces.lock();
+    backtraces.retain(|backtrace| backtrace.strong_count() > 0);
+    backtraces.extend(backtrace);
 }
 
 /// Asks the peer for the backtrace of a panic, as returned by
 /// [`backtrace`](crate::diag::panic::backtrace).
 pub(crate) fn fetch_backtrace(peer: &Incarnation, panic: u64, deadline: Deadline) -> String {
-    let found = query_node(peer, deadline, &|seq| ToPeer::Backtrace { seq, panic });
-    String::from_utf8_lossy(&found).into_owned()
+    let reply = query_node(peer, deadline, &|seq| ToPeer::Backtrace { seq, panic });
+    String::from_utf8_lossy(&reply).into_owned()
 }
 
 /// Asks the peer where its running async functions are waiting. Returns the name and the source
@@ -46,20 +44,20 @@ pub(crate) fn fetch_await_locations(
     peer: &Incarnation,
     deadline: Deadline,
 ) -> Vec<(String, String)> {
-    codec::from_postcard(&query_node(peer, deadline, &|seq| ToPeer::AwaitLocations {
-        seq,
-    }))
-    .unwrap_or_default()
+    let reply = query_node(peer, deadline, &|seq| ToPeer::AwaitLocations { seq });
+    codec::from_postcard(&reply).unwrap_or_default()
 }
 
 /// Asks the node to copy the stacks of all its threads and send them to the origin.
 pub(crate) fn fetch_stacks(peer: &Incarnation, deadline: Deadline) -> Option<ProcessStackCopy> {
-    codec::from_postcard(&query_node(peer, deadline, &|seq| ToPeer::Stacks { seq })).ok()
+    let reply = query_node(peer, deadline, &|seq| ToPeer::Stacks { seq });
+    codec::from_postcard(&reply).ok()
 }
 
 /// Asks the peer whether its own code has caught the most recent panic at this source location.
 pub(crate) fn is_panic_caught(peer: &Incarnation, location: &str, deadline: Deadline) -> bool {
-    !query_node(peer, deadline, &|seq| ToPeer::IsCaught { seq, location }).is_empty()
+    let reply = query_node(peer, deadline, &|seq| ToPeer::IsCaught { seq, location });
+    !reply.is_empty()
 }
 
 /// Sends a query to the peer and returns the reply. The result is empty if the peer does not answer
@@ -68,7 +66,7 @@ pub(crate) fn is_panic_caught(peer: &Incarnation, location: &str, deadline: Dead
 fn query_node<'a>(
     peer: &Incarnation,
     deadline: Deadline,
-    question: &dyn Fn(u64) -> ToPeer<'a>,
+    build_query: &dyn Fn(u64) -> ToPeer<'a>,
 ) -> Vec<u8> {
     let is_rust = peer.identity.kind.dialect() == Some(Dialect::Rust);
     let may_answer = is_rust
@@ -78,6 +76,7 @@ fn query_node<'a>(
     if !may_answer || deadline.remaining().is_zero() {
         return Vec::new();
     }
+
     let seq = peer.link.calls.allocate_seq();
     let answer = peer.link.calls.add(
         seq,
@@ -85,34 +84,38 @@ fn query_node<'a>(
         CallerKind::Library,
         deadline,
     );
-    if !peer.link.outbox.send(&message::to_frame(&question(seq))) {
+    let is_sent = peer.link.outbox.send(&message::to_frame(&build_query(seq)));
+    if !is_sent {
         return Vec::new();
     }
+
     match threads::block_on(answer).map(|arrival| arrival.answer) {
-        Ok(CallAnswer::Reply(found)) => found,
+        Ok(CallAnswer::Reply(reply)) => reply,
         _ => Vec::new(),
     }
 }
 
 /// Fetches all backtraces that may still be read.
 pub(crate) async fn fetch_pending_backtraces(peer: &Incarnation) {
-    let all: Vec<_> = peer
+    let backtraces: Vec<_> = peer
         .link
         .backtraces
         .lock()
         .drain(..)
         .filter_map(|backtrace| backtrace.upgrade())
         .collect();
-    if all.is_empty() {
+    if backtraces.is_empty() {
         return;
     }
+
     let (done, fetched) = oneshot::channel::<()>();
     let fetch = move || {
-        for backtrace in &all {
+        for backtrace in &backtraces {
             LazyLock::force(backtrace);
         }
         drop(done);
     };
+
     // If no thread can start, the backtraces are lost. `done` is dropped in any case.
     let _ = threads::spawn("peer-backtraces", fetch);
     let _ = io_thread::within(Deadline::after(BACKTRACE_TIMEOUT), fetched).await;

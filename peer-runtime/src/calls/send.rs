@@ -19,48 +19,56 @@ use crate::os;
 use crate::state::erlang_peer::ErlangPeer;
 use crate::state::incarnation::Incarnation;
 
+const INITIAL_FRAME_CAPACITY: usize = 128;
+
+/// A call that is ready to be sent.
+pub(crate) struct EncodedCall {
+    /// The sequence number, which the node repeats in its answer.
+    pub(super) seq: u64,
+    pub(super) frame: Vec<u8>,
+}
+
 /// A function that appends the encoded arguments of a call to a buffer.
 type EncodeArguments<'a> = dyn Fn(&mut Vec<u8>) -> Result<(), CodecError> + 'a;
 
 /// Encodes a call for a node that runs the same build as the origin. `name` is the function's type
-/// name. Returns the sequence number and the frame of the call.
+/// name.
 pub(crate) fn encode_typed_call(
     peer: &Incarnation,
     name: &str,
     encode: &EncodeArguments<'_>,
-) -> Result<(u64, Vec<u8>), Error> {
+) -> Result<EncodedCall, Error> {
     let function = resolve_typed_function(peer, name, "call")?;
     let seq = peer.link.calls.allocate_seq();
-    let frame = encode_frame(peer, &ToPeer::Call { seq, function }, encode, &|| {
-        format!("call to `{name}`")
-    })?;
-    Ok((seq, frame))
+    let operation = || format!("call to `{name}`");
+    let frame = encode_frame(peer, &ToPeer::Call { seq, function }, encode, &operation)?;
+    Ok(EncodedCall { seq, frame })
 }
 
-/// Encodes a call to a function that the node looks up by module and name. Returns the sequence
-/// number and the frame of the call.
+/// Encodes a call to a function that the node looks up by module and name.
 pub(crate) fn encode_named_call<A: Serialize>(
     peer: &Incarnation,
     function: FunctionRef<'_>,
     encoding: Encoding,
     args: &A,
-) -> Result<(u64, Vec<u8>), Error> {
-    let text = function.to_string();
-    let operation = || format!("call to `{text}`");
+) -> Result<EncodedCall, Error> {
+    let function_name = function.to_string();
+    let operation = || format!("call to `{function_name}`");
     check_is_node(peer, operation)?;
     check_erlang_names(peer, &function, &operation)?;
+
     let seq = peer.link.calls.allocate_seq();
     let encode = |out: &mut Vec<u8>| match encoding {
         Encoding::Term => peer.erlang.append_arguments(args, out),
         Encoding::Value => Ok(value::append(args, out)?),
         _ => codec::to_message_pack(args, out),
     };
-    let head = match encoding {
+    let header = match encoding {
         Encoding::Value => ToPeer::Apply { seq, function },
         _ => ToPeer::Call { seq, function },
     };
-    let frame = encode_frame(peer, &head, &encode, &operation)?;
-    Ok((seq, frame))
+    let frame = encode_frame(peer, &header, &encode, &operation)?;
+    Ok(EncodedCall { seq, frame })
 }
 
 #[cfg(feature = "erlang")]
@@ -69,10 +77,11 @@ pub(crate) fn cast_named<A: Serialize>(
     function: FunctionRef<'_>,
     args: &A,
 ) -> Result<(), Error> {
-    let text = function.to_string();
-    let operation = || format!("cast to `{text}`");
+    let function_name = function.to_string();
+    let operation = || format!("cast to `{function_name}`");
     check_is_node(peer, operation)?;
     check_erlang_names(peer, &function, &operation)?;
+
     let encode = |out: &mut Vec<u8>| peer.erlang.append_arguments(args, out);
     let frame = encode_frame(peer, &ToPeer::Cast { function }, &encode, &operation)?;
     send_frame(peer, &frame, operation)
@@ -102,15 +111,10 @@ pub(crate) fn named_call_encoding(peer: &Incarnation) -> Encoding {
     match peer.identity.kind {
         PeerKind::Erlang => Encoding::Term,
         PeerKind::Node => Encoding::Value,
-        _ if peer
-            .link
-            .hello
-            .get()
-            .is_some_and(|hello| os::knows_value_encoding(hello.build)) =>
-        {
-            Encoding::Value
-        }
-        _ => Encoding::MessagePack,
+        _ => match peer.link.hello.get() {
+            Some(hello) if os::knows_value_encoding(hello.build) => Encoding::Value,
+            _ => Encoding::MessagePack,
+        },
     }
 }
 
@@ -123,6 +127,7 @@ pub(crate) fn cast(
     let operation = || format!("cast to `{name}`");
     let frame = encode_frame(peer, &ToPeer::Cast { function }, encode, &operation)?;
     send_frame(peer, &frame, operation)?;
+
     peer.activities
         .add(ActivityKind::Cast, name.into(), Instant::now());
     Ok(())
@@ -136,71 +141,74 @@ pub(crate) fn message<M: Serialize>(
     let Destination { target: to, build } = to.0;
     let operation = format!("message to mailbox `{}`", to.name());
     let peer_build = peer.link.hello.get().map_or(0, |hello| hello.build);
-    let message = match peer.identity.kind {
-        PeerKind::Erlang => peer.erlang.encode_message(to, message),
-        _ => MailboxMessage::new(
-            to,
-            Encoding::for_message(build.unwrap_or(peer_build), peer_build),
-            message,
-        ),
+
+    let encoded = if peer.identity.kind == PeerKind::Erlang {
+        peer.erlang.encode_message(to, message)
+    } else {
+        let recipient_build = build.unwrap_or(peer_build);
+        let encoding = Encoding::for_message(recipient_build, peer_build);
+        MailboxMessage::new(to, encoding, message)
     };
-    let message = message.map_err(|problem| {
+    let message = encoded.map_err(|problem| {
         peer.error(
             ErrorKind::Codec,
             operation,
             format!("cannot encode the message: {problem}"),
         )
     })?;
+
     encoded_message(peer, &message)
 }
 
 pub(crate) fn encoded_message(peer: &Incarnation, message: &MailboxMessage) -> Result<(), Error> {
     let operation = || format!("message to mailbox `{}`", message.to.name());
     check_is_node(peer, operation)?;
-    let MailboxMessage {
-        to,
-        type_name,
-        encoding,
-        payload,
-    } = message;
-    let head = ToPeer::Message {
-        to: to.clone(),
-        type_name,
-        encoding: *encoding,
+
+    let header = ToPeer::Message {
+        to: message.to.clone(),
+        type_name: &message.type_name,
+        encoding: message.encoding,
     };
-    let frame = frame_with_payload(peer, &head, payload, operation)?;
+    let frame = frame_with_payload(peer, &header, &message.payload, operation)?;
     send_frame(peer, &frame, operation)
 }
 
 /// Writes to the peer's standard input. A Rust node receives the bytes in a protocol frame. A peer
 /// that is not a node receives the raw bytes.
 pub(crate) fn write_input(peer: &Incarnation, bytes: &[u8]) -> Result<(), Error> {
-    let operation = || "input".to_owned();
     check_accepts_input(peer)?;
+
+    let operation = || "input".to_owned();
     match peer.identity.kind.dialect() {
-        Some(Dialect::Rust) => send_frame(
-            peer,
-            &frame_with_payload(peer, &ToPeer::Input, bytes, operation)?,
-            operation,
-        ),
-        Some(Dialect::Erlang) => peer
-            .check_running(operation)
-            .map(|()| peer.erlang.write_input(bytes)),
+        Some(Dialect::Rust) => {
+            let frame = frame_with_payload(peer, &ToPeer::Input, bytes, operation)?;
+            send_frame(peer, &frame, operation)
+        }
+        Some(Dialect::Erlang) => {
+            peer.check_running(operation)?;
+            peer.erlang.write_input(bytes);
+            Ok(())
+        }
         None => send_frame(peer, bytes, operation),
     }
 }
 
 pub(crate) fn close_input(peer: &Incarnation) -> Result<(), Error> {
     check_accepts_input(peer)?;
+
     let operation = || "end of input".to_owned();
     match peer.identity.kind.dialect() {
         Some(Dialect::Rust) => send_frame(peer, &message::to_frame(&ToPeer::EndOfInput), operation),
-        Some(Dialect::Erlang) => peer
-            .check_running(operation)
-            .map(|()| peer.erlang.end_input()),
-        None => peer
-            .check_running(operation)
-            .map(|()| peer.link.outbox.finish()),
+        Some(Dialect::Erlang) => {
+            peer.check_running(operation)?;
+            peer.erlang.end_input();
+            Ok(())
+        }
+        None => {
+            peer.check_running(operation)?;
+            peer.link.outbox.finish();
+            Ok(())
+        }
     }
 }
 
@@ -208,8 +216,9 @@ fn check_is_node(peer: &Incarnation, operation: impl FnOnce() -> String) -> Resu
     if peer.identity.kind.dialect().is_some() {
         return Ok(());
     }
-    let what = "a peer that was started with `program` has no functions and no mailboxes";
-    Err(peer.error(ErrorKind::Undef, operation(), what).hint(
+
+    let problem = "a peer that was started with `program` has no functions and no mailboxes";
+    Err(peer.error(ErrorKind::Undef, operation(), problem).hint(
         "talk to the program through its own client library; if the program uses `peer-node`, \
          start it with `exec` to make it a node",
     ))
@@ -228,19 +237,21 @@ fn check_accepts_input(peer: &Incarnation) -> Result<(), Error> {
 }
 
 /// Checks that the function can be called by its type name, and returns the key that identifies it
-/// in the node.
+/// in the node. Errors name the operation with `verb`, which is "call" or "cast".
 fn resolve_typed_function<'a>(
     peer: &Incarnation,
     name: &'a str,
-    what: &str,
+    verb: &str,
 ) -> Result<FunctionRef<'a>, Error> {
-    let operation = || format!("{what} to `{name}`");
+    let operation = || format!("{verb} to `{name}`");
     check_is_node(peer, operation)?;
+
     let function = FunctionRef::Typed(name);
     registry::find(&function).map_err(|(_, problem)| {
         peer.error(ErrorKind::Undef, operation(), problem)
             .hint("put `#[remote]` on the function")
     })?;
+
     if peer.link.hello.get().is_some() && !peer.link.is_same_build() {
         let problem =
             "the node and its origin run different executables, so `call` cannot check the types";
@@ -253,16 +264,17 @@ fn resolve_typed_function<'a>(
 
 fn encode_frame(
     peer: &Incarnation,
-    head: &ToPeer<'_>,
+    header: &ToPeer<'_>,
     encode: &EncodeArguments<'_>,
     operation: &dyn Fn() -> String,
 ) -> Result<Vec<u8>, Error> {
-    let mut frame = Vec::with_capacity(128);
+    let mut frame = Vec::with_capacity(INITIAL_FRAME_CAPACITY);
     let mut encoded = Ok(());
-    let fits = frame::append(&mut frame, peer.link.frame_limit, |out| {
-        message::append_header(head, out);
+    let size_check = frame::append(&mut frame, peer.link.frame_limit, |out| {
+        message::append_header(header, out);
         encoded = encode(out);
     });
+
     encoded.map_err(|problem| {
         peer.error(
             ErrorKind::Codec,
@@ -270,28 +282,28 @@ fn encode_frame(
             format!("cannot encode the arguments: {problem}"),
         )
     })?;
-    fits.map_err(|length| too_large_error(peer, length, operation()))?;
+    size_check.map_err(|length| too_large_error(peer, length, operation()))?;
     Ok(frame)
 }
 
 fn frame_with_payload(
     peer: &Incarnation,
-    head: &ToPeer<'_>,
+    header: &ToPeer<'_>,
     payload: &[u8],
     operation: impl Fn() -> String,
 ) -> Result<Vec<u8>, Error> {
     let mut frame = Vec::new();
-    message::append(&mut frame, peer.link.frame_limit, head, payload)
+    message::append(&mut frame, peer.link.frame_limit, header, payload)
         .map_err(|length| too_large_error(peer, length, operation()))?;
     Ok(frame)
 }
 
 fn too_large_error(peer: &Incarnation, length: usize, operation: String) -> Error {
-    let what = format!(
+    let problem = format!(
         "the message has {length} bytes, and the limit is {}: raise the option `frame_limit`",
         peer.link.frame_limit
     );
-    peer.error(ErrorKind::TooLarge, operation, what)
+    peer.error(ErrorKind::TooLarge, operation, problem)
 }
 
 fn send_frame(
@@ -300,12 +312,14 @@ fn send_frame(
     operation: impl Fn() -> String,
 ) -> Result<(), Error> {
     peer.check_running(&operation)?;
-    if peer.link.outbox.send(frame) {
+    let is_sent = peer.link.outbox.send(frame);
+    if is_sent {
         return Ok(());
     }
-    let what = match peer.identity.kind.dialect() {
+
+    let problem = match peer.identity.kind.dialect() {
         Some(_) => "the control connection is closed",
         None => "its standard input is closed",
     };
-    Err(peer.error(ErrorKind::NoConnection(None), operation(), what))
+    Err(peer.error(ErrorKind::NoConnection(None), operation(), problem))
 }

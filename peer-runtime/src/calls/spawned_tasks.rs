@@ -38,9 +38,10 @@ impl TokioTaskId {
             use tokio::task::*;
             try_id()?
         };
-        Some(Self(
-            BuildHasherDefault::<DefaultHasher>::default().hash_one(id),
-        ))
+
+        // Keep a hash of the id, because the type of the id depends on the version of tokio.
+        let hasher = BuildHasherDefault::<DefaultHasher>::default();
+        Some(Self(hasher.hash_one(id)))
     }
 }
 
@@ -72,11 +73,15 @@ pub(super) fn track_failure(
     }
 }
 
+/// Travels inside an error, and decides from its reads and its drop whether the test received it.
 struct TaskOutputWatcher {
     lost: Arc<LostError>,
+    /// The task that polled the call.
     task: TokioTaskId,
+    /// Whether the call was created outside that task, as in `tokio::spawn(node.call(..))`.
     was_handed_over: bool,
-    /// This is the body of the test if that runs the task itself, as with a `LocalSet`.
+    /// The code that polled the call. It is the body of the test if the body runs the task itself,
+    /// as with a `LocalSet`.
     poller: PollingCode,
 }
 

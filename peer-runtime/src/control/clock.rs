@@ -149,12 +149,10 @@ impl Clock {
     /// Returns the time that the peer would read now. Without the option `clock`, that is the time
     /// of this machine.
     pub fn now(&self) -> SystemTime {
-        self.0
-            .handle
-            .launch_spec()
-            .clock
-            .as_ref()
-            .map_or_else(SystemTime::now, |clock| clock.now())
+        match &self.0.handle.launch_spec().clock {
+            Some(clock) => clock.now(),
+            None => SystemTime::now(),
+        }
     }
 
     fn inject(&self, operation: &str, fault: ClockFault) -> Result<(), Error> {
@@ -226,36 +224,37 @@ impl Clocks {
         .await
     }
 
-    async fn pass_time(&self, passage: ClockSkip) -> Result<(), Error> {
-        let all = self.devices(passage)?;
-        let empty = || {
-            Error::new(
+    async fn pass_time(&self, skip: ClockSkip) -> Result<(), Error> {
+        let devices = self.devices(skip)?;
+        let Some(first) = devices.first() else {
+            return Err(Error::new(
                 ErrorKind::BadOption,
-                passage.operation_name(),
+                skip.operation_name(),
                 "the list of peers is empty",
-            )
+            ));
         };
-        all.first()
-            .ok_or_else(empty)?
-            .skip(all.clone(), passage)
-            .await
+
+        // One device performs the skip for all of them.
+        first.skip(devices.clone(), skip).await
     }
 
-    /// Fails unless this time can pass on each clock.
+    /// Returns the device of each clock once. Fails unless this time can pass on each clock.
     #[doc(hidden)]
-    pub fn devices(&self, passage: ClockSkip) -> Result<Vec<Arc<dyn ClockDevice>>, Error> {
-        let checked = |clock: &Clock| {
-            let device = clock.device(passage.operation_name())?;
+    pub fn devices(&self, skip: ClockSkip) -> Result<Vec<Arc<dyn ClockDevice>>, Error> {
+        let mut devices = Vec::new();
+        let mut seen = HashSet::new();
+
+        for clock in &self.0 {
+            let device = clock.device(skip.operation_name())?;
             device
-                .check_skip(passage)
-                .map(|()| Arc::clone(device))
-                .map_err(|error| error.on(clock.0.node()))
-        };
-        let (mut all, mut seen) = (
-            self.0.iter().map(checked).collect::<Result<Vec<_>, _>>()?,
-            HashSet::new(),
-        );
-        all.retain(|device| seen.insert(Arc::as_ptr(device).addr()));
-        Ok(all)
+                .check_skip(skip)
+                .map_err(|error| error.on(clock.0.node()))?;
+
+            let is_new = seen.insert(Arc::as_ptr(device).addr());
+            if is_new {
+                devices.push(Arc::clone(device));
+            }
+        }
+        Ok(devices)
     }
 }

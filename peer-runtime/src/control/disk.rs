@@ -13,6 +13,7 @@ use peer_report::facts::disk::loss::PowerLoss;
 use peer_report::facts::disk::sync_fault::SyncFault;
 
 use super::peer::Peer;
+use super::task::io_thread_ended_error;
 use crate::faults::disk::{DiskCommand, DiskDevice};
 use crate::state::handle::{PeerHandle, RestartGuard};
 
@@ -148,7 +149,7 @@ impl Disk {
     /// Blocks every sync until [`heal`](Self::heal) or [`stop`](Peer::stop) is called. The fault
     /// also ends when the process exits. In that case the blocked syncs have no effect.
     pub async fn hold_syncs(&self) -> Result<(), Error> {
-        self.apply_change("hold_syncs", DiskCommand::Inject(SyncFault::Hold))
+        self.apply_command("hold_syncs", DiskCommand::Inject(SyncFault::Hold))
             .await
     }
 
@@ -187,37 +188,33 @@ impl Disk {
         operation: &str,
         held: impl Future<Output = Option<PathBuf>>,
     ) -> Result<PathBuf, Error> {
-        let held =
-            io_thread::within(Deadline::after_unless_debugging(HELD_SYNC_TIMEOUT), held).await;
-        let error = |kind, what| self.0.current().error(kind, operation, what);
-        held.ok_or_else(|| {
-            error(
-                ErrorKind::Timeout,
-                format!(
-                    "no sync began within {}",
-                    timeouts::format_duration(HELD_SYNC_TIMEOUT)
-                ),
-            )
-        })?
-        .ok_or_else(|| {
-            error(
-                ErrorKind::Io,
-                "`hold_syncs` was not called, or the disk no longer holds back syncs".to_owned(),
-            )
+        let deadline = Deadline::after_unless_debugging(HELD_SYNC_TIMEOUT);
+        let Some(path) = io_thread::within(deadline, held).await else {
+            let limit = timeouts::format_duration(HELD_SYNC_TIMEOUT);
+            let message = format!("no sync began within {limit}");
+            return Err(self
+                .0
+                .current()
+                .error(ErrorKind::Timeout, operation, message));
+        };
+
+        path.ok_or_else(|| {
+            let message = "`hold_syncs` was not called, or the disk no longer holds back syncs";
+            self.0.current().error(ErrorKind::Io, operation, message)
         })
     }
 
     /// Makes every sync wait for `delay` before it takes effect. The fault lasts until
     /// [`heal`](Self::heal), even across a restart.
     pub async fn delay_syncs(&self, delay: Duration) -> Result<(), Error> {
-        self.apply_change("delay_syncs", DiskCommand::Inject(SyncFault::Delay(delay)))
+        self.apply_command("delay_syncs", DiskCommand::Inject(SyncFault::Delay(delay)))
             .await
     }
 
     /// Makes every sync fail with `EIO` without saving anything. A later successful sync saves the
     /// whole file. The fault lasts until [`heal`](Self::heal), even across a restart.
     pub async fn fail_syncs(&self) -> Result<(), Error> {
-        self.apply_change("fail_syncs", DiskCommand::Inject(SyncFault::Fail))
+        self.apply_command("fail_syncs", DiskCommand::Inject(SyncFault::Fail))
             .await
     }
 
@@ -239,7 +236,7 @@ impl Disk {
     /// dropped before it. In both cases, a test that passes prints a warning. The disk does not see
     /// the result of the call, so this also holds if the file system refuses it.
     pub async fn fail_syncs_and_drop_pages(&self) -> Result<(), Error> {
-        self.apply_change(
+        self.apply_command(
             "fail_syncs_and_drop_pages",
             DiskCommand::Inject(SyncFault::DropPages),
         )
@@ -284,7 +281,7 @@ impl Disk {
     /// refuses the call, a tear keeps or loses all unsynced changes of that file together. That
     /// lasts until its next successful sync.
     pub async fn tear(&self, seed: u64) -> Result<(), Error> {
-        self.apply_change("tear", DiskCommand::Tear(seed)).await
+        self.apply_command("tear", DiskCommand::Tear(seed)).await
     }
 
     /// Simulates a full disk: every write that extends a file or fills a hole fails with `ENOSPC`.
@@ -304,25 +301,26 @@ impl Disk {
             .on(self.0.node())
             .hint("add `fillable` to `#[peer_test]`, or `fillable: true` to `ct_peer!`"));
         }
-        self.apply_change("fill", DiskCommand::Fill).await
+
+        self.apply_command("fill", DiskCommand::Fill).await
     }
 
     /// Ends all faults of the disk. Held and delayed syncs complete.
     pub async fn heal(&self) -> Result<(), Error> {
-        self.apply_change("heal", DiskCommand::Heal).await
+        self.apply_command("heal", DiskCommand::Heal).await
     }
 
     /// Like [`heal`](Self::heal), but later power losses stay torn.
     #[doc(hidden)]
     pub async fn heal_io(&self) -> Result<(), Error> {
-        self.apply_change("heal", DiskCommand::HealIo).await
+        self.apply_command("heal", DiskCommand::HealIo).await
     }
 
     /// Makes the current contents of the peer's whole directory durable, regardless of any disk
     /// faults. Call this after the test or another peer has written to the directory while this
     /// peer is running.
     pub async fn sync(&self) -> Result<(), Error> {
-        self.apply_change("sync", DiskCommand::Sync).await
+        self.apply_command("sync", DiskCommand::Sync).await
     }
 
     /// With a seed in `tear`, this one power loss is torn. It then waits briefly for the next sync,
@@ -331,13 +329,15 @@ impl Disk {
     pub async fn power_off(self, tear: Option<u64>) -> Result<PowerLoss, Error> {
         // Run on the I/O thread, so that the power loss continues if this future is dropped.
         let loss = io_thread::run(async move { self.kill_and_restore(tear).await }).await;
-        loss.ok_or_else(|| Error::new(ErrorKind::Io, POWER_OFF, "the I/O thread has finished"))?
+        loss.ok_or_else(|| io_thread_ended_error(POWER_OFF))?
     }
 
     async fn kill_and_restore(&self, tear: Option<u64>) -> Result<PowerLoss, Error> {
-        let (device, handle) = (self.device(POWER_OFF)?, &self.0.handle);
-        let refusal = |kind, what| Error::new(kind, POWER_OFF, what).on(self.0.node());
-        let _exclusive = RestartGuard::try_acquire(handle).ok_or_else(|| {
+        let device = self.device(POWER_OFF)?;
+        let handle = &self.0.handle;
+        let refusal = |kind, message| Error::new(kind, POWER_OFF, message).on(self.0.node());
+
+        let _restart_guard = RestartGuard::try_acquire(handle).ok_or_else(|| {
             refusal(
                 ErrorKind::NoProcess(None),
                 "a restart or power loss of the node is in progress",
@@ -345,10 +345,11 @@ impl Disk {
         })?;
         // An ending scope waits for this guard to be dropped before it removes the peer's
         // directory.
-        let _starting = handle.launch_spec().owner.track_start();
+        let _start_guard = handle.launch_spec().owner.track_start();
         handle
             .register_with_owner()
             .map_err(|_| refusal(ErrorKind::NoScope, "its test or group has ended"))?;
+
         let current = self.0.current();
         device.cut_power();
         if tear.is_some() {
@@ -359,20 +360,24 @@ impl Disk {
             .await;
         }
         current.kill(POWER_OFF).await;
+
         let leaked =
             io_thread::within(Deadline::after(Duration::ZERO), current.process.gone()).await;
-        if leaked.is_none_or(|leaked| leaked.iter().any(|process| process.alive)) {
+        let has_survivor = leaked.is_none_or(|leaked| leaked.iter().any(|process| process.alive));
+        if has_survivor {
             return Err(refusal(
                 ErrorKind::Timeout,
                 "one of its processes has survived SIGKILL",
             ));
         }
-        let _name = NameReservation::take(&handle.launch_spec().reserved_name()).map_err(|_| {
-            refusal(
-                ErrorKind::NameInUse,
-                "another peer has taken this node's name and directory",
-            )
-        })?;
+
+        let _reservation =
+            NameReservation::take(&handle.launch_spec().reserved_name()).map_err(|_| {
+                refusal(
+                    ErrorKind::NameInUse,
+                    "another peer has taken this node's name and directory",
+                )
+            })?;
         let loss = device
             .lose_power(tear)
             .await
@@ -381,9 +386,9 @@ impl Disk {
         Ok(loss)
     }
 
-    async fn apply_change(&self, operation: &str, change: DiskCommand) -> Result<(), Error> {
+    async fn apply_command(&self, operation: &str, command: DiskCommand) -> Result<(), Error> {
         self.device(operation)?
-            .apply_command(change)
+            .apply_command(command)
             .await
             .map_err(self.io_error_mapper(operation))
     }
@@ -412,16 +417,18 @@ impl PeerHandle {
     /// Returns the working directory that the options give the peer on this machine.
     pub fn working_dir(&self) -> Option<&Path> {
         let options = &self.launch_spec().options;
-        options
-            .current_dir
-            .as_deref()
-            .filter(|_| options.on.is_none())
+        if options.on.is_some() {
+            return None;
+        }
+        options.current_dir.as_deref()
     }
 
     /// Returns the directory of the option `own_dir`, if it is on this machine.
     pub fn own_dir(&self) -> Option<&Path> {
+        if !self.launch_spec().options.own_dir {
+            return None;
+        }
         self.working_dir()
-            .filter(|_| self.launch_spec().options.own_dir)
     }
 
     /// Calls `edit` with the peer's own directory, on a thread that may block. No restart can begin
@@ -431,21 +438,25 @@ impl PeerHandle {
         self: &Arc<Self>,
         edit: impl FnOnce(&Path) -> T + Send + 'static,
     ) -> Option<T> {
-        // An ending scope waits for the second guard to be dropped before it removes the directory.
-        let guards = (
-            RestartGuard::try_acquire(self)?,
-            self.launch_spec().owner.track_start(),
-        );
+        let restart_guard = RestartGuard::try_acquire(self)?;
+        // An ending scope waits for this guard to be dropped before it removes the directory.
+        let start_guard = self.launch_spec().owner.track_start();
+        let guards = (restart_guard, start_guard);
         self.register_with_owner().ok()?;
-        let (directory, current) = (self.own_dir()?.to_owned(), self.current());
-        current
-            .lifecycle
-            .is_down()
-            .then(|| current.lifecycle.wait_gone())?
-            .await;
-        io_thread::handle()
-            .spawn_blocking(move || (edit(&directory), drop(guards)).0)
-            .await
-            .ok()
+
+        let directory = self.own_dir()?.to_owned();
+        let current = self.current();
+        if !current.lifecycle.is_down() {
+            return None;
+        }
+        current.lifecycle.wait_gone().await;
+
+        // The blocking task owns the guards, because it continues if this future is dropped.
+        let task = io_thread::handle().spawn_blocking(move || {
+            let result = edit(&directory);
+            drop(guards);
+            result
+        });
+        task.await.ok()
     }
 }

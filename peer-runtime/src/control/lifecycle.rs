@@ -11,9 +11,11 @@ use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread;
 use peer_base::util::timeouts::{self, PAUSE_TIMEOUT};
 use peer_node::diag::error::{Error, ErrorKind};
+use peer_report::facts::disk::loss::PowerLoss;
 use rustix::io::Errno;
 
 use super::peer::Peer;
+use super::task::io_thread_ended_error;
 use crate::options::Signal;
 use crate::state::address;
 use crate::state::handle::PeerHandle;
@@ -21,7 +23,7 @@ use crate::state::incarnation::Incarnation;
 use crate::state::lifecycle_state::LifecycleStatus;
 use crate::state::machine::LifecycleRequest;
 use crate::state::peer_state::PeerState;
-use crate::verdicts::ending::{ExitCause, ProcessEnding};
+use crate::verdicts::ending::{ExitCause, KILLED_BY_SIGKILL};
 use crate::verdicts::observation::Observation;
 
 impl Peer {
@@ -39,13 +41,14 @@ impl Peer {
         let current = self.prepare_to_end();
         Stop(Box::pin(async move {
             current.observe(Observation::EndAttempt);
-            let done = current
+            let stopped = current
                 .lifecycle
-                .request_stop(LifecycleRequest::Stop(Reason::Stopped));
-            let done = done.map_err(|status| no_process_error(&current, "stop", status))?;
-            if done.await.is_ok() {
+                .request_stop(LifecycleRequest::Stop(Reason::Stopped))
+                .map_err(|status| no_process_error(&current, "stop", status))?;
+            if stopped.await.is_ok() {
                 return Ok(());
             }
+
             // The process exited for another reason first. Wait on the I/O thread, because the
             // caller may be a thread-local destructor, in which waiting with tokio panics.
             let error = io_thread::run(async move { wait_for_down_error(&current, "stop").await });
@@ -115,11 +118,13 @@ impl Peer {
         let current = self.prepare_to_end();
         async move {
             current.observe(Observation::EndAttempt);
-            check_alive(&current, "kill", true)?;
+            check_not_down(&current, "kill")?;
+
             // Run on the I/O thread, because the caller may be a thread-local destructor, in which
             // waiting with tokio panics.
             let killed = io_thread::run(async move {
-                if current.kill("kill").await {
+                let is_killed = current.kill("kill").await;
+                if is_killed {
                     Ok(())
                 } else {
                     Err(wait_for_down_error(&current, "kill").await)
@@ -154,10 +159,7 @@ impl Peer {
     ///     Ok(())
     /// }
     /// ```
-    pub fn power_off(
-        &self,
-    ) -> impl Future<Output = Result<peer_report::facts::disk::loss::PowerLoss, Error>> + Send + use<>
-    {
+    pub fn power_off(&self) -> impl Future<Output = Result<PowerLoss, Error>> + Send + use<> {
         self.disk().power_off(None)
     }
 
@@ -205,18 +207,20 @@ impl Peer {
     /// # Ok(()) }
     /// ```
     pub fn signal(&self, signal: Signal) -> Result<(), Error> {
-        let ends = matches!(
+        let ends_process = matches!(
             signal,
             Signal::Int | Signal::Quit | Signal::Term | Signal::Kill
         );
-        let current = if ends {
+        let current = if ends_process {
             self.prepare_to_end()
         } else {
             self.current()
         };
         current.observe(Observation::EndAttempt);
-        check_alive(&current, "signal", true)?;
+
+        check_not_down(&current, "signal")?;
         address::check_process_accessible(&current, "signal")?;
+
         current
             .console
             .note_fault(&format!("`signal` sent {signal}"));
@@ -262,7 +266,7 @@ impl Peer {
     /// # peer.stop().await?; Ok(()) }
     /// ```
     pub fn pause(&self) -> impl Future<Output = Result<(), Error>> + Send + 'static {
-        set_paused(self.current(), true)
+        set_paused(self.current(), PauseChange::Pause)
     }
 
     /// Resumes a paused peer (SIGCONT). Has no effect on a peer that is not paused. OTP has no such
@@ -273,7 +277,7 @@ impl Peer {
     /// # Errors
     /// `is_noproc` if the peer is down, is being stopped, or goes down.
     pub fn resume(&self) -> impl Future<Output = Result<(), Error>> + Send + 'static {
-        set_paused(self.current(), false)
+        set_paused(self.current(), PauseChange::Resume)
     }
 
     /// Returns the current process, after its scope has learned that the caller will end it.
@@ -286,24 +290,26 @@ impl Peer {
 
 /// Builds the error that `operation` returns when the peer is down or stopping.
 fn no_process_error(peer: &Incarnation, operation: &str, status: LifecycleStatus) -> Error {
-    let (reason, what) = match status.state {
-        PeerState::Down(reason) => (
-            Some(reason.clone()),
-            format!("the node is already down: {}", peer.explain(&reason)),
-        ),
-        _ => (
-            None,
-            "the node is already stopping; call `gone()` to wait until the node is down".to_owned(),
-        ),
-    };
-    peer.error(ErrorKind::NoProcess(reason), operation, what)
+    if let PeerState::Down(reason) = status.state {
+        let message = format!("the node is already down: {}", peer.explain(&reason));
+        peer.error(ErrorKind::NoProcess(Some(reason)), operation, message)
+    } else {
+        let message = "the node is already stopping; call `gone()` to wait until the node is down";
+        peer.error(ErrorKind::NoProcess(None), operation, message)
+    }
 }
 
-/// Fails with an error for `operation` if the peer is down. Unless `may_end` is true, also fails if
-/// the peer is being stopped.
-fn check_alive(peer: &Incarnation, operation: &str, may_end: bool) -> Result<(), Error> {
+fn check_not_down(peer: &Incarnation, operation: &str) -> Result<(), Error> {
     let status = peer.lifecycle.status();
-    if matches!(status.state, PeerState::Down(_)) || status.is_stopping && !may_end {
+    if matches!(status.state, PeerState::Down(_)) {
+        return Err(no_process_error(peer, operation, status));
+    }
+    Ok(())
+}
+
+fn check_not_down_or_stopping(peer: &Incarnation, operation: &str) -> Result<(), Error> {
+    let status = peer.lifecycle.status();
+    if matches!(status.state, PeerState::Down(_)) || status.is_stopping {
         return Err(no_process_error(peer, operation, status));
     }
     Ok(())
@@ -312,80 +318,99 @@ fn check_alive(peer: &Incarnation, operation: &str, may_end: bool) -> Result<(),
 /// Waits until the peer is gone, and returns the error for an `operation` that failed because the
 /// peer went down.
 async fn wait_for_down_error(peer: &Incarnation, operation: &str) -> Error {
-    let (reason, ending) = (
-        peer.lifecycle.wait_gone().await,
-        peer.lifecycle.ending.get(),
-    );
-    let by = match ending.map(ProcessEnding::cause) {
-        _ if ending.is_some_and(ProcessEnding::is_by_kill) => "was killed",
-        Some(ExitCause::Requested | ExitCause::FailedStop | ExitCause::UnusualStop) => "was ended",
+    let reason = peer.lifecycle.wait_gone().await;
+
+    let how_it_ended = match peer.lifecycle.ending.get() {
+        Some(ending) if ending.is_by_kill() => "was killed",
+        Some(ending) if !matches!(ending.cause(), ExitCause::Finished | ExitCause::Crash) => {
+            "was ended"
+        }
         _ => "went down by itself",
     };
-    let what = format!("the node {by} first: {}", peer.explain(&reason));
-    peer.error(ErrorKind::NoProcess(Some(reason)), operation, what)
+    let message = format!("the node {how_it_ended} first: {}", peer.explain(&reason));
+    peer.error(ErrorKind::NoProcess(Some(reason)), operation, message)
 }
 
-pub(super) fn io_thread_ended_error(operation: &str) -> Error {
-    Error::new(ErrorKind::Io, operation, "the I/O thread has finished")
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum PauseChange {
+    Pause,
+    Resume,
 }
 
-async fn set_paused(current: Arc<Incarnation>, pauses: bool) -> Result<(), Error> {
-    let operation = if pauses { "pause" } else { "resume" };
+impl PauseChange {
+    fn operation(self) -> &'static str {
+        match self {
+            Self::Pause => "pause",
+            Self::Resume => "resume",
+        }
+    }
+
+    fn console_note(self) -> &'static str {
+        match self {
+            Self::Pause => "paused by `pause`",
+            Self::Resume => "resumed by `resume`",
+        }
+    }
+}
+
+async fn set_paused(current: Arc<Incarnation>, change: PauseChange) -> Result<(), Error> {
     // Run on the I/O thread. That thread provides the timers, and continues the operation even if
     // this future is dropped.
-    let changed = io_thread::run(async move {
-        check_alive(&current, operation, false)?;
-        // First wait until earlier requests are delivered, and check that the process is not
-        // crashing. A pause must not overtake an earlier signal, or suspend a process that has
-        // begun to crash.
-        if !current.lifecycle.confirm_running().await {
-            return Err(wait_for_down_error(&current, operation).await);
-        }
-        let changed = {
-            let _turn = current.pause.transition.lock().await;
-            // Check again under the lock, because a stop may have begun in the meantime. A stop
-            // that begins after this check undoes the pause itself.
-            check_alive(&current, operation, false)?;
-            address::check_process_accessible(&current, operation)?;
-            // Only SIGKILL ends a paused process. Any other end shows that it has resumed.
-            let resumes = !pauses && current.pause.is_paused();
-            let has_run = |reason| {
-                matches!(reason, Reason::Exited(_) | Reason::Killed(_))
-                    && reason != Reason::Killed(libc::SIGKILL)
-            };
-            let signal = async {
-                if pauses {
-                    current.pause.suspend(&current.process).await
-                } else {
-                    current.pause.resume(&current.process).await
-                }
-            };
-            tokio::select! {
-                biased;
-                reason = current.process.ended() => (resumes && has_run(reason)).then_some(Ok(())),
-                _ = current.lifecycle.wait_gone() => None,
-                changed = signal => Some(changed),
-            }
-        };
-        match changed {
-            Some(Ok(())) => {
-                current.console.note_fault(if pauses {
-                    "paused by `pause`"
-                } else {
-                    "resumed by `resume`"
-                });
-                Ok(())
-            }
-            Some(Err(error)) => {
-                let (kind, what) = describe_pause_error(&error);
-                Err(current.error(kind, operation, what))
-            }
-            None => Err(wait_for_down_error(&current, operation).await),
-        }
-    });
-    changed
+    io_thread::run(async move { apply_pause_change(&current, change).await })
         .await
-        .ok_or_else(|| io_thread_ended_error(operation))?
+        .ok_or_else(|| io_thread_ended_error(change.operation()))?
+}
+
+async fn apply_pause_change(peer: &Incarnation, change: PauseChange) -> Result<(), Error> {
+    let operation = change.operation();
+    check_not_down_or_stopping(peer, operation)?;
+
+    // First wait until earlier requests are delivered, and check that the process is not crashing.
+    // A pause must not overtake an earlier signal, or suspend a process that has begun to crash.
+    if !peer.lifecycle.confirm_running().await {
+        return Err(wait_for_down_error(peer, operation).await);
+    }
+
+    let result = {
+        let _transition = peer.pause.transition.lock().await;
+        // Check again under the lock, because a stop may have begun in the meantime. A stop that
+        // begins after this check undoes the pause itself.
+        check_not_down_or_stopping(peer, operation)?;
+        address::check_process_accessible(peer, operation)?;
+        signal_pause_change(peer, change).await
+    };
+
+    match result {
+        Some(Ok(())) => {
+            peer.console.note_fault(change.console_note());
+            Ok(())
+        }
+        Some(Err(error)) => Err(pause_error(peer, operation, &error)),
+        None => Err(wait_for_down_error(peer, operation).await),
+    }
+}
+
+/// Suspends or resumes the processes of the peer. Returns `None` if the peer goes down first.
+async fn signal_pause_change(peer: &Incarnation, change: PauseChange) -> Option<io::Result<()>> {
+    let ends_pause = change == PauseChange::Resume && peer.pause.is_paused();
+    let signal = async {
+        match change {
+            PauseChange::Pause => peer.pause.suspend(&peer.process).await,
+            PauseChange::Resume => peer.pause.resume(&peer.process).await,
+        }
+    };
+
+    tokio::select! {
+        biased;
+        reason = peer.process.ended() => {
+            // Only SIGKILL ends a paused process. Any other end shows that it has resumed.
+            let has_run = matches!(reason, Reason::Exited(_) | Reason::Killed(_))
+                && reason != KILLED_BY_SIGKILL;
+            if ends_pause && has_run { Some(Ok(())) } else { None }
+        }
+        _ = peer.lifecycle.wait_gone() => None,
+        result = signal => Some(result),
+    }
 }
 
 impl PeerHandle {
@@ -394,12 +419,15 @@ impl PeerHandle {
     pub async fn pause_silently_for(&self, time: Duration) -> Result<(), Error> {
         const OPERATION: &str = "slow";
         let current = self.current();
-        let withheld = io_thread::run(async move {
-            let _turn = current.pause.transition.lock().await;
-            if current.pause.is_paused() || check_alive(&current, OPERATION, false).is_err() {
+
+        let task = io_thread::run(async move {
+            let _transition = current.pause.transition.lock().await;
+            if current.pause.is_paused() || check_not_down_or_stopping(&current, OPERATION).is_err()
+            {
                 return Ok(());
             }
             address::check_process_accessible(&current, OPERATION)?;
+
             let cycle = async {
                 current.pause.suspend(&current.process).await?;
                 io_thread::sleep(time).await;
@@ -408,33 +436,28 @@ impl PeerHandle {
             tokio::select! {
                 biased;
                 _ = current.process.ended() => Ok(()),
-                result = cycle => result.map_err(|error| {
-                    let (kind, what) = describe_pause_error(&error);
-                    current.error(kind, OPERATION, what)
-                }),
+                result = cycle => result.map_err(|error| pause_error(&current, OPERATION, &error)),
             }
         });
-        withheld
-            .await
-            .ok_or_else(|| io_thread_ended_error(OPERATION))?
+        task.await.ok_or_else(|| io_thread_ended_error(OPERATION))?
     }
 }
 
-fn describe_pause_error(error: &io::Error) -> (ErrorKind, String) {
+fn pause_error(peer: &Incarnation, operation: &str, error: &io::Error) -> Error {
     match error.raw_os_error().map(Errno::from_raw_os_error) {
-        Some(Errno::TIMEDOUT) => (
-            ErrorKind::Timeout,
-            format!(
-                "one of the peer's processes did not pause within {}",
-                timeouts::format_duration(PAUSE_TIMEOUT)
-            ),
-        ),
-        Some(Errno::PERM) => (
-            ErrorKind::Io,
-            "another user owns one of the peer's processes".to_owned(),
-        ),
-        _ if error.kind() == io::ErrorKind::TimedOut => (ErrorKind::Timeout, error.to_string()),
-        _ => (ErrorKind::Io, error.to_string()),
+        Some(Errno::TIMEDOUT) => {
+            let limit = timeouts::format_duration(PAUSE_TIMEOUT);
+            let message = format!("one of the peer's processes did not pause within {limit}");
+            peer.error(ErrorKind::Timeout, operation, message)
+        }
+        Some(Errno::PERM) => {
+            let message = "another user owns one of the peer's processes";
+            peer.error(ErrorKind::Io, operation, message)
+        }
+        _ if error.kind() == io::ErrorKind::TimedOut => {
+            peer.error(ErrorKind::Timeout, operation, error.to_string())
+        }
+        _ => peer.error(ErrorKind::Io, operation, error.to_string()),
     }
 }
 

@@ -49,7 +49,13 @@ pub struct LinePattern {
     text_length: usize,
     /// For each stream, the tail of the previous piece of a very long line. A match may begin in
     /// that tail.
-    previous_tails: [Vec<u8>; 2],
+    previous_tails: StreamTails,
+}
+
+#[derive(Default)]
+struct StreamTails {
+    stdout: Vec<u8>,
+    stderr: Vec<u8>,
 }
 
 impl LinePattern {
@@ -58,25 +64,33 @@ impl LinePattern {
     }
 
     /// Whether a match begins in the previous piece of a very long line and ends in the piece
-    /// `line`.
+    /// `line`. Also remembers the tail of `line`, if another piece follows it.
     fn spans_pieces(&mut self, line: &Line) -> bool {
-        let (bytes, begun) = (
-            line.bytes(),
-            &mut self.previous_tails[usize::from(line.is_stderr())],
-        );
-        let mut seam = std::mem::take(begun);
-        if bytes.last() != Some(&b'\n') {
-            begun.extend_from_slice(&bytes[bytes.len().saturating_sub(self.text_length)..]);
+        let bytes = line.bytes();
+        let tail = if line.is_stderr() {
+            &mut self.previous_tails.stderr
+        } else {
+            &mut self.previous_tails.stdout
+        };
+
+        let previous_tail = std::mem::take(tail);
+        if !bytes.ends_with(b"\n") {
+            let tail_start = bytes.len().saturating_sub(self.text_length);
+            tail.extend_from_slice(&bytes[tail_start..]);
         }
-        if seam.is_empty() {
+        if previous_tail.is_empty() {
             return false;
         }
-        seam.extend(bytes.iter().take(self.text_length));
-        self.accepts_alone(&Line::new(seam, line.time(), line.is_stderr()))
+
+        let mut joined = previous_tail;
+        joined.extend(bytes.iter().take(self.text_length));
+        self.accepts_alone(&Line::new(joined, line.time(), line.is_stderr()))
     }
 
+    /// Whether `line` matches by itself, without the previous piece.
     fn accepts_alone(&mut self, line: &Line) -> bool {
-        if !line.text().contains('\x1b') {
+        let has_escape_sequence = line.text().contains('\x1b');
+        if !has_escape_sequence {
             return (self.matches)(line.text());
         }
         (self.matches)(&line.plain_text()) || (self.is_stateless && (self.matches)(line.text()))
@@ -85,13 +99,11 @@ impl LinePattern {
 
 impl From<String> for LinePattern {
     fn from(text: String) -> Self {
-        let (name, length) = (format!("a line that contains {text:?}"), text.len());
-        let matches = Box::new(move |line: &str| line.contains(&text));
         Self {
-            matches,
-            description: name,
+            description: format!("a line that contains {text:?}"),
+            text_length: text.len(),
+            matches: Box::new(move |line: &str| line.contains(&text)),
             is_stateless: true,
-            text_length: length,
             previous_tails: Default::default(),
         }
     }
@@ -211,8 +223,13 @@ enum LineWaitFailure {
     TimedOut,
 }
 
-/// Searches the output that has arrived so far. The reader keeps its position if the future is
-/// dropped.
+/// Whether `line` ends a wait for `pattern`. Without a pattern, every line does.
+fn is_match(pattern: &mut Option<LinePattern>, line: &Line) -> bool {
+    pattern.as_mut().is_none_or(|pattern| pattern.accepts(line))
+}
+
+/// Searches the output that has arrived so far. Returns `None` if the wait needs more output. The
+/// reader keeps its position if the future is dropped.
 async fn search_available_output(
     peer: &Incarnation,
     reader: &Mutex<LineReader>,
@@ -220,19 +237,18 @@ async fn search_available_output(
 ) -> Option<Result<Line, LineWaitFailure>> {
     // Read the state first and the end position second. If the state is `Down`, the end position is
     // then final, and no output is missed.
-    let (state, end) = (peer.lifecycle.state(), peer.console.end_position());
+    let state = peer.lifecycle.state();
+    let end = peer.console.end_position();
     let is_complete = matches!(state, PeerState::Down(_));
+
     loop {
         let next = reader.lock().next(peer.console.journal(), end, is_complete);
         match next {
-            LineReaderStep::Line(line)
-                if pattern
-                    .as_mut()
-                    .is_none_or(|pattern| pattern.accepts(&line)) =>
-            {
-                return Some(Ok(line));
+            LineReaderStep::Line(line) => {
+                if is_match(pattern, &line) {
+                    return Some(Ok(line));
+                }
             }
-            LineReaderStep::Line(_) => {}
             // Yield, so that a long search does not block the test's other tasks.
             LineReaderStep::More => yield_now().await,
             LineReaderStep::Lost(loss) => return Some(Err(LineWaitFailure::Lost(loss))),
@@ -252,9 +268,10 @@ async fn search_available_output(
 pub(crate) async fn yield_now() {
     let mut has_yielded = false;
     let once = std::future::poll_fn(|cx| {
-        if std::mem::replace(&mut has_yielded, true) {
+        if has_yielded {
             return Poll::Ready(());
         }
+        has_yielded = true;
         cx.waker().wake_by_ref();
         Poll::Pending
     });
@@ -267,7 +284,7 @@ async fn wait_for_match(
     mut pattern: Option<LinePattern>,
     timeout: Duration,
 ) -> Result<Line, Error> {
-    let look = async {
+    let search = async {
         loop {
             // Register for the notification before reading the output, so that no new output is
             // missed.
@@ -278,7 +295,8 @@ async fn wait_for_match(
             }
         }
     };
-    let found = match io_thread::within(Deadline::after_unless_debugging(timeout), look).await {
+
+    let found = match io_thread::within(Deadline::after_unless_debugging(timeout), search).await {
         Some(found) => found,
         // The time limit is for the peer to print the line, not for the search to find it. So
         // finish searching the output that has arrived, however long that takes.
@@ -286,67 +304,66 @@ async fn wait_for_match(
             .await
             .unwrap_or(Err(LineWaitFailure::TimedOut)),
     };
-    let operation = |pattern: &Option<LinePattern>| {
-        format!(
-            "waiting for {}",
-            pattern
-                .as_ref()
-                .map_or("the next line", |pattern| &pattern.description)
-        )
-    };
-    let (kind, what) = match found {
-        Ok(line) => return Ok(line),
-        Err(LineWaitFailure::Lost(loss)) => {
-            return Err(peer.error(ErrorKind::Io, operation(&pattern), loss.to_string()));
+
+    found.map_err(|failure| wait_error(&peer, &reader, &mut pattern, timeout, failure))
+}
+
+/// Builds the error of a failed wait. If the peer is down, the test observes that by this error.
+fn wait_error(
+    peer: &Incarnation,
+    reader: &Mutex<LineReader>,
+    pattern: &mut Option<LinePattern>,
+    timeout: Duration,
+    failure: LineWaitFailure,
+) -> Error {
+    let expected = pattern
+        .as_ref()
+        .map_or("the next line", |pattern| &pattern.description);
+    let operation = format!("waiting for {expected}");
+
+    let (kind, message) = match failure {
+        LineWaitFailure::Lost(loss) => {
+            return peer.error(ErrorKind::Io, operation, loss.to_string());
         }
-        Err(LineWaitFailure::Down(reason)) => {
+        LineWaitFailure::Down(reason) => {
             peer.observe(Observation::Error);
-            let what = format!("the node went down first: {}", peer.explain(&reason));
-            (ErrorKind::NoProcess(Some(reason)), what)
+            let message = format!("the node went down first: {}", peer.explain(&reason));
+            (ErrorKind::NoProcess(Some(reason)), message)
         }
-        Err(LineWaitFailure::TimedOut) => (
-            ErrorKind::Timeout,
-            format!(
-                "the node did not print such a line within {}",
-                format_duration(timeout)
-            ),
-        ),
+        LineWaitFailure::TimedOut => {
+            let limit = format_duration(timeout);
+            let message = format!("the node did not print such a line within {limit}");
+            (ErrorKind::Timeout, message)
+        }
     };
-    let unfinished = reader.lock().partial_lines();
-    let is_unfinished = unfinished
-        .iter()
-        .any(|line| pattern.as_mut().is_none_or(|pattern| pattern.accepts(line)));
-    let error = peer.error(kind, operation(&pattern), what);
-    Err(if is_unfinished {
+
+    let partial_lines = reader.lock().partial_lines();
+    let lacks_line_break = partial_lines.iter().any(|line| is_match(pattern, line));
+    let error = peer.error(kind, operation, message);
+    if lacks_line_break {
         error.hint(
             "the node has printed the text, but no line break yet: poll `output()` with \
              `eventually`",
         )
     } else {
         error
-    })
+    }
 }
 
 impl Future for LineWait {
     type Output = Result<Line, Error>;
 
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let Self {
-            peer,
-            reader,
-            pattern,
-            timeout,
-            running,
-        } = &mut *self;
-        let start = || {
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let this = self.get_mut();
+        let wait = this.running.get_or_insert_with(|| {
             Box::pin(wait_for_match(
-                Arc::clone(peer),
-                Arc::clone(reader),
-                pattern.take(),
-                *timeout,
-            )) as _
-        };
-        running.get_or_insert_with(start).as_mut().poll(cx)
+                Arc::clone(&this.peer),
+                Arc::clone(&this.reader),
+                this.pattern.take(),
+                this.timeout,
+            ))
+        });
+        wait.as_mut().poll(cx)
     }
 }
 
@@ -359,33 +376,40 @@ impl fmt::Debug for LineWait {
 }
 
 impl PeerHandle {
-    /// Calls `found` with each complete line that the peer prints after the first poll, and with
+    /// Calls `on_line` with each complete line that the peer prints after the first poll, and with
     /// the time of its arrival. This is no observation by the test, so it excuses no crash.
-    pub async fn follow_lines(&self, mut found: impl FnMut(Line, Instant)) -> Infallible {
+    pub async fn follow_lines(&self, mut on_line: impl FnMut(Line, Instant)) -> Infallible {
         let mut process = self.current();
         let mut reader = process.console.reader_at_end();
+
         loop {
-            let read = Arc::clone(&process);
             // Register for the notifications before reading, so that none is missed.
-            let (replaced, printed) = (self.next_process(), read.console.output_arrived.notified());
-            let (current, end) = (self.current(), read.console.end_position());
+            let replaced = self.next_process();
+            let printed = process.console.output_arrived.notified();
+
+            let newest_process = self.current();
+            let end = process.console.end_position();
             loop {
-                match reader.next(read.console.journal(), end, false) {
+                match reader.next(process.console.journal(), end, false) {
                     LineReaderStep::Line(line) => {
-                        let at = read.identity.spawned_at + line.time();
-                        found(line, at);
+                        let arrived_at = process.identity.spawned_at + line.time();
+                        on_line(line, arrived_at);
                     }
                     LineReaderStep::More | LineReaderStep::Lost(_) => yield_now().await,
                     LineReaderStep::End => break,
                 }
             }
-            if Arc::ptr_eq(&current, &read) {
+
+            if Arc::ptr_eq(&newest_process, &process) {
                 tokio::select! {
                     () = replaced => {}
                     () = printed => {}
                 }
             } else {
-                (reader, process) = (current.console.reader(), current);
+                // A restart has replaced the process, so go on with the output of the new one.
+                drop(printed);
+                reader = newest_process.console.reader();
+                process = newest_process;
             }
         }
     }

@@ -12,7 +12,7 @@ use peer_node::api::barrier::Barrier;
 use peer_node::api::codec::{self, Encoding};
 use peer_node::api::mailbox::Recipient;
 use peer_node::api::value;
-use peer_node::diag::error::Error;
+use peer_node::diag::error::{Error, ErrorKind};
 use peer_node::protocol::registry::RemoteFn;
 use peer_node::protocol::wire::message::FunctionRef;
 use serde::Serialize;
@@ -50,8 +50,8 @@ use crate::verdicts::observation::Observation;
 /// ```
 #[derive(Clone)]
 pub struct Peer {
-    // The other crates reach the methods of `PeerHandle` through this field. As methods of `Peer`, they
-    // would hide those of users' extension traits.
+    // The other crates reach the methods of `PeerHandle` through this field. As methods of `Peer`,
+    // they would hide those of users' extension traits.
     #[doc(hidden)]
     pub handle: Arc<PeerHandle>,
 }
@@ -103,19 +103,21 @@ impl Peer {
         self.call_as(CallName::new(std::any::type_name::<F>()), function, args)
     }
 
-    /// Like [`call`](Self::call), but `shown` replaces the function's name in reports.
+    /// Like [`call`](Self::call), but `report_name` replaces the function's name in reports.
     #[doc(hidden)]
-    pub fn call_as<F, A, M>(&self, shown: CallName, function: F, args: A) -> Call<F::Output>
+    pub fn call_as<F, A, M>(&self, report_name: CallName, function: F, args: A) -> Call<F::Output>
     where
         F: RemoteFn<A, M>,
     {
         // Only the type name of `function` is needed, not its value.
         let _ = function;
         let current = self.current();
-        let frame = send::encode_typed_call(&current, std::any::type_name::<F>(), &|out| {
+        let encoded = send::encode_typed_call(&current, std::any::type_name::<F>(), &|out| {
             Ok(F::encode(&args, out)?)
         });
-        Call::new(current, shown, frame, |bytes| Ok(value::decode(bytes)?))
+        Call::new(current, report_name, encoded, |bytes| {
+            Ok(value::decode(bytes)?)
+        })
     }
 
     /// Calls the function `name` in `module` on the node. The node may run any build, including a
@@ -169,9 +171,11 @@ impl Peer {
             name,
             signature: &signature,
         };
+
         let current = self.current();
         let encoding = send::named_call_encoding(&current);
-        let frame = send::encode_named_call(&current, function, encoding, &args);
+        let encoded = send::encode_named_call(&current, function, encoding, &args);
+
         let decode = match encoding {
             Encoding::Value => |bytes: &[u8]| Ok(value::decode_by_name(bytes)?),
             Encoding::Term => codec::from_term,
@@ -180,7 +184,7 @@ impl Peer {
         Call::new(
             current,
             CallName::new(format!("{module}::{name}")),
-            frame,
+            encoded,
             decode,
         )
     }
@@ -203,15 +207,12 @@ impl Peer {
     #[cfg(feature = "erlang")]
     pub fn apply_cast<A: Serialize>(&self, module: &str, name: &str, args: A) {
         let current = self.current();
-        if let Err(error) = send::cast_named(
-            &current,
-            FunctionRef::Named {
-                module,
-                name,
-                signature: "",
-            },
-            &args,
-        ) {
+        let function = FunctionRef::Named {
+            module,
+            name,
+            signature: "",
+        };
+        if let Err(error) = send::cast_named(&current, function, &args) {
             lost_errors::record_unsent(&current, &error);
         }
     }
@@ -248,11 +249,13 @@ impl Peer {
     where
         F: RemoteFn<A, M>,
     {
+        // Only the type name of `function` is needed, not its value.
         let _ = function;
+        let name = std::any::type_name::<F>();
+
         let current = self.current();
-        if let Err(error) = send::cast(&current, std::any::type_name::<F>(), &|out| {
-            Ok(F::encode(&args, out)?)
-        }) {
+        let result = send::cast(&current, name, &|out| Ok(F::encode(&args, out)?));
+        if let Err(error) = result {
             lost_errors::record_unsent(&current, &error);
         }
     }
@@ -360,12 +363,10 @@ impl Peer {
     /// ```
     pub fn priv_dir(&self) -> Result<std::path::PathBuf, Error> {
         if let Some(host) = address::remote_host_name(&self.current()) {
-            let what = format!(
+            let message = format!(
                 "the node's directory is on {host}; call `peer::priv_dir()` in the node itself"
             );
-            return Err(
-                Error::new(peer_node::diag::error::ErrorKind::Io, "priv_dir", what).on(self.node()),
-            );
+            return Err(Error::new(ErrorKind::Io, "priv_dir", message).on(self.node()));
         }
         self.handle
             .launch_spec()
@@ -589,10 +590,12 @@ impl Peer {
     #[doc(alias("status", "try_wait"))]
     pub fn exit_status(&self) -> Option<ExitStatus> {
         let current = self.current();
-        current.lifecycle.is_down().then(|| {
-            current.observe(Observation::ExitStatus);
-            current.process.exit_status()
-        })?
+        if !current.lifecycle.is_down() {
+            return None;
+        }
+
+        current.observe(Observation::ExitStatus);
+        current.process.exit_status()
     }
 }
 
@@ -605,9 +608,12 @@ impl Peer {
             Ok(lines) => return lines,
             Err(loss) => format!("cannot return the output of node `{}`: {loss}", self.node()),
         };
+
         // Panic only if this thread is not already panicking, because a second panic would abort
         // the process.
-        assert!(std::thread::panicking(), "{problem}");
+        if !std::thread::panicking() {
+            panic!("{problem}");
+        }
         vec![Line::new(
             format!("[peer] {problem}\n").into(),
             std::time::Duration::ZERO,

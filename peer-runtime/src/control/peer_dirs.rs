@@ -1,11 +1,12 @@
 //! Prepares the directories of the options `own_tmp` and `user`.
 
+use std::ffi::OsString;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use peer_base::util::io_thread;
+use peer_base::util::{io_thread, search_path};
 use peer_node::diag::error::{Error, ErrorKind, FailedOperation};
 
 use crate::os::{UserCredentials, processes, untrusted_tree};
@@ -13,109 +14,128 @@ use crate::process::client::{self, SpawnRequest};
 use crate::resources::ScopeResources;
 use crate::state::handle::LaunchSpec;
 
+const ROOT_UID: u32 = 0;
+
+// The bits of a directory's mode that allow a user to enter it.
+const OWNER_MAY_ENTER: u32 = 0o100;
+const GROUP_MAY_ENTER: u32 = 0o010;
+const OTHERS_MAY_ENTER: u32 = 0o001;
+
 /// Creates the directory of the peer `name` if it is missing, and moves it to where another user
 /// can reach it.
 pub async fn move_to_scope_temp_dir(
     name: &str,
     resources: Arc<ScopeResources>,
 ) -> Result<(), Error> {
-    let annex = &resources.priv_dir.temp_dir;
-    client::remove_at_exit(annex.planned_path().to_owned()).await;
-    annex
-        .move_peer_dir_in(&resources.priv_dir.create_peer_dir_entry(name)?)
-        .map_err(|error| directory_error("user", annex.planned_path(), &error))
+    let temp_dir = &resources.priv_dir.temp_dir;
+    client::remove_at_exit(temp_dir.planned_path().to_owned()).await;
+
+    let peer_dir = resources.priv_dir.create_peer_dir_entry(name)?;
+    temp_dir
+        .move_peer_dir_in(&peer_dir)
+        .map_err(|error| directory_error("user", temp_dir.planned_path(), &error))
 }
 
 pub(super) async fn create_own_tmp(resources: Arc<ScopeResources>) -> Result<PathBuf, Error> {
-    let annex = &resources.priv_dir.temp_dir;
-    client::remove_at_exit(annex.planned_path().to_owned()).await;
-    annex
+    let temp_dir = &resources.priv_dir.temp_dir;
+    client::remove_at_exit(temp_dir.planned_path().to_owned()).await;
+    temp_dir
         .create_peer_tmp()
-        .map_err(|error| directory_error("own_tmp", annex.planned_path(), &error))
+        .map_err(|error| directory_error("own_tmp", temp_dir.planned_path(), &error))
 }
 
 /// Gives the directories to the peer's user. Call it before each spawn, while the peer's name is
 /// reserved.
-pub(super) async fn chown_to_peer_user(
-    LaunchSpec {
-        options, owner, id, ..
-    }: &LaunchSpec,
-) -> Result<(), Error> {
+pub(super) async fn chown_to_peer_user(launch_spec: &LaunchSpec) -> Result<(), Error> {
+    let LaunchSpec { options, owner, .. } = launch_spec;
     if options.given.own_tmp || options.account.is_some() {
-        // The keeper of the first start may have been replaced.
-        client::remove_at_exit(
-            owner
-                .owned_resources()
-                .priv_dir
-                .temp_dir
-                .planned_path()
-                .to_owned(),
-        )
-        .await;
+        // Register the directory again, because the keeper of the first start may have been
+        // replaced.
+        let resources = owner.owned_resources();
+        client::remove_at_exit(resources.priv_dir.temp_dir.planned_path().to_owned()).await;
     }
+
     let Some(user) = options.credentials() else {
         return Ok(());
     };
-    for directory in [owner.make_dir(&id.name)?]
-        .into_iter()
-        .chain(options.tmp_dir.clone())
-    {
-        let (path, user) = (directory.clone(), user.clone());
-        let done = io_thread::handle()
-            .spawn_blocking(move || untrusted_tree::chown_tree(&path, &user))
-            .await;
-        done.map_err(io::Error::other)
-            .and_then(|done| done)
-            .map_err(|error| directory_error("user", &directory, &error))?;
+    let peer_dir = owner.make_dir(&launch_spec.id.name)?;
+    chown_tree(&peer_dir, user.clone()).await?;
+    if let Some(tmp_dir) = &options.tmp_dir {
+        chown_tree(tmp_dir, user.clone()).await?;
     }
     Ok(())
 }
 
+async fn chown_tree(directory: &Path, user: UserCredentials) -> Result<(), Error> {
+    let path = directory.to_owned();
+    io_thread::handle()
+        .spawn_blocking(move || untrusted_tree::chown_tree(&path, &user))
+        .await
+        .unwrap_or_else(|join_error| Err(io::Error::other(join_error)))
+        .map_err(|error| directory_error("user", directory, &error))
+}
+
 fn directory_error(option: &str, directory: &Path, error: &io::Error) -> Error {
-    let what = format!(
+    let message = format!(
         "cannot prepare `{}` for the option `{option}`: {error}",
         directory.display()
     );
-    Error::new(ErrorKind::Io, FailedOperation::Start, what)
+    Error::new(ErrorKind::Io, FailedOperation::Start, message)
 }
 
 /// Says which directory above the program its user cannot enter, if any.
 pub(super) fn describe_inaccessible_ancestor(request: &SpawnRequest) -> Option<String> {
-    let user = request
-        .user
-        .as_ref()
-        .filter(|user| user.uid != 0 && request.program != processes::own_executable())?;
-    let is_name = request.program.parent() == Some(Path::new(""));
-    let search = request
-        .effective_variable("PATH", std::env::var_os("PATH"))
-        .filter(|_| is_name)
-        .unwrap_or_default();
-    let programs = std::env::split_paths(&search)
-        .filter_map(|it| it.join(&request.program).canonicalize().ok());
-    let closed = programs.map(|program| {
-        program
-            .ancestors()
-            .skip(1)
-            .filter(|it| is_inaccessible(it, user))
-            .last()
-            .map(Path::to_owned)
-    });
-    // The search prefers a program that the user can reach.
-    let closed: Vec<_> = closed.collect::<Option<_>>()?;
-    Some(format!(
-        "the peer's `user` cannot enter `{}`",
-        closed.first()?.display()
-    ))
+    let user = request.user.as_ref()?;
+    if user.uid == ROOT_UID || request.program == processes::own_executable() {
+        return None;
+    }
+
+    let is_bare_name = request.program.parent() == Some(Path::new(""));
+    let directories = if is_bare_name {
+        request
+            .effective_variable("PATH", std::env::var_os("PATH"))
+            .unwrap_or_default()
+    } else {
+        // With an empty search path, the only candidate is the program's own path.
+        OsString::new()
+    };
+
+    let mut inaccessible = Vec::new();
+    for candidate in search_path::candidates(&directories, &request.program) {
+        let Ok(program) = candidate.canonicalize() else {
+            continue;
+        };
+        match topmost_inaccessible_ancestor(&program, user) {
+            Some(directory) => inaccessible.push(directory),
+            // The search of `PATH` prefers a program that the user can reach.
+            None => return None,
+        }
+    }
+
+    let directory = inaccessible.first()?.display();
+    Some(format!("the peer's `user` cannot enter `{directory}`"))
+}
+
+fn topmost_inaccessible_ancestor(program: &Path, user: &UserCredentials) -> Option<PathBuf> {
+    program
+        .ancestors()
+        .skip(1)
+        .filter(|directory| is_inaccessible(directory, user))
+        .last()
+        .map(Path::to_owned)
 }
 
 fn is_inaccessible(directory: &Path, user: &UserCredentials) -> bool {
-    directory.metadata().is_ok_and(|found| {
-        let is_member = found.gid() == user.gid || user.groups.contains(&found.gid());
-        let permission = match (found.uid() == user.uid, is_member) {
-            (true, _) => 0o100,
-            (false, true) => 0o010,
-            (false, false) => 0o001,
-        };
-        found.mode() & permission == 0
-    })
+    let Ok(metadata) = directory.metadata() else {
+        return false;
+    };
+
+    let permission = if metadata.uid() == user.uid {
+        OWNER_MAY_ENTER
+    } else if metadata.gid() == user.gid || user.groups.contains(&metadata.gid()) {
+        GROUP_MAY_ENTER
+    } else {
+        OTHERS_MAY_ENTER
+    };
+    metadata.mode() & permission == 0
 }

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use peer_base::diag::node_id::NodeId;
 use peer_base::text::secrets;
 use peer_base::util::name::{self, NameReservation};
 use peer_node::diag::error::{Error, ErrorKind, FailedOperation};
@@ -18,7 +19,7 @@ use crate::options::resolved::ResolvedOptions;
 use crate::options::{EnvValue, Exec, StartOptions, restart};
 use crate::process::client::SpawnRequest;
 use crate::process::{launch, release};
-use crate::state::handle::{LaunchSpec, OwningScope, ScopeMembership};
+use crate::state::handle::{self, LaunchSpec, OwningScope, ScopeMembership};
 use crate::state::{nickname, own_files};
 use crate::verdicts::owner::PeerEvent;
 
@@ -28,53 +29,45 @@ pub(crate) async fn for_first_start(
     given: StartOptions,
     mut options: StartOptions,
     owner: Arc<dyn OwningScope>,
-    ScopeMembership {
+    membership: ScopeMembership,
+) -> Result<LaunchSpec, Error> {
+    static NEXT_SERIAL: AtomicU64 = AtomicU64::new(1);
+    let ScopeMembership {
         linked,
         label,
         loan,
-    }: ScopeMembership,
-) -> Result<LaunchSpec, Error> {
-    static SERIAL: AtomicU64 = AtomicU64::new(1);
+    } = membership;
+
     options.enable_implied_options();
     placement::assign_host(&mut options)?;
-    let (has_disk, has_clock) = (options.disk, options.clock);
+    let has_disk = options.disk;
+    let has_clock = options.clock;
     let (name, mut options) = validate_options(given, options, linked).await?;
-    options.serial = SERIAL.fetch_add(1, Ordering::Relaxed);
+    options.serial = NEXT_SERIAL.fetch_add(1, Ordering::Relaxed);
+
     let location = HostLocation::from_options(&options);
     let id = owner.names().get_or_assign(&name, location.as_ref(), label);
-    let program = || {
-        nickname::program_name(&options.given)
-            .filter(|_| name::chosen_part(&name).is_none())
-            .map(Arc::from)
-    };
-    if let Some(label) = id.label.clone().or_else(program) {
+    if let Some(label) = display_label(&id, &name, &options.given) {
         owner.on_event(&id.name, PeerEvent::Labelled(&label));
     }
-    if options.account.is_some() {
-        // The directory must not move while another peer runs in it.
-        let reserved = location
-            .as_ref()
-            .map_or_else(|| name.clone(), |location| location.qualify(&name));
-        let _reservation =
-            NameReservation::take(&reserved).map_err(|_| name_in_use_error(&name))?;
-        peer_dirs::move_to_scope_temp_dir(&id.name, owner.owned_resources()).await?;
-    }
-    options.tmp_dir = if options.given.own_tmp {
-        Some(peer_dirs::create_own_tmp(owner.owned_resources()).await?)
+
+    prepare_directories(&mut options, &*owner, &name, &id, location.as_ref()).await?;
+
+    let request = build_spawn_request(&options)?;
+    let disk = if has_disk {
+        Some(provider::create_disk(&id, &options, owner.clone())?)
     } else {
         None
     };
-    if options.own_dir && options.on.is_none() {
-        options.current_dir = Some(owner.make_dir(&id.name)?);
-    }
-    let request = build_spawn_request(&options)?;
+    let clock = if has_clock {
+        Some(provider::create_clock(&id, &options, owner.clone())?)
+    } else {
+        None
+    };
+
     Ok(LaunchSpec {
-        disk: has_disk
-            .then(|| provider::create_disk(&id, &options, owner.clone()))
-            .transpose()?,
-        clock: has_clock
-            .then(|| provider::create_clock(&id, &options, owner.clone()))
-            .transpose()?,
+        disk,
+        clock,
         name: name.into(),
         id,
         location,
@@ -94,6 +87,47 @@ pub(crate) async fn for_first_start(
     })
 }
 
+/// Creates the directories that the options `user`, `own_tmp` and `own_dir` need, and stores their
+/// paths in `options`.
+async fn prepare_directories(
+    options: &mut ResolvedOptions,
+    owner: &dyn OwningScope,
+    name: &str,
+    id: &NodeId,
+    location: Option<&HostLocation>,
+) -> Result<(), Error> {
+    if options.account.is_some() {
+        // The directory must not move while another peer runs in it.
+        let reserved_name = handle::reserved_name(name, location);
+        let _reservation =
+            NameReservation::take(&reserved_name).map_err(|_| name_in_use_error(name))?;
+        peer_dirs::move_to_scope_temp_dir(&id.name, owner.owned_resources()).await?;
+    }
+
+    options.tmp_dir = if options.given.own_tmp {
+        Some(peer_dirs::create_own_tmp(owner.owned_resources()).await?)
+    } else {
+        None
+    };
+
+    if options.own_dir && options.on.is_none() {
+        options.current_dir = Some(owner.make_dir(&id.name)?);
+    }
+    Ok(())
+}
+
+/// Returns the peer's label. A peer with neither a label nor a name that its user has chosen is
+/// labelled with the name of its program.
+fn display_label(id: &NodeId, name: &str, options: &StartOptions) -> Option<Arc<str>> {
+    if let Some(label) = &id.label {
+        return Some(Arc::clone(label));
+    }
+    if name::chosen_part(name).is_some() {
+        return None;
+    }
+    nickname::program_name(options).map(Arc::from)
+}
+
 /// Builds the launch specification for a restart with changed options. `old` is the peer's previous
 /// specification.
 pub(crate) async fn for_restart(
@@ -102,25 +136,23 @@ pub(crate) async fn for_restart(
 ) -> Result<LaunchSpec, Error> {
     let given = restart::inherit_options(given, &old.options)?;
     check_same_prefix_host(&given, &old.options.given)?;
-    let (name, on, network) = (
-        Some(old.name.to_string()),
-        old.options.on.clone(),
-        old.options.given.network,
-    );
+
     let mut options = StartOptions {
-        name,
-        on,
-        network,
+        name: Some(old.name.to_string()),
+        on: old.options.on.clone(),
+        network: old.options.given.network,
         ..given.clone()
     };
     options.enable_implied_options();
     if options.endpoint().is_some() {
         old.owner.assign_endpoint(&mut options, None)?;
     }
+
     let (_, mut options) = validate_options(given, options, old.linked).await?;
     options.serial = old.options.serial;
     options.current_dir.clone_from(&old.options.current_dir);
     options.tmp_dir.clone_from(&old.options.tmp_dir);
+
     let request = build_spawn_request(&options)?;
     Ok(LaunchSpec {
         kind: PeerKind::from_options(&options.given),
@@ -139,7 +171,9 @@ async fn validate_options(
 ) -> Result<(String, ResolvedOptions), Error> {
     add_secrets(&options);
     options.verify()?;
-    if let Some(crashes) = options.crashes.filter(|_| !linked) {
+    if let Some(crashes) = options.crashes
+        && !linked
+    {
         return Err(Error::option(
             "crashes",
             format!("{crashes:?}"),
@@ -147,24 +181,27 @@ async fn validate_options(
         )
         .hint("start it with `ct_peer!`"));
     }
+
     let name = match (&options.name, &options.host) {
         (Some(name), _) => name.clone(),
         (None, Some(_)) => name::own_short_name(),
         (None, None) => name::random_name(None),
     };
     let mut options = ResolvedOptions::new(given, options.name(&name))?;
+
     release::build(&mut options).await?;
     erlang::verify(&name, &options)?;
     own_files::list(&options)?;
     Ok((name, options))
 }
 
-/// Has the passwords in `options` masked, before an error or the peer can print them.
+/// Registers the passwords in `options` for masking, before an error or the peer can print them.
 fn add_secrets(options: &StartOptions) {
     for command in options.exec.iter().chain(&options.program) {
         secrets::add_from_arguments(&command.args);
     }
     secrets::add_from_arguments(&options.args);
+
     for (name, value) in &options.env {
         if let EnvValue::Set(value) = value {
             secrets::add_from_variable(name, value);
@@ -173,16 +210,16 @@ fn add_secrets(options: &StartOptions) {
 }
 
 pub(super) fn name_in_use_error(name: &str) -> Error {
-    let what = format!("invalid option `name: \"{name}\"`: another node has this name already");
-    Error::new(ErrorKind::NameInUse, FailedOperation::Start, what)
+    let message = format!("invalid option `name: \"{name}\"`: another node has this name already");
+    Error::new(ErrorKind::NameInUse, FailedOperation::Start, message)
         .hint("stop it first, or use `random_name` or `ct_peer_name!`")
 }
 
 fn build_spawn_request(options: &ResolvedOptions) -> Result<SpawnRequest, Error> {
-    let request = options.erlang.as_ref().map_or_else(
-        || launch::peer_request(options),
-        |erlang| erlang::base_spawn_request(erlang, options),
-    )?;
+    let request = match &options.erlang {
+        Some(erlang) => erlang::base_spawn_request(erlang, options)?,
+        None => launch::peer_request(options)?,
+    };
     // `post_process_args` may have added a password.
     secrets::add_from_arguments(&request.args);
     Ok(request)
@@ -190,29 +227,25 @@ fn build_spawn_request(options: &ResolvedOptions) -> Result<SpawnRequest, Error>
 
 /// Checks that the `exec` prefix still leads to the same host, as far as its arguments show. Other
 /// parts of the prefix, such as the container image, may change.
-fn check_same_prefix_host(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
-    let host = |options: &StartOptions| {
-        options
-            .exec
-            .as_ref()
-            .and_then(HostLocation::from_exec_prefix)
-            .map(|host| host.to_string())
-    };
-    let (new_host, old_host) = (host(new), host(now));
-    if new_host == old_host {
+fn check_same_prefix_host(new: &StartOptions, old: &StartOptions) -> Result<(), Error> {
+    let old_host = prefix_host(old);
+    if prefix_host(new) == old_host {
         return Ok(());
     }
+
     let value = new
         .exec
         .as_ref()
         .map_or_else(|| "None".to_owned(), Exec::to_string);
-    let old_host = old_host.map_or_else(
-        || "without such a prefix".to_owned(),
-        |host| format!("behind `{host}`"),
-    );
-    Err(restart::cannot_change_error(
-        "exec",
-        &value,
-        &format!("a restart cannot change the host, and the peer runs {old_host}"),
-    ))
+    let old_place = match old_host {
+        Some(host) => format!("behind `{host}`"),
+        None => "without such a prefix".to_owned(),
+    };
+    let problem = format!("a restart cannot change the host, and the peer runs {old_place}");
+    Err(restart::cannot_change_error("exec", &value, &problem))
+}
+
+fn prefix_host(options: &StartOptions) -> Option<String> {
+    let exec = options.exec.as_ref()?;
+    HostLocation::from_exec_prefix(exec).map(|host| host.to_string())
 }

@@ -7,9 +7,9 @@ use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread;
 use peer_node::diag::error::{Error, ErrorKind};
 
-use super::lifecycle::io_thread_ended_error;
 use super::peer::Peer;
-use super::{boot, resolve};
+use super::task::{StartKind, io_thread_ended_error};
+use super::{resolve, spawn};
 use crate::options::StartOptions;
 use crate::state::handle::{LaunchSpec, RestartGuard};
 use crate::state::machine::LifecycleRequest;
@@ -113,103 +113,123 @@ async fn restart(peer: Peer, options: Option<Box<StartOptions>>) -> Result<(), E
 
 /// The first half of a restart, which ends when the new process has booted.
 pub async fn restart_process(peer: Peer, options: Option<Box<StartOptions>>) -> Result<(), Error> {
-    let Some(restarting) = RestartGuard::try_acquire(&peer.handle) else {
-        let what = "another restart of the node is in progress";
+    let Some(restart_guard) = RestartGuard::try_acquire(&peer.handle) else {
+        let message = "another restart of the node is in progress";
         return Err(peer
             .current()
-            .error(ErrorKind::NoProcess(None), RESTART, what)
+            .error(ErrorKind::NoProcess(None), RESTART, message)
             .hint("wait for it to finish"));
     };
-    let (handle, old) = (Arc::clone(&peer.handle), peer.current());
-    let changed = match options {
+    let handle = Arc::clone(&peer.handle);
+    let old = peer.current();
+
+    let new_spec = match options {
         // This must not run on the I/O thread, because `post_process_args` is user code.
         Some(options) => {
-            let changed = Box::pin(resolve::for_restart(*options, handle.launch_spec())).await;
-            Some(changed.map_err(|error| error.on(peer.node()))?)
+            let new_spec = Box::pin(resolve::for_restart(*options, handle.launch_spec())).await;
+            Some(new_spec.map_err(|error| error.on(peer.node()))?)
         }
         None => None,
     };
+
     // Run on the I/O thread, so that the restart continues if this future is dropped.
-    let restarted = io_thread::run(async move {
-        let restarted = replace_process(&peer, changed).await;
-        drop(restarting);
-        restarted
+    let task = io_thread::run(async move {
+        let result = replace_process(&peer, new_spec).await;
+        drop(restart_guard);
+        result
     });
-    restarted
-        .await
-        .ok_or_else(|| io_thread_ended_error(RESTART))?
-        .inspect_err(|_| {
-            // Mark the failure as seen by the test, but only if a new process exists. The error
-            // says nothing about the old process, so a crash of the old process must still be
-            // reported.
-            let current = handle.current();
-            if !Arc::ptr_eq(&current, &old) {
-                current.observe(Observation::Error);
-            }
-        })
+    let result = task.await.ok_or_else(|| io_thread_ended_error(RESTART))?;
+
+    if result.is_err() {
+        // Mark the failure as seen by the test, but only if a new process exists. The error says
+        // nothing about the old process, so a crash of the old process must still be reported.
+        let current = handle.current();
+        if !Arc::ptr_eq(&current, &old) {
+            current.observe(Observation::Error);
+        }
+    }
+    result
 }
 
 /// The second half of a restart, which runs the test's `each` function.
-pub async fn run_after_restart(Peer { handle }: &Peer) -> Result<(), Error> {
-    let Some(prepare) = handle.after_restart.get() else {
+pub async fn run_after_restart(peer: &Peer) -> Result<(), Error> {
+    let handle = &peer.handle;
+    let Some(callback) = handle.after_restart.get() else {
         return Ok(());
     };
+
     // Do not run the callback on the I/O thread, because the callback may need the test's runtime.
-    prepare().await.map_err(|problem| {
-        let what = format!("the node started, but its `each` function failed: {problem}");
-        handle.current().error(ErrorKind::Returned, RESTART, what)
+    callback().await.map_err(|problem| {
+        let message = format!("the node started, but its `each` function failed: {problem}");
+        handle
+            .current()
+            .error(ErrorKind::Returned, RESTART, message)
     })
 }
 
-async fn replace_process(peer: &Peer, changed: Option<LaunchSpec>) -> Result<(), Error> {
+async fn replace_process(peer: &Peer, new_spec: Option<LaunchSpec>) -> Result<(), Error> {
     let handle = &peer.handle;
     // Register this restart with the scope. If the scope ends meanwhile, it waits for the restart
     // and then stops the new process.
-    let starting = handle.launch_spec().owner.track_start();
+    let start_guard = handle.launch_spec().owner.track_start();
     // Check that the scope is still alive before stopping anything. The check is repeated after
     // each wait, because the scope may end at any time.
     handle.register_with_owner()?;
-    let old = peer.current();
-    old.observe(Observation::EndAttempt);
-    // The request fails if the peer is already stopping or down.
-    let _ = old
-        .lifecycle
-        .request_stop(LifecycleRequest::Stop(Reason::Stopped));
-    old.lifecycle.wait_gone().await;
-    drop(old);
+
+    stop_current_process(peer).await;
     handle.register_with_owner()?;
-    let operation = if changed.is_some() {
+
+    let operation = if new_spec.is_some() {
         "restart_with"
     } else {
         RESTART
     };
-    if let Some(changed) = changed {
-        handle.set_launch_spec(changed);
+    if let Some(new_spec) = new_spec {
+        handle.set_launch_spec(new_spec);
     }
-    let begun = boot::spawn_incarnation(handle.launch_spec(), true).await;
-    let (current, booted) = begun.inspect_err(|error| {
-        handle
-            .launch_spec()
-            .owner
-            .incidents()
-            .record_failed_start(error)
-    })?;
-    current
+
+    let launch_spec = handle.launch_spec();
+    let spawned = match spawn::spawn_incarnation(launch_spec, StartKind::Restart).await {
+        Ok(spawned) => spawned,
+        Err(error) => {
+            launch_spec.owner.incidents().record_failed_start(&error);
+            return Err(error);
+        }
+    };
+    spawned
+        .incarnation
         .console
         .note_fault(&format!("restarted by `{operation}`"));
-    handle.replace_incarnation(current);
+    handle.replace_incarnation(spawned.incarnation);
+
     if let Err(error) = handle.register_with_owner() {
-        let current = peer.current();
-        // The request fails if the ending scope has already stopped the new process.
-        let _ = current
-            .lifecycle
-            .request_stop(LifecycleRequest::Abandon(Reason::ScopeEnded));
-        current.lifecycle.wait_gone().await;
+        abandon_current_process(peer).await;
         return Err(error);
     }
-    drop(starting);
-    match booted {
-        Some(booted) => booted.await.map_err(|_| io_thread_ended_error(RESTART))?,
+    drop(start_guard);
+
+    match spawned.boot_result {
+        Some(result) => result.await.map_err(|_| io_thread_ended_error(RESTART))?,
         None => Ok(()),
     }
+}
+
+async fn stop_current_process(peer: &Peer) {
+    let current = peer.current();
+    current.observe(Observation::EndAttempt);
+    // The request fails if the peer is already stopping or down.
+    let _ = current
+        .lifecycle
+        .request_stop(LifecycleRequest::Stop(Reason::Stopped));
+    current.lifecycle.wait_gone().await;
+}
+
+/// Kills the new process of a peer whose scope has ended during the restart.
+async fn abandon_current_process(peer: &Peer) {
+    let current = peer.current();
+    // The request fails if the ending scope has already stopped the new process.
+    let _ = current
+        .lifecycle
+        .request_stop(LifecycleRequest::Abandon(Reason::ScopeEnded));
+    current.lifecycle.wait_gone().await;
 }

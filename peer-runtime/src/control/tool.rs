@@ -33,9 +33,15 @@ pub(crate) fn prepare_options(mut options: StartOptions) -> Result<StartOptions,
                 .hint("start the program with `ct_peer!`, and write with `Peer::input`"),
         );
     }
+
     if options.name.is_none() {
         let prefix = name::for_file(&program_name(&options), MAX_NAME_PREFIX_BYTES);
-        options.name = Some(name::random_name((!prefix.is_empty()).then_some(&*prefix)));
+        let prefix = if prefix.is_empty() {
+            None
+        } else {
+            Some(&*prefix)
+        };
+        options.name = Some(name::random_name(prefix));
     }
     Ok(options.separate_stderr(true))
 }
@@ -43,21 +49,26 @@ pub(crate) fn prepare_options(mut options: StartOptions) -> Result<StartOptions,
 /// Waits for the end of the tool, and returns its standard output.
 pub(crate) async fn wait_for_output(start: Start) -> Result<String, Error> {
     let peer = start.await?;
-    let (tool, mut unfinished) = (peer.current(), AbandonOnDrop(Some(peer)));
+    let tool = peer.current();
+    let mut guard = AbandonOnDrop::new(peer);
     let reason = tool.lifecycle.wait_gone().await;
-    unfinished.0 = None;
+    guard.disarm();
+
     tool.observe(Observation::Output);
-    // A test may expect the error, but hardly a crash behind it.
-    tool.observe(if tool.has_crashed() {
-        Observation::Error
+    if tool.has_crashed() {
+        // A test may expect the tool to fail, but hardly to crash. So the error does not count as
+        // a reading of the exit status, which would excuse the crash.
+        tool.observe(Observation::Error);
     } else {
-        Observation::ExitStatus
-    });
+        tool.observe(Observation::ExitStatus);
+    }
+
     let operation = format!("running `{}`", program_name(&tool.identity.options.given));
     if reason != Reason::Exited(0) {
-        let what = tool.explain(&reason);
-        return Err(tool.error(ErrorKind::ToolFailed(reason), operation, what));
+        let message = tool.explain(&reason);
+        return Err(tool.error(ErrorKind::ToolFailed(reason), operation, message));
     }
+
     let lines = tool
         .console
         .lines()

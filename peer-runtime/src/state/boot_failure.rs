@@ -20,28 +20,32 @@ pub(crate) enum BootFailure {
     Spawn(SpawnProblem),
     /// The peer could not be started on its host.
     Host(HostFailure),
-    Down {
-        phase: BootPhase,
-        reason: Reason,
-        explanation: Option<ExitExplanation>,
-        /// Whether [`Peer::kill`](crate::Peer::kill) ended the process.
-        by_kill: bool,
-        timeout: Duration,
-        command_line: String,
-        /// A note, if the executable is older than its sources.
-        outdated: Option<String>,
-    },
+    Down(DownInBoot),
+}
+
+/// The facts about a process that was spawned, but went down before its boot was complete.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct DownInBoot {
+    pub(crate) phase: BootPhase,
+    pub(crate) reason: Reason,
+    pub(crate) explanation: Option<ExitExplanation>,
+    /// Whether [`Peer::kill`](crate::Peer::kill) ended the process.
+    pub(crate) by_kill: bool,
+    pub(crate) timeout: Duration,
+    pub(crate) command_line: String,
+    /// A note, if the executable is older than its sources.
+    pub(crate) outdated: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum BootPhase {
-    /// The node had not sent its `AwaitingHello` message. `has_exec` is true if the option `exec` chose the
-    /// node's executable, and false if the node runs the origin's executable.
+    /// The node had not sent its `Hello` message. `has_exec` is true if the option `exec` chose
+    /// the node's executable, and false if the node runs the origin's executable.
     AwaitingHello { has_exec: bool },
     /// The executable from the option `exec` printed an error about the argument `--peer-node`. An
     /// executable that can run as a node accepts that argument.
     NodeFlagRejected,
-    /// The node had sent its `AwaitingHello` message, but not its `Started` message.
+    /// The node had sent its `Hello` message, but not its `Started` message.
     AwaitingStarted { has_exec: bool },
     AwaitingReady {
         waited_for: String,
@@ -66,22 +70,21 @@ impl BootFailure {
             reason: self.reason().cloned(),
             is_infrastructure: self.is_infrastructure(),
         };
+        let error = Error::new(kind, FailedOperation::Start, self.to_string());
+
         let may_be_slow = self.reason() == Some(&Reason::BootTimeout) && self.is_infrastructure();
-        let hints = self
-            .hint()
-            .into_iter()
-            .chain(may_be_slow.then(|| SLOW_MACHINE_HINT.to_owned()));
-        let hint = hints.reduce(|first, second| format!("{first}\n  {second}"));
-        hint.into_iter().fold(
-            Error::new(kind, FailedOperation::Start, self.to_string()),
-            Error::hint,
-        )
+        match self.hint() {
+            Some(hint) if may_be_slow => error.hint(format!("{hint}\n  {SLOW_MACHINE_HINT}")),
+            Some(hint) => error.hint(hint),
+            None if may_be_slow => error.hint(SLOW_MACHINE_HINT),
+            None => error,
+        }
     }
 
     fn reason(&self) -> Option<&Reason> {
         match self {
             Self::Spawn(_) | Self::Host(_) => None,
-            Self::Down { reason, .. } => Some(reason),
+            Self::Down(down) => Some(&down.reason),
         }
     }
 
@@ -90,57 +93,51 @@ impl BootFailure {
         match self {
             Self::Spawn(problem) => problem.is_infrastructure(),
             Self::Host(failure) => failure.is_infrastructure(),
-            // This time-out is not transient: the executable did not call `enter`, and will not
-            // call it on a retry either.
-            Self::Down {
-                phase: BootPhase::AwaitingHello { has_exec: true },
-                reason: Reason::BootTimeout,
-                ..
-            } => false,
-            Self::Down { reason, .. } => {
-                matches!(
-                    reason,
-                    Reason::BootTimeout | Reason::KeeperLost | Reason::Unheard(_)
-                )
-            }
+            Self::Down(down) => down.is_infrastructure(),
         }
     }
 
     pub(crate) fn hint(&self) -> Option<String> {
-        let (phase, reason) = match self {
-            Self::Spawn(problem) => return problem.hint(),
-            Self::Host(failure) => return failure.hint(),
-            // No hint is needed, because the test itself ended the boot.
-            Self::Down { by_kill: true, .. }
-            | Self::Down {
-                reason: Reason::ScopeEnded,
-                ..
-            } => return None,
-            Self::Down { phase, reason, .. } => (phase, reason),
-        };
-        let hint = match (phase, reason) {
-            (
-                BootPhase::AwaitingReady {
-                    problem: Some(_),
-                    advice,
-                    ..
-                },
-                _,
-            ) => advice.as_ref()?,
+        match self {
+            Self::Spawn(problem) => problem.hint(),
+            Self::Host(failure) => failure.hint(),
+            Self::Down(down) => down.hint(),
+        }
+    }
+}
+
+impl DownInBoot {
+    fn is_infrastructure(&self) -> bool {
+        match self.reason {
+            // An executable that sent no hello did not call `enter`, and will not call it on a
+            // retry either.
+            Reason::BootTimeout => self.phase != BootPhase::AwaitingHello { has_exec: true },
+            Reason::KeeperLost | Reason::Unheard(_) => true,
+            _ => false,
+        }
+    }
+
+    fn hint(&self) -> Option<String> {
+        // No hint is needed if the test itself ended the boot.
+        if self.by_kill || self.reason == Reason::ScopeEnded {
+            return None;
+        }
+        if let BootPhase::AwaitingReady {
+            problem, advice, ..
+        } = &self.phase
+            && problem.is_some()
+        {
+            return advice.clone();
+        }
+
+        let hint = match (&self.phase, &self.reason) {
             (_, Reason::Stopped) => return None,
             (BootPhase::AwaitingReady { .. }, Reason::Exited(0)) => {
                 "if the program turns itself into a daemon, configure it to stay in the foreground"
             }
-            (
-                BootPhase::AwaitingReady {
-                    advice: Some(advice),
-                    ..
-                },
-                Reason::BootTimeout,
-            ) => advice,
-            (BootPhase::AwaitingReady { .. }, Reason::BootTimeout) => {
-                "raise `wait_boot`, or correct `ready`"
-            }
+            (BootPhase::AwaitingReady { advice, .. }, Reason::BootTimeout) => advice
+                .as_deref()
+                .unwrap_or("raise `wait_boot`, or correct `ready`"),
             (BootPhase::NodeFlagRejected, _) | (_, Reason::NoNode) => {
                 "for your own server, make `let _node = peer_node::enter();` the first line of its \
                  main, and set `ready`. If the executable is not yours, start it with `program`, \
@@ -174,80 +171,86 @@ impl BootFailure {
         };
         Some(hint.to_owned())
     }
+
+    /// Writes what has happened to the process.
+    fn write_summary(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let BootPhase::AwaitingReady {
+            problem: Some(problem),
+            ..
+        }
+        | BootPhase::Erlang(problem) = &self.phase
+        {
+            return f.write_str(problem);
+        }
+
+        let (subject, when) = match self.phase {
+            BootPhase::AwaitingReady { .. } => ("the program", "before it was ready"),
+            _ => ("the node", "while booting"),
+        };
+        let reason = &self.reason;
+        match reason {
+            Reason::BootTimeout => self.write_timeout(f, subject),
+            Reason::Stopped | Reason::ScopeEnded => {
+                write!(f, "{subject} was stopped {when}: {reason}")
+            }
+            _ if self.by_kill => write!(f, "{subject} was killed {when}: {reason}"),
+            _ => {
+                let exit = format_exit(reason, self.explanation.as_ref());
+                write!(f, "{subject} ended {when}: {exit}")
+            }
+        }
+    }
+
+    fn write_timeout(&self, f: &mut fmt::Formatter<'_>, subject: &str) -> fmt::Result {
+        let timeout = format_duration(self.timeout);
+        let BootPhase::AwaitingReady {
+            waited_for, last, ..
+        } = &self.phase
+        else {
+            return write!(f, "{subject} did not start within {timeout}");
+        };
+
+        write!(
+            f,
+            "{subject} was not ready within {timeout}: waited for {waited_for}"
+        )?;
+        if let Some(last_check) = last {
+            write!(f, "\n{last_check}")?;
+        }
+        Ok(())
+    }
 }
 
 impl fmt::Display for BootFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (phase, reason, explanation, by_kill, timeout, command_line, outdated) = match self {
+        match self {
             Self::Spawn(SpawnProblem::Listen(error)) => {
-                return write!(f, "cannot listen for its connection: {error}");
+                write!(f, "cannot listen for its connection: {error}")
             }
-            Self::Host(failure) => return failure.fmt(f),
             Self::Spawn(SpawnProblem::Execute { program, error, .. }) => {
-                return write!(f, "cannot execute `{program}`: {error}");
+                write!(f, "cannot execute `{program}`: {error}")
             }
-            Self::Down {
-                phase,
-                reason,
-                explanation,
-                by_kill,
-                timeout,
-                command_line,
-                outdated,
-            } => (
-                phase,
-                reason,
-                explanation,
-                by_kill,
-                format_duration(*timeout),
-                command_line,
-                outdated,
-            ),
-        };
-        let (what, when) = match phase {
-            BootPhase::AwaitingReady { .. } => ("the program", "before it was ready"),
-            _ => ("the node", "while booting"),
-        };
-        match (phase, reason) {
-            (
-                BootPhase::AwaitingReady {
-                    problem: Some(problem),
-                    ..
-                },
-                _,
-            ) => f.write_str(problem)?,
-            (BootPhase::Erlang(problem), _) => f.write_str(problem)?,
-            (
-                BootPhase::AwaitingReady {
-                    waited_for, last, ..
-                },
-                Reason::BootTimeout,
-            ) => {
-                write!(
-                    f,
-                    "{what} was not ready within {timeout}: waited for {waited_for}"
-                )?;
-                last.iter().try_for_each(|last| write!(f, "\n{last}"))?;
-            }
-            (_, Reason::BootTimeout) => write!(f, "{what} did not start within {timeout}")?,
-            (_, Reason::Stopped | Reason::ScopeEnded) => {
-                write!(f, "{what} was stopped {when}: {reason}")?
-            }
-            _ if *by_kill => write!(f, "{what} was killed {when}: {reason}")?,
-            _ => {
-                write!(
-                    f,
-                    "{what} ended {when}: {}",
-                    format_exit(reason, explanation.as_ref())
-                )?;
-            }
+            Self::Host(failure) => failure.fmt(f),
+            Self::Down(down) => down.fmt(f),
         }
-        if let (Reason::BootTimeout, Some(place)) = (reason, explanation) {
-            write!(f, "\n{}", place.text)?;
+    }
+}
+
+impl fmt::Display for DownInBoot {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.write_summary(f)?;
+
+        // After a time-out, the explanation says where the process was stuck.
+        if self.reason == Reason::BootTimeout
+            && let Some(explanation) = &self.explanation
+        {
+            write!(f, "\n{}", explanation.text)?;
         }
-        write!(f, "\ncommand line: {command_line}")?;
-        outdated
-            .iter()
-            .try_for_each(|outdated| write!(f, "\n{outdated}"))
+
+        write!(f, "\ncommand line: {}", self.command_line)?;
+        if let Some(outdated) = &self.outdated {
+            write!(f, "\n{outdated}")?;
+        }
+        Ok(())
     }
 }

@@ -52,47 +52,59 @@ struct OutputEnd {
     undelivered_from: Option<u64>,
     /// Holds the lines that are still incomplete at `position`.
     splitter: LineSplitter,
-    /// Two recent positions of entries. The older one is at least a tail's length before the end,
-    /// or at the start.
-    marks: [u64; 2],
-    /// The number of bytes behind the newer mark.
+    /// The position of an entry from which a read gets the whole tail of the output. It is at least
+    /// a tail's length before the end, or at the start.
+    tail_start: u64,
+    /// The position that becomes `tail_start` once a tail's length of output follows it.
+    mark: u64,
     bytes_since_mark: usize,
+}
+
+impl OutputEnd {
+    /// Moves the end to `position`, after `length` bytes of output were appended.
+    fn advance(&mut self, position: u64, length: usize) {
+        self.position = position;
+        self.bytes_since_mark += length;
+
+        if self.bytes_since_mark >= tail::DEFAULT_TAIL_BYTES {
+            self.tail_start = self.mark;
+            self.mark = position;
+            self.bytes_since_mark = 0;
+        }
+    }
 }
 
 impl ProcessConsole {
     pub(crate) fn new(
         name: Arc<str>,
         owner: Arc<dyn PeerOwner>,
-        since: Instant,
+        spawned_at: Instant,
         journal: Arc<Mutex<Journal>>,
         announcements: CrashAnnouncements,
     ) -> Self {
-        let (start, number) = journal.lock().begin_process();
-        let end = Mutex::new(OutputEnd {
+        let (start, process_number) = journal.lock().begin_process();
+        let end = OutputEnd {
             position: start,
             undelivered_from: None,
             splitter: LineSplitter::default(),
-            marks: [start; 2],
+            tail_start: start,
+            mark: start,
             bytes_since_mark: 0,
-        });
-        let taken = Arc::new(Mutex::new(LineReader::starting_at(
-            start,
-            LineSplitter::default(),
-        )));
-        let (announcements, has_printed_crash) =
-            (Mutex::new(announcements), AtomicBool::new(false));
+        };
+        let next_line_reader = LineReader::starting_at(start, LineSplitter::default());
+
         Self {
             name,
             owner,
-            spawned_at: since,
+            spawned_at,
             journal,
             start,
-            process_number: number,
-            end,
-            announcements,
-            has_printed_crash,
+            process_number,
+            end: Mutex::new(end),
+            announcements: Mutex::new(announcements),
+            has_printed_crash: AtomicBool::new(false),
             output_arrived: Notify::new(),
-            next_line_reader: taken,
+            next_line_reader: Arc::new(Mutex::new(next_line_reader)),
         }
     }
 
@@ -100,10 +112,12 @@ impl ProcessConsole {
         if bytes.is_empty() {
             return;
         }
+
         let (stored, loss) = self.write(source, bytes);
         self.owner
             .on_event(&self.name, PeerEvent::Console(bytes, stored));
         self.scan_for_crashes(source, bytes);
+
         self.end.lock().undelivered_from = None;
         self.note_loss(loss);
         self.output_arrived.notify_waiters();
@@ -112,49 +126,56 @@ impl ProcessConsole {
     /// Handles the incomplete last lines. Call it when the output has ended.
     pub(crate) fn finish(&self) {
         self.owner.on_event(&self.name, PeerEvent::ConsoleEnd);
-        [OutputSource::Console, OutputSource::Stderr]
-            .into_iter()
-            .for_each(|source| self.scan_for_crashes(source, &[]));
+        self.scan_for_crashes(OutputSource::Console, &[]);
+        self.scan_for_crashes(OutputSource::Stderr, &[]);
     }
 
+    /// Makes incidents of the crash reports in `bytes`. Empty `bytes` mean the end of the stream.
     fn scan_for_crashes(&self, source: OutputSource, bytes: &[u8]) {
-        let Some(begun) = self.announcements.lock().scan_output(source, bytes) else {
+        let Some(new_reports) = self.announcements.lock().scan_output(source, bytes) else {
             return;
         };
-        // The report counts the replies after a panic. A reading at each of many panics would slow
-        // the I/O thread.
-        if !begun.is_empty() && !self.has_printed_crash.swap(true, Ordering::Relaxed) {
-            peer_inspect::count_replies();
+
+        // The report of a failed test counts the replies that were sent after a panic. Take the
+        // count only at the first panic, because counting at each of many would slow the I/O
+        // thread.
+        if !new_reports.is_empty() {
+            let is_first_crash = !self.has_printed_crash.swap(true, Ordering::Relaxed);
+            if is_first_crash {
+                peer_inspect::count_replies();
+            }
         }
-        begun
-            .into_iter()
-            .for_each(|printed| self.owner.incidents().add(Incident::Printed(printed)));
-        self.owner.incidents().notify();
+
+        let incidents = self.owner.incidents();
+        for printed in new_reports {
+            incidents.add(Incident::Printed(printed));
+        }
+        // An earlier report may have changed, too.
+        incidents.notify();
     }
 
+    /// Appends `bytes` to the journal. Returns the stored entry, and the loss of output that begins
+    /// with this write, if any.
     fn write(&self, source: OutputSource, bytes: &[u8]) -> (JournalExcerpt, Option<OutputLoss>) {
-        let (time, mut end, mut journal) = (
-            self.spawned_at.elapsed(),
-            self.end.lock(),
-            self.journal.lock(),
-        );
-        // The entries of a process must be consecutive. The scope's transcript still gets what
-        // comes later.
+        let time = self.spawned_at.elapsed();
+        let mut end = self.end.lock();
+        let mut journal = self.journal.lock();
+
+        // The entries of a process must be consecutive, so nothing is stored once the next process
+        // has begun. The scope's transcript still gets these bytes.
         if journal.process_count() != self.process_number {
             return (JournalExcerpt::without_journal(source, bytes), None);
         }
+
         let start = end.position;
         let (stored, loss) =
             JournalExcerpt::append(&self.journal, &mut journal, source, time, bytes);
-        (end.position, end.bytes_since_mark) =
-            (journal.end_position(), end.bytes_since_mark + bytes.len());
-        if end.bytes_since_mark >= tail::DEFAULT_TAIL_BYTES {
-            (end.marks, end.bytes_since_mark) = ([end.marks[1], end.position], 0);
-        }
+        end.advance(journal.end_position(), bytes.len());
         if source != OutputSource::Note {
             end.splitter.skip(source, time, bytes);
             end.undelivered_from = Some(start);
         }
+
         (stored, loss)
     }
 
@@ -212,7 +233,9 @@ impl ProcessConsole {
             .lines()
             .map(|line| format!("{CONSOLE_PREFIX}{line}\n"))
             .collect();
-        self.note_loss(self.write(OutputSource::Note, lines.as_bytes()).1);
+
+        let (_, loss) = self.write(OutputSource::Note, lines.as_bytes());
+        self.note_loss(loss);
         self.owner.on_event(&self.name, event);
     }
 
@@ -222,24 +245,26 @@ impl ProcessConsole {
     }
 
     pub(crate) fn read_tail(&self, with_notes: bool) -> OutputTail {
-        let (mut tail, mut range) = (
-            OutputTail::default(),
-            Some(self.end.lock()).map_or(0..0, |it| it.marks[0]..it.position),
-        );
-        while !range.is_empty() {
-            let read = self.journal.lock().read(range.clone());
-            let Ok(records) = read else {
+        let mut unread = {
+            let end = self.end.lock();
+            end.tail_start..end.position
+        };
+
+        let mut tail = OutputTail::default();
+        while !unread.is_empty() {
+            let batch = self.journal.lock().read(unread.clone());
+            let Ok(records) = batch else {
                 // Continue behind the part that is lost.
-                let behind = self.journal.lock().position_after_loss().0;
-                range.start = if behind > range.start {
-                    behind
-                } else {
-                    range.end
-                };
+                let (after_loss, _) = self.journal.lock().position_after_loss();
+                if after_loss <= unread.start {
+                    break;
+                }
+                unread.start = after_loss;
                 continue;
             };
+
             for record in records.iter() {
-                range.start += record.size();
+                unread.start += record.size();
                 match record.source {
                     OutputSource::Note if with_notes => tail.push_line(record.bytes),
                     OutputSource::Note => {}
@@ -252,14 +277,11 @@ impl ProcessConsole {
 
     /// Finds a one-line explanation in the output of a process that went down for `reason`.
     pub(super) fn last_words(&self, reason: &Reason) -> Option<ExitMessage> {
-        let report = self
-            .announcements
-            .lock()
-            .report_explaining(reason)
-            .map(|(_, report)| report);
-        report
-            .map(ExitMessage::from_printed_crash)
-            .or_else(|| ExitMessage::find(&self.read_tail(false).text(), reason))
+        let report = self.announcements.lock().report_explaining(reason);
+        match report {
+            Some(report) => Some(ExitMessage::from_printed_crash(report)),
+            None => ExitMessage::find(&self.read_tail(false).text(), reason),
+        }
     }
 
     /// Returns the last lines of output, for inclusion in an error.

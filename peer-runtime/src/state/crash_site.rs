@@ -9,7 +9,6 @@ use peer_base::diag::stacks::NodeStacks;
 use peer_base::diag::user_frames;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::{interrupt, threads};
-use peer_inspect as stacks;
 use tokio::sync::oneshot;
 
 use crate::os::crash_notice::CrashNotice;
@@ -42,17 +41,24 @@ impl CrashSite {
     /// Copies the stack of a node that has announced a crash and is waiting to be inspected.
     pub(crate) fn capture_stack(&self, pid: u32, notice: CrashNotice) {
         self.announced_at.get_or_init(Instant::now);
+
         let mut site = self.site.lock();
-        if matches!(*site, CrashSiteState::Unknown)
-            && let Some(crash) = stacks::of_crash(pid, notice)
-        {
-            // Resolving symbols is slow, and must not block the I/O thread. If no thread can be
-            // spawned, the crash location stays unknown.
-            let (found, place) = oneshot::channel();
-            let find = move || drop(found.send(stacks::describe(&crash))); // The peer may be gone.
-            *site = threads::spawn("peer-names", find).map_or(CrashSiteState::Unknown, |_| {
-                CrashSiteState::Resolving(place)
-            });
+        if !matches!(*site, CrashSiteState::Unknown) {
+            return;
+        }
+        let Some(crash) = peer_inspect::of_crash(pid, notice) else {
+            return;
+        };
+
+        // Resolving symbols is slow, and must not block the I/O thread. If no thread can be
+        // spawned, the crash location stays unknown.
+        let (sender, receiver) = oneshot::channel();
+        let thread = threads::spawn("peer-names", move || {
+            // The send fails if the peer is gone.
+            let _ = sender.send(peer_inspect::describe(&crash));
+        });
+        if thread.is_ok() {
+            *site = CrashSiteState::Resolving(receiver);
         }
     }
 
@@ -65,7 +71,7 @@ impl CrashSite {
         self.announced_at
             .get()
             .copied()
-            .filter(|at| at.elapsed() < time)
+            .filter(|announced_at| announced_at.elapsed() < time)
     }
 
     fn is_resolving(&self) -> bool {
@@ -77,13 +83,17 @@ impl CrashSite {
         if !self.is_resolving() {
             return;
         }
-        let site = std::mem::take(&mut *self.site.lock());
-        if let CrashSiteState::Resolving(looking) = site {
-            let found = interrupt::within(limit, looking)
-                .await
-                .map_or(Some(CrashReport::symbolization_timed_out()), Result::ok);
-            *self.site.lock() = found.map_or(CrashSiteState::Unknown, CrashSiteState::Known);
-        }
+        // Take the receiver out of the mutex, which must not stay locked during the wait.
+        let CrashSiteState::Resolving(receiver) = std::mem::take(&mut *self.site.lock()) else {
+            return;
+        };
+
+        let resolved = match interrupt::within(limit, receiver).await {
+            Some(Ok(report)) => CrashSiteState::Known(report),
+            Some(Err(_)) => CrashSiteState::Unknown,
+            None => CrashSiteState::Known(CrashReport::symbolization_timed_out()),
+        };
+        *self.site.lock() = resolved;
     }
 
     pub(crate) fn is_known(&self) -> bool {
@@ -97,74 +107,78 @@ impl CrashSite {
         *self.site.lock() = CrashSiteState::Known(report);
     }
 
-    /// Stores the text `why`, which reports then show instead of a source location.
-    pub(crate) fn set_explanation(&self, why: &str) {
-        *self.site.lock() = CrashSiteState::Explained(why.to_owned());
+    /// Stores `explanation`, which reports then show instead of a source location.
+    pub(crate) fn set_explanation(&self, explanation: &str) {
+        *self.site.lock() = CrashSiteState::Explained(explanation.to_owned());
     }
 
-    /// Combines the crash location with `said`, the part of the node's last output that explains
+    /// Combines the crash location with `message`, the part of the node's last output that explains
     /// its exit.
-    pub(crate) fn explain(&self, said: Option<ExitMessage>) -> Option<ExitExplanation> {
-        let said = match &said {
+    pub(crate) fn explain(&self, message: Option<ExitMessage>) -> Option<ExitExplanation> {
+        let Some(message) = message else {
+            return self.explain_with_line(None);
+        };
+
+        match &message {
             // The location of a panic or an error is more informative than the location of the exit
             // that follows it.
-            Some(
-                words @ (ExitMessage::Panic { location, .. } | ExitMessage::Error { location, .. }),
-            ) => {
-                return Some(ExitExplanation {
-                    text: words.to_string(),
+            ExitMessage::Panic { location, .. } | ExitMessage::Error { location, .. } => {
+                Some(ExitExplanation {
+                    text: message.to_string(),
                     location: Some(location.clone()),
                     is_crash_site: false,
-                });
+                })
             }
-            Some(ExitMessage::Line(line)) => Some(line.as_str()),
-            None => None,
-        };
-        let site = self.site.lock();
-        let (said, place, location) = match &*site {
-            CrashSiteState::Known(CrashReport {
-                place,
-                is_overflow,
-                location,
-                ..
-            }) => (
-                said.or(is_overflow.then_some("stack overflow")),
-                place.as_deref(),
-                location.clone(),
-            ),
-            CrashSiteState::Explained(why) => (said, Some(why.as_str()), None),
-            CrashSiteState::Unknown | CrashSiteState::Resolving(_) => (said, None, None),
-        };
-        let text = match (said, place) {
-            (Some(said), Some(place)) => format!("{said}, {place}"),
-            (said, place) => said.or(place)?.to_owned(),
-        };
-        Some(ExitExplanation {
-            text,
-            location,
-            is_crash_site: said.is_none() && matches!(*site, CrashSiteState::Known(_)),
-        })
+            ExitMessage::Line(line) => self.explain_with_line(Some(line)),
+        }
+    }
+
+    /// Combines the crash location with a `line` of output that has no source location itself.
+    fn explain_with_line(&self, line: Option<&str>) -> Option<ExitExplanation> {
+        match &*self.site.lock() {
+            CrashSiteState::Known(report) => {
+                let cause = if line.is_none() && report.is_overflow {
+                    Some("stack overflow")
+                } else {
+                    line
+                };
+                Some(ExitExplanation {
+                    text: join_with_comma(cause, report.place.as_deref())?,
+                    location: report.location.clone(),
+                    is_crash_site: cause.is_none(),
+                })
+            }
+            CrashSiteState::Explained(explanation) => {
+                join_with_comma(line, Some(explanation)).map(ExitExplanation::without_location)
+            }
+            CrashSiteState::Unknown | CrashSiteState::Resolving(_) => {
+                line.map(ExitExplanation::without_location)
+            }
+        }
     }
 
     /// Says where the node was when its stop hung.
     pub(crate) fn explain_hang(&self) -> Option<ExitExplanation> {
-        let places = self
-            .hung_stacks
-            .get()?
-            .stacks
-            .iter()
-            .filter_map(|it| Some((it, user_frames::extract_trace(&it.frames)?)));
-        let (places, locations): (Vec<_>, Vec<_>) = places
-            .take(MAX_HUNG_STACKS)
-            .map(|(it, trace)| {
-                (
-                    format!("a {} was {}", it.kind, trace.format_location()),
-                    trace.location().cloned(),
-                )
-            })
-            .unzip();
+        let mut places = Vec::new();
+        let mut first_location = None;
+        for stack in &self.hung_stacks.get()?.stacks {
+            let Some(trace) = user_frames::extract_trace(&stack.frames) else {
+                continue;
+            };
+            if places.is_empty() {
+                first_location = trace.location().cloned();
+            }
+            places.push(format!("a {} was {}", stack.kind, trace.format_location()));
+            if places.len() == MAX_HUNG_STACKS {
+                break;
+            }
+        }
+
+        if places.is_empty() {
+            return None;
+        }
         Some(ExitExplanation {
-            location: locations.first()?.clone(),
+            location: first_location,
             ..ExitExplanation::without_location(places.join("; "))
         })
     }
@@ -179,6 +193,15 @@ impl CrashSite {
     }
 }
 
+/// Joins the parts that are present. Returns `None` if neither is.
+fn join_with_comma(first: Option<&str>, second: Option<&str>) -> Option<String> {
+    match (first, second) {
+        (Some(first), Some(second)) => Some(format!("{first}, {second}")),
+        (Some(only), None) | (None, Some(only)) => Some(only.to_owned()),
+        (None, None) => None,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use peer_base::diag::reason::Reason;
@@ -188,7 +211,8 @@ mod tests {
 
     #[test]
     fn the_location_is_that_of_the_panic_or_else_that_of_the_crash() {
-        let (site, at) = (CrashSite::default(), |text| Location::parse(text).unwrap());
+        let site = CrashSite::default();
+        let at = |text| Location::parse(text).unwrap();
         let explained = |text: &str, location| {
             Some(ExitExplanation {
                 location,
@@ -198,12 +222,9 @@ mod tests {
         let line = || Some(ExitMessage::Line("panicked at noon".to_owned()));
         assert_eq!(site.explain(line()), explained("panicked at noon", None));
 
-        let (place, location) = (
-            Some("at src/exit.rs:7:5".to_owned()),
-            Some(at("src/exit.rs:7:5")),
-        );
+        let location = Some(at("src/exit.rs:7:5"));
         site.set_report(CrashReport {
-            place,
+            place: Some("at src/exit.rs:7:5".to_owned()),
             location: location.clone(),
             ..CrashReport::default()
         });
@@ -217,6 +238,7 @@ mod tests {
             site.explain(line()),
             explained("panicked at noon, at src/exit.rs:7:5", location)
         );
+
         let panic = ExitMessage::Panic {
             location: at("src/kv.rs:3:5"),
             message: "no quorum".to_owned(),
@@ -230,8 +252,10 @@ mod tests {
 
     #[test]
     fn a_lookup_that_runs_out_of_time_is_named() {
-        let (site, (_found, looking)) = (CrashSite::default(), oneshot::channel());
-        *site.site.lock() = CrashSiteState::Resolving(looking);
+        let site = CrashSite::default();
+        let (_sender, receiver) = oneshot::channel();
+        *site.site.lock() = CrashSiteState::Resolving(receiver);
+
         peer_base::util::io_thread::handle().block_on(site.wait_until_resolved(Duration::ZERO));
         assert_eq!(
             exit_explanation::format_exit(&Reason::Exited(1), site.explain(None).as_ref()),
@@ -245,18 +269,21 @@ mod tests {
     #[test]
     fn only_a_crash_site_follows_the_reason_without_a_colon() {
         let site = CrashSite::default();
-        let shown = |said: Option<&str>| {
-            let said = said.map(|line| ExitMessage::Line(line.to_owned()));
-            exit_explanation::format_exit(&Reason::Exited(1), site.explain(said).as_ref())
+        let shown = |last_line: Option<&str>| {
+            let last_line = last_line.map(|line| ExitMessage::Line(line.to_owned()));
+            exit_explanation::format_exit(&Reason::Exited(1), site.explain(last_line).as_ref())
         };
         let exited = Reason::Exited(1).to_string();
+
         assert_eq!(shown(None), exited);
         assert_eq!(
             shown(Some("at least one seed is needed")),
             format!("{exited}: at least one seed is needed")
         );
+
         site.set_explanation("memory ran out");
         assert_eq!(shown(None), format!("{exited}: memory ran out"));
+
         site.set_report(CrashReport {
             place: Some("at src/exit.rs:7:5".to_owned()),
             ..CrashReport::default()

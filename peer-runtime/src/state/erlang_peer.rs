@@ -5,7 +5,8 @@
 //! for both would form an import cycle.
 
 use std::collections::VecDeque;
-use std::io;
+use std::fs::File;
+use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
@@ -18,6 +19,9 @@ use peer_node::protocol::wire::message::{BootSpec, ControlTransport};
 use peer_node::term::{self, Atom, NoneAsNil, Term};
 use serde::Serialize;
 use tokio::sync::Notify;
+
+/// How many lines at the beginning of a crash dump are searched for its slogan.
+const DUMP_HEADER_LINES: usize = 10;
 
 /// The origin's Erlang-specific state for one peer.
 #[derive(Debug, Default)]
@@ -47,18 +51,19 @@ impl ErlangPeer {
     /// If a Rust node's control connection is Erlang distribution, adds the connection details to
     /// its boot specification.
     pub(crate) fn complete_boot_spec(&self, spec: BootSpec) -> BootSpec {
-        let Some((member, process)) = &*self.control.lock() else {
+        let Some((local_node, process)) = &*self.control.lock() else {
             return spec;
         };
+
         let origin = encoded::term(&Term::Pid(process.pid().clone()));
-        let connect = ControlTransport::Distribution {
+        let transport = ControlTransport::Distribution {
             origin,
-            cookie: member.cookie().to_owned(),
-            epmd_port: member.epmd_port(),
+            cookie: local_node.cookie().to_owned(),
+            epmd_port: local_node.epmd_port(),
         };
         // Set the host to `localhost`, so that `Peer::node` returns the node's name in the cluster.
         BootSpec {
-            transport: connect,
+            transport,
             host: Some("localhost".to_owned()),
             ..spec
         }
@@ -109,11 +114,8 @@ impl ErlangPeer {
     /// tuple.
     fn registered_target(&self, name: &str) -> MessageTarget {
         let node = self.node.get().map_or("nonode@nohost", String::as_str);
-        MessageTarget::Term(Term::Tuple(
-            [name, node]
-                .map(|name| Term::Atom(Atom::new(name.to_owned())))
-                .into(),
-        ))
+        let atoms = [name, node].map(|text| Term::Atom(Atom::new(text.to_owned())));
+        MessageTarget::Term(Term::Tuple(atoms.into()))
     }
 
     pub(crate) fn write_input(&self, bytes: &[u8]) {
@@ -133,18 +135,15 @@ impl ErlangPeer {
     /// together with the path of the dump.
     pub(super) fn crash_dump_slogan(&self) -> Option<String> {
         let path = self.crash_dump_path.as_ref()?;
-        let dump = std::fs::File::open(path).ok()?;
-        let lines = io::BufRead::lines(io::BufReader::new(dump))
+        let dump = BufReader::new(File::open(path).ok()?);
+
+        let slogan = dump
+            .lines()
             .map_while(Result::ok)
-            .take(10);
-        let slogan = lines
-            .filter_map(|line| line.strip_prefix("Slogan: ").map(str::to_owned))
-            .next();
-        Some(format!(
-            "{} (crash dump: {})",
-            slogan.unwrap_or_default(),
-            path.display()
-        ))
+            .take(DUMP_HEADER_LINES)
+            .find_map(|line| line.strip_prefix("Slogan: ").map(str::to_owned))
+            .unwrap_or_default();
+        Some(format!("{slogan} (crash dump: {})", path.display()))
     }
 }
 
@@ -171,11 +170,14 @@ pub(crate) struct FedInput {
 impl IoServer {
     fn write_input(&self, bytes: &[u8]) {
         let mut input = self.input.lock();
-        let all = [&input.partial[..], bytes].concat();
-        let (text, partial) = match std::str::from_utf8(&all) {
-            Err(error) if error.error_len().is_none() => all.split_at(error.valid_up_to()),
-            _ => (&all[..], &[][..]),
+        let undecoded = [&input.partial[..], bytes].concat();
+        let text_length = match std::str::from_utf8(&undecoded) {
+            // An error without a length means that the bytes end within a character.
+            Err(error) if error.error_len().is_none() => error.valid_up_to(),
+            _ => undecoded.len(),
         };
+
+        let (text, partial) = undecoded.split_at(text_length);
         input.text.extend(String::from_utf8_lossy(text).chars());
         input.partial = partial.to_vec();
         self.input_changed.notify_waiters();
@@ -186,14 +188,15 @@ impl IoServer {
         self.input_changed.notify_waiters();
     }
 
-    /// Waits until `take` extracts some text from the input. Returns `None` at the end of the
-    /// input.
+    /// Waits until `take` extracts some text from the input. At the end of the input, returns the
+    /// remaining text, or `None` if there is none.
     pub(crate) async fn read(
         &self,
         mut take: impl FnMut(&mut VecDeque<char>) -> Option<String>,
     ) -> Option<String> {
         loop {
-            let fed = self.input_changed.notified();
+            // Register for the notification before reading, so that no input is missed.
+            let input_changed = self.input_changed.notified();
             {
                 let mut input = self.input.lock();
                 if let Some(text) = take(&mut input.text) {
@@ -204,7 +207,7 @@ impl IoServer {
                     return (!rest.is_empty()).then_some(rest);
                 }
             }
-            fed.await;
+            input_changed.await;
         }
     }
 }

@@ -1,4 +1,11 @@
 //! Detects that the process of a peer has begun to exit, before the exit status arrives.
+//!
+//! A stop or a kill must not hide a crash that has already begun. So [`examine`] checks the process
+//! before each request. It combines what the kernel shows with the signs that the origin has seen,
+//! such as a printed panic, and repeats the check while the process seems to be exiting.
+//!
+//! An error that a busy process is about to report shows no sign yet. So a stop also waits briefly
+//! until the process is idle.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -22,14 +29,19 @@ const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Maximum number of additional checks after the deadline has passed.
 const MAX_EXTRA_CHECKS: u32 = 10;
 
-/// How long a stop waits for a process that is never idle: in the CPU time of that process, which
-/// does not depend on the load of the machine, and in all.
+/// How much CPU time a process that is never idle may use before it is stopped. Unlike a time-out,
+/// this limit does not depend on the load of the machine.
 const IDLE_WAIT_CPU_LIMIT: Duration = Duration::from_millis(500);
+/// How long a stop waits at most for processes to become idle.
 const IDLE_WAIT_TIMEOUT: Duration = Duration::from_secs(2);
 const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// How much CPU time a cast may still use before its node is stopped.
 const DETACHED_CALL_CPU_LIMIT: Duration = Duration::from_millis(30);
+
+/// How many checks in a row must find a node idle. One check can miss the work while a thread hands
+/// it to another.
+const REQUIRED_IDLE_CHECKS: u32 = 2;
 
 /// Waits until these processes are idle, and until those that then have announced their end are
 /// gone.
@@ -38,72 +50,92 @@ const DETACHED_CALL_CPU_LIMIT: Duration = Duration::from_millis(30);
 /// error afterwards. If the test stopped it in between, the stop would hide the error. A kill does
 /// not wait, because it is meant to interrupt work.
 pub(crate) async fn wait_until_idle(peers: &[&Incarnation]) {
-    let (busy, ending) = (
-        Deadline::after(IDLE_WAIT_TIMEOUT),
-        Deadline::after(IDLE_WAIT_TIMEOUT + CRASH_INSPECTION_TIMEOUT),
-    );
-    let reset = Deadline::after(IDLE_WAIT_TIMEOUT + SERVER_RESET_TIMEOUT);
+    let idle_deadline = Deadline::after(IDLE_WAIT_TIMEOUT);
+    let exit_deadline = Deadline::after(IDLE_WAIT_TIMEOUT + CRASH_INSPECTION_TIMEOUT);
+    let reset_deadline = Deadline::after(IDLE_WAIT_TIMEOUT + SERVER_RESET_TIMEOUT);
+
     // A node without `main` has no code whose return could end it.
-    let peers = peers
+    let cpu_times: Vec<_> = peers
         .iter()
-        .filter(|peer| peer.identity.kind != PeerKind::Node);
-    for (peer, before) in peers
+        .filter(|peer| peer.identity.kind != PeerKind::Node)
         .map(|peer| (peer, peer.process.cpu_time_if_busy()))
-        .collect::<Vec<_>>()
-    {
-        let is_busy = |before| {
-            peer.process
-                .cpu_time_if_busy()
-                .is_some_and(|now| now < before + IDLE_WAIT_CPU_LIMIT)
-        };
-        while !busy.remaining().is_zero() && before.is_some_and(is_busy) {
-            io_thread::sleep(IDLE_POLL_INTERVAL).await;
+        .collect();
+
+    for (peer, cpu_time_before) in cpu_times {
+        if let Some(cpu_time) = cpu_time_before {
+            wait_while_busy(peer, cpu_time + IDLE_WAIT_CPU_LIMIT, idle_deadline).await;
         }
         io_thread::run(io_thread::read_pending_input()).await;
-        let may_end = || !ending.remaining().is_zero() && has_announced_end(peer);
+
+        let may_end = || !has_passed(exit_deadline) && has_announced_end(peer);
         let is_in_reset =
-            || !reset.remaining().is_zero() && peer.console.announcements.lock().is_in_reset();
+            || !has_passed(reset_deadline) && peer.console.announcements.lock().is_in_reset();
         while !peer.process.has_ended() && (may_end() || is_in_reset()) {
             io_thread::sleep(EXIT_POLL_INTERVAL).await;
         }
     }
 }
 
+/// Waits until the process is idle, or until its total CPU time has reached `cpu_limit`.
+async fn wait_while_busy(peer: &Incarnation, cpu_limit: Duration, deadline: Deadline) {
+    while !has_passed(deadline)
+        && let Some(cpu_time) = peer.process.cpu_time_if_busy()
+        && cpu_time < cpu_limit
+    {
+        io_thread::sleep(IDLE_POLL_INTERVAL).await;
+    }
+}
+
+fn has_passed(deadline: Deadline) -> bool {
+    deadline.remaining().is_zero()
+}
+
 /// Gives the casts and the abandoned calls of these nodes a moment to fail. Otherwise, the error of
 /// a cast in the last line of a test would race with the stop of its node.
 pub(crate) async fn wait_for_detached_calls(peers: &[&Incarnation]) {
     let deadline = Deadline::after(IDLE_WAIT_TIMEOUT);
-    let has_work = |peer: &&&Incarnation| {
-        peer.activities.has_cast.load(Ordering::Relaxed) || !peer.link.calls.in_flight().is_empty()
-    };
-    let working: Vec<_> = peers
+    let cpu_times: Vec<_> = peers
         .iter()
-        .filter(has_work)
+        .filter(|peer| may_run_function(peer))
         .map(|peer| (peer, peer.process.cpu_time_if_busy()))
         .collect();
 
-    for (peer, mut cpu_before) in working {
-        // One look can miss the work while a thread hands it to another.
-        let mut idle_looks = 0;
-        while idle_looks < 2 && !deadline.remaining().is_zero() {
-            match peer.process.cpu_time_if_busy() {
-                None => idle_looks += 1,
-                Some(cpu) if cpu >= *cpu_before.get_or_insert(cpu) + DETACHED_CALL_CPU_LIMIT => {
-                    break;
-                }
-                Some(_) => {
-                    idle_looks = 0;
-                    io_thread::sleep(IDLE_POLL_INTERVAL).await;
-                }
-            }
-        }
+    for (peer, cpu_time_before) in cpu_times {
+        wait_while_functions_run(peer, cpu_time_before, deadline).await;
         io_thread::run(io_thread::read_pending_input()).await;
     }
 }
 
+fn may_run_function(peer: &Incarnation) -> bool {
+    peer.activities.has_cast.load(Ordering::Relaxed) || !peer.link.calls.in_flight().is_empty()
+}
+
+/// Waits until the node is idle, or has used [`DETACHED_CALL_CPU_LIMIT`] since it was first seen to
+/// be busy. `first_cpu_time` is its CPU time then, if the caller has already found it busy.
+async fn wait_while_functions_run(
+    peer: &Incarnation,
+    mut first_cpu_time: Option<Duration>,
+    deadline: Deadline,
+) {
+    let mut idle_checks = 0;
+    while idle_checks < REQUIRED_IDLE_CHECKS && !has_passed(deadline) {
+        let Some(cpu_time) = peer.process.cpu_time_if_busy() else {
+            idle_checks += 1;
+            continue;
+        };
+        idle_checks = 0;
+
+        let baseline = *first_cpu_time.get_or_insert(cpu_time);
+        if cpu_time >= baseline + DETACHED_CALL_CPU_LIMIT {
+            return;
+        }
+        io_thread::sleep(IDLE_POLL_INTERVAL).await;
+    }
+}
+
 /// Checks the process repeatedly. Returns as soon as the process is healthy, or once it has shown
-/// signs of exiting for [`CRASH_INSPECTION_TIMEOUT`]. A process that really is exiting is usually gone before
-/// then.
+/// signs of exiting for [`CRASH_INSPECTION_TIMEOUT`]. A process that really is exiting is usually
+/// gone before then.
 ///
 /// For a process on another host, the relay performs each check.
 pub(crate) async fn examine(peer: &Incarnation, depth: CheckDepth) -> Condition {
@@ -111,50 +143,52 @@ pub(crate) async fn examine(peer: &Incarnation, depth: CheckDepth) -> Condition 
     // moment ago.
     io_thread::read_pending_input().await;
     probe_link(peer);
-    let (mut deadline, mut has_seen_handler, mut spare_looks) = (
-        Deadline::after(CRASH_INSPECTION_TIMEOUT),
-        false,
-        MAX_EXTRA_CHECKS,
-    );
+
+    let mut deadline = Deadline::after(CRASH_INSPECTION_TIMEOUT);
+    let mut has_seen_handler = false;
+    let mut extra_checks_left = MAX_EXTRA_CHECKS;
     loop {
-        let of_process = peer.process.query_condition(depth).await;
+        let os_condition = peer.process.query_condition(depth).await;
         // Handle what has arrived during the check. A relay may send output with its answer. And a
         // thread that is inside a system call keeps a closed pipe open, possibly until the check
         // makes that thread stop.
         io_thread::read_pending_input().await;
-        let condition = update_condition(peer, of_process);
+        let condition = update_condition(peer, os_condition);
+
         // Restart the deadline when the process is first seen in a crash handler. An earlier sign
-        // of a crash may have used up part of `CRASH_INSPECTION_TIMEOUT`, and the handler should get the full
-        // time to finish.
-        if matches!(condition, Condition::InCrashHandler(_))
-            && !std::mem::replace(&mut has_seen_handler, true)
-        {
+        // of a crash may have used up part of `CRASH_INSPECTION_TIMEOUT`, and the handler should
+        // get the full time to finish.
+        if matches!(condition, Condition::InCrashHandler(_)) && !has_seen_handler {
+            has_seen_handler = true;
             deadline = Deadline::after(CRASH_INSPECTION_TIMEOUT);
         }
-        if matches!(condition, Condition::Healthy | Condition::Unknown) {
-            return warn_if_inconclusive(peer, of_process, condition);
+
+        let is_overdue = has_passed(deadline);
+        // Retry after the deadline in one case: an earlier check found a thread in a crash handler,
+        // and this check is inconclusive (`Suspect`) only because it could not stop that thread to
+        // inspect it.
+        let deserves_retry =
+            has_seen_handler && os_condition == Condition::Suspect && extra_checks_left > 0;
+        if !seems_to_exit(condition) || (is_overdue && !deserves_retry) {
+            warn_if_inconclusive(peer, os_condition, condition);
+            return condition;
         }
-        if deadline.remaining().is_zero() {
-            // The deadline has passed, but retry in one case: an earlier check found a thread in a
-            // crash handler, and this check is inconclusive (`Suspect`) only because it could not
-            // stop that thread to inspect it.
-            if !has_seen_handler || of_process != Condition::Suspect || spare_looks == 0 {
-                return warn_if_inconclusive(peer, of_process, condition);
-            }
-            spare_looks -= 1;
+
+        if is_overdue {
+            extra_checks_left -= 1;
         }
         Deadline::after(EXIT_POLL_INTERVAL).wait().await;
     }
 }
 
-/// Raises a caveat if the last check of the process, which gave `of_process`, has not settled the
-/// question. Returns `condition`.
-fn warn_if_inconclusive(
-    peer: &Incarnation,
-    of_process: Condition,
-    condition: Condition,
-) -> Condition {
-    let why = match (of_process, condition) {
+fn seems_to_exit(condition: Condition) -> bool {
+    !matches!(condition, Condition::Healthy | Condition::Unknown)
+}
+
+/// Raises a warning if the last check has not shown whether the process is crashing. That check
+/// gave `os_condition`, which [`update_condition`] turned into `condition`.
+fn warn_if_inconclusive(peer: &Incarnation, os_condition: Condition, condition: Condition) {
+    let why = match (os_condition, condition) {
         (Condition::Unknown, _) if peer.process.is_local() => {
             "this process has too many open files; see `ulimit -n`"
         }
@@ -166,14 +200,12 @@ fn warn_if_inconclusive(
         (_, Condition::Suspect) if !has_announced_end(peer) => {
             "it showed signs of a crash for 5 s, but did not exit"
         }
-        _ => return condition,
+        _ => return,
     };
+
+    let node = peer.identity.name.to_string();
     peer.incidents()
-        .raise_warning(WarningMessage::NotInspected {
-            node: peer.identity.name.to_string(),
-            why,
-        });
-    condition
+        .raise_warning(WarningMessage::NotInspected { node, why });
 }
 
 /// Pings a node whose console has closed, to find out whether its TCP connection is still open.
@@ -183,21 +215,25 @@ pub(crate) fn probe_link(peer: &Incarnation) {
         peer.identity.options.connection,
         Connection::Tcp(_) | Connection::TcpAt(..)
     );
-    let is_suspended = || peer.pause.is_paused() || peer.process.is_stopped();
-    if is_tcp && peer.identity.kind != PeerKind::Erlang && link.hello.get().is_some() {
-        link.probe
-            .lock()
-            .probe(|| !is_suspended() && link.outbox.send(&message::to_frame(&ToPeer::Ping)));
+    if !is_tcp || peer.identity.kind == PeerKind::Erlang || link.hello.get().is_none() {
+        return;
     }
+
+    let try_send_ping = || {
+        // A suspended process cannot answer.
+        if peer.pause.is_paused() || peer.process.is_stopped() {
+            return false;
+        }
+        link.outbox.send(&message::to_frame(&ToPeer::Ping))
+    };
+    link.probe.lock().probe(try_send_ping);
 }
 
 /// Checks once whether the process seems to be exiting. If so, records the current time as the
 /// start of the exit, unless an earlier time is already recorded. Can be called from any thread.
 pub fn check_for_exit(peer: &Incarnation) -> bool {
-    !matches!(
-        update_condition(peer, peer.process.condition(CheckDepth::Gentle)),
-        Condition::Healthy | Condition::Unknown
-    )
+    let condition = update_condition(peer, peer.process.condition(CheckDepth::Gentle));
+    seems_to_exit(condition)
 }
 
 /// Like [`check_for_exit`], but true only if the process cannot recover.
@@ -205,10 +241,10 @@ pub fn is_dying(peer: &Incarnation) -> bool {
     update_condition(peer, peer.process.condition(CheckDepth::Gentle)) == Condition::Ending
 }
 
-/// Combines `of_process` with what the origin itself knows, such as whether the peer is paused.
+/// Combines `os_condition` with what the origin itself knows, such as whether the peer is paused.
 /// Also records when the process stopped being healthy.
-fn update_condition(peer: &Incarnation, of_process: Condition) -> Condition {
-    let condition = match of_process {
+fn update_condition(peer: &Incarnation, os_condition: Condition) -> Condition {
+    let condition = match os_condition {
         Condition::Ending => Condition::Ending,
         _ if is_writing_dump(peer) => Condition::Ending,
         // A paused process counts as healthy: it was healthy when the pause began, and it cannot
@@ -217,28 +253,35 @@ fn update_condition(peer: &Incarnation, of_process: Condition) -> Condition {
         Condition::Healthy | Condition::Unknown if shows_crash_signs(peer) => Condition::Suspect,
         other => other,
     };
-    let mut since = peer.lifecycle.ending_since.lock();
-    *since = (!matches!(condition, Condition::Healthy | Condition::Unknown))
-        .then(|| since.unwrap_or_else(Instant::now));
+
+    let mut ending_since = peer.lifecycle.ending_since.lock();
+    if seems_to_exit(condition) {
+        ending_since.get_or_insert_with(Instant::now);
+    } else {
+        *ending_since = None;
+    }
+
     condition
 }
 
 /// Whether an Erlang node has its crash dump open.
 fn is_writing_dump(peer: &Incarnation) -> bool {
-    let Some(dump) = peer
-        .erlang
-        .existing_crash_dump()
-        .and_then(|dump| dump.canonicalize().ok())
-    else {
+    let Some(dump) = peer.erlang.existing_crash_dump() else {
         return false;
     };
+    let Ok(dump) = dump.canonicalize() else {
+        return false;
+    };
+
     os::files_open_for_writing(peer.process.pid)
         .iter()
         .any(|(_, path, _)| *path == dump)
 }
 
+/// Whether the kernel shows that a node behind a command prefix is crashing or exiting.
 fn is_ending(pid: u32) -> bool {
-    os::awaits_crash_signal(pid, false)
+    let is_traced = false;
+    os::awaits_crash_signal(pid, is_traced)
         || os::is_dumping_core(pid)
         || os::processes::is_exiting(pid)
 }
@@ -258,9 +301,10 @@ fn shows_crash_signs(peer: &Incarnation) -> bool {
 /// Whether the process has printed a report that may end it. A panic hook may also abort the
 /// process after any panic, once it has printed the backtrace, and the process is busy until then.
 fn has_announced_end(peer: &Incarnation) -> bool {
-    let (may_end, may_be_panicking) = {
-        let announcements = peer.console.announcements.lock();
-        (announcements.may_end(), announcements.may_be_panicking())
-    };
-    may_end || may_be_panicking && peer.process.cpu_time_if_busy().is_some()
+    let announcements = peer.console.announcements.lock();
+    let may_end = announcements.may_end();
+    let may_be_panicking = announcements.may_be_panicking();
+    drop(announcements);
+
+    may_end || (may_be_panicking && peer.process.cpu_time_if_busy().is_some())
 }

@@ -109,10 +109,7 @@ pub(crate) struct LaunchSpec {
 impl LaunchSpec {
     /// The name that no other peer may have while this one runs.
     pub(crate) fn reserved_name(&self) -> String {
-        self.location.as_ref().map_or_else(
-            || self.name.to_string(),
-            |location| location.qualify(&self.name),
-        )
+        reserved_name(&self.name, self.location.as_ref())
     }
 
     /// Returns the spawn request for a restart. It uses the original working directory, even if the
@@ -123,6 +120,14 @@ impl LaunchSpec {
             request.current_dir = self.origin_dir.as_deref().map(Path::to_owned);
         }
         request
+    }
+}
+
+/// Returns the name to reserve for a peer. It includes the host, if that is not this machine.
+pub(crate) fn reserved_name(name: &str, location: Option<&HostLocation>) -> String {
+    match location {
+        Some(location) => location.qualify(name),
+        None => name.to_owned(),
     }
 }
 
@@ -140,9 +145,11 @@ struct LaunchSpecRevision {
 
 impl LaunchSpecRevision {
     fn newest(&self) -> &Self {
-        std::iter::successors(Some(self), |revision| Some(revision.next.get()?))
-            .last()
-            .unwrap_or(self)
+        let mut revision = self;
+        while let Some(next) = revision.next.get() {
+            revision = next;
+        }
+        revision
     }
 }
 
@@ -186,15 +193,17 @@ impl PeerHandle {
     /// Ends the faults of the disk, and stops counting the reads of the clock, because the test has
     /// ended.
     pub(crate) fn before_final_stop(&self) {
-        if !self.current().lifecycle.is_down() {
-            self.launch_spec()
-                .disk
-                .iter()
-                .for_each(|disk| disk.before_stop(true));
-            self.launch_spec()
-                .clock
-                .iter()
-                .for_each(|clock| clock.before_final_stop());
+        if self.current().lifecycle.is_down() {
+            return;
+        }
+
+        let launch_spec = self.launch_spec();
+        if let Some(disk) = &launch_spec.disk {
+            let is_final_stop = true;
+            disk.before_stop(is_final_stop);
+        }
+        if let Some(clock) = &launch_spec.clock {
+            clock.before_final_stop();
         }
     }
 
@@ -220,8 +229,8 @@ impl PeerHandle {
 
     /// Sets the callback that runs after each restart. Only the first call to this method has an
     /// effect.
-    pub fn set_after_restart(&self, prepare: AfterRestart) {
-        let _ = self.after_restart.set(prepare);
+    pub fn set_after_restart(&self, callback: AfterRestart) {
+        let _ = self.after_restart.set(callback);
     }
 
     pub(crate) fn new(launch_spec: LaunchSpec, current: Arc<Incarnation>) -> Arc<Self> {
@@ -256,17 +265,18 @@ impl PeerHandle {
         Arc::clone(&self.current.lock())
     }
 
-    pub(crate) fn replace_incarnation(&self, current: Arc<Incarnation>) {
+    /// Makes `new` the current process, and gives it the history of the earlier ones.
+    pub(crate) fn replace_incarnation(&self, new: Arc<Incarnation>) {
         let old = self.current();
-        current.activities.inherit(
-            &old.activities,
-            old.identity.spawned_at..current.identity.spawned_at,
-            old.has_crashed(),
-        );
-        *self.current.lock() = current;
+        let old_lifetime = old.identity.spawned_at..new.identity.spawned_at;
+        let crashed_lifetime = old.has_crashed().then_some(old_lifetime);
+        new.activities.inherit(&old.activities, crashed_lifetime);
+
+        *self.current.lock() = new;
         self.replaced.notify_waiters();
     }
 
+    /// Registers the peer with its scope, unless it is registered. Fails if the scope has ended.
     pub(crate) fn register_with_owner(self: &Arc<Self>) -> Result<(), Error> {
         let LaunchSpec { owner, linked, .. } = self.launch_spec();
         owner.adopt(self, *linked)
@@ -280,7 +290,11 @@ pub(crate) struct RestartGuard(Arc<PeerHandle>);
 impl RestartGuard {
     /// Returns `None` if another restart is in progress.
     pub(crate) fn try_acquire(handle: &Arc<PeerHandle>) -> Option<Self> {
-        (!handle.restarting.swap(true, Ordering::AcqRel)).then(|| Self(Arc::clone(handle)))
+        let was_restarting = handle.restarting.swap(true, Ordering::AcqRel);
+        if was_restarting {
+            return None;
+        }
+        Some(Self(Arc::clone(handle)))
     }
 }
 

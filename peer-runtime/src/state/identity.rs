@@ -13,9 +13,9 @@ use peer_base::util::timeouts::HALT_TIMEOUT;
 use super::nickname;
 use super::thread_loan::ThreadLoan;
 use crate::hosts::HostLease;
-use crate::options::Shutdown;
 use crate::options::peer_kind::PeerKind;
 use crate::options::resolved::ResolvedOptions;
+use crate::options::{Exec, Shutdown};
 
 /// With `Shutdown::Close`, how long a node may take to exit after its connection is closed, before
 /// it is killed.
@@ -65,6 +65,12 @@ impl PeerIdentity {
         self.os_pid.load(Ordering::Relaxed)
     }
 
+    /// Returns the name of a command prefix such as `ssh`, if the option `exec` has one that can
+    /// start the node on another host.
+    pub(crate) fn launcher(&self) -> Option<&'static str> {
+        self.options.exec.as_ref().and_then(Exec::launcher)
+    }
+
     /// Returns the `HostLease` through which the peer's host is cleaned up, or `None` if the peer
     /// runs on this machine.
     pub(crate) fn host_lease(&self) -> Option<HostLease> {
@@ -73,12 +79,14 @@ impl PeerIdentity {
 
     /// How long a stop may take before the process is killed.
     pub(crate) fn grace_period(&self) -> Duration {
-        setting::extend_limit(match self.options.given.shutdown {
-            Shutdown::Close => EXIT_AFTER_CLOSE_TIMEOUT,
-            Shutdown::Halt => HALT_TIMEOUT,
-            // This limit is an assertion of the test.
-            Shutdown::Graceful(within) => return within,
-            Shutdown::HaltWithin(within) | Shutdown::Signal(_, within) => within,
-        })
+        match self.options.given.shutdown {
+            Shutdown::Close => setting::extend_limit(EXIT_AFTER_CLOSE_TIMEOUT),
+            Shutdown::Halt => setting::extend_limit(HALT_TIMEOUT),
+            Shutdown::HaltWithin(limit) | Shutdown::Signal(_, limit) => {
+                setting::extend_limit(limit)
+            }
+            // This limit is an assertion of the test, so no setting extends it.
+            Shutdown::Graceful(limit) => limit,
+        }
     }
 }

@@ -1,8 +1,8 @@
 //! One process of a peer. A restart replaces it.
 //!
-//! A `Handle` represents the peer across its restarts, and refers to the current `Incarnation`. An
-//! incarnation groups the state of the process, mainly its `PeerIdentity`, `ControlLink`, `ProcessConsole` and
-//! `LifecycleState`.
+//! A `PeerHandle` represents the peer across its restarts, and refers to the current `Incarnation`.
+//! An incarnation groups the state of the process, mainly its `PeerIdentity`, `ControlLink`,
+//! `ProcessConsole` and `LifecycleState`.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -15,7 +15,7 @@ use super::console::ProcessConsole;
 use super::crash_site::CrashSite;
 use super::erlang_peer::ErlangPeer;
 use super::identity::PeerIdentity;
-use super::lifecycle_state::{LifecycleState, LifecycleStatus};
+use super::lifecycle_state::LifecycleState;
 use super::machine::LifecycleRequest;
 use super::pause::PauseState;
 use super::peer_state::PeerState;
@@ -54,8 +54,8 @@ impl Incarnation {
         self.owner.incidents()
     }
 
-    /// Records that the test has received a panic of this process as an error, unless the error
-    /// goes elsewhere.
+    /// Records that the test has received a panic of this process as an error. Does nothing if a
+    /// history, the nemesis or a cleanup consumes that error instead.
     pub fn record_panic_received(&self, location: &str) {
         if self.owner.errors_reach_test() {
             self.incidents()
@@ -63,8 +63,8 @@ impl Incarnation {
         }
     }
 
-    /// Records that the origin requests the end of the process. A report that it prints from now on
-    /// announces nothing.
+    /// Records that the origin requests the end of the process. A crash report that the process
+    /// prints from now on may follow from that request, so it does not count as an announcement.
     pub(crate) fn record_end_request(&self) {
         self.lifecycle.end_requested_at.get_or_init(Instant::now);
         // A process that is exiting already does not react to the request.
@@ -76,13 +76,16 @@ impl Incarnation {
     /// Records that a public function has told its caller something about the peer.
     /// `Observation::Error` is recorded only if the peer is down and the error reaches the test.
     pub(crate) fn observe(&self, observation: Observation) {
-        if observation != Observation::Error
-            || self.lifecycle.is_down() && self.owner.errors_reach_test()
-        {
-            self.lifecycle.observations.add(observation);
-            if self.lifecycle.unexpected_exit().is_some() {
-                self.notify_owner(PeerEvent::VerdictMayChange);
+        if observation == Observation::Error {
+            let reveals_exit = self.lifecycle.is_down() && self.owner.errors_reach_test();
+            if !reveals_exit {
+                return;
             }
+        }
+
+        self.lifecycle.observations.add(observation);
+        if self.lifecycle.unexpected_exit().is_some() {
+            self.notify_owner(PeerEvent::VerdictMayChange);
         }
     }
 
@@ -103,8 +106,10 @@ impl Incarnation {
         if was_running {
             self.console.note_fault(&format!("killed by `{operation}`"));
         }
+
         self.lifecycle.request(LifecycleRequest::Kill);
         self.lifecycle.wait_gone().await;
+
         let is_killed = self
             .lifecycle
             .ending
@@ -121,11 +126,12 @@ impl Incarnation {
     /// Resumes the process if it is paused. This is the first step of stopping a peer, and of
     /// ending its scope.
     pub(crate) async fn resume_if_paused(&self) {
-        let _turn = self.pause.transition.lock().await;
-        if self.pause.is_paused()
-            && !self.process.has_ended()
-            && let Err(error) = self.pause.resume(&self.process).await
-        {
+        let _transition = self.pause.transition.lock().await;
+        if !self.pause.is_paused() || self.process.has_ended() {
+            return;
+        }
+
+        if let Err(error) = self.pause.resume(&self.process).await {
             self.console.note(&format!("cannot resume it: {error}"));
         }
     }
@@ -138,11 +144,11 @@ impl Incarnation {
                 "the keeper failed: {error}"
             )));
         }
-        let slogan = self
-            .erlang
-            .crash_dump_slogan()
-            .map(ExitExplanation::without_location);
-        slogan.or_else(|| self.crash_site.explain(self.console.last_words(reason)))
+        if let Some(slogan) = self.erlang.crash_dump_slogan() {
+            return Some(ExitExplanation::without_location(slogan));
+        }
+
+        self.crash_site.explain(self.console.last_words(reason))
     }
 
     /// The reason as text, with its explanation.
@@ -150,11 +156,12 @@ impl Incarnation {
         format_exit(reason, self.explanation(reason).as_ref())
     }
 
+    /// Builds an error that names this node, and shows its last lines of output.
     pub(crate) fn error(
         &self,
         kind: ErrorKind,
         operation: impl Into<String>,
-        what: impl Into<String>,
+        message: impl Into<String>,
     ) -> Error {
         // A panic error gets no output attached, because the panic text already contains what the
         // node printed last.
@@ -163,49 +170,35 @@ impl Incarnation {
         } else {
             self.console.last_lines()
         };
-        Error::new(kind, operation, what)
+        Error::new(kind, operation, message)
             .on(self.identity.node())
             .output(tail)
     }
 
     /// Fails with an error for `operation` unless the peer is running.
     pub(crate) fn check_running(&self, operation: impl FnOnce() -> String) -> Result<(), Error> {
-        let (kind, what) = match self.lifecycle.status() {
-            LifecycleStatus {
-                state: PeerState::Running,
-                is_stopping: false,
-                ..
-            } => return Ok(()),
-            LifecycleStatus {
-                state: PeerState::Running,
-                ..
-            } => (
-                ErrorKind::NoConnection(None),
-                "the node is stopping".to_owned(),
-            ),
-            LifecycleStatus {
-                state: PeerState::Booting,
-                ..
-            } => (
-                ErrorKind::NoConnection(None),
-                "the node is still booting; wait until it has started".to_owned(),
-            ),
-            LifecycleStatus {
-                state: PeerState::Down(reason),
-                accepts_stop_when_down: is_kept,
-                ..
-            } => {
-                let what = format!("the node is down: {}", self.explain(&reason));
-                (
-                    if is_kept {
-                        ErrorKind::NoConnection(Some(reason))
-                    } else {
-                        ErrorKind::NoProcess(Some(reason))
-                    },
-                    what,
-                )
+        let status = self.lifecycle.status();
+        match status.state {
+            PeerState::Running if !status.is_stopping => Ok(()),
+            PeerState::Running => {
+                let message = "the node is stopping";
+                Err(self.error(ErrorKind::NoConnection(None), operation(), message))
             }
-        };
-        Err(self.error(kind, operation(), what))
+            PeerState::Booting => {
+                let message = "the node is still booting; wait until it has started";
+                Err(self.error(ErrorKind::NoConnection(None), operation(), message))
+            }
+            PeerState::Down(reason) => {
+                let message = format!("the node is down: {}", self.explain(&reason));
+
+                // With `PeerDown::Continue`, the peer counts as existing until it is stopped.
+                let kind = if status.accepts_stop_when_down {
+                    ErrorKind::NoConnection(Some(reason))
+                } else {
+                    ErrorKind::NoProcess(Some(reason))
+                };
+                Err(self.error(kind, operation(), message))
+            }
+        }
     }
 }

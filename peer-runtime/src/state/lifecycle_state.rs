@@ -11,14 +11,18 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::machine::LifecycleRequest;
 use super::peer_state::PeerState;
+use crate::options::PeerDown;
 use crate::verdicts::ending::ProcessEnding;
 use crate::verdicts::fault_allowances::ExitAllowance;
 use crate::verdicts::observation::Observations;
 use crate::verdicts::unexpected_exit::UnexpectedExit;
 
-/// A request, and an optional channel that notifies the requester. The sender is dropped without an
-/// answer if the process exits for another reason first.
-pub(crate) type QueuedRequest = (LifecycleRequest, Option<oneshot::Sender<()>>);
+pub(crate) struct QueuedRequest {
+    pub(crate) request: LifecycleRequest,
+    /// Notifies the requester, if it waits. The sender is dropped without an answer if the process
+    /// exits for another reason first.
+    pub(crate) done: Option<oneshot::Sender<()>>,
+}
 
 pub struct LifecycleState {
     status: Mutex<LifecycleStatus>,
@@ -51,29 +55,28 @@ pub(crate) struct LifecycleStatus {
 }
 
 impl LifecycleState {
+    /// Also returns the receiver of the requests, which is for the control task.
     pub(crate) fn new() -> (Self, mpsc::UnboundedReceiver<QueuedRequest>) {
-        let (orders, inbox) = mpsc::unbounded_channel();
-        let status = Mutex::new(LifecycleStatus {
-            state: PeerState::Booting,
-            is_stopping: false,
-            accepts_stop_when_down: false,
-        });
-        let (ending_since, ending, unexpected, observations, exits) = Default::default();
-        (
-            Self {
-                status,
-                requests: orders,
-                gone: watch::channel(false).0,
-                ending_since,
-                ready_at: OnceLock::new(),
-                end_requested_at: OnceLock::new(),
-                ending,
-                unexpected,
-                observations,
-                exit_allowance: exits,
-            },
-            inbox,
-        )
+        let (sender, receiver) = mpsc::unbounded_channel();
+        let (gone, _) = watch::channel(false);
+
+        let lifecycle = Self {
+            status: Mutex::new(LifecycleStatus {
+                state: PeerState::Booting,
+                is_stopping: false,
+                accepts_stop_when_down: false,
+            }),
+            requests: sender,
+            gone,
+            ending_since: Mutex::new(None),
+            ready_at: OnceLock::new(),
+            end_requested_at: OnceLock::new(),
+            ending: OnceLock::new(),
+            unexpected: OnceLock::new(),
+            observations: Arc::default(),
+            exit_allowance: ExitAllowance::default(),
+        };
+        (lifecycle, receiver)
     }
 
     pub(crate) fn state(&self) -> PeerState {
@@ -91,22 +94,28 @@ impl LifecycleState {
 
     /// Whether the process has ended while a fault allowed that.
     pub fn has_allowed_exit(&self) -> bool {
-        self.ending.get().is_some_and(|ending| {
-            ending.requests.is_exit_allowed && !ending.exit.shows_crash_signal()
-        })
+        self.ending
+            .get()
+            .is_some_and(ProcessEnding::is_allowed_by_fault)
     }
 
     pub(crate) fn status(&self) -> LifecycleStatus {
         self.status.lock().clone()
     }
 
-    /// Publishes a new state to the handles. Only the control task calls this.
-    pub(crate) fn publish(&self, state: PeerState, is_kept: bool) {
-        if state == PeerState::Running {
-            self.ready_at.get_or_init(Instant::now);
-        }
+    /// Tells the handles that the boot is complete. Only the control task calls this.
+    pub(crate) fn publish_running(&self) {
+        self.ready_at.get_or_init(Instant::now);
+        self.status.lock().state = PeerState::Running;
+    }
+
+    /// Tells the handles that the peer is down. Only the control task calls this.
+    pub(crate) fn publish_down(&self, reason: Reason, peer_down: Option<PeerDown>) {
+        let is_stopped = matches!(reason, Reason::Stopped | Reason::ScopeEnded);
+
         let mut status = self.status.lock();
-        (status.state, status.accepts_stop_when_down) = (state, is_kept);
+        status.state = PeerState::Down(reason);
+        status.accepts_stop_when_down = !is_stopped && peer_down == Some(PeerDown::Continue);
     }
 
     /// Announces that the process is gone. The control task calls this as its last step.
@@ -114,52 +123,64 @@ impl LifecycleState {
         self.gone.send_replace(true);
     }
 
-    /// Drops all pending orders and rejects future ones, so that their requesters stop waiting.
+    /// Drops all pending requests and rejects future ones, so that their requesters stop waiting.
     /// Only the control task calls this.
-    pub(crate) fn close_requests(&self, inbox: &mut mpsc::UnboundedReceiver<QueuedRequest>) {
-        // Every order is sent under this lock. Without the lock, an order sent concurrently with
+    pub(crate) fn close_requests(&self, receiver: &mut mpsc::UnboundedReceiver<QueuedRequest>) {
+        // Every request is sent under this lock. Without the lock, a request sent concurrently with
         // `close` could stay in the channel forever.
         let status = self.status.lock();
-        inbox.close();
+        receiver.close();
         drop(status);
-        while inbox.try_recv().is_ok() {}
+
+        while let Ok(request) = receiver.try_recv() {
+            drop(request);
+        }
+    }
+
+    /// The caller must hold the lock of `status`; [`Self::close_requests`] gives the reason.
+    fn enqueue(&self, request: LifecycleRequest, done: Option<oneshot::Sender<()>>) {
+        // The send fails if the process has already exited. That drops `done`, from which a waiting
+        // requester learns of the exit.
+        let _ = self.requests.send(QueuedRequest { request, done });
     }
 
     pub(crate) fn request(&self, request: LifecycleRequest) {
         let _status = self.status.lock();
-        // The send fails if the process has already exited.
-        let _ = self.requests.send((request, None));
+        self.enqueue(request, None);
     }
 
-    /// Sends a [`LifecycleRequest::Stop`] or a [`LifecycleRequest::Abandon`]. If the peer is already stopping or
-    /// down, returns its status as the error. The exception is a peer with `is_kept` set, for which
-    /// one request succeeds immediately.
+    /// Sends a [`LifecycleRequest::Stop`] or a [`LifecycleRequest::Abandon`]. If the peer is
+    /// already stopping or down, returns its status as the error. The exception is a peer with
+    /// `accepts_stop_when_down` set, for which one request succeeds immediately.
     pub(crate) fn request_stop(
         &self,
         request: LifecycleRequest,
     ) -> Result<oneshot::Receiver<()>, LifecycleStatus> {
         let mut status = self.status.lock();
-        let (done, wait) = oneshot::channel();
-        if std::mem::take(&mut status.accepts_stop_when_down) {
-            let _ = done.send(()); // Cannot fail, because the receiver `wait` is still alive.
-        } else if status.is_stopping || matches!(status.state, PeerState::Down(_)) {
-            return Err(status.clone());
-        } else {
-            status.is_stopping = true;
-            // The send fails if the process has already exited. The caller learns that through
-            // `wait`.
-            let _ = self.requests.send((request, Some(done)));
+        let (done, stopped) = oneshot::channel();
+
+        if status.accepts_stop_when_down {
+            status.accepts_stop_when_down = false;
+            // The send cannot fail, because the receiver `stopped` is still alive.
+            let _ = done.send(());
+            return Ok(stopped);
         }
-        Ok(wait)
+        if status.is_stopping || matches!(status.state, PeerState::Down(_)) {
+            return Err(status.clone());
+        }
+
+        status.is_stopping = true;
+        self.enqueue(request, Some(done));
+        Ok(stopped)
     }
 
     /// Waits until all earlier requests are delivered. If the process has begun to crash, also
     /// waits for it to exit. Returns whether the process is still running.
     pub(crate) fn confirm_running(&self) -> impl Future<Output = bool> + Send + use<> {
-        let (_status, (done, wait)) = (self.status.lock(), oneshot::channel());
-        // The send fails if the process has already exited. The caller learns that through `wait`.
-        let _ = self.requests.send((LifecycleRequest::Confirm, Some(done)));
-        async { wait.await.is_ok() }
+        let _status = self.status.lock();
+        let (done, confirmed) = oneshot::channel();
+        self.enqueue(LifecycleRequest::Confirm, Some(done));
+        async { confirmed.await.is_ok() }
     }
 
     /// Waits until the process has ended and its name and ports are free. Returns why it went down.
@@ -172,18 +193,18 @@ impl LifecycleState {
 
     /// When the process began to exit on its own, or else when its end was requested.
     pub(crate) fn end_began_at(&self) -> Option<Instant> {
-        self.unexpected
-            .get()
-            .map(|exit| exit.at)
-            .or(self.end_requested_at.get().copied())
+        match self.unexpected.get() {
+            Some(exit) => Some(exit.at),
+            None => self.end_requested_at.get().copied(),
+        }
     }
 
     /// Returns the exit reason if the process had begun to exit on its own by `time`.
     pub(crate) fn own_exit_before(&self, time: Instant) -> Option<Reason> {
-        let exit = self
-            .unexpected
-            .get()
-            .filter(|exit| exit.at <= time && !exit.was_stopping())?;
+        let exit = self.unexpected.get()?;
+        if exit.at > time || exit.was_stopping() {
+            return None;
+        }
         Some(exit.ending.exit.clone())
     }
 }

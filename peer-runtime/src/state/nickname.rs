@@ -2,7 +2,7 @@
 
 use peer_base::util::name;
 
-use crate::options::StartOptions;
+use crate::options::{Exec, StartOptions};
 
 /// Returns the part of the peer's name that its user has chosen, or else the name of its program.
 pub(crate) fn for_peer(name: &str, options: &StartOptions) -> String {
@@ -18,41 +18,46 @@ pub(crate) fn program_name(options: &StartOptions) -> Option<String> {
     if options.erlang.is_some() {
         return Some("erl".to_owned());
     }
-    // `exec` may be a prefix for that executable, such as `ssh`.
-    let own = name::own_executable_path();
-    let exec = options
-        .exec
-        .as_ref()
-        .filter(|it| it.program != own && !it.args.iter().any(|word| *word == own));
-    let file = options.program.as_ref().or(exec)?.program.file_name()?;
-    Some(
-        file.to_string_lossy()
-            .replace(|c: char| c == '`' || c.is_control(), "?"),
-    )
+
+    let command = match (&options.program, &options.exec) {
+        (Some(program), _) => program,
+        (None, Some(exec)) if !runs_own_executable(exec) => exec,
+        (None, _) => return None,
+    };
+    let file_name = command.program.file_name()?.to_string_lossy();
+    Some(file_name.replace(|c: char| c == '`' || c.is_control(), "?"))
+}
+
+/// Whether `exec` is the origin's own executable, or a prefix for it such as `ssh`.
+fn runs_own_executable(exec: &Exec) -> bool {
+    let own_path = name::own_executable_path();
+    exec.program == own_path || exec.args.iter().any(|argument| *argument == own_path)
 }
 
 /// Returns a text that is equal for peers that run the same program. It includes the first argument
 /// that is no option, which may be a script or a subcommand.
 pub(crate) fn program_key(options: &StartOptions) -> String {
-    let words = options
-        .program
-        .iter()
-        .chain(&options.exec)
-        .flat_map(|it| &it.args)
+    let program = program_name(options).unwrap_or_default();
+    let operand = first_operand(options).unwrap_or_default();
+    // Remove the digits, so that different port numbers do not make different programs.
+    format!("{program} {}", operand.replace(char::is_numeric, ""))
+}
+
+/// Returns the first argument that is neither an option nor the value of a long option.
+fn first_operand(options: &StartOptions) -> Option<&str> {
+    let commands = options.program.iter().chain(&options.exec);
+    let arguments = commands
+        .flat_map(|command| &command.args)
         .chain(&options.args);
-    let mut follows_option = false;
-    let first = words.filter_map(|word| word.to_str()).find(|word| {
-        let is_value = std::mem::replace(
-            &mut follows_option,
-            word.starts_with("--") && !word.contains('='),
-        );
-        !is_value && !word.starts_with('-')
-    });
-    format!(
-        "{} {}",
-        program_name(options).unwrap_or_default(),
-        first.unwrap_or_default().replace(char::is_numeric, "")
-    )
+
+    let mut expects_value = false;
+    for argument in arguments.filter_map(|argument| argument.to_str()) {
+        if !expects_value && !argument.starts_with('-') {
+            return Some(argument);
+        }
+        expects_value = argument.starts_with("--") && !argument.contains('=');
+    }
+    None
 }
 
 #[cfg(test)]
@@ -61,10 +66,8 @@ mod tests {
 
     #[test]
     fn a_chosen_name_comes_before_the_program() {
-        let (derived, redis) = (
-            name::from_function("api::t"),
-            StartOptions::new().program("/bin/redis-server"),
-        );
+        let derived = name::from_function("api::t");
+        let redis = StartOptions::new().program("/bin/redis-server");
         let names = [&derived, "cache", &name::random_name("queue")];
         assert_eq!(
             names.map(|name| for_peer(name, &redis)),
@@ -75,9 +78,9 @@ mod tests {
 
     #[test]
     fn scripts_are_different_programs_and_ports_are_not() {
-        let of = |args: [&str; 2]| program_key(&StartOptions::new().program("python3").args(args));
-        assert_ne!(of(["-u", "api.py"]), of(["-u", "worker.py"]));
-        assert_eq!(of(["-p", "7001"]), of(["-p", "7002"]));
-        assert_eq!(of(["--name", "alpha"]), of(["--name", "beta"]));
+        let key = |args: [&str; 2]| program_key(&StartOptions::new().program("python3").args(args));
+        assert_ne!(key(["-u", "api.py"]), key(["-u", "worker.py"]));
+        assert_eq!(key(["-p", "7001"]), key(["-p", "7002"]));
+        assert_eq!(key(["--name", "alpha"]), key(["--name", "beta"]));
     }
 }

@@ -32,18 +32,80 @@ pub(crate) struct CopyRecord {
     paths: HashMap<PathBuf, FileSource>,
 }
 
-/// The source path of a copied file on this machine, and its modification time. For a link, only
-/// its target.
-type FileSource = (PathBuf, Option<SystemTime>);
+impl CopyRecord {
+    /// Lists what to copy to `host`, which is `None` for this machine. Returns `None` if the files
+    /// of these options are there already.
+    fn plan_copy(
+        &mut self,
+        options: &Arc<ResolvedOptions>,
+        host: Option<&Arc<HostConnection>>,
+    ) -> Result<Option<CopyListing>, Error> {
+        let host = host.map(Arc::downgrade).unwrap_or_default();
+        if !self.host.ptr_eq(&host) {
+            *self = Self {
+                host,
+                ..Self::default()
+            };
+        }
+        if self.options.ptr_eq(&Arc::downgrade(options)) {
+            return Ok(None);
+        }
 
-fn file_source(file: &CopiedFile) -> FileSource {
-    if let Some(target) = &file.link_target {
-        return (target.clone(), None);
+        let mut listing = list(options)?;
+        for file in &mut listing.files {
+            file.creates_if_missing = !self.paths.contains_key(&file.to);
+        }
+        Ok(Some(listing))
     }
-    (
-        file.from.clone(),
-        file.from.metadata().and_then(|found| found.modified()).ok(),
-    )
+
+    /// Records a finished copy. Returns the first file whose source is new or has changed, but was
+    /// not copied.
+    fn record_copy(
+        &mut self,
+        options: &Arc<ResolvedOptions>,
+        files: &[CopiedFile],
+        outcomes: &[CopyOutcome],
+    ) -> Option<PathBuf> {
+        self.options = Arc::downgrade(options);
+
+        let mut outdated = None;
+        for (file, outcome) in files.iter().zip(outcomes) {
+            let source = FileSource::of(file);
+            let has_new_source = self.paths.get(&file.to) != Some(&source);
+            self.paths.insert(file.to.clone(), source);
+
+            if outdated.is_none() && has_new_source && *outcome != CopyOutcome::Equal {
+                outdated = Some(file.to.clone());
+            }
+        }
+        outdated
+    }
+}
+
+/// Identifies the version of a file that was copied.
+#[derive(PartialEq)]
+struct FileSource {
+    /// The source path on this machine. For a link, this is its target.
+    path: PathBuf,
+    /// `None` for a link, or if the time cannot be read.
+    modified_at: Option<SystemTime>,
+}
+
+impl FileSource {
+    fn of(file: &CopiedFile) -> Self {
+        if let Some(target) = &file.link_target {
+            return Self {
+                path: target.clone(),
+                modified_at: None,
+            };
+        }
+
+        let metadata = file.from.metadata();
+        Self {
+            path: file.from.clone(),
+            modified_at: metadata.and_then(|metadata| metadata.modified()).ok(),
+        }
+    }
 }
 
 /// Describes the files that were not copied.
@@ -70,100 +132,58 @@ fn files_option_error(options: &ResolvedOptions, error: &io::Error) -> Error {
 /// what was skipped. Runs on the I/O thread.
 pub(crate) async fn copy(
     options: &Arc<ResolvedOptions>,
-    copied: &Mutex<CopyRecord>,
+    record: &Mutex<CopyRecord>,
     host: Option<&Arc<HostConnection>>,
     directory: Option<&Path>,
 ) -> Result<Option<SkippedFiles>, Error> {
-    let Some(directory) = directory.filter(|_| !options.given.files.is_empty()) else {
+    let Some(directory) = directory else {
         return Ok(None);
     };
-    let is_first = copied.lock().options.strong_count() == 0;
-    let (files, left_out) = {
-        let (mut copied, host) = (copied.lock(), host.map(Arc::downgrade).unwrap_or_default());
-        if !copied.host.ptr_eq(&host) {
-            *copied = CopyRecord {
-                host,
-                ..CopyRecord::default()
-            };
-        }
-        if copied.options.ptr_eq(&Arc::downgrade(options)) {
-            return Ok(None);
-        }
-        let only_new = |file: CopiedFile| CopiedFile {
-            creates_if_missing: !copied.paths.contains_key(&file.to),
-            ..file
-        };
-        let CopyListing {
-            files,
-            skipped_links: left_out,
-        } = list(options)?;
-        (
-            files.into_iter().map(only_new).collect::<Arc<[_]>>(),
-            left_out,
-        )
+    if options.given.files.is_empty() {
+        return Ok(None);
+    }
+
+    let is_first_copy = record.lock().options.strong_count() == 0;
+    let Some(listing) = record.lock().plan_copy(options, host)? else {
+        return Ok(None);
     };
-    let placed = match host {
+    let files: Arc<[CopiedFile]> = listing.files.into();
+
+    let outcomes = match host {
         Some(host) => host
             .copy_files(&files, directory)
             .await
             .map_err(|failure| BootFailure::Host(failure).into_error())?,
         None => {
-            let (files, directory) = (Arc::clone(&files), directory.to_owned());
-            let (all, target) = (options.given.files.clone(), directory.clone());
-            // A restart does not bring back the directories that the peer has removed.
-            let sources = if is_first {
-                options.given.files.clone()
-            } else {
-                Vec::new()
-            };
-            let copy = move || {
-                files::copy_directories(&sources, &directory)
-                    .and_then(|()| files::copy(&files, &directory))
-            };
-            let copy = move || untrusted_links::check_copy(&all, &target).and_then(|()| copy());
+            let sources = options.given.files.clone();
+            let files = Arc::clone(&files);
+            let directory = directory.to_owned();
             // Copy off the I/O thread, because the files may be large.
-            let placed = tokio::task::spawn_blocking(copy).await;
-            placed
-                .map_err(io::Error::other)
-                .and_then(|placed| placed)
+            let task = tokio::task::spawn_blocking(move || {
+                untrusted_links::check_copy(&sources, &directory)?;
+                // A restart does not bring back the directories that the peer has removed.
+                if is_first_copy {
+                    files::copy_directories(&sources, &directory)?;
+                }
+                files::copy(&files, &directory)
+            });
+            task.await
+                .unwrap_or_else(|join_error| Err(io::Error::other(join_error)))
                 .map_err(|error| files_option_error(options, &error))?
         }
     };
-    let mut copied = copied.lock();
-    copied.options = Arc::downgrade(options);
-    let mut outdated = None;
-    for (file, placed) in files.iter().zip(&placed) {
-        let now = file_source(file);
-        let is_new = copied
-            .paths
-            .insert(file.to.clone(), now.clone())
-            .is_none_or(|before| before != now);
-        if is_new && *placed != CopyOutcome::Equal {
-            outdated.get_or_insert_with(|| file.to.clone());
-        }
-    }
+
+    let outdated = record.lock().record_copy(options, &files, &outcomes);
     Ok(Some(SkippedFiles {
-        note: describe_skipped(&files, &placed),
-        skipped_links: left_out,
+        note: describe_skipped(&files, &outcomes),
+        skipped_links: listing.skipped_links,
         outdated,
     }))
 }
 
-fn describe_skipped(files: &[CopiedFile], placed: &[CopyOutcome]) -> Option<String> {
-    let line = |(kind, why): (CopyOutcome, &str)| {
-        let paths = files
-            .iter()
-            .zip(placed)
-            .filter(|(_, placed)| **placed == kind);
-        let mut names: Vec<_> = paths
-            .map(|(file, _)| format!("`{}`", file.to.display()))
-            .collect();
-        if let Some(others @ 1..) = names.len().checked_sub(MAX_LISTED_FILES) {
-            names.splice(MAX_LISTED_FILES.., [format!("and {others} more")]);
-        }
-        (!names.is_empty()).then(|| format!("`files` did not copy {}: {why}\n", names.join(", ")))
-    };
-    let kinds = [
+/// Returns a note with one line for each reason for which files were not copied.
+fn describe_skipped(files: &[CopiedFile], outcomes: &[CopyOutcome]) -> Option<String> {
+    let reasons = [
         (
             CopyOutcome::Different,
             "the peer's directory already has a different file of that name, which is kept",
@@ -173,5 +193,31 @@ fn describe_skipped(files: &[CopiedFile], placed: &[CopyOutcome]) -> Option<Stri
             "the file was copied before, and has been deleted since",
         ),
     ];
-    Some(kinds.into_iter().filter_map(line).collect::<String>()).filter(|note| !note.is_empty())
+
+    let mut note = String::new();
+    for (outcome, reason) in reasons {
+        let names = list_names(files, outcomes, outcome);
+        if !names.is_empty() {
+            note.push_str(&format!("`files` did not copy {names}: {reason}\n"));
+        }
+    }
+
+    if note.is_empty() { None } else { Some(note) }
+}
+
+/// Names the first files whose outcome is `wanted`, and counts the others.
+fn list_names(files: &[CopiedFile], outcomes: &[CopyOutcome], wanted: CopyOutcome) -> String {
+    let mut names: Vec<_> = files
+        .iter()
+        .zip(outcomes)
+        .filter(|(_, outcome)| **outcome == wanted)
+        .map(|(file, _)| format!("`{}`", file.to.display()))
+        .collect();
+
+    if names.len() > MAX_LISTED_FILES {
+        let others = names.len() - MAX_LISTED_FILES;
+        names.truncate(MAX_LISTED_FILES);
+        names.push(format!("and {others} more"));
+    }
+    names.join(", ")
 }

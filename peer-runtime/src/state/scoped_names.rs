@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::mutex::Mutex;
+use peer_base::util::name::short_host_name;
 
 use crate::hosts::location::HostLocation;
 
@@ -15,7 +16,11 @@ use crate::hosts::location::HostLocation;
 #[derive(Default)]
 pub struct ScopedNames(Mutex<HashMap<String, Vec<LocatedNodeId>>>);
 
-type LocatedNodeId = (Option<HostLocation>, NodeId);
+struct LocatedNodeId {
+    /// `None` for this machine.
+    location: Option<HostLocation>,
+    id: NodeId,
+}
 
 impl ScopedNames {
     /// Returns the identity of a peer. The scoped name is `name`, or `name@host` if a peer on
@@ -27,29 +32,34 @@ impl ScopedNames {
         location: Option<&HostLocation>,
         label: Option<Arc<str>>,
     ) -> NodeId {
-        let mut all = self.0.lock();
-        let known = all.entry(name.to_owned()).or_default();
-        if let Some((_, id)) = known.iter().find(|(other, _)| other.as_ref() == location) {
-            return id.clone();
+        let mut peers_by_name = self.0.lock();
+        let namesakes = peers_by_name.entry(name.to_owned()).or_default();
+        if let Some(known) = namesakes
+            .iter()
+            .find(|peer| peer.location.as_ref() == location)
+        {
+            return known.id.clone();
         }
-        let mut scoped = name.to_owned();
-        if !known.is_empty() {
-            scoped = format!(
-                "{name}@{}",
-                location.map_or_else(
-                    peer_base::util::name::short_host_name,
-                    HostLocation::to_string
-                )
-            );
+
+        let mut scoped_name = if namesakes.is_empty() {
+            name.to_owned()
+        } else {
+            let host = location.map_or_else(short_host_name, HostLocation::to_string);
+            format!("{name}@{host}")
+        };
+        // Different locations can have the same text.
+        while namesakes.iter().any(|peer| *peer.id.name == scoped_name) {
+            scoped_name = format!("{scoped_name}-{}", namesakes.len() + 1);
         }
-        while known.iter().any(|(_, other)| *other.name == scoped) {
-            scoped = format!("{scoped}-{}", known.len() + 1);
-        }
+
         let id = NodeId {
             label,
-            ..NodeId::named(&scoped)
+            ..NodeId::named(&scoped_name)
         };
-        known.push((location.cloned(), id.clone()));
+        namesakes.push(LocatedNodeId {
+            location: location.cloned(),
+            id: id.clone(),
+        });
         id
     }
 
@@ -59,7 +69,7 @@ impl ScopedNames {
             .lock()
             .values()
             .flatten()
-            .map(|(_, id)| id.clone())
+            .map(|peer| peer.id.clone())
             .collect()
     }
 }

@@ -14,30 +14,31 @@ pub type LifetimeWatch = watch::Receiver<()>;
 /// had inherited.
 #[derive(Clone, Debug)]
 pub struct ThreadLoan {
-    /// The thread that has taken it, after the threads through which it descends from the test. Any
-    /// of them may be a pool.
+    /// The chain of threads that leads from the test to the borrowing thread, which comes last. Any
+    /// of them may belong to a pool.
     pub threads: Vec<LifetimeWatch>,
     /// The other tests that were running.
     pub other_tests: Vec<LifetimeWatch>,
 }
 
 impl ThreadLoan {
-    /// Waits until the threads have exited. That of a pool outlives the test.
+    /// Waits until the threads have exited. A thread of a pool outlives the test.
     pub(crate) async fn wait_for_threads(&self) {
         wait_for_all(&self.threads).await;
     }
 
     pub(crate) fn has_live_thread(&self) -> bool {
+        // `has_changed` fails once the channel has closed.
         self.threads
             .iter()
             .any(|thread| thread.has_changed().is_ok())
     }
 
     fn is_of_same_thread(&self, other: &Self) -> bool {
-        self.threads
-            .last()
-            .zip(other.threads.last())
-            .is_some_and(|(own, other)| own.same_channel(other))
+        match (self.threads.last(), other.threads.last()) {
+            (Some(thread), Some(other_thread)) => thread.same_channel(other_thread),
+            _ => false,
+        }
     }
 
     pub(crate) async fn wait_for_other_tests(&self) {
@@ -63,6 +64,8 @@ pub(crate) struct ThreadLoans {
 }
 
 impl ThreadLoans {
+    /// Records `loan` in place of an earlier loan of its thread. Also forgets the loans whose
+    /// threads have all exited.
     pub(crate) fn add(&self, loan: Option<ThreadLoan>) {
         let Some(loan) = loan else { return };
         let mut open = self.open.lock();

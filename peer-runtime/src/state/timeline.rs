@@ -41,43 +41,46 @@ pub(crate) struct ActivityRecord {
 }
 
 impl ActivityLog {
-    /// Records an activity that began at `since` and ends now.
-    pub(crate) fn add(&self, kind: ActivityKind, name: Arc<str>, since: Instant) {
-        self.add_with_error(kind, name, since, None);
+    /// Records an activity that ends now.
+    pub(crate) fn add(&self, kind: ActivityKind, name: Arc<str>, began_at: Instant) {
+        self.add_with_error(kind, name, began_at, None);
     }
 
     pub(crate) fn add_with_error(
         &self,
         kind: ActivityKind,
         name: Arc<str>,
-        since: Instant,
+        began_at: Instant,
         error: Option<String>,
     ) {
         if &*name == INTERNAL_QUERY {
             return;
         }
+
         if matches!(kind, ActivityKind::Cast) {
             self.has_cast.store(true, Ordering::Relaxed);
         }
         if kind == ActivityKind::Boot {
             self.first_ready_at.lock().get_or_insert_with(Instant::now);
         }
-        let mut all = self.records.lock();
-        if all.len() == MAX_ACTIVITIES {
-            all.pop_front();
+
+        let mut records = self.records.lock();
+        if records.len() == MAX_ACTIVITIES {
+            records.pop_front();
         }
+
         // Record an exit with a duration of zero. The origin may learn of the exit only after the
         // test has failed, and the test's timeline omits activities that end after its failure.
-        let took = if matches!(kind, ActivityKind::End) {
+        let duration = if matches!(kind, ActivityKind::End) {
             Duration::ZERO
         } else {
-            since.elapsed()
+            began_at.elapsed()
         };
-        all.push_back(ActivityRecord {
+        records.push_back(ActivityRecord {
             kind,
             name,
-            began_at: since,
-            duration: took,
+            began_at,
+            duration,
             error,
         });
     }
@@ -86,46 +89,44 @@ impl ActivityLog {
         self.stop_times.lock().push(Instant::now());
     }
 
-    /// Prepends `old`, the history of the process that a restart has replaced. `life` is the time
-    /// span during which that process ran.
-    pub(crate) fn inherit(&self, old: &Self, life: Range<Instant>, has_crashed: bool) {
-        *self.crashed_lifetimes.lock() = old
-            .crashed_lifetimes
-            .lock()
-            .iter()
-            .cloned()
-            .chain(has_crashed.then_some(life))
-            .collect();
-        if let Some(at) = *old.first_ready_at.lock() {
-            *self.first_ready_at.lock() = Some(at);
+    /// Prepends `old`, the history of the process that a restart has replaced. If that process has
+    /// crashed, `crashed_lifetime` is the time span during which it ran.
+    pub(crate) fn inherit(&self, old: &Self, crashed_lifetime: Option<Range<Instant>>) {
+        let mut old_records = old.all();
+        let mut crashed_lifetimes = old.crashed_lifetimes.lock().clone();
+        if let Some(lifetime) = crashed_lifetime {
+            crashed_lifetimes.push(lifetime);
+            let last_end = old_records
+                .iter_mut()
+                .rfind(|record| record.kind == ActivityKind::End);
+            if let Some(end) = last_end {
+                end.kind = ActivityKind::Crash;
+            }
         }
-        let stops = old.stop_times.lock().clone();
-        self.stop_times.lock().splice(
-            0..0,
-            stops[stops.len().saturating_sub(MAX_ACTIVITIES)..]
-                .iter()
-                .copied(),
-        );
-        let mut old = old.all();
-        if let Some(end) = old
-            .iter_mut()
-            .rfind(|activity| has_crashed && matches!(activity.kind, ActivityKind::End))
-        {
-            end.kind = ActivityKind::Crash;
+        *self.crashed_lifetimes.lock() = crashed_lifetimes;
+
+        if let Some(ready_at) = *old.first_ready_at.lock() {
+            *self.first_ready_at.lock() = Some(ready_at);
         }
-        let mut all = self.records.lock();
-        old.into_iter()
-            .rev()
-            .take(MAX_ACTIVITIES - all.len())
-            .for_each(|activity| all.push_front(activity));
+
+        let mut old_stops = old.stop_times.lock().clone();
+        let excess = old_stops.len().saturating_sub(MAX_ACTIVITIES);
+        old_stops.drain(..excess);
+        self.stop_times.lock().splice(0..0, old_stops);
+
+        let mut records = self.records.lock();
+        let room = MAX_ACTIVITIES - records.len();
+        for record in old_records.into_iter().rev().take(room) {
+            records.push_front(record);
+        }
     }
 
-    /// Whether an earlier process of the peer was running at time `at` and later crashed.
-    pub(crate) fn crashed_after(&self, at: Instant) -> bool {
+    /// Whether an earlier process of the peer was running at `time` and later crashed.
+    pub(crate) fn crashed_after(&self, time: Instant) -> bool {
         self.crashed_lifetimes
             .lock()
             .iter()
-            .any(|life| life.contains(&at))
+            .any(|lifetime| lifetime.contains(&time))
     }
 
     pub(crate) fn all(&self) -> Vec<ActivityRecord> {

@@ -31,15 +31,15 @@ pub(crate) struct CrashAnnouncements {
     node: Arc<str>,
     pid: u32,
     crashes: Option<Crashes>,
-    /// The reader of each of the two output streams, with the report that it has found last.
-    streams: [(CrashScanner, Option<Arc<PrintedCrash>>); 2],
+    /// The two output streams, indexed by their `OutputSource`.
+    streams: [ScannedStream; 2],
     /// Whether the origin has requested the end of the process.
     is_end_requested: bool,
     /// The first report, if it came before that request.
     first: Option<Arc<PrintedCrash>>,
-    /// The newest report, and whether it came before that request.
-    newest: Option<(Arc<PrintedCrash>, bool)>,
-    /// Whether the node began to halt before that request.
+    /// The newest report that is not just the follow-up of another.
+    newest: Option<NewestReport>,
+    /// Whether the node began to halt before the origin requested its end.
     has_halted: bool,
     /// The sites of the earlier reports. The process has survived those, so they announce nothing.
     survived_sites: HashSet<String>,
@@ -48,28 +48,38 @@ pub(crate) struct CrashAnnouncements {
     /// When the process last printed a line like the error of Rust's `main`.
     error_line_at: Option<Instant>,
     /// When the process last announced that it may end.
-    may_end: Option<Instant>,
+    end_announced_at: Option<Instant>,
     /// When the server began a reset that it has not finished.
     reset_began_at: Option<Instant>,
 }
 
+#[derive(Default)]
+struct ScannedStream {
+    scanner: CrashScanner,
+    /// The report that the scanner has found last. Later lines can revise or withdraw it.
+    last_report: Option<Arc<PrintedCrash>>,
+}
+
+struct NewestReport {
+    printed: Arc<PrintedCrash>,
+    precedes_end_request: bool,
+}
+
 impl CrashAnnouncements {
     pub(crate) fn new(node: Arc<str>, pid: u32, crashes: Option<Crashes>) -> Self {
-        let (streams, is_asked, first, newest, has_halted, survived, panic, error_line, may_end) =
-            Default::default();
         Self {
             node,
             pid,
             crashes,
-            streams,
-            is_end_requested: is_asked,
-            first,
-            newest,
-            has_halted,
-            survived_sites: survived,
-            panic,
-            error_line_at: error_line,
-            may_end,
+            streams: Default::default(),
+            is_end_requested: false,
+            first: None,
+            newest: None,
+            has_halted: false,
+            survived_sites: HashSet::new(),
+            panic: None,
+            error_line_at: None,
+            end_announced_at: None,
             reset_began_at: None,
         }
     }
@@ -81,38 +91,52 @@ impl CrashAnnouncements {
         source: OutputSource,
         bytes: &[u8],
     ) -> Option<Vec<Arc<PrintedCrash>>> {
-        let (stream, mut all, mut begun) = (source as usize, Vec::new(), Vec::new());
-        match bytes {
-            [] => self.streams[stream].0.finish(&mut |found| all.push(found)),
-            _ => self.streams[stream]
-                .0
-                .scan(bytes, &mut |found| all.push(found)),
+        let mut events = Vec::new();
+        let scanner = &mut self.stream(source).scanner;
+        if bytes.is_empty() {
+            scanner.finish(&mut |event| events.push(event));
+        } else {
+            scanner.scan(bytes, &mut |event| events.push(event));
         }
-        let has_found = !all.is_empty();
-        for found in all {
-            match (found, self.streams[stream].1.clone()) {
-                (CrashScanEvent::New(report), _) => {
+        if events.is_empty() {
+            return None;
+        }
+
+        let mut new_reports = Vec::new();
+        for event in events {
+            match event {
+                CrashScanEvent::New(report) => {
                     let printed = self.begin_report(report);
-                    begun.push(Arc::clone(self.streams[stream].1.insert(printed)));
+                    self.stream(source).last_report = Some(Arc::clone(&printed));
+                    new_reports.push(printed);
                 }
-                (CrashScanEvent::Revised(report), Some(printed)) => {
-                    self.record_crash_signs(&report, &printed);
-                    *printed.report.lock() = Some(report);
+                CrashScanEvent::Revised(report) => {
+                    if let Some(printed) = self.stream(source).last_report.clone() {
+                        self.record_crash_signs(&report, &printed);
+                        *printed.report.lock() = Some(report);
+                    }
                 }
-                (CrashScanEvent::Withdrawn, Some(printed)) => *printed.report.lock() = None,
-                (CrashScanEvent::Indicator(ExitIndicator::Error), _) => {
-                    self.error_line_at = Some(Instant::now())
+                CrashScanEvent::Withdrawn => {
+                    if let Some(printed) = &self.stream(source).last_report {
+                        *printed.report.lock() = None;
+                    }
                 }
-                (CrashScanEvent::Indicator(ExitIndicator::ResetBegins), _) => {
-                    self.reset_began_at = Some(Instant::now())
-                }
-                (CrashScanEvent::Indicator(ExitIndicator::ResetEnds), _) => {
-                    self.reset_began_at = None
-                }
-                (_, None) => {}
+                CrashScanEvent::Indicator(indicator) => self.record_indicator(indicator),
             }
         }
-        has_found.then_some(begun)
+        Some(new_reports)
+    }
+
+    fn stream(&mut self, source: OutputSource) -> &mut ScannedStream {
+        &mut self.streams[source as usize]
+    }
+
+    fn record_indicator(&mut self, indicator: ExitIndicator) {
+        match indicator {
+            ExitIndicator::Error => self.error_line_at = Some(Instant::now()),
+            ExitIndicator::ResetBegins => self.reset_began_at = Some(Instant::now()),
+            ExitIndicator::ResetEnds => self.reset_began_at = None,
+        }
     }
 
     fn begin_report(&mut self, report: PrintedCrashReport) -> Arc<PrintedCrash> {
@@ -121,41 +145,54 @@ impl CrashAnnouncements {
             self.crashes,
             report.clone(),
         ));
-        if !self.is_end_requested {
-            self.first.get_or_insert_with(|| Arc::clone(&printed));
+
+        if !self.is_end_requested && self.first.is_none() {
+            self.first = Some(Arc::clone(&printed));
         }
         if !report.is_follow_up() {
-            let previous = self
-                .newest
-                .replace((Arc::clone(&printed), !self.is_end_requested));
-            let site = previous
-                .and_then(|(previous, _)| previous.report())
-                .map(|previous| previous.dedup_key());
-            self.survived_sites
-                .extend(site.filter(|_| self.survived_sites.len() < MAX_SURVIVED_SITES));
+            self.replace_newest(Arc::clone(&printed));
         }
         self.record_crash_signs(&report, &printed);
+
         printed
     }
 
+    fn replace_newest(&mut self, printed: Arc<PrintedCrash>) {
+        // The process has lived to print another report, so it has survived the previous one.
+        if let Some(previous) = &self.newest
+            && let Some(report) = previous.printed.report()
+            && self.survived_sites.len() < MAX_SURVIVED_SITES
+        {
+            self.survived_sites.insert(report.dedup_key());
+        }
+
+        self.newest = Some(NewestReport {
+            printed,
+            precedes_end_request: !self.is_end_requested,
+        });
+    }
+
+    /// Records whether `report`, the current content of `printed`, may end the process.
     fn record_crash_signs(&mut self, report: &PrintedCrashReport, printed: &Arc<PrintedCrash>) {
         // The site of a traceback is known only with its last line.
         let has_site = report.location.is_some() || !report.message.is_empty();
-        let is_new = has_site
+        let is_new_site = has_site
             && self.survived_sites.len() < MAX_SURVIVED_SITES
             && !self.survived_sites.contains(&report.dedup_key());
-        if is_new && report.kind == PrintedCrashKind::Panic {
+
+        if is_new_site && report.kind == PrintedCrashKind::Panic {
             self.panic = Some(Arc::clone(printed));
         }
-        if (is_new || report.is_follow_up()) && report.fatality != CrashFatality::Survives {
-            self.may_end = self.may_end.max(Some(printed.at));
+        if (is_new_site || report.is_follow_up()) && report.fatality != CrashFatality::Survives {
+            self.end_announced_at = self.end_announced_at.max(Some(printed.at));
         }
     }
 
     /// Records that the node has begun to call `exit`.
     pub(crate) fn record_halt(&mut self) {
         if !self.is_end_requested {
-            (self.has_halted, self.may_end) = (true, Some(Instant::now()));
+            self.has_halted = true;
+            self.end_announced_at = Some(Instant::now());
         }
     }
 
@@ -167,7 +204,7 @@ impl CrashAnnouncements {
 
     /// Whether the process has recently announced that it may end.
     pub(crate) fn may_end(&self) -> bool {
-        is_recent(self.may_end)
+        self.end_announced_at.is_some_and(is_recent)
     }
 
     /// Whether the server has lost a child, and has yet to show whether it survives that.
@@ -181,21 +218,20 @@ impl CrashAnnouncements {
     pub(crate) fn may_be_panicking(&self) -> bool {
         self.panic
             .as_ref()
-            .is_some_and(|it| is_recent(Some(it.at)) && !it.is_received.load(Ordering::Acquire))
+            .is_some_and(|panic| is_recent(panic.at) && !panic.is_received.load(Ordering::Acquire))
     }
 
     /// Whether the first report was a panic or an exception outside of a call, which the process
     /// has survived.
     pub(crate) fn has_survived_first_error(&self) -> bool {
-        let is_accounted_for = |it: &PrintedCrash| {
-            it.is_received.load(Ordering::Acquire) || it.is_fatal.load(Ordering::Acquire)
+        let Some(first) = &self.first else {
+            return false;
         };
-        let first = self
-            .first
-            .as_ref()
-            .filter(|it| !is_accounted_for(it))
-            .and_then(|it| it.report());
-        first.is_some_and(|report| {
+        if first.is_received.load(Ordering::Acquire) || first.is_fatal.load(Ordering::Acquire) {
+            return false;
+        }
+
+        first.report().is_some_and(|report| {
             matches!(
                 report.kind,
                 PrintedCrashKind::Panic | PrintedCrashKind::Exception
@@ -208,27 +244,25 @@ impl CrashAnnouncements {
     }
 
     /// Returns the newest report, if a process that dies of it ends with `exit`.
-    pub(crate) fn report_explaining(
-        &self,
-        exit: &Reason,
-    ) -> Option<(&Arc<PrintedCrash>, PrintedCrashReport)> {
-        let (printed, _) = self
-            .newest
-            .as_ref()
-            .filter(|(it, _)| !it.is_received.load(Ordering::Acquire))?;
-        Some((
-            printed,
-            printed
-                .report()
-                .filter(|report| report.explains_exit(exit) || self.is_certainly_fatal(report))?,
-        ))
+    pub(crate) fn report_explaining(&self, exit: &Reason) -> Option<PrintedCrashReport> {
+        let printed = &self.newest.as_ref()?.printed;
+        if printed.is_received.load(Ordering::Acquire) {
+            return None;
+        }
+
+        let report = printed.report()?;
+        let explains_exit = report.explains_exit(exit) || self.is_certainly_fatal(&report);
+        explains_exit.then_some(report)
     }
 
-    /// Returns the report of the crash of which the process has just died with `exit`. It may have
-    /// survived an older one.
+    /// Returns the report of the crash of which the process has just died with `exit`.
     pub(crate) fn fatal_report(&self, exit: &Reason) -> Option<&Arc<PrintedCrash>> {
-        let (printed, report) = self.report_explaining(exit)?;
-        (is_recent(Some(printed.at)) || self.is_certainly_fatal(&report)).then_some(printed)
+        let printed = &self.newest.as_ref()?.printed;
+        let report = self.report_explaining(exit)?;
+
+        // The process may have survived a report that is not recent.
+        let is_fatal = is_recent(printed.at) || self.is_certainly_fatal(&report);
+        is_fatal.then_some(printed)
     }
 
     /// Whether the process announced the end with `exit` before the origin requested one.
@@ -236,25 +270,29 @@ impl CrashAnnouncements {
         let is_before_request = self
             .newest
             .as_ref()
-            .is_some_and(|(_, is_before)| *is_before);
-        self.has_halted || is_before_request && self.fatal_report(exit).is_some()
+            .is_some_and(|newest| newest.precedes_end_request);
+        self.has_halted || (is_before_request && self.fatal_report(exit).is_some())
     }
 
     /// Whether a server has died without a report, but clearly of its own error. For a tool, or in
     /// a boot, such an error is a normal result.
     pub(crate) fn has_failed_unasked(&self, exit: &Reason) -> bool {
-        let has_error = is_recent(self.error_line_at) || self.is_in_reset();
-        !self.is_end_requested
-            && (exit.shows_crash_signal() || *exit == Reason::Exited(1) && has_error)
+        if self.is_end_requested {
+            return false;
+        }
+
+        let has_error = self.error_line_at.is_some_and(is_recent) || self.is_in_reset();
+        exit.shows_crash_signal() || (*exit == Reason::Exited(1) && has_error)
     }
 
+    /// Whether the report says that this very process ends, and not one of its children.
     fn is_certainly_fatal(&self, report: &PrintedCrashReport) -> bool {
         report.fatality == CrashFatality::Ends(self.pid)
     }
 }
 
-fn is_recent(time: Option<Instant>) -> bool {
-    time.is_some_and(|time| time.elapsed() < CRASH_INSPECTION_TIMEOUT)
+fn is_recent(time: Instant) -> bool {
+    time.elapsed() < CRASH_INSPECTION_TIMEOUT
 }
 
 #[cfg(test)]
@@ -275,6 +313,7 @@ mod tests {
         let mut early = after(MAIN);
         early.record_end_request();
         assert!(early.was_announced(&PANICKED) && !early.was_announced(&Reason::Killed(15)));
+
         let mut late = after("");
         late.record_end_request();
         late.scan_output(OutputSource::Stderr, MAIN.as_bytes());
@@ -314,7 +353,9 @@ mod tests {
     fn a_site_that_the_process_has_survived_delays_no_request() {
         let mut announcements = after(MAIN);
         assert!(announcements.may_end() && !after(&MAIN.replace("main", "kv")).may_end());
-        (announcements.may_end, announcements.panic) = (None, None);
+
+        announcements.end_announced_at = None;
+        announcements.panic = None;
         assert_eq!(
             announcements
                 .scan_output(OutputSource::Console, MAIN.as_bytes())
@@ -336,6 +377,7 @@ mod tests {
             begun.unwrap().is_empty() && announcements.is_in_reset() && !announcements.may_end()
         );
         assert!(announcements.has_failed_unasked(&Reason::Exited(1)));
+
         announcements.scan_output(
             OutputSource::Console,
             b"[7] LOG:  all server processes terminated; reinitializing\n",
@@ -353,7 +395,6 @@ mod tests {
             announcements
                 .report_explaining(&Reason::Killed(6))
                 .unwrap()
-                .1
                 .message,
             "no quorum"
         );

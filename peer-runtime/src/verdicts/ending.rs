@@ -6,15 +6,18 @@ use peer_base::diag::reason::Reason;
 
 use crate::options::Signal;
 
+/// A shell reports a death by a signal as this exit status plus the signal's number.
+const SHELL_SIGNAL_OFFSET: i32 = 128;
+
 /// The exit reason of a process that SIGKILL killed.
-pub(crate) const KILLED_BY_SIGKILL: Reason = Reason::Killed(9);
+pub(crate) const KILLED_BY_SIGKILL: Reason = Reason::Killed(libc::SIGKILL);
 
 /// The exit reasons that count as success after any stop request. Death by SIGTERM is included,
 /// because the request may have been sent as SIGTERM.
 const GRACEFUL_EXITS: [Reason; 3] = [
     Reason::Exited(0),
-    Reason::Killed(15),
-    Reason::Exited(128 + 15),
+    Reason::Killed(libc::SIGTERM),
+    Reason::Exited(SHELL_SIGNAL_OFFSET + libc::SIGTERM),
 ];
 
 /// How a process exited, and which requests (signal, kill or stop) it had received before it
@@ -42,6 +45,15 @@ pub(crate) struct DeliveredRequests {
     pub(crate) is_exit_allowed: bool,
 }
 
+impl DeliveredRequests {
+    /// Whether the process was asked to stop because its scope ended.
+    pub(crate) fn has_final_stop(&self) -> bool {
+        self.stop
+            .as_ref()
+            .is_some_and(|stop| stop.reason == Reason::ScopeEnded)
+    }
+}
+
 /// A request to stop a peer, made by the test or because the scope ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct StopRequest {
@@ -55,6 +67,31 @@ pub(crate) struct StopRequest {
     pub(crate) has_halted: bool,
     /// The time limit that the process exceeded, if it was killed for not stopping in time.
     pub(crate) exceeded_limit: Option<Duration>,
+}
+
+impl StopRequest {
+    /// Classifies the exit of a process that has received this request.
+    fn cause_of(&self, exit: &Reason) -> ExitCause {
+        if matches!(exit, Reason::HostLost(_)) {
+            return ExitCause::Crash;
+        }
+        // The function `exit` runs the destructors of C libraries while other threads still use
+        // those libraries. So a crash signal after the node has begun to halt may not be the node's
+        // fault.
+        if exit.shows_crash_signal() && !self.has_halted {
+            return ExitCause::FailedStop;
+        }
+
+        if GRACEFUL_EXITS.contains(exit) {
+            ExitCause::Requested
+        } else if self.must_succeed {
+            ExitCause::FailedStop
+        } else if self.usual_exits.contains(exit) {
+            ExitCause::Requested
+        } else {
+            ExitCause::UnusualStop
+        }
+    }
 }
 
 /// The cause of a process exit.
@@ -72,27 +109,22 @@ pub(crate) enum ExitCause {
 
 impl ProcessEnding {
     pub(crate) fn cause(&self) -> ExitCause {
-        match (&self.requests.stop, &self.exit) {
-            // The origin itself stopped the process, because the command that checks its readiness
-            // could not run.
-            (_, Reason::Stopped) => ExitCause::Requested,
-            (_, exit) if self.requests.is_exit_allowed && !exit.shows_crash_signal() => {
-                ExitCause::Requested
-            }
-            _ if self.overtook_requests() => ExitCause::Crash,
-            _ if self.is_by_kill() || self.is_by_signal() => ExitCause::Requested,
-            (None, Reason::Exited(0)) => ExitCause::Finished,
-            (None, _) | (Some(_), Reason::HostLost(_)) => ExitCause::Crash,
-            // `exit` runs the destructors of C libraries while other threads still use those
-            // libraries. So a crash signal after the node has begun to halt may not be the node's
-            // fault.
-            (Some(stop), exit) if exit.shows_crash_signal() && !stop.has_halted => {
-                ExitCause::FailedStop
-            }
-            (Some(_), exit) if GRACEFUL_EXITS.contains(exit) => ExitCause::Requested,
-            (Some(stop), _) if stop.must_succeed => ExitCause::FailedStop,
-            (Some(stop), exit) if stop.usual_exits.contains(exit) => ExitCause::Requested,
-            (Some(_), _) => ExitCause::UnusualStop,
+        // The exit is `Stopped` if the origin itself stopped the process, because the command that
+        // checks its readiness could not run.
+        if self.exit == Reason::Stopped || self.is_allowed_by_fault() {
+            return ExitCause::Requested;
+        }
+        if self.overtook_requests() {
+            return ExitCause::Crash;
+        }
+        if self.is_by_kill() || self.is_by_signal() {
+            return ExitCause::Requested;
+        }
+
+        match &self.requests.stop {
+            Some(stop) => stop.cause_of(&self.exit),
+            None if self.exit == Reason::Exited(0) => ExitCause::Finished,
+            None => ExitCause::Crash,
         }
     }
 
@@ -105,30 +137,46 @@ impl ProcessEnding {
     }
 
     /// Forgets a stop of the test that never reached the process, if the process has crashed
-    /// meanwhile. SIGKILL may have come from the stop itself.
+    /// meanwhile.
     pub(crate) fn withdraw_stop(&mut self) {
+        // SIGKILL is no sign of a crash, because it may have come from the stop itself.
         let may_be_crash = matches!(self.exit, Reason::Exited(_) | Reason::Killed(_))
             && self.exit != KILLED_BY_SIGKILL;
-        let Some(stop) = self
+        let is_stopped_by_test = self
             .requests
             .stop
-            .take_if(|stop| may_be_crash && stop.reason == Reason::Stopped)
-        else {
+            .as_ref()
+            .is_some_and(|stop| stop.reason == Reason::Stopped);
+        if !may_be_crash || !is_stopped_by_test {
             return;
-        };
-        if self.cause() != ExitCause::Crash {
-            self.requests.stop = Some(stop);
         }
+
+        // Classify the exit without the stop, and put the stop back unless that shows a crash.
+        let stop = self.requests.stop.take();
+        if self.cause() != ExitCause::Crash {
+            self.requests.stop = stop;
+        }
+    }
+
+    /// The time limit that the process exceeded, if it was killed for not stopping in time.
+    pub(crate) fn exceeded_stop_limit(&self) -> Option<Duration> {
+        self.requests.stop.as_ref()?.exceeded_limit
+    }
+
+    pub(crate) fn is_allowed_by_fault(&self) -> bool {
+        self.requests.is_exit_allowed && !self.exit.shows_crash_signal()
     }
 
     pub(crate) fn is_by_kill(&self) -> bool {
         self.requests.kill && self.exit == KILLED_BY_SIGKILL
     }
 
+    /// Whether the process has died of a failure that it had announced before any request.
     fn overtook_requests(&self) -> bool {
         self.is_announced && self.exit != Reason::Exited(0)
     }
 
+    /// Whether one of the signals that the test has sent explains the exit.
     fn is_by_signal(&self) -> bool {
         self.requests.signals.iter().any(|signal| match self.exit {
             // The process handled a termination signal, and exited by itself.
@@ -140,9 +188,11 @@ impl ProcessEnding {
     }
 }
 
-/// The exits that show a death by `signal`. A shell reports it as exit status 128 plus the signal's
-/// number.
+/// The exits that show a death by `signal`, directly or through a shell.
 pub(crate) fn exits_for_signal(signal: Signal) -> [Reason; 2] {
     let number = signal.number();
-    [Reason::Killed(number), Reason::Exited(128 + number)]
+    [
+        Reason::Killed(number),
+        Reason::Exited(SHELL_SIGNAL_OFFSET + number),
+    ]
 }

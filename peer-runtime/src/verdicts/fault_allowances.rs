@@ -1,4 +1,7 @@
 //! What the faults of a nemesis excuse in a peer: its exit, or a slow boot.
+//!
+//! A fault holds an [`AllowanceGuard`] for as long as it excuses something. Faults can overlap, so
+//! the guards are counted. A *hindrance* is a fault that may keep the peer from making progress.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,50 +10,48 @@ use peer_base::util::io_thread;
 use peer_base::util::timeouts::Deadline;
 use tokio::sync::watch;
 
-/// Counts the current grants of a peer, across its restarts. Clones refer to the same counts.
-#[derive(Clone)]
+/// The allowances of a peer, across its restarts. Clones refer to the same counts.
+#[derive(Clone, Default)]
 pub struct FaultAllowances {
     pub exits: ExitAllowance,
     hindrances: GuardCount,
 }
 
-type GuardCount = Arc<watch::Sender<usize>>;
+/// The number of live guards of one allowance.
+#[derive(Clone)]
+struct GuardCount {
+    sender: Arc<watch::Sender<usize>>,
+}
 
-impl Default for FaultAllowances {
+impl Default for GuardCount {
     fn default() -> Self {
+        let (sender, _) = watch::channel(0);
         Self {
-            exits: ExitAllowance::default(),
-            hindrances: Arc::new(watch::channel(0).0),
+            sender: Arc::new(sender),
         }
     }
 }
 
-/// A guard that keeps a grant in force until it is dropped.
+/// A guard that keeps an allowance in force until it is dropped.
 pub struct AllowanceGuard(GuardCount);
 
 impl AllowanceGuard {
-    fn new(count: &GuardCount) -> Self {
-        count.send_modify(|count| *count += 1);
-        Self(count.clone())
+    fn new(guards: &GuardCount) -> Self {
+        guards.sender.send_modify(|count| *count += 1);
+        Self(guards.clone())
     }
 }
 
 impl Drop for AllowanceGuard {
     fn drop(&mut self) {
-        self.0.send_modify(|count| *count -= 1);
+        self.0.sender.send_modify(|count| *count -= 1);
     }
 }
 
-/// Counts the grants that make an exit count as requested. A peer has such a count, and so has each
+/// Counts the faults that make an exit count as requested. A peer has such a count, and so has each
 /// of its processes.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct ExitAllowance(GuardCount);
-
-impl Default for ExitAllowance {
-    fn default() -> Self {
-        Self(Arc::new(watch::channel(0).0))
-    }
-}
 
 impl ExitAllowance {
     pub fn allow(&self) -> AllowanceGuard {
@@ -58,7 +59,7 @@ impl ExitAllowance {
     }
 
     pub(crate) fn is_allowed(&self) -> bool {
-        *self.0.borrow() > 0
+        *self.0.sender.borrow() > 0
     }
 }
 
@@ -72,33 +73,33 @@ impl FaultAllowances {
     /// Runs `work`, and returns its result. Also returns whether there was a hindrance at any time
     /// meanwhile.
     pub async fn track_hindrance<T>(&self, work: impl Future<Output = T>) -> (T, bool) {
-        let mut changes = self.hindrances.subscribe();
-        let was_hindered = *changes.borrow_and_update() > 0;
-        (
-            work.await,
-            was_hindered || changes.has_changed().unwrap_or_default(),
-        )
+        let mut changes = self.hindrances.sender.subscribe();
+        let began_hindered = *changes.borrow_and_update() > 0;
+
+        let result = work.await;
+
+        let was_hindered = began_hindered || changes.has_changed().unwrap_or_default();
+        (result, was_hindered)
     }
 
     /// Completes when `limit` has passed without a hindrance. The time starts again after each
     /// hindrance.
     pub fn unhindered_for(&self, limit: Duration) -> impl Future<Output = ()> + Send + use<> {
-        let (count, mut deadline) = (
-            self.hindrances.clone(),
-            Deadline::after_unless_debugging(limit),
-        );
+        let sender = Arc::clone(&self.hindrances.sender);
+        let mut deadline = Deadline::after_unless_debugging(limit);
+
         async move {
-            let mut changes = count.subscribe();
+            let mut changes = sender.subscribe();
             loop {
                 let is_hindered = *changes.borrow_and_update() > 0;
-                if !is_hindered
-                    && io_thread::within(deadline, changes.changed())
-                        .await
-                        .is_none()
-                {
-                    return;
+                if !is_hindered {
+                    let next_hindrance = io_thread::within(deadline, changes.changed()).await;
+                    if next_hindrance.is_none() {
+                        return;
+                    }
                 }
-                // The wait cannot fail, because `count` is a sender.
+
+                // The wait cannot fail, because this future keeps `sender` alive.
                 let _ = changes.wait_for(|count| *count == 0).await;
                 deadline = Deadline::after_unless_debugging(limit);
             }

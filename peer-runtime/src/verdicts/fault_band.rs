@@ -40,31 +40,33 @@ impl FaultBand {
     /// The part of the fault that lies between `since` and now, or `None` if the fault ended before
     /// `since`.
     pub(crate) fn span(&self, since: Instant) -> Option<BandSpan> {
-        let BandRecord {
-            text,
-            remark,
-            nodes,
-            clocks,
-            begun,
-            ended,
-        } = &*self.0;
-        let text = remark
-            .get()
-            .map_or_else(|| text.clone(), |remark| format!("{text} ({remark})"));
-        let (begun, ended) = (since.max(*begun), ended.get().copied());
-        let took = ended
-            .unwrap_or_else(Instant::now)
-            .checked_duration_since(begun)?;
-        let escapes = (!clocks.is_empty())
-            .then(|| clocks.iter().flat_map(|list| list.lock().clone()).collect());
+        let band = &*self.0;
+        let start = since.max(band.begun);
+        let ended_at = band.ended.get().copied();
+        let end = ended_at.unwrap_or_else(Instant::now);
+        let took = end.checked_duration_since(start)?;
+
+        let text = match band.remark.get() {
+            Some(remark) => format!("{} ({remark})", band.text),
+            None => band.text.clone(),
+        };
         Some(BandSpan {
             text,
-            nodes: nodes.clone(),
-            at: begun - since,
+            nodes: band.nodes.clone(),
+            at: start - since,
             took,
-            is_healed: ended.is_some(),
-            escapes,
+            is_healed: ended_at.is_some(),
+            escapes: self.clock_escapes(),
         })
+    }
+
+    /// Lists what has not followed the changed clocks, or `None` if the fault changes no clock.
+    fn clock_escapes(&self) -> Option<Vec<String>> {
+        let lists = &self.0.clocks;
+        if lists.is_empty() {
+            return None;
+        }
+        Some(lists.iter().flat_map(|list| list.lock().clone()).collect())
     }
 }
 
@@ -75,27 +77,26 @@ impl FaultBand {
         Self::begin_clock_change(text, nodes, Vec::new())
     }
 
-    /// Begins a change of the clocks that have these lists.
+    /// Begins a fault that changes clocks. `clocks` has the escape list of each changed clock.
     pub fn begin_clock_change(
         text: impl Into<String>,
         nodes: Vec<String>,
         clocks: Vec<ClockEscapeList>,
     ) -> Self {
-        let (remark, ended) = Default::default();
         Self(Arc::new(BandRecord {
             text: text.into(),
-            remark,
+            remark: OnceLock::new(),
             nodes,
             clocks,
             begun: Instant::now(),
-            ended,
+            ended: OnceLock::new(),
         }))
     }
 
-    /// Adds the circumstances of the fault, such as the role of its node, unless `remark` is empty.
-    pub fn set_detail(&self, remark: &str) {
-        if !remark.is_empty() {
-            self.0.remark.get_or_init(|| remark.to_owned());
+    /// Adds the circumstances of the fault, such as the role of its node, unless `detail` is empty.
+    pub fn set_detail(&self, detail: &str) {
+        if !detail.is_empty() {
+            self.0.remark.get_or_init(|| detail.to_owned());
         }
     }
 

@@ -16,8 +16,8 @@ use super::lost_error::LostError;
 use super::pending_warning::PendingWarning;
 use super::unexpected_exit::UnexpectedExit;
 use super::verdict::{
-    self, DecidingTest, ExitFacts, IncidentFacts, IncidentJudgement, PrintedCrashFacts,
-    VerdictContext, WarningReason,
+    self, DecidingTest, ExitFacts, IncidentFacts, IncidentJudgement, NestedCrashFacts,
+    PrintedCrashFacts, VerdictContext, WarningReason,
 };
 use super::warning::{IncidentPolicy, Warning};
 use crate::options::Crashes;
@@ -52,21 +52,50 @@ pub enum Incident {
 pub struct NestedPeerCrash {
     pub(crate) text: String,
     pub(crate) location: Option<Location>,
-    /// The signal that has killed the peer, or else its exit status.
-    pub(crate) status: (Option<i32>, i32),
+    status: NestedExitStatus,
+}
+
+/// How the peer of a node has ended. The order of the fields is a part of the wire format.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+struct NestedExitStatus {
+    /// The signal that has killed the peer.
+    signal: Option<i32>,
+    /// The exit status, if there is no signal.
+    code: i32,
+}
+
+impl NestedExitStatus {
+    /// A reason that is neither a signal nor an exit status becomes exit status 1.
+    fn from_reason(reason: &Reason) -> Self {
+        match *reason {
+            Reason::Killed(signal) => Self {
+                signal: Some(signal),
+                code: 0,
+            },
+            Reason::Exited(code) => Self { signal: None, code },
+            _ => Self {
+                signal: None,
+                code: 1,
+            },
+        }
+    }
+
+    fn to_reason(self) -> Reason {
+        match self.signal {
+            Some(signal) => Reason::Killed(signal),
+            None => Reason::Exited(self.code),
+        }
+    }
 }
 
 impl NestedPeerCrash {
     /// The mailbox to which a node sends the whole list, whenever that changes.
     pub(crate) const MAILBOX: &str = "peer:inner-crashes";
 
+    /// Returns `None` if `failure` is not the exit of a peer.
     pub(crate) fn from_failure(failure: &JudgedIncident) -> Option<Self> {
         let status = match &failure.incident {
-            Incident::Exit(exit) => match exit.ending.exit {
-                Reason::Killed(signal) => (Some(signal), 0),
-                Reason::Exited(status) => (None, status),
-                _ => (None, 1),
-            },
+            Incident::Exit(exit) => NestedExitStatus::from_reason(&exit.ending.exit),
             Incident::NestedCrash { crash, .. } => crash.status,
             _ => return None,
         };
@@ -81,8 +110,12 @@ impl NestedPeerCrash {
 /// Which steps of the end of its scope came before an incident, and may have caused it.
 #[derive(Clone, Copy)]
 pub(crate) struct PrecedingEndSteps {
+    /// For an exit, the scope had begun to stop its peers. For another incident, the scope was
+    /// ending, and had failed a wait of the node at a barrier.
     pub(super) scope_end: bool,
+    /// A guard had ended another server as the test returned.
     pub(super) teardown: bool,
+    /// The incident is the node's first since the end of the scope failed its wait at a barrier.
     pub(super) broken_wait: bool,
 }
 
@@ -94,7 +127,7 @@ pub struct PrintedCrash {
     pub at: Instant,
     /// The peer's own option `crashes`.
     crashes: Option<Crashes>,
-    /// Later lines complete it, or show that it is no crash after all.
+    /// Later lines can complete the report. It becomes `None` if they show that it is no crash.
     pub(crate) report: Mutex<Option<PrintedCrashReport>>,
     /// Whether the test received this panic as the error of a call.
     pub is_received: AtomicBool,
@@ -108,14 +141,13 @@ impl PrintedCrash {
         crashes: Option<Crashes>,
         report: PrintedCrashReport,
     ) -> Self {
-        let (is_received, is_fatal) = Default::default();
         Self {
             node,
             at: Instant::now(),
             crashes,
             report: Mutex::new(Some(report)),
-            is_received,
-            is_fatal,
+            is_received: AtomicBool::new(false),
+            is_fatal: AtomicBool::new(false),
         }
     }
 
@@ -123,13 +155,13 @@ impl PrintedCrash {
         self.report.lock().clone()
     }
 
+    /// Returns `None` if the report was withdrawn, or is only the follow-up of another.
     fn facts(&self, follows: PrecedingEndSteps) -> Option<PrintedCrashFacts> {
-        let kind = self
-            .report
-            .lock()
-            .as_ref()
-            .filter(|report| !report.is_follow_up())?
-            .kind;
+        let kind = match &*self.report.lock() {
+            Some(report) if !report.is_follow_up() => report.kind,
+            _ => return None,
+        };
+
         Some(PrintedCrashFacts {
             kind: Warning::for_crash_report(kind),
             is_received: self.is_received.load(Ordering::Acquire),
@@ -143,7 +175,8 @@ impl PrintedCrash {
 }
 
 impl Incident {
-    /// Gives the facts to [`verdict::judge`]. An incident that has been withdrawn has none.
+    /// Collects the facts about this incident, and passes them to [`verdict::judge`]. An incident
+    /// that has been withdrawn is silent.
     pub(super) fn judge(
         &self,
         follows: PrecedingEndSteps,
@@ -151,51 +184,44 @@ impl Incident {
         policy: IncidentPolicy,
     ) -> IncidentJudgement {
         let judge = |facts: IncidentFacts<'_>| verdict::judge(facts, context, policy);
-        let facts = match self {
+        let judge_warning = |kind| judge(IncidentFacts::Other(WarningReason::Other(kind)));
+
+        match self {
             Self::Exit(exit) => {
-                return exit.with_facts(Instant::now(), follows.scope_end, |end| {
-                    judge(IncidentFacts::Exit(ExitFacts {
-                        follows_teardown: follows.teardown,
-                        ..end
-                    }))
-                });
-            }
-            Self::Printed(printed) => printed.facts(follows).map(IncidentFacts::Printed),
-            Self::ChildCrash { crashes, .. } => {
-                Some(IncidentFacts::ChildCrash { crashes: *crashes })
-            }
-            Self::NestedCrash {
-                crashes,
-                crash:
-                    NestedPeerCrash {
-                        status: (signal, status),
-                        ..
-                    },
-                ..
-            } => {
-                let (exit, crashes) = (
-                    &signal.map_or(Reason::Exited(*status), Reason::Killed),
-                    *crashes,
-                );
-                return judge(IncidentFacts::NestedCrash {
-                    crashes,
-                    exit,
-                    is_late: follows.scope_end,
+                let observed = exit.observations.until(Instant::now());
+                judge(IncidentFacts::Exit(ExitFacts {
+                    follows_scope_end: follows.scope_end,
                     follows_teardown: follows.teardown,
-                });
+                    ..exit.facts(&observed)
+                }))
             }
-            Self::Lost(lost) => Some(IncidentFacts::Lost {
+            Self::Printed(printed) => match printed.facts(follows) {
+                Some(facts) => judge(IncidentFacts::Printed(facts)),
+                None => IncidentJudgement::Expected,
+            },
+            Self::ChildCrash { crashes, .. } => {
+                judge(IncidentFacts::ChildCrash { crashes: *crashes })
+            }
+            Self::NestedCrash { crashes, crash, .. } => {
+                judge(IncidentFacts::NestedCrash(NestedCrashFacts {
+                    crashes: *crashes,
+                    exit: &crash.status.to_reason(),
+                    follows_scope_end: follows.scope_end,
+                    follows_teardown: follows.teardown,
+                }))
+            }
+            Self::Lost(lost) => judge(IncidentFacts::Lost {
                 kind: lost.kind,
                 receipt: lost.receipt(),
                 crashes: lost.crashes,
                 follows_broken_barrier: follows.scope_end || follows.broken_wait,
             }),
-            Self::Leak(_) => Some(IncidentFacts::Other(WarningReason::Other(Warning::Leak))),
-            Self::PendingWarning(caveat) => caveat.active_message().map(|doubt| {
-                IncidentFacts::Other(WarningReason::Other(Warning::for_message(doubt)))
-            }),
-        };
-        facts.map_or(IncidentJudgement::Expected, judge)
+            Self::Leak(_) => judge_warning(Warning::Leak),
+            Self::PendingWarning(warning) => match warning.active_message() {
+                Some(message) => judge_warning(Warning::for_message(message)),
+                None => IncidentJudgement::Expected,
+            },
+        }
     }
 
     /// The name of the peer, unless the incident is about a check of the test.
@@ -206,7 +232,7 @@ impl Incident {
             Self::ChildCrash { node, .. } | Self::Leak(Leak { node, .. }) => Some(node),
             Self::NestedCrash { node, .. } => Some(node),
             Self::Lost(lost) => lost.node.as_deref(),
-            Self::PendingWarning(caveat) => caveat.message().crashed_node(),
+            Self::PendingWarning(warning) => warning.message().crashed_node(),
         }
     }
 }
@@ -262,17 +288,9 @@ impl JudgedIncident {
         matches!(self.verdict, IncidentJudgement::Fails(_))
     }
 
-    pub(super) fn warning_reason(&self) -> Option<WarningReason> {
-        match self.verdict {
-            IncidentJudgement::Warns(concern) => Some(concern),
-            IncidentJudgement::Fails(concern) => concern,
-            IncidentJudgement::Expected => None,
-        }
-    }
-
     /// The kind of warning, or `None` for a failure that no test can allow.
     pub fn warning_kind(&self) -> Option<Warning> {
-        self.warning_reason().map(WarningReason::kind)
+        self.verdict.warning_reason().map(WarningReason::kind)
     }
 }
 
@@ -290,12 +308,14 @@ impl fmt::Display for JudgedIncident {
             )?,
             None => {}
         }
+
         match &self.incident {
             Incident::Exit(exit) => exit.fmt(f)?,
-            Incident::Printed(printed) => printed
-                .report()
-                .iter()
-                .try_for_each(|it| write!(f, "`{}` {it}", printed.node))?,
+            Incident::Printed(printed) => {
+                if let Some(report) = printed.report() {
+                    write!(f, "`{}` {report}", printed.node)?;
+                }
+            }
             Incident::ChildCrash {
                 node, name, reason, ..
             } => write!(f, "`{name}`, a child of `{node}`, was {reason}")?,
@@ -304,30 +324,32 @@ impl fmt::Display for JudgedIncident {
             }
             Incident::Leak(leak) => leak.fmt(f)?,
             Incident::Lost(lost) => lost.fmt(f)?,
-            Incident::PendingWarning(caveat) => caveat.message().fmt(f)?,
+            Incident::PendingWarning(warning) => warning.message().fmt(f)?,
         }
-        if let Some(dropped @ PrecedingDrop::Server(_)) = &self.preceding_drop {
-            return write!(f, "; {dropped}");
+
+        match (&self.preceding_drop, self.verdict.warning_reason()) {
+            (Some(dropped @ PrecedingDrop::Server(_)), _) => write!(f, "; {dropped}"),
+            (_, Some(reason)) => f.write_str(reason_suffix(reason)),
+            (_, None) => Ok(()),
         }
-        f.write_str(match self.warning_reason() {
-            Some(WarningReason::UnreadExit) => "; the test neither requested nor read this exit",
-            Some(WarningReason::InFinalStop) => "; this happened after the test had ended",
-            Some(WarningReason::InTeardown) => {
-                "; the test had dropped another server, which may be the reason"
-            }
-            Some(WarningReason::InFirstBoot) => "; the test learned only that the start had failed",
-            Some(WarningReason::Unlinked) => "; it is not linked to a test",
-            Some(WarningReason::SeenOnlyAsError) => {
-                "; the test learned of this exit only through a failed call or wait"
-            }
-            Some(WarningReason::NotAsRequested) => "; the test tried to end it in another way",
-            Some(WarningReason::AfterBrokenBarrier) => {
-                "; its test had ended while it waited at a barrier"
-            }
-            Some(
-                WarningReason::UnusualStop | WarningReason::Tolerated | WarningReason::Other(_),
-            )
-            | None => "",
-        })
+    }
+}
+
+/// The text after an incident that says why it is a warning. Some reasons have none.
+fn reason_suffix(reason: WarningReason) -> &'static str {
+    match reason {
+        WarningReason::UnreadExit => "; the test neither requested nor read this exit",
+        WarningReason::InFinalStop => "; this happened after the test had ended",
+        WarningReason::InTeardown => {
+            "; the test had dropped another server, which may be the reason"
+        }
+        WarningReason::InFirstBoot => "; the test learned only that the start had failed",
+        WarningReason::Unlinked => "; it is not linked to a test",
+        WarningReason::SeenOnlyAsError => {
+            "; the test learned of this exit only through a failed call or wait"
+        }
+        WarningReason::NotAsRequested => "; the test tried to end it in another way",
+        WarningReason::AfterBrokenBarrier => "; its test had ended while it waited at a barrier",
+        WarningReason::UnusualStop | WarningReason::Tolerated | WarningReason::Other(_) => "",
     }
 }

@@ -1,10 +1,19 @@
 //! The list of a scope's incidents.
 //!
-//! The list holds exits, printed crash reports, lost errors, leaks and caveats. It stores facts and
-//! not verdicts, because a later observation or a call of `allow` can change a verdict. So each
-//! query judges the entries again.
+//! The list holds exits, printed crash reports, lost errors, leaks and pending warnings. It stores
+//! facts and not verdicts, because a later observation or a call of `allow` can change a verdict.
+//! So each query judges the entries again. An entry is *settled* once the end of a scope has dealt
+//! with it, and is not reported again.
+//!
+//! A peer of a group or of the executable is shared. The *users* of its incident are the tests that
+//! could use the peer at that time, and their policies take part in the verdict.
+//!
+//! A panic in a call reaches the origin twice, in either order: as the error of the call, and as a
+//! report in the node's output. The list matches the two by node and source location, so that a
+//! panic which the test has received is silent.
 
 use std::collections::{HashMap, VecDeque};
+use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
@@ -19,7 +28,7 @@ use super::pending_warning::{PendingWarning, WarningMessage};
 use super::teardown::ServerDrop;
 use super::unexpected_exit::UnexpectedExit;
 use super::verdict::{
-    self, IncidentFacts, IncidentJudgement, ScopeLinkage, SharingTest, VerdictContext,
+    self, ExitFacts, IncidentFacts, IncidentJudgement, ScopeLinkage, SharingTest, VerdictContext,
     WarningReason,
 };
 use super::warning::{IncidentPolicy, Warning};
@@ -36,6 +45,9 @@ mod tests;
 /// its panics can cause any number of them.
 const RETENTION_LIMIT: usize = 128;
 
+/// The number of entries at which the list is first pruned.
+const FIRST_PRUNE_THRESHOLD: usize = 8 * RETENTION_LIMIT;
+
 pub struct Incidents {
     list: Mutex<IncidentList>,
     changed: watch::Sender<()>,
@@ -47,13 +59,28 @@ struct IncidentList {
     prune_threshold: usize,
     policy: IncidentPolicy,
     end: ScopeEndSteps,
-    /// The node and the source location of each panic that the test received before its report
-    /// arrived.
-    early_receipts: VecDeque<(String, String)>,
+    /// The panics that the test received before their reports arrived, newest first.
+    early_receipts: VecDeque<PanicReceipt>,
     /// The peers whose last start has failed, newest first.
     failed_starts: VecDeque<String>,
-    /// If set, the caveats about faults are here instead of in `entries`.
+    /// If set, the warnings about faults are here instead of in `entries`.
     deferred: Option<Vec<PendingWarning>>,
+}
+
+/// A panic that the test has received as an error.
+struct PanicReceipt {
+    node: String,
+    location: String,
+}
+
+/// The entries that [`IncidentList::prune`] counts as one series.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum PruneClass {
+    /// Silent, or already reported.
+    Silent,
+    Warning(Warning),
+    /// A failure that no test can allow.
+    Failure,
 }
 
 struct IncidentEntry {
@@ -72,19 +99,20 @@ struct IncidentEntry {
 
 impl Incidents {
     pub fn new(policy: IncidentPolicy) -> Self {
-        let (entries, end, early_receipts, failed_starts) = Default::default();
         let list = IncidentList {
-            entries,
-            prune_threshold: 8 * RETENTION_LIMIT,
+            entries: Vec::new(),
+            prune_threshold: FIRST_PRUNE_THRESHOLD,
             policy,
-            end,
-            early_receipts,
-            failed_starts,
+            end: ScopeEndSteps::default(),
+            early_receipts: VecDeque::new(),
+            failed_starts: VecDeque::new(),
             deferred: None,
         };
+
+        let (changed, _) = watch::channel(());
         Self {
             list: Mutex::new(list),
-            changed: watch::channel(()).0,
+            changed,
         }
     }
 
@@ -118,63 +146,51 @@ impl Incidents {
 
     /// Adds a warning of one check of an exploration, whose own scope has ended.
     pub fn add_check_warning(&self, warning: JudgedIncident) {
-        let concern = warning.warning_reason();
-        self.insert(warning.incident, concern);
+        let reason = warning.verdict.warning_reason();
+        self.insert(warning.incident, reason);
     }
 
-    /// Records which crashes the process of `node` that `started` then has not noticed so far, and
-    /// withdraws the others.
+    /// Replaces the nested crashes of one process of `node` with `unnoticed`, the crashes of its
+    /// peers that it has not noticed so far. `spawned_at` identifies that process.
     pub(crate) fn set_nested_crashes(
         &self,
         node: &Arc<str>,
-        started: Instant,
+        spawned_at: Instant,
         crashes: Option<Crashes>,
-        mut all: Vec<NestedPeerCrash>,
+        unnoticed: Vec<NestedPeerCrash>,
     ) {
-        self.list
+        let unrecorded = self
+            .list
             .lock()
-            .entries
-            .retain(|entry| match &entry.incident {
-                Incident::NestedCrash {
-                    node: of,
-                    started: then,
-                    crash,
-                    ..
-                } if (of, *then) == (node, started) => all
-                    .iter()
-                    .position(|it| it == crash)
-                    .map(|at| all.remove(at))
-                    .is_some(),
-                _ => true,
-            });
-        all.into_iter().for_each(|crash| {
+            .retain_nested_crashes(node, spawned_at, unnoticed);
+
+        for crash in unrecorded {
             self.add(Incident::NestedCrash {
                 node: Arc::clone(node),
-                started,
+                started: spawned_at,
                 crash,
                 crashes,
-            })
-        });
+            });
+        }
     }
 
-    fn insert(&self, incident: Incident, in_check: Option<WarningReason>) {
+    fn insert(&self, incident: Incident, check_warning: Option<WarningReason>) {
         let mut list = self.list.lock();
-        if let Some((deferred, caveat)) = list.deferred.as_mut().zip(as_fault_warning(&incident)) {
-            return deferred.push(caveat);
-        }
-        if let Incident::Printed(printed) = &incident
-            && let Some(at) = list
-                .early_receipts
-                .iter()
-                .position(|(node, at)| is_panic_at(printed, node, at))
+        if let Some(deferred) = &mut list.deferred
+            && let Some(warning) = as_fault_warning(&incident)
         {
-            list.early_receipts.remove(at);
-            printed.is_received.store(true, Ordering::Release);
+            deferred.push(warning);
+            return;
+        }
+
+        if let Incident::Printed(printed) = &incident {
+            list.apply_early_receipt(printed);
         }
         if list.entries.len() >= list.prune_threshold {
             list.prune();
         }
-        let follows_wait = match (&incident, incident.node()) {
+
+        let follows_broken_wait = match (&incident, incident.node()) {
             (Incident::Printed(_) | Incident::Lost(_), Some(node)) => {
                 list.end.take_broken_wait(node)
             }
@@ -184,10 +200,11 @@ impl Incidents {
             incident,
             added_at: Instant::now(),
             users: Vec::new(),
-            follows_broken_wait: follows_wait,
-            check_warning: in_check,
+            follows_broken_wait,
+            check_warning,
             is_settled: false,
         });
+
         drop(list);
         self.notify();
     }
@@ -197,42 +214,47 @@ impl Incidents {
         self.changed.send_replace(());
     }
 
-    pub fn raise_warning(&self, doubt: WarningMessage) -> PendingWarning {
-        let caveat = PendingWarning::new(doubt);
-        self.add(Incident::PendingWarning(caveat.clone()));
-        caveat
+    pub fn raise_warning(&self, message: WarningMessage) -> PendingWarning {
+        let warning = PendingWarning::new(message);
+        self.add(Incident::PendingWarning(warning.clone()));
+        warning
     }
 
-    /// Keeps all further caveats about faults out of this scope's verdict. The caller must judge
+    /// Keeps all further warnings about faults out of this scope's verdict. The caller must judge
     /// them.
     pub fn defer_fault_warnings(&self) {
         self.list.lock().deferred.get_or_insert_default();
     }
 
-    /// Returns the deferred caveats about faults, or else all of them. Some may be withdrawn.
+    /// Returns the deferred warnings about faults, or else all of them. Some may be withdrawn.
     pub fn fault_warnings(&self) -> Vec<PendingWarning> {
         let list = self.list.lock();
-        let all = || {
-            list.entries
-                .iter()
-                .filter_map(|entry| as_fault_warning(&entry.incident))
-                .collect()
-        };
-        list.deferred.clone().unwrap_or_else(all)
+        if let Some(deferred) = &list.deferred {
+            return deferred.clone();
+        }
+
+        list.entries
+            .iter()
+            .filter_map(|entry| as_fault_warning(&entry.incident))
+            .collect()
     }
 
     /// Records that the test has received a panic as an error. The node has printed that panic
     /// exactly once.
     pub(crate) fn record_panic_received(&self, node: &str, location: &str) {
         let mut list = self.list.lock();
-        let is_it = |it: &&Arc<PrintedCrash>| {
-            !it.is_received.load(Ordering::Acquire) && is_panic_at(it, node, location)
-        };
-        if let Some(printed) = list.printed_crashes().rfind(is_it) {
-            return printed.is_received.store(true, Ordering::Release);
+        let unreceived = list.printed_crashes().rfind(|printed| {
+            !printed.is_received.load(Ordering::Acquire) && is_panic_at(printed, node, location)
+        });
+        if let Some(printed) = unreceived {
+            printed.is_received.store(true, Ordering::Release);
+            return;
         }
-        list.early_receipts
-            .push_front((node.to_owned(), location.to_owned()));
+
+        list.early_receipts.push_front(PanicReceipt {
+            node: node.to_owned(),
+            location: location.to_owned(),
+        });
         list.early_receipts.truncate(RETENTION_LIMIT);
     }
 
@@ -242,15 +264,17 @@ impl Incidents {
             .lock()
             .early_receipts
             .iter()
-            .any(|(of, at)| of == node && at == location)
+            .any(|receipt| receipt.node == node && receipt.location == location)
     }
 
     /// Records the error of a start or a restart, if its peer failed to boot.
     pub(crate) fn record_failed_start(&self, error: &Error) {
-        if let Some(node) = error.node().filter(|_| error.is_boot_failed()) {
+        if let Some(node) = error.node()
+            && error.is_boot_failed()
+        {
+            let name = node.split_once('@').map_or(node, |(name, _host)| name);
             let mut list = self.list.lock();
-            list.failed_starts
-                .push_front(node.split('@').take(1).collect());
+            list.failed_starts.push_front(name.to_owned());
             list.failed_starts.truncate(RETENTION_LIMIT);
         }
     }
@@ -268,23 +292,20 @@ impl Incidents {
         self.list.lock().failed_starts.clone()
     }
 
+    /// Whether the scope had begun to stop its peers before `time`.
     pub fn has_stopped_before(&self, time: Instant) -> bool {
-        self.list
-            .lock()
-            .end
-            .stops
-            .iter()
-            .any(|(since, _)| *since < time)
+        self.list.lock().end.has_stopped_before(time)
     }
 
-    /// Records that the scope began to stop its peers at `since`, except for the peers `others`.
-    pub(crate) fn record_stop(&self, since: Instant, others: Vec<Arc<str>>) {
-        self.list.lock().end.stops.push((since, others));
+    /// Records that the scope has begun to stop its peers. That stop cannot explain the exits of
+    /// the `exempt` peers.
+    pub(crate) fn record_stop(&self, began_at: Instant, exempt: Vec<Arc<str>>) {
+        self.list.lock().end.record_stop(began_at, exempt);
     }
 
-    /// Whether what `node` did at the time `at` may follow from the test's teardown.
-    pub fn is_in_teardown(&self, node: &str, at: Instant) -> bool {
-        self.list.lock().end.is_in_teardown(node, at)
+    /// Whether what `node` did at `time` may follow from the test's teardown.
+    pub fn is_in_teardown(&self, node: &str, time: Instant) -> bool {
+        self.list.lock().end.is_in_teardown(node, time)
     }
 
     /// Records that a guard ends a server.
@@ -292,12 +313,10 @@ impl Incidents {
         self.list.lock().end.record_server_drop(server);
     }
 
-    /// Records that code of the test has returned, after the `teardown` that began with this drop.
-    pub(crate) fn record_test_return(&self, teardown: Option<ServerDrop>) {
-        let end = &mut self.list.lock().end;
-        end.returned_at.get_or_insert_with(Instant::now);
-        end.teardowns
-            .extend(teardown.map(|first| (first, Instant::now())));
+    /// Records that code of the test has returned. If a teardown led up to that return,
+    /// `first_drop` is the drop with which it began.
+    pub(crate) fn record_test_return(&self, first_drop: Option<ServerDrop>) {
+        self.list.lock().end.record_test_return(first_drop);
     }
 
     /// Records that tests may use all peers of the scope from now on, as after the init hook of a
@@ -312,12 +331,7 @@ impl Incidents {
 
     /// Records that `node` outlives the scope, so that no teardown excuses its crash.
     pub(crate) fn exempt_from_teardown(&self, node: &Arc<str>) {
-        self.list
-            .lock()
-            .end
-            .teardowns
-            .iter_mut()
-            .for_each(|(first, _)| first.exempt.push(Arc::clone(node)));
+        self.list.lock().end.exempt_from_teardown(node);
     }
 
     /// Records that the end of the scope fails a wait of `node` at a barrier.
@@ -330,24 +344,21 @@ impl Incidents {
         self.list.lock().is_fatal(exit)
     }
 
-    /// Adds a user to the incidents since `since`. `user` receives the peer of an incident, and its
-    /// users so far.
+    /// Adds a user to the incidents since `since`. `user_for` receives the peer of an incident and
+    /// its users so far, and returns the user to add, if any.
     pub(crate) fn add_sharing_test(
         &self,
         since: Instant,
-        user: impl Fn(Option<&str>, &[SharingTest]) -> Option<SharingTest>,
+        user_for: impl Fn(Option<&str>, &[SharingTest]) -> Option<SharingTest>,
     ) {
-        for entry in self
-            .list
-            .lock()
-            .entries
-            .iter_mut()
-            .rev()
-            .take_while(|entry| entry.added_at >= since)
-        {
-            entry
-                .users
-                .extend(user(entry.incident.node(), &entry.users));
+        let mut list = self.list.lock();
+        for entry in list.entries.iter_mut().rev() {
+            if entry.added_at < since {
+                break;
+            }
+            if let Some(user) = user_for(entry.incident.node(), &entry.users) {
+                entry.users.push(user);
+            }
         }
     }
 
@@ -360,36 +371,37 @@ impl Incidents {
         policy: IncidentPolicy,
     ) -> Vec<JudgedIncident> {
         let list = self.list.lock();
-        let during = &list.entries[list.entries.partition_point(|entry| entry.added_at < since)..];
-        during
+        let first = list.entries.partition_point(|entry| entry.added_at < since);
+        list.entries[first..]
             .iter()
             .filter_map(|entry| list.judge_entry(entry, context, policy))
             .collect()
     }
 
-    /// Returns the incidents that are not silent and that no earlier call has returned, except
-    /// those for which `waits` is true. It omits the exits that have taken the scope down, which
-    /// are reported at once.
+    /// Returns the incidents that are not silent and that no earlier call has returned. Those for
+    /// which `must_wait` is true are left for a later call. It omits the exits that have taken the
+    /// scope down, which are reported at once.
     pub fn settle(
         &self,
         context: VerdictContext,
-        waits: impl Fn(&JudgedIncident) -> bool,
+        must_wait: impl Fn(&JudgedIncident) -> bool,
     ) -> Vec<JudgedIncident> {
-        let (mut list, mut all) = (self.list.lock(), Vec::new());
-        for at in 0..list.entries.len() {
-            let judged = list.judge_if_unreported(&list.entries[at], context);
-            // A user that is still running may not expect what the earlier users have excused.
-            if judged
-                .as_ref()
-                .map_or(!list.awaits_users(&list.entries[at]), |judged| {
-                    !waits(judged)
-                })
-            {
-                list.entries[at].is_settled = true;
-                all.extend(judged);
+        let mut list = self.list.lock();
+        let mut settled = Vec::new();
+
+        for index in 0..list.entries.len() {
+            let entry = &list.entries[index];
+            match list.judge_if_unreported(entry, context) {
+                Some(judged) if must_wait(&judged) => continue,
+                Some(judged) => settled.push(judged),
+                // A user that is still running may not expect what the earlier users have excused.
+                None if list.awaits_users(entry) => continue,
+                None => {}
             }
+            list.entries[index].is_settled = true;
         }
-        all
+
+        settled
     }
 
     /// Returns what [`settle`](Self::settle) would return now.
@@ -409,21 +421,16 @@ impl Incidents {
     /// Returns the exits of linked peers that a failed test should consider, in the order in which
     /// they were reported.
     pub fn linked_exits(&self) -> Vec<Arc<UnexpectedExit>> {
-        let is_linked = |exit: &UnexpectedExit| {
-            !matches!(
-                exit.peer.linkage,
-                ScopeLinkage::Starting | ScopeLinkage::Unlinked
-            )
-        };
-        let exit = |entry: &IncidentEntry| match &entry.incident {
-            Incident::Exit(exit)
-                if is_linked(exit) && !exit.is_tool_result() && entry.check_warning.is_none() =>
+        let mut exits = Vec::new();
+        for incident in self.list.lock().own_incidents() {
+            if let Incident::Exit(exit) = incident
+                && is_of_linked_peer(exit)
+                && !exit.is_tool_result()
             {
-                Some(Arc::clone(exit))
+                exits.push(Arc::clone(exit));
             }
-            _ => None,
-        };
-        self.list.lock().entries.iter().filter_map(exit).collect()
+        }
+        exits
     }
 
     pub fn printed_crashes(&self) -> Vec<Arc<PrintedCrash>> {
@@ -431,11 +438,14 @@ impl Incidents {
     }
 
     pub fn lost_errors(&self) -> Vec<Arc<LostError>> {
-        let lost = |entry: &IncidentEntry| match &entry.incident {
-            Incident::Lost(lost) if entry.check_warning.is_none() => Some(Arc::clone(lost)),
-            _ => None,
-        };
-        self.list.lock().entries.iter().filter_map(lost).collect()
+        self.list
+            .lock()
+            .own_incidents()
+            .filter_map(|incident| match incident {
+                Incident::Lost(lost) => Some(Arc::clone(lost)),
+                _ => None,
+            })
+            .collect()
     }
 
     /// Returns a receiver that is notified of each new or changed incident.
@@ -445,6 +455,14 @@ impl Incidents {
 }
 
 impl IncidentList {
+    /// The incidents of this scope itself, without those from the checks of an exploration.
+    fn own_incidents(&self) -> impl Iterator<Item = &Incident> {
+        self.entries
+            .iter()
+            .filter(|entry| entry.check_warning.is_none())
+            .map(|entry| &entry.incident)
+    }
+
     fn printed_crashes(&self) -> impl DoubleEndedIterator<Item = &Arc<PrintedCrash>> {
         self.entries
             .iter()
@@ -454,15 +472,58 @@ impl IncidentList {
             })
     }
 
-    fn is_fatal(&self, exit: &UnexpectedExit) -> bool {
-        exit.with_facts(
-            Instant::now(),
-            self.end.explains_exit(&exit.node, exit.at),
-            |end| end.takes_scope_down(),
-        )
+    /// Marks a new report as received, if the test already has its panic. That uses the receipt up.
+    fn apply_early_receipt(&mut self, printed: &PrintedCrash) {
+        let position = self
+            .early_receipts
+            .iter()
+            .position(|receipt| is_panic_at(printed, &receipt.node, &receipt.location));
+        if let Some(position) = position {
+            self.early_receipts.remove(position);
+            printed.is_received.store(true, Ordering::Release);
+        }
     }
 
-    /// Other tests have no say about the private peers of a test.
+    /// Withdraws the nested crashes of one process that are not in `unnoticed`. Returns the crashes
+    /// of `unnoticed` that have no entry yet.
+    fn retain_nested_crashes(
+        &mut self,
+        name: &Arc<str>,
+        spawned_at: Instant,
+        mut unnoticed: Vec<NestedPeerCrash>,
+    ) -> Vec<NestedPeerCrash> {
+        for entry in mem::take(&mut self.entries) {
+            if let Incident::NestedCrash {
+                node,
+                started,
+                crash,
+                ..
+            } = &entry.incident
+                && node == name
+                && *started == spawned_at
+            {
+                let Some(position) = unnoticed.iter().position(|other| other == crash) else {
+                    // The node has noticed this crash meanwhile.
+                    continue;
+                };
+                unnoticed.remove(position);
+            }
+            self.entries.push(entry);
+        }
+
+        unnoticed
+    }
+
+    fn is_fatal(&self, exit: &UnexpectedExit) -> bool {
+        let observed = exit.observations.until(Instant::now());
+        let facts = ExitFacts {
+            follows_scope_end: self.end.explains_exit(&exit.node, exit.at),
+            ..exit.facts(&observed)
+        };
+        facts.takes_scope_down()
+    }
+
+    /// Returns the users whose policies count for `entry`. The private peer of a test has none.
     fn users<'a>(&self, entry: &'a IncidentEntry) -> &'a [SharingTest] {
         if self.end.is_shared(entry.incident.node(), entry.added_at) {
             &entry.users
@@ -471,44 +532,52 @@ impl IncidentList {
         }
     }
 
+    /// Whether `entry` has users, and tests that are still running may be added to them.
     fn awaits_users(&self, entry: &IncidentEntry) -> bool {
-        let outlives =
-            |handover: &OwnerHandover| handover.covers(entry.incident.node(), entry.added_at);
-        !entry.users.is_empty() && self.end.handover.as_ref().is_none_or(outlives)
+        if entry.users.is_empty() {
+            return false;
+        }
+
+        match &self.end.handover {
+            Some(handover) => handover.covers(entry.incident.node(), entry.added_at),
+            None => true,
+        }
     }
 
+    /// Returns `None` if the incident is silent. `extra_policy` applies beside that of its owner.
     fn judge_entry(
         &self,
         entry: &IncidentEntry,
         context: VerdictContext,
-        policy: IncidentPolicy,
+        extra_policy: IncidentPolicy,
     ) -> Option<JudgedIncident> {
-        let IncidentEntry {
-            incident,
-            added_at: added,
-            ..
-        } = entry;
+        let incident = &entry.incident;
         let follows = PrecedingEndSteps {
-            scope_end: self.end.explains(incident, *added),
-            teardown: self.end.follows_teardown(incident, *added),
+            scope_end: self.end.explains(incident, entry.added_at),
+            teardown: self.end.follows_teardown(incident, entry.added_at),
             broken_wait: entry.follows_broken_wait,
         };
-        let judge = |policy| match entry.check_warning {
-            Some(concern) => verdict::judge(IncidentFacts::Other(concern), context, policy),
+        let judge_with = |policy| match entry.check_warning {
+            Some(reason) => verdict::judge(IncidentFacts::Other(reason), context, policy),
             None => incident.judge(follows, context, policy),
         };
-        let owner = self
+
+        let owner_policy = self
             .end
-            .owner_policy(incident.node(), *added, self.policy)
-            .merge(policy);
+            .owner_policy(incident.node(), entry.added_at, self.policy)
+            .merge(extra_policy);
         let (verdict, decided_by) =
-            verdict::judge_for_sharing_tests(judge, owner, self.users(entry));
-        (verdict != IncidentJudgement::Expected).then(|| JudgedIncident {
-            incident: entry.incident.clone(),
+            verdict::judge_for_sharing_tests(judge_with, owner_policy, self.users(entry));
+        if verdict == IncidentJudgement::Expected {
+            return None;
+        }
+
+        Some(JudgedIncident {
+            incident: incident.clone(),
             verdict,
             is_in_check: entry.check_warning.is_some(),
             decided_by,
-            preceding_drop: self.end.dropped_before(&entry.incident),
+            preceding_drop: self.end.dropped_before(incident),
         })
     }
 
@@ -517,6 +586,7 @@ impl IncidentList {
         entry: &IncidentEntry,
         context: VerdictContext,
     ) -> Option<JudgedIncident> {
+        // An exit that takes the scope down is reported when it happens.
         let is_reported = entry.is_settled
             || matches!(&entry.incident, Incident::Exit(exit) if self.is_fatal(exit));
         if is_reported {
@@ -529,57 +599,90 @@ impl IncidentList {
     /// Removes the silent entries that cannot explain a failure, and the middle of each long series
     /// of warnings.
     fn prune(&mut self) {
-        let (now, mut counts, mut seen) = (Instant::now(), HashMap::new(), HashMap::new());
-        let kinds: Vec<_> = self
+        let now = Instant::now();
+        let classes: Vec<_> = self
             .entries
             .iter()
-            .map(|entry| {
-                self.judge_if_unreported(entry, VerdictContext::Test)
-                    .map(|it| it.warning_kind())
-            })
+            .map(|entry| self.prune_class(entry))
             .collect();
-        kinds
-            .iter()
-            .for_each(|kind| *counts.entry(*kind).or_insert(0) += 1);
-        let mut kinds = kinds.into_iter();
-        self.entries.retain(|entry| {
-            let kind = kinds.next().flatten();
-            let number = *seen.entry(kind).and_modify(|seen| *seen += 1).or_insert(1);
-            match (&entry.incident, kind) {
+        let mut totals = HashMap::new();
+        for class in &classes {
+            *totals.entry(*class).or_insert(0) += 1;
+        }
+
+        let mut visited = HashMap::new();
+        for (entry, class) in mem::take(&mut self.entries).into_iter().zip(classes) {
+            let ordinal = visited.entry(class).or_insert(0);
+            *ordinal += 1;
+            let is_among_oldest = *ordinal <= RETENTION_LIMIT;
+            let is_among_newest = *ordinal + RETENTION_LIMIT > totals[&class];
+
+            let is_kept = match class {
                 // A test can excuse each of these separately, so any one of them may decide its
                 // verdict.
-                (_, Some(None | Some(Warning::History | Warning::Fault))) => true,
-                (Incident::Printed(_) | Incident::Lost(_), _) | (_, Some(_)) => {
-                    number <= RETENTION_LIMIT || number + RETENTION_LIMIT > counts[&kind]
+                PruneClass::Failure | PruneClass::Warning(Warning::History | Warning::Fault) => {
+                    true
                 }
-                (Incident::Exit(exit), None) => {
-                    exit.may_explain_failure_at(now) && !exit.is_tool_result()
-                }
-                (_, None) => false,
+                PruneClass::Warning(_) => is_among_oldest || is_among_newest,
+                PruneClass::Silent => match &entry.incident {
+                    Incident::Printed(_) | Incident::Lost(_) => is_among_oldest || is_among_newest,
+                    Incident::Exit(exit) => {
+                        exit.may_explain_failure_at(now) && !exit.is_tool_result()
+                    }
+                    _ => false,
+                },
+            };
+            if is_kept {
+                self.entries.push(entry);
             }
-        });
+        }
+
+        // Let the list double before the next pruning, in case most of its entries must stay.
         self.prune_threshold = self.prune_threshold.max(2 * self.entries.len());
+    }
+
+    fn prune_class(&self, entry: &IncidentEntry) -> PruneClass {
+        let Some(judged) = self.judge_if_unreported(entry, VerdictContext::Test) else {
+            return PruneClass::Silent;
+        };
+        match judged.warning_kind() {
+            Some(kind) => PruneClass::Warning(kind),
+            None => PruneClass::Failure,
+        }
     }
 }
 
-fn as_fault_warning(incident: &Incident) -> Option<PendingWarning> {
-    let Incident::PendingWarning(caveat) = incident else {
-        return None;
-    };
-    matches!(
-        Warning::for_message(caveat.message()),
-        Warning::Fault | Warning::Clock
+fn is_of_linked_peer(exit: &UnexpectedExit) -> bool {
+    !matches!(
+        exit.peer.linkage,
+        ScopeLinkage::Starting | ScopeLinkage::Unlinked
     )
-    .then(|| caveat.clone())
 }
 
-/// Compares only the file and the line, because some panic hooks print no column.
+fn as_fault_warning(incident: &Incident) -> Option<PendingWarning> {
+    let Incident::PendingWarning(warning) = incident else {
+        return None;
+    };
+    match Warning::for_message(warning.message()) {
+        Warning::Fault | Warning::Clock => Some(warning.clone()),
+        _ => None,
+    }
+}
+
+/// Whether `node` has printed this report, and the report names the source `location`.
 fn is_panic_at(printed: &PrintedCrash, node: &str, location: &str) -> bool {
-    let is_same = |own: &String| own.split(':').take(2).eq(location.split(':').take(2));
-    *printed.node == *node
-        && printed
-            .report
-            .lock()
-            .as_ref()
-            .is_some_and(|it| it.location.as_ref().is_some_and(is_same))
+    if *printed.node != *node {
+        return false;
+    }
+
+    let report = printed.report.lock();
+    let Some(printed_location) = report.as_ref().and_then(|report| report.location.as_ref()) else {
+        return false;
+    };
+    // Some panic hooks print no column.
+    file_and_line(printed_location).eq(file_and_line(location))
+}
+
+fn file_and_line(location: &str) -> impl Iterator<Item = &str> {
+    location.split(':').take(2)
 }

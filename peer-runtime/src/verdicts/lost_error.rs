@@ -80,14 +80,15 @@ impl fmt::Display for LostError {
 
 /// Makes the text of an error fit into a warning or an entry of the timeline.
 pub(crate) fn one_line(text: &str) -> String {
-    let start = truncate::prefix(text, MAX_TEXT_BYTES);
-    let lines: Vec<&str> = start
+    let prefix = truncate::prefix(text, MAX_TEXT_BYTES);
+    let lines: Vec<&str> = prefix
         .lines()
         .map(str::trim)
         .filter(|line| !line.is_empty())
         .collect();
+
     let mut line = sanitize::text(&lines.join("; ")).into_owned();
-    if start.len() < text.len() {
+    if prefix.len() < text.len() {
         line.push_str("..");
     }
     line

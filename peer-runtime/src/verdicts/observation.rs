@@ -2,8 +2,8 @@
 //!
 //! An error counts as an observation only if it reaches the test's own code. Some errors are
 //! *consumed* instead, which means that the test never sees them: a history records them, or the
-//! nemesis or a cleanup receives them. `is_for_test` is the only place that decides whether an
-//! error reaches the test or is consumed.
+//! nemesis or a cleanup receives them. `error_reaches_test` is the only place that decides whether
+//! an error reaches the test or is consumed.
 //!
 //! An error cannot be tracked to its final receiver: a history receives it only as text, and often
 //! after user code has wrapped it or another task has passed it on. So the decision depends on
@@ -49,9 +49,9 @@ pub struct Observations(Mutex<Vec<(Observation, Instant)>>);
 
 impl Observations {
     pub fn add(&self, observation: Observation) {
-        let mut all = self.0.lock();
-        if !all.iter().any(|(known, _)| *known == observation) {
-            all.push((observation, Instant::now()));
+        let mut observations = self.0.lock();
+        if !observations.iter().any(|(known, _)| *known == observation) {
+            observations.push((observation, Instant::now()));
         }
     }
 
@@ -60,7 +60,7 @@ impl Observations {
         self.0
             .lock()
             .iter()
-            .filter(|(_, at)| *at <= time)
+            .filter(|(_, observed_at)| *observed_at <= time)
             .map(|(observation, _)| *observation)
             .collect()
     }
@@ -116,16 +116,18 @@ mod tests {
             PollingCode::Library,
             PollingCode::Unknown,
         ]
-        .map(|by| block_on(by.run(async { error_reaches_test(consumers) })))
+        .map(|code| block_on(code.run(async { error_reaches_test(consumers) })))
     }
 
     #[test]
     fn an_open_operation_consumes_the_errors_of_the_code_that_may_work_for_it() {
         let consumers = Arc::<ErrorConsumers>::default();
         assert_eq!(reaches(&consumers), [true, false, true]);
+
         let in_background = block_on(PollingCode::Library.run(async { consumers.begin() }));
         assert_eq!(reaches(&consumers), [true, false, false]);
         drop(in_background);
+
         let by_hand = block_on(PollingCode::Body.run(async { consumers.begin() }));
         assert_eq!(reaches(&consumers), [false; 3]);
         drop(by_hand);

@@ -1,12 +1,12 @@
-//! Caveats: reasons why a passing test proves less than it seems to. A passing test prints a line
-//! for each caveat.
+//! Pending warnings: reasons why a passing test proves less than it seems to. A passing test prints
+//! a line for each of them.
 //!
 //! An injected fault, for example, may turn out to have no effect. So the code that injects the
-//! fault raises a [`PendingWarning`] immediately, and withdraws it when the fault takes effect. Because the
-//! caveat is raised first, an early return or a dropped future cannot lose it.
+//! fault raises a [`PendingWarning`] immediately, and withdraws it when the fault takes effect.
+//! Because the warning is raised first, an early return or a dropped future cannot lose it.
 //!
-//! A history, a fault of a disk or a clock, and each fault in the list of a nemesis raise a caveat
-//! when they begin. A caveat that is not withdrawn is an incident.
+//! A history, a fault of a disk or a clock, and each fault in the list of a nemesis raise such a
+//! warning when they begin. A warning that is not withdrawn is an incident.
 
 use std::fmt;
 use std::panic::RefUnwindSafe;
@@ -21,7 +21,7 @@ use peer_base::util::timeouts::format_duration;
 pub enum WarningMessage {
     /// A history contains operations that were never checked.
     UncheckedHistory { was_checked_before: bool },
-    /// The doubt of the checker about a valid history.
+    /// A history is valid, but the checker has found this gap in what it covers.
     InHistory(String),
     /// A client of a workload had no success at its end. `last` describes the client's last error.
     SilentClient {
@@ -125,7 +125,7 @@ pub enum WarningMessage {
 }
 
 impl WarningMessage {
-    /// The name of the node, if the doubt is about a crash that the node may have had.
+    /// The name of the node, if the warning is about a crash that the node may have had.
     pub(crate) fn crashed_node(&self) -> Option<&str> {
         match self {
             Self::Killed { node, .. } | Self::NotInspected { node, .. } => Some(node),
@@ -139,7 +139,9 @@ impl WarningMessage {
 pub enum StopEscalation {
     /// The stop took longer than this time limit.
     Overdue(Duration),
+    /// A signal such as SIGSTOP had stopped the process when its scope ended.
     Suspended,
+    /// The cleanup of the scope had no time left.
     ScopeDeadline,
 }
 
@@ -169,11 +171,13 @@ impl fmt::Display for WarningMessage {
                 "a history has operations that were never checked; call `history.check().await?` \
                  after the last operation",
             ),
-            Self::InHistory(doubt) | Self::Outdated(doubt) => f.write_str(doubt),
+            Self::InHistory(message) | Self::Outdated(message) => f.write_str(message),
             Self::SilentClient { client, what, last } => {
                 write!(f, "client {client} {what}")?;
-                last.iter()
-                    .try_for_each(|last| write!(f, "; its last error: {last}"))
+                if let Some(error) = last {
+                    write!(f, "; its last error: {error}")?;
+                }
+                Ok(())
             }
             Self::NotRestarted(node) => {
                 write!(
@@ -369,9 +373,10 @@ impl fmt::Display for WarningMessage {
                         " (PEER_TIMETRAP_FACTOR multiplies this limit, unless it is `Graceful`)",
                     )?;
                 }
-                place
-                    .iter()
-                    .try_for_each(|place| write!(f, "; it hung: {place}"))
+                if let Some(place) = place {
+                    write!(f, "; it hung: {place}")?;
+                }
+                Ok(())
             }
             Self::NotInspected { node, why } => write!(
                 f,
@@ -394,19 +399,19 @@ struct PendingWarningState {
 }
 
 impl PendingWarning {
-    pub fn new(doubt: WarningMessage) -> Self {
-        Self::unless(doubt, || false)
+    pub fn new(message: WarningMessage) -> Self {
+        Self::unless(message, || false)
     }
 
-    /// Creates a caveat for an effect that causes no event. It counts as withdrawn while
+    /// Creates a warning for an effect that causes no event. It counts as withdrawn while
     /// `is_refuted` returns true.
     pub fn unless(
-        doubt: WarningMessage,
+        message: WarningMessage,
         is_refuted: impl Fn() -> bool + Send + Sync + RefUnwindSafe + 'static,
     ) -> Self {
         Self(Arc::new(PendingWarningState {
-            message: doubt,
-            is_withdrawn: false.into(),
+            message,
+            is_withdrawn: AtomicBool::new(false),
             is_refuted: Box::new(is_refuted),
         }))
     }
@@ -419,10 +424,13 @@ impl PendingWarning {
         &self.0.message
     }
 
-    /// Returns the doubt, unless it was withdrawn.
+    /// Returns the message, unless the warning is withdrawn or refuted.
     pub fn active_message(&self) -> Option<&WarningMessage> {
-        (!(self.0.is_refuted)() && !self.0.is_withdrawn.load(Ordering::Acquire))
-            .then_some(&self.0.message)
+        let state = &self.0;
+        if (state.is_refuted)() || state.is_withdrawn.load(Ordering::Acquire) {
+            return None;
+        }
+        Some(&state.message)
     }
 }
 

@@ -30,12 +30,13 @@ pub(crate) struct ServerDrop {
 }
 
 impl ServerDrop {
-    /// Whether what `node` did at the time `at` may follow from this drop.
-    pub(crate) fn may_explain(&self, node: &str, at: Instant) -> bool {
-        at > self.at && !self.exempt.iter().any(|name| **name == *node)
+    /// Whether what `node` did at `time` may follow from this drop.
+    pub(crate) fn may_explain(&self, node: &str, time: Instant) -> bool {
+        time > self.at && !self.exempt.iter().any(|name| **name == *node)
     }
 }
 
+/// Drops of guards that follow each other closely, and may turn out to be the teardown.
 #[derive(Clone, Default)]
 pub(crate) struct DropSeries {
     pub(crate) server: Option<ServerDrop>,
@@ -59,17 +60,18 @@ struct TeardownState {
 }
 
 impl TeardownTracker {
-    /// Returns the series that is going on at `now`.
+    /// Returns the series that is going on at `now`, or an empty one.
     pub(crate) fn current_series(&self, now: Instant) -> DropSeries {
         let state = self.0.lock();
-        let pause = if state.stopping_peers.is_empty() {
+        let max_pause = if state.stopping_peers.is_empty() {
             MAX_TEARDOWN_GAP
         } else {
             DROPPED_PEER_TIMEOUT
         };
+
         let goes_on = state
             .last_progress_at
-            .is_some_and(|last| now < last + pause);
+            .is_some_and(|last| now < last + max_pause);
         if goes_on {
             state.series.clone()
         } else {
@@ -77,26 +79,25 @@ impl TeardownTracker {
         }
     }
 
-    /// Records a drop. `ending` is the name of its peer, if that is still running.
-    pub(crate) fn record_drop(&self, series: DropSeries, ending: Option<&str>, now: Instant) {
+    /// Records a drop. `running_peer` is the name of its peer, if that is still running.
+    pub(crate) fn record_drop(&self, series: DropSeries, running_peer: Option<&str>, now: Instant) {
         let mut state = self.0.lock();
-        (state.series, state.last_progress_at) = (series, Some(now));
-        state.stopping_peers.extend(ending.map(str::to_owned));
+        state.series = series;
+        state.last_progress_at = Some(now);
+        if let Some(name) = running_peer {
+            state.stopping_peers.push(name.to_owned());
+        }
     }
 
     pub(crate) fn record_peer_down(&self, name: &str, now: Instant) {
         let mut state = self.0.lock();
-        if state
-            .stopping_peers
-            .extract_if(.., |ending| ending == name)
-            .count()
-            > 0
-        {
+        if state.stopping_peers.iter().any(|peer| peer == name) {
+            state.stopping_peers.retain(|peer| peer != name);
             state.last_progress_at = Some(now);
         }
     }
 
-    /// Ends the series, because it was no teardown.
+    /// Ends the series without counting it as a teardown, and returns it.
     pub(crate) fn take_series(&self, now: Instant) -> DropSeries {
         let series = self.current_series(now);
         let mut state = self.0.lock();
@@ -112,26 +113,29 @@ impl TeardownTracker {
     pub(crate) fn finish(&self, now: Instant) -> Option<ServerDrop> {
         let DropSeries { server, view } = self.take_series(now);
         let mut state = self.0.lock();
-        state.final_view = view.or(state.final_view.take());
+        if view.is_some() {
+            state.final_view = view;
+        }
         server
     }
 
     /// Takes the view of the series with which the test has returned, or else returns that of the
     /// series at `now`.
     pub(crate) fn take_view(&self, now: Instant) -> Option<PreDropView> {
-        let returned = self.0.lock().final_view.take();
-        returned.or_else(|| self.current_series(now).view)
+        let final_view = self.0.lock().final_view.take();
+        final_view.or_else(|| self.current_series(now).view)
     }
 
     pub(crate) fn record_test_failure(&self, now: Instant) {
         self.0.lock().failed_at = Some(now);
     }
 
+    /// Whether the test has failed so recently that a drop at `now` may follow from that failure.
     pub(crate) fn is_failing(&self, now: Instant) -> bool {
         self.0
             .lock()
             .failed_at
-            .is_some_and(|at| now < at + MAX_TEARDOWN_GAP)
+            .is_some_and(|failed_at| now < failed_at + MAX_TEARDOWN_GAP)
     }
 }
 
@@ -152,9 +156,11 @@ mod tests {
 
     #[test]
     fn a_series_lasts_while_its_peer_stops_and_briefly_afterwards() {
-        let (start, slow) = (Instant::now(), 10 * MAX_TEARDOWN_GAP);
+        let start = Instant::now();
+        let slow = 10 * MAX_TEARDOWN_GAP;
         let teardown = after_drop(start);
         assert!(teardown.current_series(start + slow).server.is_some());
+
         teardown.record_peer_down("leader", start + slow);
         teardown.record_peer_down("follower", start + 2 * slow);
         assert!(

@@ -29,37 +29,30 @@ pub struct UnexpectedExit {
 }
 
 impl UnexpectedExit {
-    /// Passes the facts about this exit to `decide`, with what the test had observed by `time`.
-    pub(crate) fn with_facts<T>(
-        &self,
-        time: Instant,
-        is_late: bool,
-        decide: impl FnOnce(ExitFacts<'_>) -> T,
-    ) -> T {
-        decide(ExitFacts {
+    /// Returns the facts about this exit, as if no step of its scope's end had come before it.
+    pub(crate) fn facts<'a>(&'a self, observed: &'a [Observation]) -> ExitFacts<'a> {
+        ExitFacts {
             ending: &self.ending,
             peer: self.peer,
-            follows_scope_end: is_late,
+            follows_scope_end: false,
             follows_teardown: false,
-            observed: &self.observations.until(time),
-        })
+            observed,
+        }
     }
 
     /// The verdict at `time`, if the peer were linked and no policy were set. It shows what the
     /// test knew by then.
     pub(crate) fn default_verdict_at(&self, time: Instant) -> IncidentJudgement {
-        let peer = PeerVerdictOptions {
-            linkage: ScopeLinkage::Linked,
-            crashes: None,
-            ..self.peer
-        };
-        self.with_facts(time, false, |end| {
-            verdict::judge(
-                IncidentFacts::Exit(ExitFacts { peer, ..end }),
-                VerdictContext::Test,
-                IncidentPolicy::default(),
-            )
-        })
+        let observed = self.observations.until(time);
+        let mut facts = self.facts(&observed);
+        facts.peer.linkage = ScopeLinkage::Linked;
+        facts.peer.crashes = None;
+
+        verdict::judge(
+            IncidentFacts::Exit(facts),
+            VerdictContext::Test,
+            IncidentPolicy::default(),
+        )
     }
 
     /// Whether this is a crash of which the test knows nothing.
@@ -69,8 +62,12 @@ impl UnexpectedExit {
 
     /// Whether this is the exit of a tool that has simply finished, or whose output the test reads.
     pub(crate) fn is_tool_result(&self) -> bool {
-        self.peer.is_tool && !self.is_crash()
-            || self.with_facts(Instant::now(), false, |end| end.is_tool_result())
+        if self.peer.is_tool && !self.is_crash() {
+            return true;
+        }
+
+        let observed = self.observations.until(Instant::now());
+        self.facts(&observed).is_tool_result()
     }
 
     /// The source location of the fatal panic or crash.
@@ -78,6 +75,7 @@ impl UnexpectedExit {
         self.explanation.as_ref()?.location.as_ref()
     }
 
+    /// Whether the process has done anything else than finish by itself with status 0.
     pub fn is_crash(&self) -> bool {
         self.ending.cause() != ExitCause::Finished
     }
@@ -96,24 +94,18 @@ impl UnexpectedExit {
 
     /// Whether the peer was killed because its stop took too long.
     pub fn has_hung(&self) -> bool {
-        self.was_stopping()
-            && self
-                .ending
-                .requests
-                .stop
-                .as_ref()
-                .is_some_and(|stop| stop.exceeded_limit.is_some())
+        self.was_stopping() && self.ending.exceeded_stop_limit().is_some()
     }
 
     /// Describes the exit in one line, without the node name: `went down: exit status 3`.
     pub fn describe(&self) -> String {
-        let what = if self.was_stopping() {
+        let event = if self.was_stopping() {
             "did not stop gracefully"
         } else {
             "went down"
         };
         format!(
-            "{what}: {}",
+            "{event}: {}",
             format_exit(&self.ending.exit, self.explanation.as_ref())
         )
     }
@@ -121,15 +113,18 @@ impl UnexpectedExit {
     /// Whether this exit can explain a test failure at `time`. It can if the peer had exited by
     /// then and the test had not noticed.
     pub fn may_explain_failure_at(&self, time: Instant) -> bool {
-        let is_unknown = match self.is_crash() {
-            true => self.default_verdict_at(time) == IncidentJudgement::Fails(None),
-            false => self
-                .observations
-                .until(time)
-                .iter()
-                .all(|it| matches!(it, Observation::Output | Observation::EndAttempt)),
-        };
-        self.at <= time && is_unknown
+        if self.at > time {
+            return false;
+        }
+        if self.is_crash() {
+            return self.default_verdict_at(time) == IncidentJudgement::Fails(None);
+        }
+
+        // These observations do not tell the test that the process has finished.
+        self.observations
+            .until(time)
+            .iter()
+            .all(|observation| matches!(observation, Observation::Output | Observation::EndAttempt))
     }
 }
 

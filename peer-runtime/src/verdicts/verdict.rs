@@ -7,6 +7,9 @@
 //! The facts are how the process ended, the test's requests and observations, how the peer is
 //! linked, and the policy. The nemesis and an exploration use the same function, each with its own
 //! `VerdictContext`.
+//!
+//! [`judge`] works in two steps. The rules for the kind of incident say whether it is expected,
+//! warns or fails. For a warning, the policy then decides whether it is allowed or forbidden.
 
 use std::sync::Arc;
 
@@ -18,6 +21,9 @@ use super::observation::Observation;
 use super::warning::{IncidentPolicy, Warning};
 use crate::options::Crashes;
 
+/// A failure that no test can allow.
+const FAILS: IncidentJudgement = IncidentJudgement::Fails(None);
+
 /// All facts about one incident.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum IncidentFacts<'a> {
@@ -28,14 +34,8 @@ pub(crate) enum IncidentFacts<'a> {
     ChildCrash {
         crashes: Option<Crashes>,
     },
-    /// A peer that a node had started crashed, and that node did not notice. `crashes` is the
-    /// option of that node.
-    NestedCrash {
-        crashes: Option<Crashes>,
-        exit: &'a Reason,
-        is_late: bool,
-        follows_teardown: bool,
-    },
+    /// A peer that a node had started crashed, and that node did not notice.
+    NestedCrash(NestedCrashFacts<'a>),
     /// An error that may not have reached the test. `crashes` is the peer's own option.
     Lost {
         kind: LostErrorKind,
@@ -58,8 +58,20 @@ pub(crate) struct ExitFacts<'a> {
     /// Whether the process began to exit after a guard had ended another server, as the test
     /// returned.
     pub(crate) follows_teardown: bool,
-    /// In the order of their first occurrence.
+    /// What the test has observed of the process, in the order of the first occurrences.
     pub(crate) observed: &'a [Observation],
+}
+
+/// The facts about the crash of a peer that a node had started.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct NestedCrashFacts<'a> {
+    /// The option `crashes` of that node.
+    pub(crate) crashes: Option<Crashes>,
+    pub(crate) exit: &'a Reason,
+    /// As in [`ExitFacts`].
+    pub(crate) follows_scope_end: bool,
+    /// As in [`ExitFacts`].
+    pub(crate) follows_teardown: bool,
 }
 
 /// What the options and the phase of a peer contribute to the verdict on its end.
@@ -125,6 +137,17 @@ pub enum IncidentJudgement {
     Fails(Option<WarningReason>),
 }
 
+impl IncidentJudgement {
+    /// Returns the reason for a warning, even if the policy has turned it into a failure.
+    pub(super) fn warning_reason(self) -> Option<WarningReason> {
+        match self {
+            Self::Warns(reason) => Some(reason),
+            Self::Fails(reason) => reason,
+            Self::Expected => None,
+        }
+    }
+}
+
 /// Why an incident is a warning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WarningReason {
@@ -167,7 +190,7 @@ impl WarningReason {
 /// A test that could use a peer which it does not own, at the time of an incident.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SharingTest {
-    /// It may be empty if the policy is the default.
+    /// The name of the test. It may be empty if the policy is the default.
     pub(crate) test: Arc<str>,
     pub(crate) policy: IncidentPolicy,
 }
@@ -192,38 +215,46 @@ pub(crate) fn judge_for_sharing_tests(
     owner: IncidentPolicy,
     users: &[SharingTest],
 ) -> (IncidentJudgement, Option<DecidingTest>) {
-    let verdicts: Vec<_> = users
-        .iter()
-        .map(|user| (judge(owner.merge(user.policy)), user))
-        .collect();
-    let excusing = verdicts
-        .iter()
-        .find(|(verdict, _)| *verdict == IncidentJudgement::Expected);
-    let failing = verdicts
-        .iter()
-        .find(|(verdict, _)| matches!(verdict, IncidentJudgement::Fails(_)));
-    let worst = failing.or_else(|| {
-        verdicts
-            .iter()
-            .find(|(verdict, _)| *verdict != IncidentJudgement::Expected)
-    });
-    match (worst, excusing) {
-        (None, None) => (judge(owner), None),
-        (None, Some(_)) => (IncidentJudgement::Expected, None),
-        (
-            Some((IncidentJudgement::Warns(concern) | IncidentJudgement::Fails(Some(concern)), _)),
-            Some((_, user)),
-        ) => (
-            IncidentJudgement::Warns(*concern),
-            Some(DecidingTest::Excusing(Arc::clone(&user.test))),
-        ),
-        (Some((verdict @ IncidentJudgement::Fails(Some(_)), user)), None)
-            if user.policy.is_strict =>
-        {
-            (*verdict, Some(DecidingTest::Strict(Arc::clone(&user.test))))
-        }
-        (Some((verdict, _)), _) => (*verdict, None),
+    if users.is_empty() {
+        return (judge(owner), None);
     }
+
+    let mut first_excusing = None;
+    let mut first_warning = None;
+    let mut first_failure = None;
+    for user in users {
+        let verdict = judge(owner.merge(user.policy));
+        match verdict {
+            IncidentJudgement::Expected => {
+                first_excusing.get_or_insert(user);
+            }
+            IncidentJudgement::Warns(_) => {
+                first_warning.get_or_insert((verdict, user));
+            }
+            IncidentJudgement::Fails(_) => {
+                first_failure.get_or_insert((verdict, user));
+            }
+        }
+    }
+    let Some((worst, worst_user)) = first_failure.or(first_warning) else {
+        return (IncidentJudgement::Expected, None);
+    };
+
+    // A warning that one user expects is still shown, but it does not fail a strict user.
+    if let Some(user) = first_excusing
+        && let Some(reason) = worst.warning_reason()
+    {
+        let decided_by = DecidingTest::Excusing(Arc::clone(&user.test));
+        return (IncidentJudgement::Warns(reason), Some(decided_by));
+    }
+
+    let is_forbidden_warning = matches!(worst, IncidentJudgement::Fails(Some(_)));
+    if is_forbidden_warning && worst_user.policy.is_strict {
+        let decided_by = DecidingTest::Strict(Arc::clone(&worst_user.test));
+        return (worst, Some(decided_by));
+    }
+
+    (worst, None)
 }
 
 pub(crate) fn judge(
@@ -232,46 +263,19 @@ pub(crate) fn judge(
     policy: IncidentPolicy,
 ) -> IncidentJudgement {
     let verdict = match facts {
-        IncidentFacts::Exit(end) => {
+        IncidentFacts::Exit(mut exit) => {
             // A teardown is guessed from symbols and pauses, on which no strict verdict may depend.
-            let end = ExitFacts {
-                follows_teardown: end.follows_teardown && !policy.is_strict,
-                ..end
-            };
-            judge_exit(end, context, end.peer.crashes.unwrap_or(policy.crashes))
-        }
-        // The node may be about to read the crash, so only the end of the test decides.
-        IncidentFacts::NestedCrash { .. } if context == VerdictContext::Nemesis => {
-            IncidentJudgement::Expected
-        }
-        IncidentFacts::NestedCrash {
-            crashes,
-            exit,
-            is_late,
-            follows_teardown,
-        } => match crashes.unwrap_or(policy.crashes) {
-            Crashes::Fail if is_late && !exit.is_trap() => {
-                IncidentJudgement::Warns(WarningReason::InFinalStop)
+            if policy.is_strict {
+                exit.follows_teardown = false;
             }
-            Crashes::Fail
-                if follows_teardown && !policy.is_strict && !exit.shows_crash_signal() =>
-            {
-                IncidentJudgement::Warns(WarningReason::InTeardown)
-            }
-            Crashes::Fail => FAILS,
-            Crashes::Report => IncidentJudgement::Warns(WarningReason::Tolerated),
-            Crashes::Ignore => IncidentJudgement::Expected,
-        },
+            judge_exit(exit, context, exit.peer.crashes.unwrap_or(policy.crashes))
+        }
+        IncidentFacts::NestedCrash(crash) => judge_nested_crash(crash, context, policy),
         IncidentFacts::Printed(printed) => {
             judge_printed_crash(printed, context, printed.crashes.unwrap_or(policy.crashes))
         }
-        IncidentFacts::ChildCrash { crashes }
-            if crashes.unwrap_or(policy.crashes) == Crashes::Ignore =>
-        {
-            IncidentJudgement::Expected
-        }
-        IncidentFacts::ChildCrash { .. } => {
-            IncidentJudgement::Warns(WarningReason::Other(Warning::Child))
+        IncidentFacts::ChildCrash { crashes } => {
+            judge_child_crash(crashes.unwrap_or(policy.crashes))
         }
         IncidentFacts::Lost {
             kind,
@@ -280,56 +284,113 @@ pub(crate) fn judge(
             follows_broken_barrier: false,
         } => judge_lost_error(kind, crashes.unwrap_or(policy.crashes)),
         IncidentFacts::Lost { .. } => IncidentJudgement::Expected,
-        IncidentFacts::Other(concern) => IncidentJudgement::Warns(concern),
+        IncidentFacts::Other(reason) => IncidentJudgement::Warns(reason),
     };
-    let IncidentJudgement::Warns(concern) = verdict else {
-        return verdict;
-    };
-    match concern.kind() {
-        Warning::Leak if policy.forbids_leaks => IncidentJudgement::Fails(Some(concern)),
-        kind if policy.allows(kind)
-            || context == VerdictContext::Unfinished && kind.is_about_pass() =>
-        {
-            IncidentJudgement::Expected
-        }
-        _ if policy.is_strict && concern != WarningReason::AfterBrokenBarrier => {
-            IncidentJudgement::Fails(Some(concern))
-        }
-        _ => verdict,
+
+    match verdict {
+        IncidentJudgement::Warns(reason) => judge_warning(reason, context, policy),
+        IncidentJudgement::Expected | IncidentJudgement::Fails(_) => verdict,
     }
 }
 
-const FAILS: IncidentJudgement = IncidentJudgement::Fails(None);
+/// Decides whether a warning is silent, is printed, or fails the test.
+fn judge_warning(
+    reason: WarningReason,
+    context: VerdictContext,
+    policy: IncidentPolicy,
+) -> IncidentJudgement {
+    let kind = reason.kind();
+    if kind == Warning::Leak && policy.forbids_leaks {
+        return IncidentJudgement::Fails(Some(reason));
+    }
 
-/// The first matching rule wins.
-fn judge_exit(end: ExitFacts<'_>, context: VerdictContext, crashes: Crashes) -> IncidentJudgement {
-    let (cause, unread) = (end.ending.cause(), end.verdict_if_unread());
-    match (end.reading(), unread) {
-        _ if context == VerdictContext::Nemesis && cause == ExitCause::Crash => FAILS,
-        _ if end.takes_scope_down() => FAILS,
+    let is_irrelevant = context == VerdictContext::Unfinished && kind.is_about_pass();
+    if policy.allows(kind) || is_irrelevant {
+        IncidentJudgement::Expected
+    } else if policy.is_strict && reason != WarningReason::AfterBrokenBarrier {
+        IncidentJudgement::Fails(Some(reason))
+    } else {
+        IncidentJudgement::Warns(reason)
+    }
+}
+
+/// Judges the end of a process. The first matching rule wins.
+fn judge_exit(
+    facts: ExitFacts<'_>,
+    context: VerdictContext,
+    crashes: Crashes,
+) -> IncidentJudgement {
+    let is_crash = facts.ending.cause() == ExitCause::Crash;
+    if (context == VerdictContext::Nemesis && is_crash) || facts.takes_scope_down() {
+        return FAILS;
+    }
+
+    let reading = facts.reading();
+    let verdict_if_unread = facts.verdict_if_unread();
+    if context == VerdictContext::Recovery && verdict_if_unread == FAILS {
         // A check may read an exit status and judge it itself, as for a repair tool. Nothing
         // excuses death by a signal.
-        (Some(_), FAILS)
-            if context == VerdictContext::Recovery && end.ending.exit.is_own_status() =>
-        {
-            IncidentJudgement::Expected
+        if reading.is_some() && facts.ending.exit.is_own_status() {
+            return IncidentJudgement::Expected;
         }
-        (_, FAILS) if context == VerdictContext::Recovery => FAILS,
-        (Some(ExitReading::Expected), _) => IncidentJudgement::Expected,
-        _ if crashes == Crashes::Ignore => IncidentJudgement::Expected,
-        (Some(ExitReading::AfterOwnAttempt), _) => {
+        return FAILS;
+    }
+
+    if crashes == Crashes::Ignore {
+        return IncidentJudgement::Expected;
+    }
+    match reading {
+        Some(ExitReading::Expected) => IncidentJudgement::Expected,
+        Some(ExitReading::AfterOwnAttempt) => {
             IncidentJudgement::Warns(WarningReason::NotAsRequested)
         }
-        (_, FAILS) if cause == ExitCause::Crash && end.has_observed(Observation::Error) => {
-            IncidentJudgement::Warns(WarningReason::SeenOnlyAsError)
-        }
-        (_, FAILS) if crashes == Crashes::Report => {
-            IncidentJudgement::Warns(WarningReason::Tolerated)
-        }
-        (_, FAILS) if end.peer.linkage == ScopeLinkage::Tolerant && end.peer.crashes.is_none() => {
-            IncidentJudgement::Warns(WarningReason::Tolerated)
-        }
-        (None, unread) => unread,
+        None if verdict_if_unread == FAILS => judge_unread_failure(facts, crashes),
+        None => verdict_if_unread,
+    }
+}
+
+/// Judges a crash or a failed stop that the test has not read, and that fails it by default.
+fn judge_unread_failure(facts: ExitFacts<'_>, crashes: Crashes) -> IncidentJudgement {
+    if facts.ending.cause() == ExitCause::Crash && facts.has_observed(Observation::Error) {
+        return IncidentJudgement::Warns(WarningReason::SeenOnlyAsError);
+    }
+
+    // The peer's own option `crashes` takes precedence over its option `peer_down`.
+    let is_tolerant = facts.peer.linkage == ScopeLinkage::Tolerant && facts.peer.crashes.is_none();
+    if crashes == Crashes::Report || is_tolerant {
+        IncidentJudgement::Warns(WarningReason::Tolerated)
+    } else {
+        FAILS
+    }
+}
+
+fn judge_nested_crash(
+    crash: NestedCrashFacts<'_>,
+    context: VerdictContext,
+    policy: IncidentPolicy,
+) -> IncidentJudgement {
+    // The node may be about to read the crash, so only the end of the test decides.
+    if context == VerdictContext::Nemesis {
+        return IncidentJudgement::Expected;
+    }
+
+    let may_follow_stop = crash.follows_scope_end && !crash.exit.is_trap();
+    let may_follow_teardown =
+        crash.follows_teardown && !policy.is_strict && !crash.exit.shows_crash_signal();
+    match crash.crashes.unwrap_or(policy.crashes) {
+        Crashes::Fail if may_follow_stop => IncidentJudgement::Warns(WarningReason::InFinalStop),
+        Crashes::Fail if may_follow_teardown => IncidentJudgement::Warns(WarningReason::InTeardown),
+        Crashes::Fail => FAILS,
+        Crashes::Report => IncidentJudgement::Warns(WarningReason::Tolerated),
+        Crashes::Ignore => IncidentJudgement::Expected,
+    }
+}
+
+fn judge_child_crash(crashes: Crashes) -> IncidentJudgement {
+    if crashes == Crashes::Ignore {
+        IncidentJudgement::Expected
+    } else {
+        IncidentJudgement::Warns(WarningReason::Other(Warning::Child))
     }
 }
 
@@ -338,19 +399,25 @@ fn judge_printed_crash(
     context: VerdictContext,
     crashes: Crashes,
 ) -> IncidentJudgement {
-    match printed.kind {
-        // No test expects a memory error by expecting an exit.
-        Warning::Sanitizer => IncidentJudgement::Warns(WarningReason::Other(Warning::Sanitizer)),
-        // The test itself has caused this panic, by ending without arriving at the barrier.
-        _ if printed.is_rust_panic && printed.follows_broken_barrier => IncidentJudgement::Expected,
-        _ if context == VerdictContext::Recovery && printed.is_rust_panic => FAILS,
-        _ if printed.is_received || printed.is_fatal || crashes == Crashes::Ignore => {
-            IncidentJudgement::Expected
-        }
-        _ if printed.is_rust_panic && printed.may_follow_broken_barrier => {
-            IncidentJudgement::Warns(WarningReason::AfterBrokenBarrier)
-        }
-        kind => IncidentJudgement::Warns(WarningReason::Other(kind)),
+    // A test that expects an exit does not thereby expect a memory error.
+    if printed.kind == Warning::Sanitizer {
+        return IncidentJudgement::Warns(WarningReason::Other(Warning::Sanitizer));
+    }
+
+    // The test itself has caused this panic, by ending without arriving at the barrier.
+    if printed.is_rust_panic && printed.follows_broken_barrier {
+        return IncidentJudgement::Expected;
+    }
+    if printed.is_rust_panic && context == VerdictContext::Recovery {
+        return FAILS;
+    }
+
+    if printed.is_received || printed.is_fatal || crashes == Crashes::Ignore {
+        IncidentJudgement::Expected
+    } else if printed.is_rust_panic && printed.may_follow_broken_barrier {
+        IncidentJudgement::Warns(WarningReason::AfterBrokenBarrier)
+    } else {
+        IncidentJudgement::Warns(WarningReason::Other(printed.kind))
     }
 }
 
@@ -383,82 +450,95 @@ impl ExitFacts<'_> {
     /// The verdict if the test has not read the end, and has set no policy. The first matching rule
     /// wins.
     fn verdict_if_unread(&self) -> IncidentJudgement {
-        let (
-            ProcessEnding {
-                exit, is_announced, ..
-            },
-            PeerVerdictOptions {
-                linkage: bond,
-                is_tool,
-                ..
-            },
-        ) = (self.ending, self.peer);
+        let may_finish = self.peer.is_tool || self.follows_scope_end || self.follows_teardown;
         match self.ending.cause() {
             ExitCause::Requested => IncidentJudgement::Expected,
-            ExitCause::Finished if is_tool || self.follows_scope_end || self.follows_teardown => {
-                IncidentJudgement::Expected
-            }
-            // The error of the start has told the test. A test may expect that error, but hardly a
-            // crash behind it.
-            _ if bond == ScopeLinkage::Starting => {
-                match *is_announced
-                    || matches!(exit, Reason::Killed(_))
-                    || exit.shows_crash_signal()
-                {
-                    true => IncidentJudgement::Warns(WarningReason::InFirstBoot),
-                    false => IncidentJudgement::Expected,
-                }
-            }
+            ExitCause::Finished if may_finish => IncidentJudgement::Expected,
+            _ if self.peer.linkage == ScopeLinkage::Starting => self.verdict_in_first_boot(),
             ExitCause::Finished => IncidentJudgement::Warns(WarningReason::UnreadExit),
             ExitCause::UnusualStop => IncidentJudgement::Warns(WarningReason::UnusualStop),
-            _ if self.may_follow_final_stop() => {
-                IncidentJudgement::Warns(WarningReason::InFinalStop)
-            }
-            _ if self.follows_teardown && !exit.shows_crash_signal() => {
-                IncidentJudgement::Warns(WarningReason::InTeardown)
-            }
-            _ if self.is_tool_result() => IncidentJudgement::Warns(WarningReason::UnreadExit),
-            _ if bond == ScopeLinkage::Unlinked => {
-                IncidentJudgement::Warns(WarningReason::Unlinked)
-            }
-            ExitCause::Crash | ExitCause::FailedStop => FAILS,
+            ExitCause::Crash | ExitCause::FailedStop => match self.mitigating_reason() {
+                Some(reason) => IncidentJudgement::Warns(reason),
+                None => FAILS,
+            },
         }
     }
 
-    fn reading(&self) -> Option<ExitReading> {
-        let (cause, attempt) = (
-            self.ending.cause(),
-            self.observed
-                .iter()
-                .position(|it| *it == Observation::EndAttempt),
-        );
-        // After a stop, the reason says only that the peer was stopped.
-        let shows_exit = matches!(cause, ExitCause::Crash | ExitCause::Finished);
-        let mut readings =
-            self.observed
-                .iter()
-                .enumerate()
-                .filter(|(_, observation)| match observation {
-                    Observation::ExitStatus => true,
-                    Observation::Reason | Observation::State => shows_exit,
-                    Observation::Output | Observation::Error | Observation::EndAttempt => false,
-                });
-        // Code that restarts whatever is down also reads the state first, and expects no crash
-        // signal.
-        let is_expected = |(at, observation): (usize, &Observation)| match attempt {
-            Some(_)
-                if *observation == Observation::State && self.ending.exit.shows_crash_signal() =>
-            {
-                false
-            }
-            attempt => attempt.is_none_or(|attempt| at < attempt),
-        };
-        readings.clone().next()?;
-        Some(if cause != ExitCause::Crash || readings.any(is_expected) {
-            ExitReading::Expected
+    /// The error of the start has told the test of this end. A test may expect that error, but
+    /// hardly a crash behind it.
+    fn verdict_in_first_boot(&self) -> IncidentJudgement {
+        let exit = &self.ending.exit;
+        let has_crashed = self.ending.is_announced
+            || matches!(exit, Reason::Killed(_))
+            || exit.shows_crash_signal();
+
+        if has_crashed {
+            IncidentJudgement::Warns(WarningReason::InFirstBoot)
         } else {
-            ExitReading::AfterOwnAttempt
-        })
+            IncidentJudgement::Expected
+        }
+    }
+
+    /// Returns the circumstance that makes a crash or a failed stop only a warning, if any.
+    fn mitigating_reason(&self) -> Option<WarningReason> {
+        if self.may_follow_final_stop() {
+            Some(WarningReason::InFinalStop)
+        } else if self.follows_teardown && !self.ending.exit.shows_crash_signal() {
+            Some(WarningReason::InTeardown)
+        } else if self.is_tool_result() {
+            Some(WarningReason::UnreadExit)
+        } else if self.peer.linkage == ScopeLinkage::Unlinked {
+            Some(WarningReason::Unlinked)
+        } else {
+            None
+        }
+    }
+
+    /// Returns how the test has read the end, or `None` if it has not read it.
+    fn reading(&self) -> Option<ExitReading> {
+        let is_read = self
+            .observed
+            .iter()
+            .any(|observation| self.is_shown_by(*observation));
+        if !is_read {
+            return None;
+        }
+
+        let is_crash = self.ending.cause() == ExitCause::Crash;
+        if is_crash && self.has_observed(Observation::EndAttempt) && !self.was_read_before_attempt()
+        {
+            Some(ExitReading::AfterOwnAttempt)
+        } else {
+            Some(ExitReading::Expected)
+        }
+    }
+
+    /// Whether `observation` tells the test how the process has ended.
+    fn is_shown_by(&self, observation: Observation) -> bool {
+        match observation {
+            Observation::ExitStatus => true,
+            // After a stop, the reason says only that the peer was stopped.
+            Observation::Reason | Observation::State => self.is_unasked(),
+            Observation::Output | Observation::Error | Observation::EndAttempt => false,
+        }
+    }
+
+    /// Whether the test had read the end before it tried to end the process itself.
+    fn was_read_before_attempt(&self) -> bool {
+        self.observed
+            .iter()
+            .take_while(|observation| **observation != Observation::EndAttempt)
+            .any(|observation| match observation {
+                // Code that restarts whatever is down also reads the state first, and expects no
+                // crash signal.
+                Observation::State if self.ending.exit.shows_crash_signal() => false,
+                _ => self.is_shown_by(*observation),
+            })
+    }
+
+    /// Whether the process has ended by itself, and not in response to a request.
+    fn is_unasked(&self) -> bool {
+        matches!(self.ending.cause(), ExitCause::Crash | ExitCause::Finished)
     }
 
     fn has_observed(&self, observation: Observation) -> bool {
@@ -467,31 +547,22 @@ impl ExitFacts<'_> {
 
     /// Whether the end may be just a consequence of the stop of other peers.
     fn may_follow_final_stop(&self) -> bool {
-        let is_in_final_stop = self
-            .ending
-            .requests
-            .stop
-            .as_ref()
-            .is_some_and(|stop| stop.reason == Reason::ScopeEnded);
-        (self.follows_scope_end || is_in_final_stop)
-            && !self.ending.exit.is_trap()
-            && !self.ending.is_announced
+        let is_in_final_stop = self.follows_scope_end || self.ending.requests.has_final_stop();
+        is_in_final_stop && !self.ending.exit.is_trap() && !self.ending.is_announced
     }
 
     /// Whether this is the exit status of a tool whose output the test reads.
     pub(crate) fn is_tool_result(&self) -> bool {
-        let ProcessEnding {
-            exit, is_announced, ..
-        } = self.ending;
         self.peer.is_tool
             && self.has_observed(Observation::Output)
-            && exit.is_own_status()
-            && !is_announced
+            && self.ending.exit.is_own_status()
+            && !self.ending.is_announced
     }
 
     pub(crate) fn takes_scope_down(&self) -> bool {
-        let is_unasked = matches!(self.ending.cause(), ExitCause::Crash | ExitCause::Finished);
-        self.peer.linkage == ScopeLinkage::Fatal && is_unasked && !self.may_follow_final_stop()
+        self.peer.linkage == ScopeLinkage::Fatal
+            && self.is_unasked()
+            && !self.may_follow_final_stop()
     }
 }
 

@@ -138,9 +138,9 @@ impl Warning {
     }
 
     #[doc(hidden)]
-    pub fn for_message(doubt: &WarningMessage) -> Self {
+    pub fn for_message(message: &WarningMessage) -> Self {
         use WarningMessage::*;
-        match doubt {
+        match message {
             LateExit { .. } => Self::Exit,
             Killed { .. } => Self::Stop,
             NotInspected { .. } => Self::Inspection,
@@ -166,6 +166,11 @@ impl Warning {
         }
     }
 
+    /// The bit of this kind in [`IncidentPolicy::allowed`].
+    fn bit(self) -> u32 {
+        1 << (self as u32)
+    }
+
     /// Tells the user of a strict test how to expect these kinds.
     #[doc(hidden)]
     pub fn hint(kinds: &[Self]) -> String {
@@ -174,7 +179,9 @@ impl Warning {
             .iter()
             .map(|kind| format!("`peer::allow(peer::Warning::{kind:?})`"))
             .collect();
-        let (names, calls) = (names.join(", "), calls.join(" and "));
+
+        let names = names.join(", ");
+        let calls = calls.join(" and ");
         format!(
             "strict mode forbids warnings; to expect this, call {calls}, or write \
              `#[peer_test(allow = [{names}])]`"
@@ -246,19 +253,17 @@ impl IncidentPolicy {
     }
 
     /// Adds these kinds to the allowed warnings.
-    pub fn allowing(self, kinds: &[Warning]) -> Self {
-        Self {
-            allowed: kinds
-                .iter()
-                .fold(self.allowed, |allowed, kind| allowed | 1 << *kind as u32),
-            ..self
+    pub fn allowing(mut self, kinds: &[Warning]) -> Self {
+        for kind in kinds {
+            self.allowed |= kind.bit();
         }
+        self
     }
 
-    /// Whether this kind of warning is expected.
+    /// Whether this kind of warning is expected. Allowing `Fault` also allows `Clock`.
     pub fn allows(self, kind: Warning) -> bool {
-        self.allowed >> kind as u32 & 1 == 1
-            || kind == Warning::Clock && self.allows(Warning::Fault)
+        let is_listed = (self.allowed & kind.bit()) != 0;
+        is_listed || (kind == Warning::Clock && self.allows(Warning::Fault))
     }
 
     /// The part of a group's policy that the scopes inside it start with.
@@ -273,6 +278,7 @@ impl IncidentPolicy {
     /// Combines two policies. What either one has set applies.
     pub fn merge(self, other: Self) -> Self {
         Self {
+            // `Fail` is the default, so it does not count as set.
             crashes: if other.crashes == Crashes::Fail {
                 self.crashes
             } else {

@@ -13,12 +13,14 @@ use crate::options::peer_kind::PeerKind;
 use crate::process::launch;
 use crate::readiness::ReadinessMonitor;
 use crate::snapshot::quoted_command_line;
-use crate::state::boot_failure::{BootFailure, BootPhase};
+use crate::state::boot_failure::{BootFailure, BootPhase, DownInBoot};
 use crate::state::incarnation::Incarnation;
 use crate::util::cargo;
 use crate::verdicts::ending::ProcessEnding;
 
+/// Who receives the result of a boot, as the option `wait_boot` says.
 pub(crate) enum BootWaiter {
+    /// The future of a start or a restart.
     Start {
         sender: oneshot::Sender<Result<(), Error>>,
         timeout: Duration,
@@ -45,7 +47,7 @@ impl BootWaiter {
         readiness: Option<&ReadinessMonitor>,
         reason: &Reason,
     ) {
-        let failure = BootFailure::Down {
+        let failure = BootFailure::Down(DownInBoot {
             phase: reached_phase(peer, readiness),
             reason: reason.clone(),
             explanation: peer.explanation(reason),
@@ -57,32 +59,31 @@ impl BootWaiter {
             timeout: self.timeout(),
             command_line: quoted_command_line(peer),
             outdated: cargo::outdated_warning(&peer.identity.command_line),
-        };
+        });
+
         let output = readiness
             .and_then(ReadinessMonitor::undisturbed_output)
             .unwrap_or_else(|| peer.console.last_lines());
-        let error = failure.into_error().on(peer.identity.node()).output(output);
-        let error = readiness
-            .and_then(|readiness| readiness.port_hint(peer))
-            .into_iter()
-            .fold(error, Error::hint);
+        let mut error = failure.into_error().on(peer.identity.node()).output(output);
+        if let Some(hint) = readiness.and_then(|readiness| readiness.port_hint(peer)) {
+            error = error.hint(hint);
+        }
+
         peer.incidents().record_failed_start(&error);
         self.send(peer, Err(error));
     }
 
+    /// A successful `outcome` holds the full name of the node.
     fn send(self, peer: &Incarnation, outcome: Result<String, Error>) {
         match self {
-            // The send fails if the `Start` future was dropped, which has also killed the peer.
-            Self::Start { sender, .. } => drop(sender.send(outcome.map(drop))),
-            Self::Notify(notify) => notify.send(
-                peer.identity
-                    .options
-                    .given
-                    .name
-                    .as_deref()
-                    .unwrap_or_default(),
-                outcome,
-            ),
+            Self::Start { sender, .. } => {
+                // The send fails if the `Start` future was dropped, which has also killed the peer.
+                let _ = sender.send(outcome.map(|_| ()));
+            }
+            Self::Notify(notify) => {
+                let name = peer.identity.options.given.name.as_deref();
+                notify.send(name.unwrap_or_default(), outcome);
+            }
         }
     }
 }
@@ -92,23 +93,26 @@ fn reached_phase(peer: &Incarnation, readiness: Option<&ReadinessMonitor>) -> Bo
     if let Some(problem) = peer.erlang.boot_problem() {
         return BootPhase::Erlang(problem);
     }
-    let (kind, has_hello, output) = (
-        peer.identity.kind,
-        peer.link.hello.get().is_some(),
-        peer.console.last_lines(),
-    );
+
+    let kind = peer.identity.kind;
+    let has_hello = peer.link.hello.get().is_some();
+    let is_program = kind.dialect().is_none();
+    if let Some(readiness) = readiness
+        && (has_hello || is_program)
+    {
+        return readiness.boot_phase();
+    }
+
+    let output = peer.console.last_lines();
     let has_exec = kind == PeerKind::Server;
-    match (readiness, kind) {
-        (Some(readiness), _) if has_hello || kind.dialect().is_none() => readiness.boot_phase(),
-        (_, PeerKind::Erlang)
-            if peer.identity.options.connection.is_distribution() && output.is_empty() =>
-        {
-            BootPhase::JoiningCluster
-        }
-        _ if has_hello => BootPhase::AwaitingStarted { has_exec },
-        (_, PeerKind::Server) if output.contains(launch::NODE_FLAG_NAME) => {
-            BootPhase::NodeFlagRejected
-        }
-        _ => BootPhase::AwaitingHello { has_exec },
+    let uses_distribution = peer.identity.options.connection.is_distribution();
+    if kind == PeerKind::Erlang && uses_distribution && output.is_empty() {
+        BootPhase::JoiningCluster
+    } else if has_hello {
+        BootPhase::AwaitingStarted { has_exec }
+    } else if has_exec && output.contains(launch::NODE_FLAG_NAME) {
+        BootPhase::NodeFlagRejected
+    } else {
+        BootPhase::AwaitingHello { has_exec }
     }
 }

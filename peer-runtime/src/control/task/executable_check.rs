@@ -18,33 +18,42 @@ const CHECK_DELAY: Duration = Duration::from_secs(1);
 
 const READ_BLOCK_BYTES: usize = 1 << 20;
 
-/// Completes if the peer cannot become a node: it has not sent its hello message after `CHECK_DELAY`,
-/// and the executable in the option `exec` does not contain this crate.
+/// Completes if the peer cannot become a node: it has not sent its hello message after
+/// `CHECK_DELAY`, and the executable in the option `exec` does not contain this crate.
 ///
 /// Never completes for a script or for a command prefix such as `ssh`. These can start a node even
 /// though they do not contain this crate.
 pub(super) async fn detect_non_node(peer: &Incarnation) {
-    let Some(exec) = peer
-        .identity
-        .options
-        .exec
-        .as_ref()
-        .filter(|exec| exec.args.is_empty())
-    else {
-        return pending().await;
-    };
-    Deadline::after(CHECK_DELAY).wait().await;
-    let (pid, program) = (peer.process.pid, exec.program.clone());
-    // Search off the I/O thread, because the executable may be large.
-    let looked = tokio::task::spawn_blocking(move || {
-        Ok::<_, io::Error>(
-            runs_directly(pid, &program)
-                && !executable_contains(pid, NODE_WITH_MAIN_ARG.as_bytes())?,
-        )
-    });
-    if peer.link.hello.get().is_some() || !matches!(looked.await, Ok(Ok(true))) {
-        pending().await
+    if !is_certainly_no_node(peer).await {
+        pending::<()>().await;
     }
+}
+
+async fn is_certainly_no_node(peer: &Incarnation) -> bool {
+    let Some(exec) = &peer.identity.options.exec else {
+        return false;
+    };
+    if !exec.args.is_empty() {
+        return false;
+    }
+    Deadline::after(CHECK_DELAY).wait().await;
+
+    let pid = peer.process.pid;
+    let program = exec.program.clone();
+    // Search off the I/O thread, because the executable may be large.
+    let search = tokio::task::spawn_blocking(move || lacks_node_runtime(pid, &program));
+
+    if peer.link.hello.get().is_some() {
+        return false;
+    }
+    search.await.unwrap_or(false)
+}
+
+/// Whether the process runs `program`, and that executable lacks the argument for which every node
+/// looks. Returns `false` if the executable cannot be read.
+fn lacks_node_runtime(pid: u32, program: &Path) -> bool {
+    runs_directly(pid, program)
+        && executable_contains(pid, NODE_WITH_MAIN_ARG.as_bytes()).is_ok_and(|is_found| !is_found)
 }
 
 /// Whether the process executes `program` directly, as opposed to an interpreter that runs
@@ -62,12 +71,12 @@ fn executable_contains(pid: u32, text: &[u8]) -> io::Result<bool> {
     loop {
         // Keep the tail of the previous block, because `text` may span two blocks.
         block.drain(..block.len().saturating_sub(text.len()));
-        if file
+
+        let bytes_read = file
             .by_ref()
             .take(READ_BLOCK_BYTES as u64)
-            .read_to_end(&mut block)?
-            == 0
-        {
+            .read_to_end(&mut block)?;
+        if bytes_read == 0 {
             return Ok(false);
         }
         if block.windows(text.len()).any(|window| window == text) {

@@ -7,7 +7,6 @@ use peer_base::diag::reason::Reason;
 use peer_base::util::timeouts::format_duration;
 use peer_report::facts::timeline::ActivityKind;
 
-use crate::options::peer_kind::PeerKind;
 use crate::options::{PeerDown, ReadyCondition, Shutdown};
 use crate::output::exit_explanation::{self, ExitExplanation};
 use crate::snapshot::describe;
@@ -22,22 +21,13 @@ use crate::verdicts::verdict::{self, PeerVerdictOptions, ScopeLinkage};
 /// An exit within this time of the readiness probe may follow from that probe.
 const EXIT_AFTER_PROBE_WINDOW: Duration = Duration::from_millis(250);
 
-/// Returns how the end of the peer reaches its scope. `is_starting` is true if the caller that
-/// started the peer learns of the end as a failed start.
-pub(crate) fn scope_linkage(
-    peer: &Incarnation,
-    ending: &ProcessEnding,
-    is_linked: bool,
-    is_starting: bool,
-) -> ScopeLinkage {
-    let (options, has_started) = (
-        &peer.identity.options,
-        peer.lifecycle.state() == PeerState::Running,
-    );
-    let is_graceful = matches!(options.given.shutdown, Shutdown::Graceful(_));
-    match options.given.peer_down {
-        _ if is_starting => ScopeLinkage::Starting,
-        _ if !is_linked => ScopeLinkage::Unlinked,
+/// Returns how the end of a linked peer reaches its scope, which depends on the option `peer_down`.
+pub(super) fn linkage_of_linked_peer(peer: &Incarnation, ending: &ProcessEnding) -> ScopeLinkage {
+    let options = &peer.identity.options.given;
+    let has_started = peer.lifecycle.state() == PeerState::Running;
+    let is_graceful = matches!(options.shutdown, Shutdown::Graceful(_));
+
+    match options.peer_down {
         Some(PeerDown::Crash) if has_started => ScopeLinkage::Fatal,
         None | Some(PeerDown::Crash) => ScopeLinkage::Linked,
         // `peer_down` says nothing about a stop that the test has required to be graceful.
@@ -46,96 +36,112 @@ pub(crate) fn scope_linkage(
     }
 }
 
-/// Publishes the exit of a process. `at` is the time at which the process began to exit.
-pub(crate) fn publish(peer: &Incarnation, ending: ProcessEnding, at: Instant, bond: ScopeLinkage) {
+/// Records the incidents of an exit, sets the state to `Down`, and fails the calls in flight.
+pub(crate) fn publish(
+    peer: &Incarnation,
+    ending: ProcessEnding,
+    exit_began_at: Instant,
+    linkage: ScopeLinkage,
+) {
     let ending = peer.lifecycle.ending.get_or_init(|| ending);
-    let (reason, incidents) = (ending.reason(), peer.owner.incidents());
-    for child in peer.process.crashed_children() {
-        let (node, reason) = (peer.identity.name.to_string(), Reason::Killed(child.signal));
-        incidents.add(Incident::ChildCrash {
-            node,
-            name: child.name,
-            reason,
-            crashes: peer.identity.options.given.crashes,
-        });
-    }
-    let exit = verdict::is_incident(ending)
-        .then(|| Arc::new(build_unexpected_exit(peer, ending, at, bond)));
-    if let Some(exit) = &exit {
-        if ending.cause() != ExitCause::UnusualStop {
-            peer.lifecycle.unexpected.get_or_init(|| Arc::clone(exit));
-        }
-        incidents.add(Incident::Exit(Arc::clone(exit)));
-    }
-    let is_stopped = matches!(reason, Reason::Stopped | Reason::ScopeEnded);
-    let is_kept = !is_stopped && peer.identity.options.given.peer_down == Some(PeerDown::Continue);
+    let reason = ending.reason();
+
+    record_crashed_children(peer);
+    let unexpected_exit = record_unexpected_exit(peer, ending, exit_began_at, linkage);
     peer.activities
-        .add(ActivityKind::End, reason.to_string().into(), at);
-    peer.lifecycle
-        .publish(PeerState::Down(reason.clone()), is_kept);
+        .add(ActivityKind::End, reason.to_string().into(), exit_began_at);
+
+    let peer_down = peer.identity.options.given.peer_down;
+    peer.lifecycle.publish_down(reason.clone(), peer_down);
     peer.console.output_arrived.notify_waiters();
+
     // Report the crash before failing the calls in flight. The test then fails with the linked
     // peer's crash as the cause, and not with a failed call.
-    if exit.is_some_and(|exit| incidents.is_fatal(&exit)) {
+    if unexpected_exit.is_some_and(|exit| peer.incidents().is_fatal(&exit)) {
         let explanation = exit_explanation::explanation_suffix(peer.explanation(reason).as_ref());
-        peer.notify_owner(PeerEvent::Crashed(
-            describe(peer, &PeerState::Down(reason.clone()), &explanation).to_string(),
-        ));
+        let text = describe(peer, &PeerState::Down(reason.clone()), &explanation).to_string();
+        peer.notify_owner(PeerEvent::Crashed(text));
     }
+
     peer.erlang.end_input();
     peer.link.outbox.close();
-    for (function, since) in peer.link.calls.close(reason) {
-        peer.activities.add(ActivityKind::Call, function, since);
+    for (function, began_at) in peer.link.calls.close(reason) {
+        peer.activities.add(ActivityKind::Call, function, began_at);
     }
-    let (node, output) = (&peer.identity.node(), &peer.console.last_lines());
+
     peer.notify_owner(PeerEvent::Down {
-        node,
+        node: &peer.identity.node(),
         reason,
-        output,
+        output: &peer.console.last_lines(),
         observations: &peer.lifecycle.observations,
     });
 }
 
-fn build_unexpected_exit(
+fn record_crashed_children(peer: &Incarnation) {
+    for child in peer.process.crashed_children() {
+        peer.incidents().add(Incident::ChildCrash {
+            node: peer.identity.name.to_string(),
+            name: child.name,
+            reason: Reason::Killed(child.signal),
+            crashes: peer.identity.options.given.crashes,
+        });
+    }
+}
+
+/// Adds the exit to the incidents. Returns `None` if the process has ended as requested.
+fn record_unexpected_exit(
     peer: &Incarnation,
     ending: &ProcessEnding,
-    at: Instant,
-    bond: ScopeLinkage,
-) -> UnexpectedExit {
-    let explanation = match ending
-        .requests
-        .stop
-        .as_ref()
-        .and_then(|stop| stop.exceeded_limit)
-    {
-        Some(limit) if ending.cause() == ExitCause::FailedStop => {
-            let (text, hang) = (
-                format!("it hung for {}", format_duration(limit)),
-                peer.crash_site.explain_hang(),
-            );
-            Some(hang.map_or_else(
-                || ExitExplanation::without_location(&text),
-                |it| ExitExplanation {
-                    text: format!("{text}: {}", it.text),
-                    ..it
-                },
-            ))
-        }
-        _ => peer
-            .explanation(&ending.exit)
-            .or_else(|| explain_exit_after_probe(peer, ending, at)),
-    };
-    UnexpectedExit {
+    exit_began_at: Instant,
+    linkage: ScopeLinkage,
+) -> Option<Arc<UnexpectedExit>> {
+    if !verdict::is_incident(ending) {
+        return None;
+    }
+
+    let exit = Arc::new(UnexpectedExit {
         node: peer.identity.name.to_string(),
         ending: ending.clone(),
-        explanation,
-        at,
+        explanation: explain_exit(peer, ending, exit_began_at),
+        at: exit_began_at,
         peer: PeerVerdictOptions {
-            linkage: bond,
-            is_tool: peer.identity.kind == PeerKind::Tool,
+            linkage,
+            is_tool: peer.identity.is_tool(),
             crashes: peer.identity.options.given.crashes,
         },
         observations: Arc::clone(&peer.lifecycle.observations),
+    });
+
+    if ending.cause() != ExitCause::UnusualStop {
+        peer.lifecycle.unexpected.get_or_init(|| Arc::clone(&exit));
+    }
+    peer.incidents().add(Incident::Exit(Arc::clone(&exit)));
+    Some(exit)
+}
+
+fn explain_exit(
+    peer: &Incarnation,
+    ending: &ProcessEnding,
+    exit_began_at: Instant,
+) -> Option<ExitExplanation> {
+    if let Some(limit) = ending.exceeded_stop_limit()
+        && ending.cause() == ExitCause::FailedStop
+    {
+        return Some(explain_hung_stop(peer, limit));
+    }
+
+    peer.explanation(&ending.exit)
+        .or_else(|| explain_exit_after_probe(peer, ending, exit_began_at))
+}
+
+fn explain_hung_stop(peer: &Incarnation, limit: Duration) -> ExitExplanation {
+    let text = format!("it hung for {}", format_duration(limit));
+    match peer.crash_site.explain_hang() {
+        Some(hang) => ExitExplanation {
+            text: format!("{text}: {}", hang.text),
+            ..hang
+        },
+        None => ExitExplanation::without_location(text),
     }
 }
 
@@ -143,7 +149,7 @@ fn build_unexpected_exit(
 fn explain_exit_after_probe(
     peer: &Incarnation,
     ending: &ProcessEnding,
-    at: Instant,
+    exit_began_at: Instant,
 ) -> Option<ExitExplanation> {
     let probe = match peer.identity.options.given.ready.as_ref()?.0 {
         ReadyCondition::Tcp(_) => "Ready::Tcp",
@@ -151,10 +157,14 @@ fn explain_exit_after_probe(
         ReadyCondition::Http(..) => "Ready::Http",
         _ => return None,
     };
-    let text = format!(
+
+    let ready_at = *peer.lifecycle.ready_at.get()?;
+    let follows_probe = exit_began_at < ready_at + EXIT_AFTER_PROBE_WINDOW;
+    if !follows_probe || ending.cause() != ExitCause::Finished {
+        return None;
+    }
+
+    Some(ExitExplanation::without_location(format!(
         "if it serves only one connection, `{probe}` has used that up; write `Ready::Line` instead"
-    );
-    let follows_probe = at < *peer.lifecycle.ready_at.get()? + EXIT_AFTER_PROBE_WINDOW;
-    (follows_probe && ending.cause() == ExitCause::Finished)
-        .then(|| ExitExplanation::without_location(text))
+    )))
 }

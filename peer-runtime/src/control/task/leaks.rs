@@ -3,13 +3,16 @@
 use std::sync::Arc;
 
 use peer_base::text::{sanitize, truncate};
-use peer_base::util::timeouts::{DESCENDANTS_EXIT_TIMEOUT, Deadline, EXIT_REPORT_TIMEOUT};
+use peer_base::util::timeouts::{
+    DESCENDANTS_EXIT_TIMEOUT, Deadline, EXIT_REPORT_TIMEOUT, SIGKILL_TIMEOUT, format_duration,
+};
 use peer_base::util::{interrupt, io_thread};
 use peer_keeper::wire::LeakedProcess;
 use peer_report::facts::leak::Leak;
 
 use crate::options::peer_kind::PeerKind;
 use crate::state::incarnation::Incarnation;
+use crate::state::machine::ExitManner;
 use crate::verdicts::incident::Incident;
 
 /// Helper processes that an Erlang node starts for itself. They detect the node's exit on their
@@ -21,74 +24,82 @@ const MAX_COMMAND_BYTES: usize = 300;
 
 /// Waits until all descendants of the process have exited, and reports the leaked ones. Returns
 /// whether it named any.
-///
-/// A peer that was killed by a signal (`orderly` is false) had no time to stop its children, so
-/// fewer descendants count as leaks. For a killed node, only the descendants outside its process
-/// group count. For a killed peer that is not a node, no descendants count, because such a program
-/// may put each child in a separate process group. A process that survived SIGKILL is always
-/// reported.
-pub(super) async fn reap_descendants(peer: &Incarnation, orderly: bool) -> bool {
+pub(super) async fn reap_descendants(peer: &Incarnation, manner: ExitManner) -> bool {
     if !peer.process.has_ended() {
         return false;
     }
-    let leaked = match peer.process.is_local() {
-        true => {
-            io_thread::within(
-                Deadline::after(DESCENDANTS_EXIT_TIMEOUT),
-                peer.process.gone(),
-            )
-            .await
-        }
-        false => interrupt::within(EXIT_REPORT_TIMEOUT, peer.process.gone()).await,
+
+    let descendants = if peer.process.is_local() {
+        let deadline = Deadline::after(DESCENDANTS_EXIT_TIMEOUT);
+        io_thread::within(deadline, peer.process.gone()).await
+    } else {
+        interrupt::within(EXIT_REPORT_TIMEOUT, peer.process.gone()).await
     };
-    let Some(leaked) = leaked else {
-        // The relay does not know of the interrupt, and may only be symbolizing a crash.
-        if !peer.process.is_local() && interrupt::has_happened() {
-            return false;
-        }
-        let text = "processes that this peer started are still running; check whether peer's \
-                    supervisor process (the keeper) is stopped";
-        report(peer, text.to_owned());
+    let Some(descendants) = descendants else {
+        report_silent_keeper(peer);
         return false;
     };
+
     let mut has_leaked = false;
-    for LeakedProcess {
-        pid,
-        command,
-        ancestors,
-        alive,
-        in_group,
-        ..
-    } in leaked
-    {
-        if !(alive || orderly || (!in_group && peer.identity.kind.dialect().is_some())) {
-            continue;
+    for descendant in &descendants {
+        if is_leak(descendant, peer.identity.kind, manner) {
+            report(peer, describe_leak(descendant, peer.identity.os_pid()));
+            has_leaked = true;
         }
-        if peer.identity.kind == PeerKind::Erlang
-            && ERLANG_HELPERS.iter().any(|helper| command.contains(helper))
-        {
-            continue;
-        }
-        let ancestors: String = ancestors
-            .iter()
-            .map(|(pid, command)| format!(", below os pid {pid} `{}`", truncate_command(command)))
-            .collect();
-        let end = if alive {
-            "`peer` could not kill it, perhaps because another user owns it"
-        } else {
-            "killed"
-        };
-        let command = truncate_command(&command);
-        let node = peer.identity.os_pid();
-        report(
-            peer,
-            format!(
-                "leaked process {pid} `{command}`{ancestors} of the node (os pid {node}): {end}"
-            ),
-        );
-        has_leaked = true;
     }
     has_leaked
+}
+
+/// Reports that the keeper has not confirmed the end of the descendants in time.
+fn report_silent_keeper(peer: &Incarnation) {
+    // An interrupt shortens the wait for a relay. The relay does not know of that interrupt, and
+    // may only be symbolizing a crash.
+    if !peer.process.is_local() && interrupt::has_happened() {
+        return;
+    }
+
+    let text = "processes that this peer started are still running; check whether peer's \
+                supervisor process (the keeper) is stopped";
+    report(peer, text.to_owned());
+}
+
+/// Whether a descendant that has outlived its peer counts as a leak.
+fn is_leak(descendant: &LeakedProcess, kind: PeerKind, manner: ExitManner) -> bool {
+    let is_erlang_helper = kind == PeerKind::Erlang
+        && ERLANG_HELPERS
+            .iter()
+            .any(|helper| descendant.command.contains(helper));
+    if is_erlang_helper {
+        return false;
+    }
+
+    // A process that survived SIGKILL is reported however its peer has ended.
+    if descendant.alive || manner == ExitManner::Orderly {
+        return true;
+    }
+
+    // A peer that was killed by a signal had no time to stop its children. For a node, only the
+    // descendants outside its process group count. For another program, no descendants count,
+    // because it may put each child in a separate process group.
+    let is_node = kind.dialect().is_some();
+    is_node && !descendant.in_group
+}
+
+fn describe_leak(leaked: &LeakedProcess, node_pid: u32) -> String {
+    let pid = leaked.pid;
+    let command = truncate_command(&leaked.command);
+    let ancestors: String = leaked
+        .ancestors
+        .iter()
+        .map(|(pid, command)| format!(", below os pid {pid} `{}`", truncate_command(command)))
+        .collect();
+    let fate = if leaked.alive {
+        "`peer` could not kill it, perhaps because another user owns it"
+    } else {
+        "killed"
+    };
+
+    format!("leaked process {pid} `{command}`{ancestors} of the node (os pid {node_pid}): {fate}")
 }
 
 fn truncate_command(command: &str) -> String {
@@ -96,6 +107,21 @@ fn truncate_command(command: &str) -> String {
         return command.to_owned();
     }
     format!("{}…", truncate::prefix(command, MAX_COMMAND_BYTES))
+}
+
+/// Reports that the peer's own process has not exited after SIGKILL, if it runs on this machine.
+pub(super) fn report_survivor(peer: &Incarnation) {
+    if !peer.process.is_local() {
+        return;
+    }
+
+    let text = format!(
+        "os pid {} was still there {} after it was killed; another user may own the process, or \
+         its parent (peer's supervisor process) may be stopped",
+        peer.process.pid,
+        format_duration(SIGKILL_TIMEOUT)
+    );
+    report(peer, text);
 }
 
 /// Removes the container, pod or job of a peer that is down. If the removal fails, reports a leak.

@@ -2,80 +2,104 @@
 
 use std::time::Instant;
 
+use peer_base::diag::node_id::NodeId;
 use peer_base::diag::reason::Reason;
+use peer_base::diag::stacks::NodeStacks;
 use peer_base::util::interrupt;
 use peer_base::util::timeouts::BACKTRACE_TIMEOUT;
-use peer_inspect as stacks;
+use peer_inspect::{RemoteFunctionPaths, Stacks};
+use peer_node::protocol::wire::message::BootSpec;
 
+use crate::options::ReadyCondition;
 use crate::options::peer_kind::{Dialect, PeerKind};
-use crate::options::{Exec, ReadyCondition};
 use crate::state::address;
 use crate::state::incarnation::Incarnation;
 use crate::verdicts::ending::{ExitCause, KILLED_BY_SIGKILL, ProcessEnding};
 
 const SEGFAULT: Reason = Reason::Killed(rustix::process::Signal::SEGV.as_raw());
 const OUT_OF_MEMORY_HINT: &str = "memory ran out, so the kernel probably killed it";
-const CONNECTION_CLOSED_HINT: &str = "the process kept running; if the server makes the `exec` system call or \
-                      closes descriptors that it did not open, start it with the option `program`";
-const NO_CRASH_HANDLER_HINT: &str = "no crash handler ran, which can happen after a stack overflow in a C \
-                         library's thread; run with PEER_TRACE=1 to see the source line of the \
-                         crash";
+const CONNECTION_CLOSED_HINT: &str = "the process kept running; if the server makes the `exec` \
+    system call or closes descriptors that it did not open, start it with the option `program`";
+const NO_CRASH_HANDLER_HINT: &str = "no crash handler ran, which can happen after a stack overflow \
+    in a C library's thread; run with PEER_TRACE=1 to see the source line of the crash";
+
+/// Whether a node has a signal handler that announces its crashes to the origin.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum CrashHandler {
+    Installed,
+    Absent,
+}
+
+impl CrashHandler {
+    pub(super) fn from_spec(spec: &BootSpec) -> Self {
+        if spec.announces_crashes {
+            Self::Installed
+        } else {
+            Self::Absent
+        }
+    }
+}
 
 /// Determines why a peer has exited, and stores the result in `peer.crash_site`. Call this once the
-/// peer is gone. `is_watched` is true if the peer has a crash handler that reports crashes to the
-/// origin.
-pub(crate) async fn diagnose_exit(peer: &Incarnation, ending: &ProcessEnding, is_watched: bool) {
-    let (site, kind, exit) = (&peer.crash_site, peer.identity.kind, &ending.exit);
+/// peer is gone.
+pub(super) async fn diagnose_exit(
+    peer: &Incarnation,
+    ending: &ProcessEnding,
+    crash_handler: CrashHandler,
+) {
+    let site = &peer.crash_site;
     note_readiness_probe(peer);
     site.wait_until_resolved(BACKTRACE_TIMEOUT).await;
+
     // The exit status of a command-line tool is a normal result, so do not spend time reading debug
     // information for it.
-    let is_result = kind == PeerKind::Tool && exit.is_own_status();
-    let is_overdue = ending
-        .requests
-        .stop
-        .as_ref()
-        .is_some_and(|stop| stop.exceeded_limit.is_some());
+    let is_result = peer.identity.is_tool() && ending.exit.is_own_status();
+    let is_overdue = ending.exceeded_stop_limit().is_some();
     if site.is_known() || is_result || is_overdue || ending.cause() == ExitCause::Requested {
         return;
     }
-    let has_launcher = peer
-        .identity
-        .options
-        .exec
-        .as_ref()
-        .and_then(Exec::launcher)
-        .is_some();
-    match (peer.process.crash_report(exit).await, exit, kind) {
-        (Some(report), ..) => site.set_report(report),
-        (_, &KILLED_BY_SIGKILL, _) if peer.process.ran_out_of_memory() => {
-            site.set_explanation(OUT_OF_MEMORY_HINT)
+
+    if let Some(report) = peer.process.crash_report(&ending.exit).await {
+        site.set_report(report);
+    } else if let Some(hint) = exit_hint(peer, &ending.exit, crash_handler) {
+        site.set_explanation(hint);
+    }
+}
+
+/// Returns the probable reason for an exit that has no crash report.
+fn exit_hint(
+    peer: &Incarnation,
+    exit: &Reason,
+    crash_handler: CrashHandler,
+) -> Option<&'static str> {
+    let kind = peer.identity.kind;
+    let has_silent_handler =
+        crash_handler == CrashHandler::Installed && !peer.crash_site.was_announced();
+
+    match *exit {
+        KILLED_BY_SIGKILL if peer.process.ran_out_of_memory() => Some(OUT_OF_MEMORY_HINT),
+        Reason::ConnectionClosed
+            if kind == PeerKind::Server && peer.identity.launcher().is_none() =>
+        {
+            Some(CONNECTION_CLOSED_HINT)
         }
-        (_, Reason::ConnectionClosed, PeerKind::Server) if !has_launcher => {
-            site.set_explanation(CONNECTION_CLOSED_HINT)
-        }
-        (_, &SEGFAULT, PeerKind::Node) if is_watched && !site.was_announced() => {
-            site.set_explanation(NO_CRASH_HANDLER_HINT)
-        }
-        _ => {}
+        SEGFAULT if kind == PeerKind::Node && has_silent_handler => Some(NO_CRASH_HANDLER_HINT),
+        _ => None,
     }
 }
 
 /// Notes the empty connection of the readiness probe, if the server's first error may be its
 /// reaction to that.
 fn note_readiness_probe(peer: &Incarnation) {
-    let probe = match peer
-        .identity
-        .options
-        .given
-        .ready
-        .as_ref()
-        .map(|ready| &ready.0)
-    {
-        Some(ReadyCondition::Tcp(_)) => "Ready::Tcp",
-        Some(ReadyCondition::Unix(_)) => "Ready::Unix",
+    let Some(ready) = &peer.identity.options.given.ready else {
+        return;
+    };
+    let probe = match ready.0 {
+        ReadyCondition::Tcp(_) => "Ready::Tcp",
+        ReadyCondition::Unix(_) => "Ready::Unix",
         _ => return,
     };
+
     if peer.lifecycle.ready_at.get().is_some()
         && peer.console.announcements.lock().has_survived_first_error()
     {
@@ -94,9 +118,10 @@ pub(super) async fn record_hung_boot(peer: &Incarnation) {
     if !peer.process.is_traced() {
         return;
     }
+
     let pid = peer.process.pid;
-    let place = tokio::task::spawn_blocking(move || stacks::place_of_main(pid));
-    if let Some(Ok(Some(place))) = interrupt::within(BACKTRACE_TIMEOUT, place).await {
+    let lookup = tokio::task::spawn_blocking(move || peer_inspect::place_of_main(pid));
+    if let Some(Ok(Some(place))) = interrupt::within(BACKTRACE_TIMEOUT, lookup).await {
         peer.crash_site
             .set_explanation(&format!("its main thread was {place}"));
     }
@@ -106,30 +131,36 @@ pub(super) async fn record_hung_boot(peer: &Incarnation) {
 /// it is killed.
 pub(super) async fn record_hung_stop(peer: &Incarnation) {
     let is_rust = peer.identity.kind.dialect() == Some(Dialect::Rust) || peer.process.is_traced();
-    let Some(pid) = address::local_pid(peer).filter(|_| stacks::CAN_INSPECT && is_rust) else {
+    if !peer_inspect::CAN_INSPECT || !is_rust {
+        return;
+    }
+    let Some(pid) = address::local_pid(peer) else {
         return;
     };
-    let nodes = vec![(peer.identity.id(), Some(pid))];
-    let look = async {
+
+    let id = peer.identity.id();
+    let inspection = async {
         // The time for the stop is over. Reading the tasks takes time, in which a running process
         // could still finish and so change the verdict.
         peer.process.pause().await.ok()?;
-        let sampled = move || {
-            let all = stacks::Stacks::of(nodes, |_| None);
-            all.inspect(
-                None,
-                Instant::now(),
-                true,
-                &stacks::RemoteFunctionPaths {
-                    remote: Vec::new(),
-                    in_flight: Vec::new(),
-                },
-            );
-            all.nodes().pop()
-        };
-        tokio::task::spawn_blocking(sampled).await.ok()?
+        let task = tokio::task::spawn_blocking(move || read_stacks(id, pid));
+        task.await.ok()?
     };
-    if let Some(Some(node)) = interrupt::within(BACKTRACE_TIMEOUT, look).await {
-        peer.crash_site.hung_stacks.get_or_init(|| node);
+    if let Some(Some(stacks)) = interrupt::within(BACKTRACE_TIMEOUT, inspection).await {
+        peer.crash_site.hung_stacks.get_or_init(|| stacks);
     }
+}
+
+/// Samples the threads of the process, and reads its tasks. This blocks the calling thread.
+fn read_stacks(id: NodeId, pid: u32) -> Option<NodeStacks> {
+    let stacks = Stacks::of(vec![(id, Some(pid))], |_| None);
+
+    let has_short_budget = true;
+    let no_functions = RemoteFunctionPaths {
+        remote: Vec::new(),
+        in_flight: Vec::new(),
+    };
+    stacks.inspect(None, Instant::now(), has_short_budget, &no_functions);
+
+    stacks.nodes().pop()
 }

@@ -16,25 +16,28 @@ const KNOWN_STOP_STATUSES: [(&str, i32); 1] = [("nats-server", 1)];
 
 /// Returns the exits of a healthy process after a stop, besides status 0 and SIGTERM.
 pub(super) fn usual_exits(identity: &PeerIdentity) -> Vec<Reason> {
-    let runs = |program| {
-        identity
+    let mut exits = Vec::new();
+
+    for (program, status) in KNOWN_STOP_STATUSES {
+        let runs_program = identity
             .command_line
             .iter()
-            .any(|word| names_program(&word.to_string_lossy(), program))
-    };
-    let habits = KNOWN_STOP_STATUSES
-        .into_iter()
-        .filter(|(program, _)| runs(*program))
-        .map(|(_, status)| Reason::Exited(status));
-    let of_shutdown = match identity.options.given.shutdown {
-        Shutdown::Signal(signal, _) => Some(exits_for_signal(signal)),
+            .any(|word| names_program(&word.to_string_lossy(), program));
+        if runs_program {
+            exits.push(Reason::Exited(status));
+        }
+    }
+
+    match identity.options.given.shutdown {
+        Shutdown::Signal(signal, _) => exits.extend(exits_for_signal(signal)),
         // A node that loses its origin exits with status 1, or kills its whole process group.
         Shutdown::Close if identity.kind.dialect().is_some() => {
-            Some([Reason::Exited(1), KILLED_BY_SIGKILL])
+            exits.extend([Reason::Exited(1), KILLED_BY_SIGKILL])
         }
-        _ => None,
-    };
-    habits.chain(of_shutdown.into_iter().flatten()).collect()
+        _ => {}
+    }
+
+    exits
 }
 
 /// Whether this part of a command line is the path of `program`, or a script that has this path as
@@ -44,38 +47,42 @@ fn names_program(text: &str, program: &str) -> bool {
         .any(|word| !word.starts_with('-') && word.rsplit('/').next() == Some(program))
 }
 
-/// Asks the process to stop for the reason `why`. Returns whether the request could be sent.
-pub(crate) async fn send_stop_request(peer: &Incarnation, why: &Reason) -> bool {
+/// Asks the process to stop for `reason`. Returns whether the request could be sent.
+pub(crate) async fn send_stop_request(peer: &Incarnation, reason: &Reason) -> bool {
     // Resume the node first, because a paused node cannot act on the request.
     peer.resume_if_paused().await;
     node_queries::fetch_pending_backtraces(peer).await;
-    // An ending scope has done this for all its peers, before it stopped the first one.
-    if *why != Reason::ScopeEnded {
+
+    // Let the process finish its work, so that the stop hides no error. An ending scope has
+    // already waited for all its peers, before it stopped the first one.
+    if *reason != Reason::ScopeEnded {
         exit_detection::wait_for_detached_calls(&[peer]).await;
         exit_detection::wait_until_idle(&[peer]).await;
         peer.activities.add_stop();
     }
+
     peer.record_end_request();
-    let by_signal = |signal: Signal| {
-        peer.console.note(&format!("sent {signal} to stop it"));
-        peer.process.signal(peer.identity.os_pid(), signal.number());
-        true
-    };
-    match (
-        peer.identity.options.given.shutdown,
-        peer.identity.kind.dialect(),
-    ) {
-        (Shutdown::Close, _) => {
-            peer.link.outbox.close();
-            true
+    let outbox = &peer.link.outbox;
+    let is_node = peer.identity.kind.dialect().is_some();
+    match peer.identity.options.given.shutdown {
+        Shutdown::Halt | Shutdown::HaltWithin(_) if is_node => {
+            return outbox.send(&message::to_frame(&ToPeer::Halt));
         }
-        (Shutdown::Signal(signal, _), _) => by_signal(signal),
-        (_, None) => by_signal(Signal::Term),
-        (Shutdown::Halt | Shutdown::HaltWithin(_), _) => {
-            peer.link.outbox.send(&message::to_frame(&ToPeer::Halt))
+        Shutdown::Graceful(_) if is_node => {
+            return outbox.send(&message::to_frame(&ToPeer::Shutdown));
         }
-        (Shutdown::Graceful(_), _) => peer.link.outbox.send(&message::to_frame(&ToPeer::Shutdown)),
+        Shutdown::Halt | Shutdown::HaltWithin(_) | Shutdown::Graceful(_) => {
+            send_stop_signal(peer, Signal::Term)
+        }
+        Shutdown::Signal(signal, _) => send_stop_signal(peer, signal),
+        Shutdown::Close => outbox.close(),
     }
+    true
+}
+
+fn send_stop_signal(peer: &Incarnation, signal: Signal) {
+    peer.console.note(&format!("sent {signal} to stop it"));
+    peer.process.signal(peer.identity.os_pid(), signal.number());
 }
 
 /// Reports that a stop had to be escalated to SIGKILL.
@@ -105,6 +112,7 @@ mod tests {
             .map(is_nats),
             [true; 3]
         );
+
         let others = [
             "--nats-server-url=x",
             "/src/nats-server/target/client",

@@ -6,10 +6,10 @@ use crate::verdicts::ending::{ExitCause, KILLED_BY_SIGKILL as SIGKILL};
 
 const GRACE: Duration = Duration::from_secs(7);
 const ABORTED: Reason = Reason::Killed(6);
-const WAITED: LifecycleEvent = LifecycleEvent::Waited {
+const WAITED: LifecycleEvent = LifecycleEvent::Waited(ProcessSigns {
     is_suspended: false,
     is_ending: false,
-};
+});
 const HEALTHY: LifecycleEvent = LifecycleEvent::Examined(Condition::Healthy);
 const EXAMINE: LifecycleAction = LifecycleAction::Examine(CheckDepth::Thorough);
 const KILL: [LifecycleAction; 2] = [
@@ -115,6 +115,7 @@ fn a_crash_handler_that_does_not_end_is_reported_with_its_signal() {
     for request in ENDING_REQUESTS {
         let mut machine = running();
         machine.handle(LifecycleEvent::Requested(request));
+
         let actions = machine.handle(LifecycleEvent::Examined(Condition::InCrashHandler(6)));
         assert_eq!(
             (&actions[0], &actions[1..]),
@@ -174,6 +175,7 @@ fn a_stop_that_takes_too_long_escalates() {
             machine.handle(WAITED),
             [LifecycleAction::Wait(GRACE - FIRST_CHECK_DELAY)]
         );
+
         assert_eq!(machine.handle(WAITED), [EXAMINE]);
         assert_eq!(
             machine.handle(HEALTHY)[..2],
@@ -182,6 +184,7 @@ fn a_stop_that_takes_too_long_escalates() {
                 LifecycleAction::Kill
             ]
         );
+
         let ending = machine.end(SIGKILL);
         assert_eq!((ending.reason(), ending.cause()), (&why, cause));
     }
@@ -198,14 +201,17 @@ fn an_escalation_does_not_hide_a_trap() {
 
 #[test]
 fn only_the_last_stop_gives_up_on_a_suspended_process() {
-    let suspended = || LifecycleEvent::Waited {
-        is_suspended: true,
-        is_ending: false,
+    let suspended = || {
+        LifecycleEvent::Waited(ProcessSigns {
+            is_suspended: true,
+            is_ending: false,
+        })
     };
     assert_eq!(
         StateMachine::stopping(Reason::Stopped).handle(suspended()),
         [LifecycleAction::Wait(GRACE - FIRST_CHECK_DELAY)]
     );
+
     let mut machine = StateMachine::stopping(Reason::ScopeEnded);
     machine.handle(suspended());
     assert_eq!(
@@ -255,14 +261,40 @@ fn a_process_that_outlives_its_connection_is_killed() {
     let mut machine = running();
     machine.handle(LifecycleEvent::LinkLost);
     assert_eq!(
-        machine.handle(LifecycleEvent::Waited {
+        machine.handle(LifecycleEvent::Waited(ProcessSigns {
             is_suspended: false,
             is_ending: true
-        }),
+        })),
         [LifecycleAction::Wait(SIGKILL_TIMEOUT)]
     );
     assert_eq!(machine.handle(WAITED), KILL);
     assert_eq!(machine.end(SIGKILL).exit, Reason::ConnectionClosed);
+}
+
+/// Returns a stop request, and a random choice of other events from outside the machine.
+fn random_script(random: &mut Xoshiro256PlusPlus) -> Vec<LifecycleEvent> {
+    let mut script = Vec::new();
+
+    for event in [
+        LifecycleEvent::Booted,
+        LifecycleEvent::LinkLost,
+        LifecycleEvent::Failed(Reason::Silent),
+        LifecycleEvent::Requested(LifecycleRequest::Confirm),
+    ] {
+        if random.random_bool(0.3) {
+            script.push(event);
+        }
+    }
+
+    let mut requests = vec![
+        LifecycleRequest::Kill,
+        LifecycleRequest::Signal(Signal::Int),
+    ];
+    requests.truncate(random.random_range(0..3));
+    requests.push(LifecycleRequest::Stop(Reason::Stopped));
+    script.extend(requests.into_iter().map(LifecycleEvent::Requested));
+
+    script
 }
 
 /// The simulated process never exits and ignores all requests, so only the machine's timeouts can
@@ -272,29 +304,12 @@ fn every_life_that_is_asked_to_end_ends_exactly_once() {
     for seed in 0..2_000 {
         let mut random = Xoshiro256PlusPlus::seed_from_u64(seed);
         let mut machine = booting(random.random_range(0..3));
-        let others = [
-            LifecycleEvent::Booted,
-            LifecycleEvent::LinkLost,
-            LifecycleEvent::Failed(Reason::Silent),
-            LifecycleEvent::Requested(LifecycleRequest::Confirm),
-        ];
-        let mut script: Vec<_> = others
-            .into_iter()
-            .filter(|_| random.random_bool(0.3))
-            .collect();
-        script.extend(
-            [
-                LifecycleRequest::Kill,
-                LifecycleRequest::Signal(Signal::Int),
-            ]
-            .map(LifecycleEvent::Requested)
-            .into_iter()
-            .take(random.random_range(0..3)),
-        );
-        script.push(LifecycleEvent::Requested(LifecycleRequest::Stop(
-            Reason::Stopped,
-        )));
-        let (mut examination, mut wait, mut ends) = (None, None, 0);
+        let mut script = random_script(&mut random);
+
+        // The results of the machine's actions, which arrive in a random order with the script.
+        let mut examination = None;
+        let mut wait = None;
+        let mut ends = 0;
         while !script.is_empty() || examination.is_some() || wait.is_some() {
             let event = match random.random_range(0..3) {
                 0 if !script.is_empty() => {
@@ -303,7 +318,11 @@ fn every_life_that_is_asked_to_end_ends_exactly_once() {
                 1 => examination.take(),
                 _ => wait.take(),
             };
-            for action in event.map(|event| machine.handle(event)).unwrap_or_default() {
+            let Some(event) = event else {
+                continue;
+            };
+
+            for action in machine.handle(event) {
                 match action {
                     LifecycleAction::Examine(_) => {
                         assert!(examination.replace(HEALTHY).is_none(), "seed {seed}")
@@ -317,6 +336,7 @@ fn every_life_that_is_asked_to_end_ends_exactly_once() {
                 }
             }
         }
+
         assert_eq!(ends, 1, "seed {seed}");
     }
 }

@@ -1,6 +1,7 @@
 //! A property of the state machine and the verdict together: an abnormal end is silent only if the
 //! test asked for it or read it.
 
+use libc::{SIGINT, SIGKILL, SIGTERM};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{RngExt, SeedableRng};
@@ -16,6 +17,32 @@ use crate::verdicts::warning::IncidentPolicy;
 
 const STATUSES: [i32; 7] = [0, 1, 3, 101, 130, 139, 143];
 const SIGNALS: [i32; 8] = [1, 2, 4, 6, 9, 11, 13, 15];
+const STOP_REASONS: [Reason; 2] = [Reason::Stopped, Reason::ScopeEnded];
+const SENT_SIGNALS: [Signal; 3] = [Signal::Hup, Signal::Int, Signal::Term];
+const UNHEALTHY_CONDITIONS: [Condition; 4] = [
+    Condition::Suspect,
+    Condition::Unknown,
+    Condition::Ending,
+    Condition::InCrashHandler(11),
+];
+const LINKAGES: [ScopeLinkage; 5] = [
+    ScopeLinkage::Starting,
+    ScopeLinkage::Unlinked,
+    ScopeLinkage::Tolerant,
+    ScopeLinkage::Linked,
+    ScopeLinkage::Fatal,
+];
+const CRASH_POLICIES: [Crashes; 4] = [
+    Crashes::Fail,
+    Crashes::Fail,
+    Crashes::Report,
+    Crashes::Ignore,
+];
+const CONTEXTS: [VerdictContext; 3] = [
+    VerdictContext::Test,
+    VerdictContext::Nemesis,
+    VerdictContext::Recovery,
+];
 
 /// What the machine has done to the process before it ended. This does not use the machine's own
 /// record.
@@ -30,182 +57,176 @@ struct PerformedActions {
 
 impl PerformedActions {
     fn explains(&self, exit: &Reason) -> bool {
-        let by = |signal| {
-            self.signals.contains(&signal)
-                || signal == 15 && (self.has_asked_to_stop || self.has_killed)
-        };
+        let was_told_to_end = self.may_have_sent(SIGINT) || self.may_have_sent(SIGTERM);
         match *exit {
-            Reason::Exited(0) => self.wanted_stop || by(2) || by(15),
-            Reason::ConnectionClosed => by(2) || by(15),
-            Reason::Killed(9) if self.has_killed => true,
-            Reason::Killed(signal) => by(signal),
-            Reason::Exited(status) => by(status - 128),
+            Reason::Exited(0) => self.wanted_stop || was_told_to_end,
+            Reason::ConnectionClosed => was_told_to_end,
+            Reason::Killed(SIGKILL) if self.has_killed => true,
+            Reason::Killed(signal) => self.may_have_sent(signal),
+            // A shell reports a death by a signal as 128 plus the signal's number.
+            Reason::Exited(status) => self.may_have_sent(status - 128),
             _ => false,
         }
     }
+
+    fn may_have_sent(&self, signal: i32) -> bool {
+        let has_requested_end = self.has_asked_to_stop || self.has_killed;
+        self.signals.contains(&signal) || (signal == SIGTERM && has_requested_end)
+    }
+}
+
+fn choose<T: Clone>(random: &mut Xoshiro256PlusPlus, values: &[T]) -> T {
+    values.choose(random).unwrap().clone()
+}
+
+fn random_event(random: &mut Xoshiro256PlusPlus) -> LifecycleEvent {
+    match random.random_range(0..16) {
+        0 => LifecycleEvent::Booted,
+        1 => LifecycleEvent::Requested(LifecycleRequest::Kill),
+        2 | 3 => LifecycleEvent::Requested(LifecycleRequest::Stop(choose(random, &STOP_REASONS))),
+        4 => LifecycleEvent::Requested(LifecycleRequest::Signal(choose(random, &SENT_SIGNALS))),
+        5 => LifecycleEvent::StopSent(random.random_bool(0.9)),
+        6 => LifecycleEvent::Waited(ProcessSigns {
+            is_suspended: random.random(),
+            is_ending: random.random(),
+        }),
+        7 if random.random_bool(0.3) => LifecycleEvent::LinkLost,
+        8 => LifecycleEvent::Examined(choose(random, &UNHEALTHY_CONDITIONS)),
+        9 => LifecycleEvent::Exited(Reason::Exited(choose(random, &STATUSES))),
+        10 => LifecycleEvent::Exited(Reason::Killed(choose(random, &SIGNALS))),
+        _ => LifecycleEvent::Examined(Condition::Healthy),
+    }
+}
+
+fn random_observations(random: &mut Xoshiro256PlusPlus) -> Vec<Observation> {
+    let mut observed = vec![
+        Observation::Reason,
+        Observation::State,
+        Observation::ExitStatus,
+        Observation::Output,
+        Observation::Error,
+        Observation::EndAttempt,
+    ];
+    observed.retain(|_| random.random_bool(0.2));
+    observed.shuffle(random);
+    observed
 }
 
 /// Feeds random events to a machine, until the process exits.
 fn run_random_lifecycle(random: &mut Xoshiro256PlusPlus) -> (ProcessEnding, PerformedActions) {
-    let (grace, exit_after_link, usual_stops) = Default::default();
-    let (boot_reports, is_graceful, unknown_end) = (
-        random.random_range(0..2),
-        random.random(),
-        ending::KILLED_BY_SIGKILL,
-    );
-    let rules = LifecycleConfig {
-        boot_reports,
-        grace_period: grace,
-        is_graceful,
+    let mut machine = StateMachine::new(LifecycleConfig {
+        boot_reports: random.random_range(0..2),
+        grace_period: Duration::ZERO,
+        is_graceful: random.random(),
         has_shutdown: true,
-        usual_stop_exits: usual_stops,
-        exit_after_disconnect: exit_after_link,
+        usual_stop_exits: Vec::new(),
+        exit_after_disconnect: Duration::ZERO,
         is_exit_slow: false,
-        fallback_exit: unknown_end,
-    };
-    let (mut machine, mut done) = (StateMachine::new(rules), PerformedActions::default());
+        fallback_exit: ending::KILLED_BY_SIGKILL,
+    });
+
+    let mut performed = PerformedActions::default();
     loop {
-        let conditions = [
-            Condition::Suspect,
-            Condition::Unknown,
-            Condition::Ending,
-            Condition::InCrashHandler(11),
-        ];
-        let event = match random.random_range(0..16) {
-            0 => LifecycleEvent::Booted,
-            1 => LifecycleEvent::Requested(LifecycleRequest::Kill),
-            2 | 3 => LifecycleEvent::Requested(LifecycleRequest::Stop(
-                [Reason::Stopped, Reason::ScopeEnded]
-                    .choose(random)
-                    .unwrap()
-                    .clone(),
-            )),
-            4 => LifecycleEvent::Requested(LifecycleRequest::Signal(
-                *[Signal::Hup, Signal::Int, Signal::Term]
-                    .choose(random)
-                    .unwrap(),
-            )),
-            5 => LifecycleEvent::StopSent(random.random_bool(0.9)),
-            6 => LifecycleEvent::Waited {
-                is_suspended: random.random(),
-                is_ending: random.random(),
-            },
-            7 if random.random_bool(0.3) => LifecycleEvent::LinkLost,
-            8 => LifecycleEvent::Examined(*conditions.choose(random).unwrap()),
-            9 => LifecycleEvent::Exited(Reason::Exited(*STATUSES.choose(random).unwrap())),
-            10 => LifecycleEvent::Exited(Reason::Killed(*SIGNALS.choose(random).unwrap())),
-            _ => LifecycleEvent::Examined(Condition::Healthy),
-        };
-        done.wanted_stop |= matches!(event, LifecycleEvent::Requested(LifecycleRequest::Stop(_)));
+        let event = random_event(random);
+        if matches!(event, LifecycleEvent::Requested(LifecycleRequest::Stop(_))) {
+            performed.wanted_stop = true;
+        }
+
         // A kill that follows from one of these events is the origin's reaction to a crash, and no
         // request.
         let is_reaction = matches!(
             event,
             LifecycleEvent::Examined(Condition::Ending | Condition::InCrashHandler(_))
-                | LifecycleEvent::Waited { .. }
+                | LifecycleEvent::Waited(_)
         );
         for action in machine.handle(event) {
             match action {
-                LifecycleAction::Signal(signal) => done.signals.push(signal.number()),
-                LifecycleAction::AskToStop(_) => done.has_asked_to_stop = true,
-                LifecycleAction::Kill => done.has_killed |= !is_reaction,
-                LifecycleAction::End { ending, .. } => return (ending, done),
+                LifecycleAction::Signal(signal) => performed.signals.push(signal.number()),
+                LifecycleAction::AskToStop(_) => performed.has_asked_to_stop = true,
+                LifecycleAction::Kill if !is_reaction => performed.has_killed = true,
+                LifecycleAction::End { ending, .. } => return (ending, performed),
                 _ => {}
             }
         }
     }
 }
 
+/// Whether the process has simply finished, at a time when that is normal.
+fn is_normal_end(facts: ExitFacts<'_>) -> bool {
+    facts.ending.exit == Reason::Exited(0) && (facts.peer.is_tool || facts.follows_scope_end)
+}
+
+/// Whether a request of the test has caused the end, or a fault has allowed it.
+fn was_requested(ending: &ProcessEnding, performed: &PerformedActions) -> bool {
+    let exit = &ending.exit;
+    let preceded_requests = ending.is_announced && *exit != Reason::Exited(0);
+    let is_allowed = ending.requests.is_exit_allowed && !exit.shows_crash_signal();
+    (performed.explains(exit) && !preceded_requests) || is_allowed
+}
+
+/// Whether the test has learned how the process ended.
+fn was_read(facts: ExitFacts<'_>) -> bool {
+    let exit = &facts.ending.exit;
+    let has_observed = |observation| facts.observed.contains(&observation);
+    let has_read_reason = has_observed(Observation::Reason) || has_observed(Observation::State);
+    let is_failed_start = facts.peer.linkage == ScopeLinkage::Starting;
+
+    has_observed(Observation::ExitStatus)
+        || (has_read_reason && facts.ending.reason() == exit)
+        || (is_failed_start && !matches!(exit, Reason::Killed(_)))
+}
+
 #[test]
 fn an_abnormal_end_is_silent_only_if_the_test_asked_for_it_or_read_it() {
-    use Observation::{EndAttempt, Error, ExitStatus, Output, State};
+    // How many cases were silent, warned and failed.
     let mut counts = [0; 3];
     for seed in 0..30_000 {
         let random = &mut Xoshiro256PlusPlus::seed_from_u64(seed);
-        let (mut ending, done) = run_random_lifecycle(random);
-        (ending.is_announced, ending.requests.is_exit_allowed) =
-            (random.random_bool(0.1), random.random_bool(0.1));
-        ending
-            .requests
-            .stop
-            .iter_mut()
-            .for_each(|stop| stop.has_halted = random.random());
-        let mut observed = vec![
-            Observation::Reason,
-            State,
-            ExitStatus,
-            Output,
-            Error,
-            EndAttempt,
-        ];
-        observed.retain(|_| random.random_bool(0.2));
-        observed.shuffle(random);
-        let bond = *[
-            ScopeLinkage::Starting,
-            ScopeLinkage::Unlinked,
-            ScopeLinkage::Tolerant,
-            ScopeLinkage::Linked,
-            ScopeLinkage::Fatal,
-        ]
-        .choose(random)
-        .unwrap();
-        let crashes = *[
-            Crashes::Fail,
-            Crashes::Fail,
-            Crashes::Report,
-            Crashes::Ignore,
-        ]
-        .choose(random)
-        .unwrap();
+        let (mut ending, performed) = run_random_lifecycle(random);
+        ending.is_announced = random.random_bool(0.1);
+        ending.requests.is_exit_allowed = random.random_bool(0.1);
+        if let Some(stop) = &mut ending.requests.stop {
+            stop.has_halted = random.random();
+        }
+
+        let observed = random_observations(random);
+        let linkage = choose(random, &LINKAGES);
+        let crashes = choose(random, &CRASH_POLICIES);
         let peer = PeerVerdictOptions {
-            linkage: bond,
+            linkage,
             is_tool: random.random(),
             crashes: None,
         };
-        let end = ExitFacts {
+        let facts = ExitFacts {
             ending: &ending,
             peer,
             follows_scope_end: random.random(),
             follows_teardown: false,
             observed: &observed,
         };
-        let context = *[
-            VerdictContext::Test,
-            VerdictContext::Nemesis,
-            VerdictContext::Recovery,
-        ]
-        .choose(random)
-        .unwrap();
+        let context = choose(random, &CONTEXTS);
         let verdict = |is_strict| {
-            judge(
-                IncidentFacts::Exit(end),
-                context,
-                IncidentPolicy {
-                    crashes,
-                    is_strict,
-                    ..IncidentPolicy::default()
-                },
-            )
+            let policy = IncidentPolicy {
+                crashes,
+                is_strict,
+                ..IncidentPolicy::default()
+            };
+            judge(IncidentFacts::Exit(facts), context, policy)
         };
 
-        let (exit, has) = (&ending.exit, |observation| observed.contains(&observation));
-        let is_normal = *exit == Reason::Exited(0) && (peer.is_tool || end.follows_scope_end);
-        let is_asked = done.explains(exit) && (!ending.is_announced || *exit == Reason::Exited(0))
-            || ending.requests.is_exit_allowed && !exit.shows_crash_signal()
-            || crashes == Crashes::Ignore;
-        let is_read = has(ExitStatus)
-            || (has(Observation::Reason) || has(State)) && ending.reason() == exit
-            || bond == ScopeLinkage::Starting && !matches!(exit, Reason::Killed(_));
-        let case = || format!("seed {seed}: {end:?}, {context:?}, {crashes:?}, {done:?}");
+        let is_normal = is_normal_end(facts);
+        let is_asked = was_requested(&ending, &performed) || crashes == Crashes::Ignore;
+        let is_read = was_read(facts);
+        let case = || format!("seed {seed}: {facts:?}, {context:?}, {crashes:?}, {performed:?}");
         match verdict(false) {
             IncidentJudgement::Expected => {
                 assert!(is_normal || is_asked || is_read, "{}", case());
                 counts[0] += 1;
             }
-            IncidentJudgement::Warns(concern) => {
+            IncidentJudgement::Warns(reason) => {
                 assert_eq!(
                     verdict(true),
-                    IncidentJudgement::Fails(Some(concern)),
+                    IncidentJudgement::Fails(Some(reason)),
                     "{}",
                     case()
                 );
@@ -213,19 +234,21 @@ fn an_abnormal_end_is_silent_only_if_the_test_asked_for_it_or_read_it() {
             }
             IncidentJudgement::Fails(_) => counts[2] += 1,
         }
+
         let has_halted = ending
             .requests
             .stop
             .as_ref()
             .is_some_and(|stop| stop.has_halted);
-        if exit.is_trap()
+        if ending.exit.is_trap()
             && !has_halted
-            && bond == ScopeLinkage::Linked
+            && linkage == ScopeLinkage::Linked
             && crashes == Crashes::Fail
             && observed.is_empty()
         {
             assert_eq!(verdict(false), IncidentJudgement::Fails(None), "{}", case());
         }
     }
+
     assert!(counts.iter().all(|count| *count > 2_000), "{counts:?}");
 }

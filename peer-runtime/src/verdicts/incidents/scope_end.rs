@@ -1,4 +1,10 @@
 //! The steps of a scope's end, which change how later incidents are judged.
+//!
+//! Three steps can make a healthy peer fail: the guards of a returning test drop their servers,
+//! the scope fails the waits at its barriers, and the scope stops its peers. This module records
+//! when each step happened, and says whether it may have caused an incident.
+//!
+//! Peers that outlive their test are handed over to the executable, whose policy then judges them.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -21,20 +27,31 @@ pub(super) struct ScopeEndSteps {
     pub(super) handover: Option<OwnerHandover>,
     /// When the stop at the exit of the executable began.
     pub(super) last_stop_at: Option<Instant>,
-    /// Each time that the scope began to stop peers, with the names of the peers whose exits that
-    /// stop cannot explain: those that were already exiting, and those that were not stopped.
-    pub(super) stops: Vec<(Instant, Vec<Arc<str>>)>,
+    stops: Vec<ScopeStop>,
     /// When the code of the test first returned.
-    pub(super) returned_at: Option<Instant>,
+    returned_at: Option<Instant>,
     /// Whether the peers are those of a group or of the executable, which outlive the code that has
     /// started them.
     pub(super) is_open_to_tests: bool,
-    /// The latest drops of servers.
+    /// The latest drops of servers, newest first.
     drops: VecDeque<ServerDrop>,
-    /// The drops that turned out to begin a teardown, each with the end of that teardown.
-    pub(super) teardowns: Vec<(ServerDrop, Instant)>,
+    teardowns: Vec<Teardown>,
     /// The first wait of each node that the end of the scope has failed.
     broken_waits: HashMap<String, BrokenWait>,
+}
+
+/// One occasion on which the scope began to stop peers.
+struct ScopeStop {
+    began_at: Instant,
+    /// The peers whose exits this stop cannot explain: those that were already exiting, and those
+    /// that were not stopped.
+    exempt: Vec<Arc<str>>,
+}
+
+/// A series of drops that ended with the return of the test.
+struct Teardown {
+    first_drop: ServerDrop,
+    ended_at: Instant,
 }
 
 /// The end of the test or the group that owns the scope. It is chance which test starts a peer that
@@ -50,7 +67,7 @@ pub(crate) struct OwnerHandover {
 impl OwnerHandover {
     /// Whether what `node` did at `time` concerns the executable.
     pub(super) fn covers(&self, node: Option<&str>, time: Instant) -> bool {
-        time > self.at || self.shared.iter().any(|it| Some(&**it) == node)
+        time > self.at || node.is_some_and(|node| contains_name(&self.shared, node))
     }
 }
 
@@ -71,21 +88,50 @@ impl ScopeEndSteps {
                 at: Instant::now(),
                 unmatched_count: 0,
             });
-        wait.unmatched_count = if self.handover.is_none() {
-            wait.unmatched_count + 1
+
+        if self.handover.is_none() {
+            wait.unmatched_count += 1;
         } else {
-            0
-        };
+            // This wait is for another test, so the node has got past its earlier broken waits.
+            wait.unmatched_count = 0;
+        }
     }
 
     /// Records a printed report or a lost error of `node`. Returns whether it is the first event
     /// after a broken wait.
     pub(super) fn take_broken_wait(&mut self, node: &str) -> bool {
-        self.broken_waits
-            .get_mut(node)
-            .filter(|wait| wait.unmatched_count > 0)
-            .map(|wait| wait.unmatched_count -= 1)
-            .is_some()
+        match self.broken_waits.get_mut(node) {
+            Some(wait) if wait.unmatched_count > 0 => {
+                wait.unmatched_count -= 1;
+                true
+            }
+            _ => false,
+        }
+    }
+
+    pub(super) fn record_stop(&mut self, began_at: Instant, exempt: Vec<Arc<str>>) {
+        self.stops.push(ScopeStop { began_at, exempt });
+    }
+
+    pub(super) fn has_stopped_before(&self, time: Instant) -> bool {
+        self.stops.iter().any(|stop| stop.began_at < time)
+    }
+
+    /// If a teardown led up to the return, `first_drop` is the drop with which it began.
+    pub(super) fn record_test_return(&mut self, first_drop: Option<ServerDrop>) {
+        self.returned_at.get_or_insert_with(Instant::now);
+        if let Some(first_drop) = first_drop {
+            self.teardowns.push(Teardown {
+                first_drop,
+                ended_at: Instant::now(),
+            });
+        }
+    }
+
+    pub(super) fn exempt_from_teardown(&mut self, node: &Arc<str>) {
+        for teardown in &mut self.teardowns {
+            teardown.first_drop.exempt.push(Arc::clone(node));
+        }
     }
 
     pub(super) fn record_server_drop(&mut self, server: &ServerDrop) {
@@ -93,20 +139,39 @@ impl ScopeEndSteps {
         self.drops.truncate(MAX_RECENT_DROPS);
     }
 
-    pub(super) fn follows_teardown(&self, incident: &Incident, time: Instant) -> bool {
-        exit_of(incident, time).is_some_and(|(node, at)| self.is_in_teardown(node, at))
+    /// Whether `incident` is an exit that a teardown may have caused.
+    pub(super) fn follows_teardown(&self, incident: &Incident, recorded_at: Instant) -> bool {
+        exit_of(incident, recorded_at).is_some_and(|(node, time)| self.is_in_teardown(node, time))
     }
 
-    pub(super) fn is_in_teardown(&self, node: &str, at: Instant) -> bool {
-        self.teardowns_until(at)
-            .any(|teardown| teardown.may_explain(node, at))
+    pub(super) fn is_in_teardown(&self, node: &str, time: Instant) -> bool {
+        self.teardown_explaining(node, time).is_some()
     }
 
-    fn teardowns_until(&self, at: Instant) -> impl Iterator<Item = &ServerDrop> {
+    /// Returns the first drop of a teardown that may have caused what `node` did at `time`.
+    fn teardown_explaining(&self, node: &str, time: Instant) -> Option<&ServerDrop> {
         self.teardowns
             .iter()
-            .filter(move |(_, end)| at < *end + MAX_TEARDOWN_GAP)
-            .map(|(first, _)| first)
+            .filter(|teardown| time < teardown.ended_at + MAX_TEARDOWN_GAP)
+            .map(|teardown| &teardown.first_drop)
+            .find(|server| server.may_explain(node, time))
+    }
+
+    /// Returns a drop shortly before `time` that may have caused what `node` did then.
+    fn recent_drop_explaining(&self, node: &str, time: Instant) -> Option<&ServerDrop> {
+        self.drops
+            .iter()
+            .find(|server| time < server.at + MAX_TEARDOWN_GAP && server.may_explain(node, time))
+    }
+
+    /// Whether the test that owns the peers returned at about `time`.
+    fn is_near_test_return(&self, time: Instant) -> bool {
+        if self.is_open_to_tests {
+            return false;
+        }
+        self.returned_at.is_some_and(|returned_at| {
+            returned_at < time + TEST_RETURN_WINDOW && time < returned_at + MAX_TEARDOWN_GAP
+        })
     }
 
     /// Returns what the test dropped just before a peer exited with a status of its own.
@@ -114,45 +179,46 @@ impl ScopeEndSteps {
         let Incident::Exit(exit) = incident else {
             return None;
         };
-        let recent = self
-            .drops
-            .iter()
-            .filter(|server| exit.at < server.at + MAX_TEARDOWN_GAP);
-        let server = self
-            .teardowns_until(exit.at)
-            .chain(recent)
-            .find(|server| server.may_explain(&exit.node, exit.at));
-        let is_returning = !self.is_open_to_tests
-            && self.returned_at.is_some_and(|at| {
-                at < exit.at + TEST_RETURN_WINDOW && exit.at < at + MAX_TEARDOWN_GAP
-            });
-        match server {
-            _ if exit.ending.exit.is_trap() => None,
-            Some(server) => Some(PrecedingDrop::Server(Arc::clone(&server.node))),
-            None if exit.was_stopping() || !matches!(exit.ending.exit, Reason::Exited(_)) => None,
-            None => is_returning.then_some(PrecedingDrop::Variables),
+        if exit.ending.exit.is_trap() {
+            return None;
         }
+
+        let server = self
+            .teardown_explaining(&exit.node, exit.at)
+            .or_else(|| self.recent_drop_explaining(&exit.node, exit.at));
+        if let Some(server) = server {
+            return Some(PrecedingDrop::Server(Arc::clone(&server.node)));
+        }
+
+        let is_own_exit = !exit.was_stopping() && matches!(exit.ending.exit, Reason::Exited(_));
+        if is_own_exit && self.is_near_test_return(exit.at) {
+            return Some(PrecedingDrop::Variables);
+        }
+        None
     }
 
-    /// Whether the end of the scope may have caused `incident`, which was recorded at `time`.
-    pub(super) fn explains(&self, incident: &Incident, time: Instant) -> bool {
-        if let Some((node, at)) = exit_of(incident, time) {
-            return self.explains_exit(node, at);
+    /// Whether the end of the scope may have caused `incident`: an exit by stopping the peers, or
+    /// another incident by failing a wait at a barrier.
+    pub(super) fn explains(&self, incident: &Incident, recorded_at: Instant) -> bool {
+        if let Some((node, exited_at)) = exit_of(incident, recorded_at) {
+            return self.explains_exit(node, exited_at);
         }
+
         let Some(wait) = incident.node().and_then(|node| self.broken_waits.get(node)) else {
             return false;
         };
-        wait.at <= time
-            && self
-                .handover
-                .as_ref()
-                .is_none_or(|handover| time <= handover.at)
+        let precedes_handover = self
+            .handover
+            .as_ref()
+            .is_none_or(|handover| recorded_at <= handover.at);
+        wait.at <= recorded_at && precedes_handover
     }
 
-    pub(super) fn explains_exit(&self, node: &str, at: Instant) -> bool {
+    /// Whether the scope's stop of its peers may have caused the exit of `node`.
+    pub(super) fn explains_exit(&self, node: &str, exited_at: Instant) -> bool {
         self.stops
             .iter()
-            .any(|(since, others)| at > *since && !others.iter().any(|name| **name == *node))
+            .any(|stop| exited_at > stop.began_at && !contains_name(&stop.exempt, node))
     }
 
     /// Whether other tests may have been using `node` at `time`.
@@ -164,39 +230,51 @@ impl ScopeEndSteps {
                 .is_some_and(|handover| handover.covers(node, time))
     }
 
-    /// Returns the policy of whoever owns `node` at `time`. `own` is the policy of the scope.
+    /// Returns the policy of whoever owns `node` at `time`: the scope, or the executable.
     pub(super) fn owner_policy(
         &self,
         node: Option<&str>,
         time: Instant,
-        own: IncidentPolicy,
+        scope_policy: IncidentPolicy,
     ) -> IncidentPolicy {
-        match &self.handover {
-            Some(handover) if time > handover.at => {
-                let is_in_last_stop = self.last_stop_at.is_some_and(|since| time >= since);
-                let allowed = [Warning::Stop, Warning::Leak]
-                    .into_iter()
-                    .filter(|kind| is_in_last_stop && own.allows(*kind));
-                allowed.fold(handover.policy, |policy, kind| policy.allowing(&[kind]))
+        let Some(handover) = &self.handover else {
+            return scope_policy;
+        };
+
+        if time > handover.at {
+            // The last stop happens during no test, so the scope can allow its warnings.
+            let is_in_last_stop = self.last_stop_at.is_some_and(|since| time >= since);
+            let mut policy = handover.policy;
+            for kind in [Warning::Stop, Warning::Leak] {
+                if is_in_last_stop && scope_policy.allows(kind) {
+                    policy = policy.allowing(&[kind]);
+                }
             }
-            // The test is only one of the users of this peer.
-            Some(handover) if !self.is_open_to_tests && handover.covers(node, time) => {
-                handover.policy.merge(IncidentPolicy {
-                    is_strict: own.is_strict,
-                    forbids_leaks: own.forbids_leaks,
-                    ..IncidentPolicy::default()
-                })
-            }
-            _ => own,
+            return policy;
         }
+
+        if !self.is_open_to_tests && handover.covers(node, time) {
+            // The test is only one of the users of this peer, so its excuses do not apply here.
+            return handover.policy.merge(IncidentPolicy {
+                is_strict: scope_policy.is_strict,
+                forbids_leaks: scope_policy.forbids_leaks,
+                ..IncidentPolicy::default()
+            });
+        }
+
+        scope_policy
     }
 }
 
-/// The peer and the time of an exit that was recorded at `time`.
-fn exit_of(incident: &Incident, time: Instant) -> Option<(&str, Instant)> {
+fn contains_name(names: &[Arc<str>], node: &str) -> bool {
+    names.iter().any(|name| **name == *node)
+}
+
+/// Returns the peer and the time of the exit, or `None` if `incident` is no exit.
+fn exit_of(incident: &Incident, recorded_at: Instant) -> Option<(&str, Instant)> {
     match incident {
         Incident::Exit(exit) => Some((&exit.node, exit.at)),
-        Incident::NestedCrash { node, .. } => Some((node, time)),
+        Incident::NestedCrash { node, .. } => Some((node, recorded_at)),
         _ => None,
     }
 }

@@ -1,7 +1,7 @@
 use super::*;
 use crate::output::crashes::{CrashFatality, PrintedCrashKind, PrintedCrashReport};
 
-fn panic(incidents: &Incidents, line: usize) {
+fn add_panic(incidents: &Incidents, line: usize) {
     let location = Some(format!("src/kv.rs:{line}:1"));
     let report = PrintedCrashReport {
         kind: PrintedCrashKind::Panic,
@@ -9,13 +9,12 @@ fn panic(incidents: &Incidents, line: usize) {
         location,
         message: "no quorum".to_owned(),
     };
-    incidents.add(Incident::Printed(Arc::new(PrintedCrash::new(
-        "kv".into(),
-        None,
-        report,
-    ))));
+
+    let printed = PrintedCrash::new("kv".into(), None, report);
+    incidents.add(Incident::Printed(Arc::new(printed)));
 }
 
+/// Settles the incidents, and returns the line of each one that is not silent.
 fn lines(incidents: &Incidents) -> Vec<String> {
     incidents
         .settle(VerdictContext::Test, |_| false)
@@ -28,10 +27,11 @@ fn lines(incidents: &Incidents) -> Vec<String> {
 fn each_receipt_excuses_one_panic_in_either_order() {
     let incidents = Incidents::new(IncidentPolicy::default());
     incidents.record_panic_received("kv", "src/kv.rs:1:1");
-    [1, 1, 2]
-        .into_iter()
-        .for_each(|line| panic(&incidents, line));
+    for line in [1, 1, 2] {
+        add_panic(&incidents, line);
+    }
     incidents.record_panic_received("kv", "src/kv.rs:2:1");
+
     assert_eq!(
         lines(&incidents),
         ["`kv` panicked at src/kv.rs:1:1: no quorum"]
@@ -43,9 +43,10 @@ fn each_receipt_excuses_one_panic_in_either_order() {
 fn a_flood_of_received_panics_neither_fills_the_memory_nor_hides_another_panic() {
     let incidents = Incidents::new(IncidentPolicy::default());
     for number in 0..5_000 {
-        panic(&incidents, if number == 2_500 { 2 } else { 1 });
+        add_panic(&incidents, if number == 2_500 { 2 } else { 1 });
         incidents.record_panic_received("kv", "src/kv.rs:1:1");
     }
+
     assert!(incidents.list.lock().entries.len() <= 8 * RETENTION_LIMIT);
     assert_eq!(
         lines(&incidents),
@@ -57,16 +58,19 @@ fn a_flood_of_received_panics_neither_fills_the_memory_nor_hides_another_panic()
 fn a_shared_policy_applies_only_to_the_time_of_its_test() {
     let group = Incidents::new(IncidentPolicy::default());
     group.open_to_tests();
-    panic(&group, 1);
+    add_panic(&group, 1);
+
+    // Let the clock advance, so that the sharing test begins after the first panic.
     let since = group.list.lock().entries[0].added_at + std::time::Duration::from_nanos(1);
     while Instant::now() < since {}
-    panic(&group, 2);
+    add_panic(&group, 2);
     group.add_sharing_test(since, |_, _| {
         Some(SharingTest {
             test: "writes".into(),
             policy: IncidentPolicy::default().allowing(&[Warning::Panic]),
         })
     });
+
     assert_eq!(lines(&group), ["`kv` panicked at src/kv.rs:1:1: no quorum"]);
 }
 
@@ -74,15 +78,17 @@ fn a_shared_policy_applies_only_to_the_time_of_its_test() {
 fn a_broken_wait_excuses_no_other_panic_of_a_peer_after_its_test_has_ended() {
     let incidents = Incidents::new(IncidentPolicy::default());
     incidents.record_broken_wait("kv");
-    panic(&incidents, 1);
+    add_panic(&incidents, 1);
     incidents.record_handover(OwnerHandover {
         at: Instant::now(),
         policy: IncidentPolicy::default(),
         shared: Vec::new(),
     });
+
+    // Let the clock advance, so that the second panic is later than the handover.
     let ended = Instant::now();
     while Instant::now() == ended {}
-    panic(&incidents, 2);
+    add_panic(&incidents, 2);
     assert_eq!(
         lines(&incidents),
         ["`kv` panicked at src/kv.rs:2:1: no quorum"]

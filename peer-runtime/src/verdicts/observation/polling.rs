@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 
 use super::{ErrorConsumers, POLLING_CODE, PollingCode};
 
-/// A guard that restores the thread's previous `PollingCode` when it is dropped, even during a panic.
+/// Restores the thread's previous `PollingCode` when it is dropped, even during a panic.
 struct PollingCodeGuard(PollingCode);
 
 impl Drop for PollingCodeGuard {
@@ -25,7 +25,8 @@ impl PollingCode {
     pub async fn run<F: Future>(self, future: F) -> F::Output {
         let mut future = pin!(future);
         poll_fn(|cx| {
-            let _polling = PollingCodeGuard(POLLING_CODE.replace(self));
+            let previous = POLLING_CODE.replace(self);
+            let _restore = PollingCodeGuard(previous);
             future.as_mut().poll(cx)
         })
         .await
@@ -36,12 +37,17 @@ impl PollingCode {
 #[derive(Debug)]
 pub struct ErrorConsumerGuard {
     consumers: Arc<ErrorConsumers>,
+    /// What the operation has added to the count of the operations that the test body began.
     of_body: usize,
 }
 
 impl ErrorConsumers {
     pub fn begin(self: &Arc<Self>) -> ErrorConsumerGuard {
-        let of_body = usize::from(POLLING_CODE.get() == PollingCode::Body);
+        let of_body = match POLLING_CODE.get() {
+            PollingCode::Body => 1,
+            PollingCode::Library | PollingCode::Unknown => 0,
+        };
+
         self.all.fetch_add(1, Ordering::AcqRel);
         self.of_body.fetch_add(of_body, Ordering::AcqRel);
         ErrorConsumerGuard {

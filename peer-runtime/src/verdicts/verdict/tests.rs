@@ -43,22 +43,45 @@ fn signalled(signal: Signal, exit: Reason) -> ProcessEnding {
     )
 }
 
-fn stopped(must_succeed: bool, has_halted: bool, exit: Reason) -> ProcessEnding {
-    let usual = vec![Reason::Exited(130)];
-    let stop = StopRequest {
+fn stop_request() -> StopRequest {
+    StopRequest {
         reason: Reason::Stopped,
-        must_succeed,
-        usual_exits: usual,
-        has_halted,
+        must_succeed: false,
+        usual_exits: vec![Reason::Exited(130)],
+        has_halted: false,
         exceeded_limit: None,
+    }
+}
+
+fn stopped_by(stop: StopRequest, exit: Reason) -> ProcessEnding {
+    let mut ending = unasked(exit);
+    ending.requests.stop = Some(stop);
+    ending
+}
+
+fn stopped(exit: Reason) -> ProcessEnding {
+    stopped_by(stop_request(), exit)
+}
+
+/// The end after a stop that must succeed.
+fn stopped_gracefully(exit: Reason) -> ProcessEnding {
+    let stop = StopRequest {
+        must_succeed: true,
+        ..stop_request()
     };
-    requested(
-        DeliveredRequests {
-            stop: Some(stop),
-            ..DeliveredRequests::default()
-        },
-        exit,
-    )
+    stopped_by(stop, exit)
+}
+
+/// Adds that the node had begun to halt in response to its stop.
+fn halted(mut ending: ProcessEnding) -> ProcessEnding {
+    ending.requests.stop.as_mut().unwrap().has_halted = true;
+    ending
+}
+
+fn allowed_by_fault(exit: Reason) -> ProcessEnding {
+    let mut ending = unasked(exit);
+    ending.requests.is_exit_allowed = true;
+    ending
 }
 
 fn announced(ending: ProcessEnding) -> ProcessEnding {
@@ -68,7 +91,7 @@ fn announced(ending: ProcessEnding) -> ProcessEnding {
     }
 }
 
-fn end(ending: &ProcessEnding) -> ExitFacts<'_> {
+fn exit_facts(ending: &ProcessEnding) -> ExitFacts<'_> {
     ExitFacts {
         ending,
         peer: LINKED,
@@ -78,9 +101,9 @@ fn end(ending: &ProcessEnding) -> ExitFacts<'_> {
     }
 }
 
-fn verdict(end: ExitFacts<'_>) -> IncidentJudgement {
+fn verdict(facts: ExitFacts<'_>) -> IncidentJudgement {
     judge(
-        IncidentFacts::Exit(end),
+        IncidentFacts::Exit(facts),
         VerdictContext::Test,
         IncidentPolicy::default(),
     )
@@ -89,15 +112,6 @@ fn verdict(end: ExitFacts<'_>) -> IncidentJudgement {
 #[test]
 fn a_request_explains_only_the_end_that_it_causes() {
     let lost = || Reason::HostLost("one".to_owned());
-    let leaving = |exit| {
-        requested(
-            DeliveredRequests {
-                is_exit_allowed: true,
-                ..DeliveredRequests::default()
-            },
-            exit,
-        )
-    };
     let rows = [
         (unasked(Reason::Exited(0)), ExitCause::Finished),
         (announced(unasked(Reason::Exited(0))), ExitCause::Finished),
@@ -123,44 +137,27 @@ fn a_request_explains_only_the_end_that_it_causes() {
             signalled(Signal::Hup, Reason::Exited(0)),
             ExitCause::Finished,
         ),
-        (leaving(Reason::Exited(3)), ExitCause::Requested),
-        (leaving(SEGFAULT), ExitCause::Crash),
-        (leaving(ABORTED), ExitCause::Crash),
-        (leaving(Reason::Exited(139)), ExitCause::Crash),
+        (allowed_by_fault(Reason::Exited(3)), ExitCause::Requested),
+        (allowed_by_fault(SEGFAULT), ExitCause::Crash),
+        (allowed_by_fault(ABORTED), ExitCause::Crash),
+        (allowed_by_fault(Reason::Exited(139)), ExitCause::Crash),
+        (stopped(Reason::Exited(130)), ExitCause::Requested),
+        (stopped(Reason::Exited(3)), ExitCause::UnusualStop),
+        (stopped(KILLED_BY_SIGKILL), ExitCause::UnusualStop),
+        (announced(stopped(Reason::Exited(1))), ExitCause::Crash),
+        (stopped(SEGFAULT), ExitCause::FailedStop),
+        (stopped(ABORTED), ExitCause::FailedStop),
+        (stopped(Reason::Exited(134)), ExitCause::FailedStop),
+        (halted(stopped(SEGFAULT)), ExitCause::UnusualStop),
+        (stopped(lost()), ExitCause::Crash),
+        (stopped_gracefully(TERMINATED), ExitCause::Requested),
         (
-            stopped(false, false, Reason::Exited(130)),
-            ExitCause::Requested,
-        ),
-        (
-            stopped(false, false, Reason::Exited(3)),
-            ExitCause::UnusualStop,
-        ),
-        (
-            stopped(false, false, KILLED_BY_SIGKILL),
-            ExitCause::UnusualStop,
-        ),
-        (
-            announced(stopped(false, false, Reason::Exited(1))),
-            ExitCause::Crash,
-        ),
-        (stopped(false, false, SEGFAULT), ExitCause::FailedStop),
-        (stopped(false, false, ABORTED), ExitCause::FailedStop),
-        (
-            stopped(false, false, Reason::Exited(134)),
+            halted(stopped_gracefully(Reason::Exited(101))),
             ExitCause::FailedStop,
         ),
-        (stopped(false, true, SEGFAULT), ExitCause::UnusualStop),
-        (stopped(false, false, lost()), ExitCause::Crash),
-        (stopped(true, false, TERMINATED), ExitCause::Requested),
-        (
-            stopped(true, true, Reason::Exited(101)),
-            ExitCause::FailedStop,
-        ),
-        (
-            stopped(true, false, KILLED_BY_SIGKILL),
-            ExitCause::FailedStop,
-        ),
+        (stopped_gracefully(KILLED_BY_SIGKILL), ExitCause::FailedStop),
     ];
+
     for (ending, cause) in rows {
         assert_eq!(ending.cause(), cause, "{ending:?}");
     }
@@ -168,9 +165,10 @@ fn a_request_explains_only_the_end_that_it_causes() {
 
 #[test]
 fn the_state_shows_a_stop_unless_a_kill_or_a_crash_overtook_it() {
-    let mut ending = stopped(true, false, KILLED_BY_SIGKILL);
+    let mut ending = stopped_gracefully(KILLED_BY_SIGKILL);
     assert_eq!(ending.reason(), &Reason::Stopped);
     assert_eq!(announced(ending.clone()).reason(), &KILLED_BY_SIGKILL);
+
     ending.requests.kill = true;
     assert_eq!(
         (ending.reason(), ending.cause()),
@@ -181,11 +179,12 @@ fn the_state_shows_a_stop_unless_a_kill_or_a_crash_overtook_it() {
 #[test]
 fn a_stop_that_was_not_delivered_explains_no_crash() {
     let cause = |signals, exit| {
-        let mut ending = stopped(false, false, exit);
+        let mut ending = stopped(exit);
         ending.requests.signals = signals;
         ending.withdraw_stop();
         (ending.cause(), ending.requests.stop.is_some())
     };
+
     for exit in [Reason::Exited(1), Reason::Killed(13), TERMINATED, ABORTED] {
         assert_eq!(cause(vec![], exit), (ExitCause::Crash, false));
     }
@@ -203,12 +202,14 @@ fn a_stop_that_was_not_delivered_explains_no_crash() {
 fn observations_and_policies() {
     use IncidentJudgement::{Expected, Warns};
     use Observation::{EndAttempt, Error, ExitStatus, Output, State};
-    let (crash, failed_stop) = (unasked(ABORTED), stopped(true, false, Reason::Exited(3)));
-    let (exit, finished) = (unasked(Reason::Exited(3)), unasked(Reason::Exited(0)));
-    let (unread, warns) = (
-        [FAILS, Warns(WarningReason::Tolerated), Expected],
-        |concern| [Warns(concern), Warns(concern), Expected],
-    );
+
+    let crash = unasked(ABORTED);
+    let failed_stop = stopped_gracefully(Reason::Exited(3));
+    let exit = unasked(Reason::Exited(3));
+    let finished = unasked(Reason::Exited(0));
+
+    let unread = [FAILS, Warns(WarningReason::Tolerated), Expected];
+    let warns = |reason| [Warns(reason), Warns(reason), Expected];
     // Each row ends with the expected verdicts for the policies `Fail`, `Report` and `Ignore`.
     let rows: [(_, &[_], _); 16] = [
         (&crash, &[], unread),
@@ -236,12 +237,13 @@ fn observations_and_policies() {
         (&failed_stop, &[State], unread),
         (&failed_stop, &[EndAttempt, ExitStatus], [Expected; 3]),
     ];
+
     for (ending, observed, verdicts) in rows {
         let facts = IncidentFacts::Exit(ExitFacts {
             observed,
-            ..end(ending)
+            ..exit_facts(ending)
         });
-        let with = |crashes| {
+        let verdict_with = |crashes| {
             judge(
                 facts,
                 VerdictContext::Test,
@@ -251,8 +253,9 @@ fn observations_and_policies() {
                 },
             )
         };
+
         assert_eq!(
-            [Crashes::Fail, Crashes::Report, Crashes::Ignore].map(with),
+            [Crashes::Fail, Crashes::Report, Crashes::Ignore].map(verdict_with),
             verdicts,
             "{ending:?} {observed:?}"
         );
@@ -268,9 +271,10 @@ fn reading_the_output_of_a_tool_softens_its_exit_status_but_no_crash() {
                 ..LINKED
             },
             observed,
-            ..end(&ending)
+            ..exit_facts(&ending)
         })
     };
+
     assert_eq!(
         tool(unasked(Reason::Exited(0)), &[]),
         IncidentJudgement::Expected
@@ -295,9 +299,10 @@ fn after_the_guard_of_another_server_only_a_crash_signal_fails() {
     let after = |ending| {
         verdict(ExitFacts {
             follows_teardown: true,
-            ..end(&ending)
+            ..exit_facts(&ending)
         })
     };
+
     let followers = [
         unasked(Reason::Exited(1)),
         announced(unasked(Reason::Exited(101))),
@@ -322,51 +327,53 @@ fn no_strict_verdict_depends_on_a_guard() {
         is_strict: true,
         ..IncidentPolicy::default()
     };
+
     for policy in [
         strict,
         strict.allowing(&[Warning::Stop]),
         strict.allowing(&[Warning::Exit]),
     ] {
         for ending in [Reason::Exited(0), Reason::Exited(1), ABORTED].map(unasked) {
-            let with = |follows_teardown| {
+            let verdict_with = |follows_teardown| {
                 judge(
                     IncidentFacts::Exit(ExitFacts {
                         follows_teardown,
-                        ..end(&ending)
+                        ..exit_facts(&ending)
                     }),
                     VerdictContext::Test,
                     policy,
                 )
             };
-            assert_eq!(with(true), with(false), "{ending:?} {policy:?}");
+
+            assert_eq!(
+                verdict_with(true),
+                verdict_with(false),
+                "{ending:?} {policy:?}"
+            );
         }
     }
 }
 
 #[test]
 fn one_user_never_silences_an_incident_for_another() {
-    let (usual, segfault, concern) = (
-        IncidentPolicy::default(),
-        unasked(SEGFAULT),
-        WarningReason::Other(Warning::Panic),
-    );
-    let (strict, allows) = (
-        IncidentPolicy {
-            is_strict: true,
-            ..usual
-        },
-        usual.allowing(&[Warning::Panic]),
-    );
+    let usual = IncidentPolicy::default();
+    let strict = IncidentPolicy {
+        is_strict: true,
+        ..usual
+    };
+    let allows = usual.allowing(&[Warning::Panic]);
     let ignores = IncidentPolicy {
         crashes: Crashes::Ignore,
         ..usual
     };
-    let (crash, panic) = (
-        IncidentFacts::Exit(end(&segfault)),
-        IncidentFacts::Other(concern),
-    );
+
+    let segfault = unasked(SEGFAULT);
+    let crash = IncidentFacts::Exit(exit_facts(&segfault));
+    let reason = WarningReason::Other(Warning::Panic);
+    let panic = IncidentFacts::Other(reason);
+
     let excused = (
-        IncidentJudgement::Warns(concern),
+        IncidentJudgement::Warns(reason),
         Some(DecidingTest::Excusing("1".into())),
     );
     // Each row has the policy of the owner, and then those of the users.
@@ -398,7 +405,7 @@ fn one_user_never_silences_an_incident_for_another() {
             usual,
             &[usual, strict],
             (
-                IncidentJudgement::Fails(Some(concern)),
+                IncidentJudgement::Fails(Some(reason)),
                 Some(DecidingTest::Strict("1".into())),
             ),
         ),
@@ -409,9 +416,10 @@ fn one_user_never_silences_an_incident_for_another() {
             (IncidentJudgement::Expected, None),
         ),
     ];
+
     for (facts, owner, policies, expected) in rows {
-        let user = |(at, policy): (usize, &IncidentPolicy)| SharingTest {
-            test: at.to_string().into(),
+        let user = |(index, policy): (usize, &IncidentPolicy)| SharingTest {
+            test: index.to_string().into(),
             policy: *policy,
         };
         let users: Vec<_> = policies.iter().enumerate().map(user).collect();
@@ -432,9 +440,10 @@ fn after_the_end_of_the_scope_only_a_trap_or_an_announced_death_fails() {
     let late = |ending| {
         verdict(ExitFacts {
             follows_scope_end: true,
-            ..end(&ending)
+            ..exit_facts(&ending)
         })
     };
+
     assert_eq!(
         [Reason::Exited(1), ABORTED].map(unasked).map(late),
         [IncidentJudgement::Warns(WarningReason::InFinalStop); 2]
@@ -447,22 +456,20 @@ fn after_the_end_of_the_scope_only_a_trap_or_an_announced_death_fails() {
 }
 
 #[test]
-fn the_bond_decides_what_an_unread_crash_means() {
-    let with = |bond, exit| {
+fn the_linkage_decides_what_an_unread_crash_means() {
+    let verdict_with = |linkage, exit| {
         verdict(ExitFacts {
-            peer: PeerVerdictOptions {
-                linkage: bond,
-                ..LINKED
-            },
-            ..end(&unasked(exit))
+            peer: PeerVerdictOptions { linkage, ..LINKED },
+            ..exit_facts(&unasked(exit))
         })
     };
+
     let warnings = [
         ScopeLinkage::Starting,
         ScopeLinkage::Unlinked,
         ScopeLinkage::Tolerant,
     ]
-    .map(|bond| with(bond, SEGFAULT));
+    .map(|linkage| verdict_with(linkage, SEGFAULT));
     assert_eq!(
         warnings,
         [
@@ -473,14 +480,14 @@ fn the_bond_decides_what_an_unread_crash_means() {
         .map(IncidentJudgement::Warns)
     );
     assert_eq!(
-        with(ScopeLinkage::Starting, Reason::Exited(2)),
+        verdict_with(ScopeLinkage::Starting, Reason::Exited(2)),
         IncidentJudgement::Expected
     );
     assert_eq!(
-        with(ScopeLinkage::Starting, Reason::Exited(139)),
+        verdict_with(ScopeLinkage::Starting, Reason::Exited(139)),
         IncidentJudgement::Warns(WarningReason::InFirstBoot)
     );
-    assert_eq!(with(ScopeLinkage::Fatal, Reason::Exited(0)), FAILS);
+    assert_eq!(verdict_with(ScopeLinkage::Fatal, Reason::Exited(0)), FAILS);
 }
 
 #[test]
@@ -490,12 +497,13 @@ fn a_nemesis_and_an_exploration_accept_fewer_excuses() {
         judge(
             IncidentFacts::Exit(ExitFacts {
                 observed: &[Observation::Reason],
-                ..end(&ending)
+                ..exit_facts(&ending)
             }),
             context,
             IncidentPolicy::default(),
         )
     };
+
     assert_eq!(
         [Reason::Exited(3), ABORTED].map(|exit| read(VerdictContext::Nemesis, exit)),
         [FAILS; 2]
@@ -509,20 +517,13 @@ fn a_nemesis_and_an_exploration_accept_fewer_excuses() {
 #[test]
 fn the_crash_status_of_a_shell_is_judged_like_the_signal() {
     use Observation::{EndAttempt, Error, ExitStatus, Output, State};
+
     let ways: [fn(Reason) -> ProcessEnding; 5] = [
         unasked,
         killed,
-        |exit| stopped(false, false, exit),
-        |exit| stopped(true, false, exit),
-        |exit| {
-            requested(
-                DeliveredRequests {
-                    is_exit_allowed: true,
-                    ..DeliveredRequests::default()
-                },
-                exit,
-            )
-        },
+        stopped,
+        stopped_gracefully,
+        allowed_by_fault,
     ];
     let readings: [&[_]; 7] = [
         &[],
@@ -533,53 +534,59 @@ fn the_crash_status_of_a_shell_is_judged_like_the_signal() {
         &[State, EndAttempt],
         &[EndAttempt, State],
     ];
-    let bonds = [
+    let linkages = [
         ScopeLinkage::Starting,
         ScopeLinkage::Unlinked,
         ScopeLinkage::Tolerant,
         ScopeLinkage::Linked,
         ScopeLinkage::Fatal,
     ];
-    let peers = bonds.map(|bond| {
+    let peers = linkages.map(|linkage| {
         [false, true].map(|is_tool| PeerVerdictOptions {
-            linkage: bond,
+            linkage,
             is_tool,
             crashes: None,
         })
     });
-    for (way, signal) in ways.iter().flat_map(|way| [(way, 6), (way, 11)]) {
-        let (direct, by_shell) = (
-            way(Reason::Killed(signal)),
-            way(Reason::Exited(128 + signal)),
-        );
-        for (peer, observed) in peers
-            .as_flattened()
-            .iter()
-            .flat_map(|peer| readings.map(|it| (*peer, it)))
-        {
-            for context in [
-                VerdictContext::Test,
-                VerdictContext::Nemesis,
-                VerdictContext::Recovery,
-            ] {
-                for is_late in [false, true] {
-                    let of = |ending| ExitFacts {
-                        ending,
-                        peer,
-                        follows_scope_end: is_late,
-                        follows_teardown: false,
-                        observed,
-                    };
-                    let [expected, found] = [&direct, &by_shell].map(|it| {
-                        judge(
-                            IncidentFacts::Exit(of(it)),
-                            context,
-                            IncidentPolicy::default(),
-                        )
-                    });
-                    assert_eq!(found, expected, "{:?} in {context:?}", of(&by_shell));
+
+    for way in ways {
+        for signal in [libc::SIGABRT, libc::SIGSEGV] {
+            let direct = way(Reason::Killed(signal));
+            let by_shell = way(Reason::Exited(128 + signal));
+            for peer in peers.as_flattened() {
+                for observed in readings {
+                    assert_judged_alike(&direct, &by_shell, *peer, observed);
                 }
             }
+        }
+    }
+}
+
+/// Compares the verdicts on two endings in several contexts, before and after the end of the scope.
+fn assert_judged_alike(
+    direct: &ProcessEnding,
+    by_shell: &ProcessEnding,
+    peer: PeerVerdictOptions,
+    observed: &[Observation],
+) {
+    let policy = IncidentPolicy::default();
+    for context in [
+        VerdictContext::Test,
+        VerdictContext::Nemesis,
+        VerdictContext::Recovery,
+    ] {
+        for follows_scope_end in [false, true] {
+            let facts = |ending| ExitFacts {
+                ending,
+                peer,
+                follows_scope_end,
+                follows_teardown: false,
+                observed,
+            };
+
+            let expected = judge(IncidentFacts::Exit(facts(direct)), context, policy);
+            let found = judge(IncidentFacts::Exit(facts(by_shell)), context, policy);
+            assert_eq!(found, expected, "{:?} in {context:?}", facts(by_shell));
         }
     }
 }
@@ -591,17 +598,18 @@ fn strict_mode_fails_each_warning_that_is_not_allowed() {
         ..IncidentPolicy::default()
     }
     .allowing(&[Warning::Crash, Warning::Panic]);
-    let with = |facts| judge(facts, VerdictContext::Test, strict);
+    let verdict_with = |facts| judge(facts, VerdictContext::Test, strict);
+
     assert_eq!(
-        with(IncidentFacts::ChildCrash { crashes: None }),
+        verdict_with(IncidentFacts::ChildCrash { crashes: None }),
         IncidentJudgement::Fails(Some(WarningReason::Other(Warning::Child)))
     );
     assert_eq!(
-        with(IncidentFacts::Other(WarningReason::Other(Warning::Panic))),
+        verdict_with(IncidentFacts::Other(WarningReason::Other(Warning::Panic))),
         IncidentJudgement::Expected
     );
     assert_eq!(
-        with(IncidentFacts::Exit(end(&unasked(ABORTED)))),
+        verdict_with(IncidentFacts::Exit(exit_facts(&unasked(ABORTED)))),
         FAILS,
         "only a warning can be allowed"
     );
@@ -625,6 +633,7 @@ fn a_sanitizer_warns_even_if_the_test_expects_the_death() {
             IncidentPolicy::default(),
         )
     };
+
     assert_eq!(fatal(Warning::Panic), IncidentJudgement::Expected);
     assert_eq!(
         fatal(Warning::Sanitizer),
@@ -642,7 +651,7 @@ fn an_error_warns_only_if_it_is_certainly_lost() {
             follows_broken_barrier: false,
         };
         match judge(facts, VerdictContext::Test, IncidentPolicy::default()) {
-            IncidentJudgement::Warns(concern) => Some(concern.kind()),
+            IncidentJudgement::Warns(reason) => Some(reason.kind()),
             IncidentJudgement::Expected => None,
             IncidentJudgement::Fails(_) => panic!("only strict mode fails"),
         }
