@@ -40,7 +40,7 @@ async fn block_the_runtime(arrived: peer::Address<u32>) {
 
 /// Starts a node, and blocks all its threads except those of the control connection.
 async fn blocked(connection: Connection, shutdown: Shutdown) -> peer::Result<Peer> {
-    let peer = ct_peer!({ connection, shutdown }).await?;
+    let peer = ct_peer!({ connection: connection, shutdown: shutdown }).await?;
     let arrived = mailbox::<u32>("arrived");
     let threads = std::thread::available_parallelism()?.get();
     for _ in 0..threads {
@@ -60,7 +60,7 @@ async fn blocked(connection: Connection, shutdown: Shutdown) -> peer::Result<Pee
 
 /// Starts a node, and stops its process with SIGSTOP.
 async fn frozen(connection: Connection, shutdown: Shutdown) -> peer::Result<Peer> {
-    let peer = ct_peer!({ connection, shutdown }).await?;
+    let peer = ct_peer!({ connection: connection, shutdown: shutdown }).await?;
     signal("STOP", peer.os_pid().unwrap());
     // The kernel stops one thread after the other.
     until("all threads to stand still", async || {
@@ -93,7 +93,7 @@ async fn is_killed_by_stop(peer: &Peer) -> peer::Result<bool> {
 }
 
 async fn busy(connection: Connection) -> peer::Result {
-    let peer = ct_peer!({ connection }).await?;
+    let peer = ct_peer!({ connection: connection }).await?;
     let arrived = mailbox::<u32>("arrived");
     let call = peer
         .call(wait_at_gate, (Some(arrived.address()),))
@@ -223,7 +223,7 @@ async fn graceful_runs_the_hooks(connection: Connection) -> peer::Result {
         Shutdown::Graceful(10 * SECOND),
         Shutdown::Graceful(peer::UNLIMITED),
     ] {
-        let peer = ct_peer!({ connection, shutdown }).await?;
+        let peer = ct_peer!({ connection: connection, shutdown: shutdown }).await?;
         let names = mailbox::<String>("names");
         peer.call(prepare, (names.address(), false)).await?;
         assert!(!is_killed_by_stop(&peer).await?);
@@ -233,7 +233,7 @@ async fn graceful_runs_the_hooks(connection: Connection) -> peer::Result {
 }
 
 async fn a_graceful_stop_is_killed_after_its_limit(connection: Connection) -> peer::Result {
-    let peer = ct_peer!({ connection, shutdown: Shutdown::Graceful(SECOND) }).await?;
+    let peer = ct_peer!({ connection: connection, shutdown: Shutdown::Graceful(SECOND) }).await?;
     let names = mailbox::<String>("names");
     peer.call(prepare, (names.address(), true)).await?;
     // The last hook never ends. After the limit either the node ends itself, or the keeper kills
@@ -260,7 +260,8 @@ fn send_back(inbox: String, to: peer::Address<u32>, count: u32) {
 }
 
 async fn queued_messages_are_delivered(connection: Connection) -> peer::Result {
-    let peer = ct_peer!({ connection, shutdown: Shutdown::Graceful(10 * SECOND) }).await?;
+    let peer =
+        ct_peer!({ connection: connection, shutdown: Shutdown::Graceful(10 * SECOND) }).await?;
     let back = mailbox::<u32>("back");
     peer.call(send_back, ("inbox".to_owned(), back.address(), 1000))
         .await?;
@@ -275,7 +276,7 @@ async fn queued_messages_are_delivered(connection: Connection) -> peer::Result {
 }
 
 async fn stopped_twice_at_once(connection: Connection) -> peer::Result {
-    let peer = ct_peer!({ connection }).await?;
+    let peer = ct_peer!({ connection: connection }).await?;
     let stops: Vec<_> = (0..10).map(|_| tokio::spawn(peer.stop())).collect();
     let mut stopped = 0;
     for stop in stops {
@@ -300,7 +301,7 @@ async fn a_dropped_stop_goes_on(connection: Connection) -> peer::Result {
 
 async fn the_first_reason_wins(connection: Connection) -> peer::Result {
     for _ in 0..10 {
-        let peer = ct_peer!({ connection }).await?;
+        let peer = ct_peer!({ connection: connection }).await?;
         signal("TERM", peer.os_pid().unwrap());
         let stopped = peer.stop().await;
         let reason = gone(&peer).await;
