@@ -40,7 +40,7 @@ mod serve;
 #[cfg_attr(not(feature = "erlang"), path = "node/tunnel/none.rs")]
 mod tunnel;
 
-pub use async_call::RANK_BODY;
+pub use async_call::{RANK_BODY, RankBodyLocator};
 pub use barrier::barrier;
 pub use halt::{halt, on_stop, stopping};
 use runtime::Backpressure;

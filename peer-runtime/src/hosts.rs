@@ -18,6 +18,7 @@ pub mod placement;
 mod relayed;
 #[cfg(hosts)]
 mod wire;
+pub(crate) mod working_dir;
 
 #[cfg(not(hosts))]
 pub use none::disconnect_all;

@@ -13,6 +13,7 @@ pub use peer_keeper::os::*;
 
 pub mod functions;
 pub(crate) mod process_env;
+pub mod process_facts;
 
 mod unix;
 pub use unix::*;

@@ -408,8 +408,7 @@ impl ReadinessMonitor {
     pub(crate) fn port_hint(&self, peer: &Incarnation) -> Option<&str> {
         let hint = self.port_holder_hint.as_deref()?;
 
-        let with_notes = false;
-        let output = peer.console.read_tail(with_notes).text().to_lowercase();
+        let output = peer.console.tail_without_notes().text().to_lowercase();
         let is_in_use = output.contains("already in use") || output.contains("address in use");
         is_in_use.then_some(hint)
     }

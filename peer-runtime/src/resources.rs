@@ -18,6 +18,7 @@ use priv_dir::PrivDir;
 pub use priv_dir_name::priv_dir_base;
 pub(crate) use priv_dir_name::{remove_short_links, shorten_for_sockets};
 pub(crate) use segments::ScopeSegments;
+pub(crate) use temp_dir::DirectoryFate;
 pub use temp_dir::{is_link_to_moved_dir, is_scope_temp_dir};
 
 pub use crate::os::directory::remove;
@@ -45,8 +46,8 @@ impl ScopeResources {
     }
 
     /// Removes what the peers have left behind. Returns the path of the directory if it is kept.
-    pub(crate) fn end(&self, keep: bool) -> std::io::Result<Option<std::path::PathBuf>> {
+    pub(crate) fn end(&self, fate: DirectoryFate) -> std::io::Result<Option<std::path::PathBuf>> {
         self.segments.remove_unattached();
-        self.priv_dir.end(keep)
+        self.priv_dir.end(fate)
     }
 }

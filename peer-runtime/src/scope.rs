@@ -38,11 +38,12 @@ pub use current::{
     require_open, root, scope, start, start_link, test_name,
 };
 pub(crate) use current::{barrier_gate, mailboxes, report_undelivered, set_thread_hooks};
+pub use end::cleanups::CleanupVerdict;
 pub use end::conclusion::{ScopeConclusion, ScopeEndReason};
 pub use end::guards::{GuardDropContext, PreDropView, set_before_drop_hook};
 pub use end::peer_sync::{
-    capture_panic, first_unobserved_crash, sync_failing_test, sync_with_peers,
-    wait_for_exiting_peers,
+    capture_panic, capture_panic_unless_live, first_unobserved_crash, sync_failing_test,
+    sync_with_peers, wait_for_exiting_peers,
 };
 pub(crate) use end::report_to_origin::report_crashes_before_halt;
 pub use end::root_cleanup::{let_harness_end_root, run_harness_cleanup};
@@ -56,6 +57,7 @@ pub use handle::{BundleAttachment, FailureDump, ReplayAttachment, Scope};
 pub use nested::NestedScope;
 pub use nodes::test_options;
 pub use nodes::{Nodes, ct_peer, ct_peer_labelled, ct_peer_name, ct_peer_name_of};
+pub use panics::OutputCollection;
 pub use peer_slice::PeerSlice;
 pub(crate) use route::send_to_peer;
 pub use run_tool::run;

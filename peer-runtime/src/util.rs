@@ -3,3 +3,4 @@
 pub(crate) mod bounded_log;
 pub mod cargo;
 pub mod files;
+pub mod locked_file;

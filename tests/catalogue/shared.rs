@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use peer::prelude::*;
 use peer_base::diag::node_id::NodeId;
-use peer_inspect::{RemoteFunctionPaths, Stacks};
+use peer_inspect::{InspectionBudget, RemoteFunctionPaths, Stacks};
 use support::until;
 
 use crate::hangs;
@@ -13,7 +13,7 @@ fn deadlocks(stacks: &Stacks) -> usize {
     stacks.inspect(
         None,
         Instant::now(),
-        false,
+        InspectionBudget::Full,
         &RemoteFunctionPaths {
             remote: Vec::new(),
             in_flight: Vec::new(),

@@ -24,7 +24,9 @@ impl Device {
         match self.0 {}
     }
 
-    pub fn before_stop(&self, _is_final: bool) {}
+    pub fn before_stop(&self) {}
+
+    pub fn before_final_stop(&self) {}
 
     pub async fn after_end(&self) {}
 

@@ -62,8 +62,12 @@ fn simulated(disk: &dyn Any) -> &peer_disk::Device {
 }
 
 impl DiskDevice for Simulated {
-    fn before_stop(&self, is_final: bool) {
-        self.0.before_stop(is_final);
+    fn before_stop(&self) {
+        self.0.before_stop();
+    }
+
+    fn before_final_stop(&self) {
+        self.0.before_final_stop();
     }
 
     fn after_end(&self) -> FaultFuture<'_, ()> {
@@ -85,12 +89,12 @@ impl DiskDevice for Simulated {
         }
     }
 
-    fn wait_for_held_sync(&self, completes: bool) -> FaultFuture<'_, Option<PathBuf>> {
-        if completes {
-            Box::pin(self.0.step())
-        } else {
-            Box::pin(self.0.held())
-        }
+    fn wait_for_held_sync(&self) -> FaultFuture<'_, Option<PathBuf>> {
+        Box::pin(self.0.held())
+    }
+
+    fn complete_held_sync(&self) -> FaultFuture<'_, Option<PathBuf>> {
+        Box::pin(self.0.step())
     }
 
     fn cut_power(&self) {

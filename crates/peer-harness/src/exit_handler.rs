@@ -12,7 +12,7 @@ use peer_base::util::{io_thread, threads};
 use peer_report::problem::Problem;
 use peer_runtime::options::Crashes;
 use peer_runtime::process::client;
-use peer_runtime::scope::{self, Scope, ScopeEndReason};
+use peer_runtime::scope::{self, CleanupVerdict, Scope, ScopeEndReason};
 use peer_runtime::util::cargo;
 use peer_runtime::verdicts::warning::IncidentPolicy;
 use peer_runtime::{hosts, os};
@@ -223,7 +223,7 @@ fn finish_run(status: c_int) {
         used_fixtures::keep_all_directories();
     }
     for scope in remaining.iter().chain(&unfinished_tests) {
-        report::print_cleanup_result("", scope.clean_up(has_passed));
+        report::print_cleanup_result("", scope.clean_up(CleanupVerdict::passed_if(has_passed)));
     }
 }
 

@@ -51,7 +51,7 @@ pub(crate) fn serve_if_asked(start: &os::BeforeMain, args: &[OsString]) {
     os::ignore_sigpipe();
 
     RunIdentity::inherit(run, whole_invocation);
-    panic::record_panics(PanicOutput::Capture(scope::capture_panic::<false>));
+    panic::record_panics(PanicOutput::Capture(scope::capture_panic));
     failure::set_observer(used_fixtures::settle_test);
     exit_handler::install_for_tests();
 

@@ -21,7 +21,8 @@ mod peer_snapshots;
 
 pub use attempt::AttemptOutcome;
 pub(crate) use errors::{
-    UnresolvedProblem, move_panic_into_problem, problem_from_body_error, problem_from_boot_error,
+    PanicBacktrace, UnresolvedProblem, move_panic_into_problem, problem_from_body_error,
+    problem_from_boot_error,
 };
 pub(crate) use finished_unit::{FinishedUnit, ReportSubject};
 pub(crate) use fixture_evidence::FixtureEvidence;

@@ -11,7 +11,7 @@ use peer_base::diag::trace::UserTrace;
 use peer_base::os::crash_notice::CrashNotice;
 use peer_base::os::stack_copy::ProcessStackCopy;
 
-use super::view::{NodeStacks, RemoteFunctionPaths};
+use super::view::{InspectionBudget, NodeStacks, RemoteFunctionPaths};
 
 /// A stand-in for the stacks of several nodes. It is always empty.
 #[derive(Clone, Debug, Default)]
@@ -39,7 +39,14 @@ impl Stacks {
     }
 
     /// Does nothing, because this build cannot read tasks.
-    pub fn inspect(&self, _: Option<Instant>, _: Instant, _: bool, _: &RemoteFunctionPaths) {}
+    pub fn inspect(
+        &self,
+        _: Option<Instant>,
+        _: Instant,
+        _: InspectionBudget,
+        _: &RemoteFunctionPaths,
+    ) {
+    }
 
     /// Returns no evidence of a hang.
     pub fn hang(&self) -> HangEvidence {

@@ -35,7 +35,7 @@ use peer_base::diag::trace::UserTrace;
 use peer_base::diag::user_frames;
 use peer_base::util::timeouts::{Deadline, THREAD_STOP_TIMEOUT};
 
-use super::view::{NodeStacks, RemoteFunctionPaths};
+use super::view::{InspectionBudget, NodeStacks, RemoteFunctionPaths};
 use crate::os;
 use crate::os::crash_notice::CrashNotice;
 use crate::os::stack_copy::{ProcessStackCopy, ThreadSample};
@@ -105,21 +105,20 @@ impl Stacks {
     }
 
     /// Reads the tasks of the nodes, and determines what each task waits for. The nodes must still
-    /// be running. The time budget is smaller if the test run was interrupted. Requests count if
-    /// they were unanswered shortly before the failure, or at any time after `since`.
+    /// be running. Requests count if they were unanswered shortly before the failure, or at any
+    /// time after `since`.
     pub fn inspect(
         &self,
         since: Option<Instant>,
         failed_at: Instant,
-        is_interrupted: bool,
+        budget: InspectionBudget,
         functions: &RemoteFunctionPaths,
     ) {
         self.0.inspect(
             &traffic::connections::period(since, failed_at),
-            if is_interrupted {
-                TASK_SCAN / 3
-            } else {
-                TASK_SCAN
+            match budget {
+                InspectionBudget::Full => TASK_SCAN,
+                InspectionBudget::Short => TASK_SCAN / 3,
             },
             functions,
         );

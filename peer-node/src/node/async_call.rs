@@ -33,9 +33,16 @@ struct AsyncCallState {
 /// A callback that describes where a test body is currently waiting.
 type AwaitLocator = Box<dyn Fn() -> Option<String> + Send + Sync>;
 
-/// Set if this node is a rank, that is, one of several nodes that run the same test body. Holds the
-/// path of the test function, and a callback that finds where the body is waiting.
-pub static RANK_BODY: OnceLock<(String, AwaitLocator)> = OnceLock::new();
+/// Names the test body that a rank runs, and finds where it is waiting.
+pub struct RankBodyLocator {
+    /// The path of the test function.
+    pub test_path: String,
+    /// Finds where the body is waiting.
+    pub locate: AwaitLocator,
+}
+
+/// Set if this node is a rank, that is, one of several nodes that run the same test body.
+pub static RANK_BODY: OnceLock<RankBodyLocator> = OnceLock::new();
 
 /// All async calls that are in progress.
 static RUNNING_CALLS: Mutex<Vec<Weak<AsyncCall>>> = Mutex::new(Vec::new());
@@ -133,7 +140,7 @@ fn poll_catching_panic(
 
 /// If this node is a rank whose test body is waiting, returns the test's path and where it waits.
 fn rank_await_location() -> Option<(String, String)> {
-    let (test_path, locate) = RANK_BODY.get()?;
+    let RankBodyLocator { test_path, locate } = RANK_BODY.get()?;
     let location = locate()?;
     Some((test_path.clone(), location))
 }

@@ -30,7 +30,7 @@ use tokio::task::JoinHandle;
 use super::{barrier, lost_errors};
 use crate::link::handshake::{self, NodeHello};
 use crate::link::legacy_protocol;
-use crate::link::pending_calls::CallAnswer;
+use crate::link::pending_calls::{CallAnswer, RemovedCall};
 use crate::link::tcp::{AcceptedConnection, ControlListener};
 use crate::os::crash_notice::{CrashNotice, NoticeJoiner};
 use crate::output::journal::OutputSource;
@@ -325,14 +325,18 @@ pub(crate) fn record_hello(peer: &Incarnation, hello: NodeHello) {
 
 /// Completes the call number `seq` with `answer`.
 pub(crate) fn complete_call(peer: &Incarnation, seq: u64, answer: CallAnswer) {
-    let Some((mut call, belongs_in_timeline)) = peer.link.calls.remove(seq) else {
+    let Some(RemovedCall {
+        mut call,
+        should_record,
+    }) = peer.link.calls.remove(seq)
+    else {
         return;
     };
 
     // Record the call before its caller wakes, because the timeline ends when that caller fails its
     // test.
     let error = answer.describe_failure().map(|text| one_line(&text));
-    if belongs_in_timeline || error.is_some() {
+    if should_record || error.is_some() {
         peer.activities.add_with_error(
             ActivityKind::Call,
             call.name.display_name(),

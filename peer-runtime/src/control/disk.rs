@@ -160,7 +160,7 @@ impl Disk {
     /// `is_timeout` after 30 s. Fails immediately if `hold_syncs` is not in effect, or if that
     /// fault ends during the wait.
     pub async fn held(&self) -> Result<PathBuf, Error> {
-        self.wait_for_held("held", self.device("held")?.wait_for_held_sync(false))
+        self.wait_for_held("held", self.device("held")?.wait_for_held_sync())
             .await
     }
 
@@ -179,7 +179,7 @@ impl Disk {
     /// # Ok(()) }
     /// ```
     pub async fn step(&self) -> Result<PathBuf, Error> {
-        self.wait_for_held("step", self.device("step")?.wait_for_held_sync(true))
+        self.wait_for_held("step", self.device("step")?.complete_held_sync())
             .await
     }
 
@@ -355,7 +355,7 @@ impl Disk {
         if tear.is_some() {
             io_thread::within(
                 Deadline::after(NEXT_SYNC_TIMEOUT),
-                device.wait_for_held_sync(false),
+                device.wait_for_held_sync(),
             )
             .await;
         }

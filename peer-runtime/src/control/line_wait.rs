@@ -14,9 +14,9 @@ use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::{CALL_TIMEOUT, Deadline, format_duration};
 use peer_node::diag::error::{Error, ErrorKind};
 
-use crate::output::journal::OutputLoss;
+use crate::output::journal::{OutputLoss, OutputSource};
 use crate::output::line::Line;
-use crate::output::line_reader::{LineReader, LineReaderStep};
+use crate::output::line_reader::{LineReader, LineReaderStep, OutputProgress};
 use crate::state::handle::PeerHandle;
 use crate::state::incarnation::Incarnation;
 use crate::state::peer_state::PeerState;
@@ -84,7 +84,12 @@ impl LinePattern {
 
         let mut joined = previous_tail;
         joined.extend(bytes.iter().take(self.text_length));
-        self.accepts_alone(&Line::new(joined, line.time(), line.is_stderr()))
+        let source = if line.is_stderr() {
+            OutputSource::Stderr
+        } else {
+            OutputSource::Console
+        };
+        self.accepts_alone(&Line::new(joined, line.time(), source))
     }
 
     /// Whether `line` matches by itself, without the previous piece.
@@ -239,10 +244,13 @@ async fn search_available_output(
     // then final, and no output is missed.
     let state = peer.lifecycle.state();
     let end = peer.console.end_position();
-    let is_complete = matches!(state, PeerState::Down(_));
+    let progress = match state {
+        PeerState::Down(_) => OutputProgress::Complete,
+        _ => OutputProgress::Ongoing,
+    };
 
     loop {
-        let next = reader.lock().next(peer.console.journal(), end, is_complete);
+        let next = reader.lock().next(peer.console.journal(), end, progress);
         match next {
             LineReaderStep::Line(line) => {
                 if is_match(pattern, &line) {
@@ -390,7 +398,7 @@ impl PeerHandle {
             let newest_process = self.current();
             let end = process.console.end_position();
             loop {
-                match reader.next(process.console.journal(), end, false) {
+                match reader.next(process.console.journal(), end, OutputProgress::Ongoing) {
                     LineReaderStep::Line(line) => {
                         let arrived_at = process.identity.spawned_at + line.time();
                         on_line(line, arrived_at);

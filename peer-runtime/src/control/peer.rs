@@ -23,7 +23,7 @@ use crate::calls::call::Call;
 use crate::calls::{lost_errors, send};
 use crate::link::pending_calls::CallName;
 use crate::options::StartOptions;
-use crate::output::journal::OutputLoss;
+use crate::output::journal::{OutputLoss, OutputSource};
 use crate::output::line::Line;
 use crate::state::address;
 use crate::state::handle::PeerHandle;
@@ -617,7 +617,7 @@ impl Peer {
         vec![Line::new(
             format!("[peer] {problem}\n").into(),
             std::time::Duration::ZERO,
-            false,
+            OutputSource::Note,
         )]
     }
 

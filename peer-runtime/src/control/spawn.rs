@@ -30,6 +30,7 @@ use super::task::{self, ControlTask, StartKind};
 use crate::faults::provider;
 use crate::hosts::failure::HostFailure;
 use crate::hosts::location::HostLocation;
+use crate::hosts::working_dir::WorkingDir;
 use crate::hosts::{self, HostConnection};
 use crate::link::legacy_protocol;
 use crate::link::state::ControlLink;
@@ -396,8 +397,12 @@ async fn spawn_process(
             // name.
             let is_named = location.as_ref().is_some_and(HostLocation::is_named);
             let name_on_host: &str = if is_named { &reserved_name } else { name };
-            host.spawn(request, Some(name_on_host), launch_spec.options.own_dir)
-                .await
+            let working_dir = if launch_spec.options.own_dir {
+                WorkingDir::Create
+            } else {
+                WorkingDir::MustExist
+            };
+            host.spawn(request, Some(name_on_host), working_dir).await
         }
         None => client::spawn(request, Some(&reserved_name)).await,
     };

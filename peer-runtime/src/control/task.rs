@@ -485,8 +485,11 @@ impl ControlTask {
         }
 
         if let Some(disk) = &self.launch_spec.disk {
-            let is_final_stop = reason == Reason::ScopeEnded;
-            disk.before_stop(is_final_stop);
+            if reason == Reason::ScopeEnded {
+                disk.before_final_stop();
+            } else {
+                disk.before_stop();
+            }
         }
 
         let peer = Arc::clone(&self.peer);

@@ -24,7 +24,11 @@ pub enum DiskCommand {
 }
 
 pub trait DiskDevice: Any + Send + Sync {
-    fn before_stop(&self, is_final: bool);
+    /// Releases the syncs that are held back, so that the peer can shut down cleanly.
+    fn before_stop(&self);
+
+    /// Like [`Self::before_stop`], but also ends all other faults.
+    fn before_final_stop(&self);
 
     fn after_end(&self) -> FaultFuture<'_, ()>;
 
@@ -33,9 +37,11 @@ pub trait DiskDevice: Any + Send + Sync {
 
     fn apply_command(&self, command: DiskCommand) -> FaultFuture<'_, io::Result<()>>;
 
-    /// Waits until a sync is held back, and returns its path. Also completes that sync if
-    /// `completes` is set.
-    fn wait_for_held_sync(&self, completes: bool) -> FaultFuture<'_, Option<PathBuf>>;
+    /// Waits until a sync is held back, and returns its path.
+    fn wait_for_held_sync(&self) -> FaultFuture<'_, Option<PathBuf>>;
+
+    /// Like [`Self::wait_for_held_sync`], but also completes that sync.
+    fn complete_held_sync(&self) -> FaultFuture<'_, Option<PathBuf>>;
 
     /// From now on, no sync completes.
     fn cut_power(&self);

@@ -6,7 +6,7 @@ use peer_base::util::mutex::Mutex;
 use peer_node::api::ip;
 use peer_node::diag::error::{Error, ErrorKind};
 
-use super::network_session::{NetworkReport, OnSwitchLost, ScopeNetworkSession};
+use super::network_session::{NetworkDetail, NetworkReport, OnSwitchLost, ScopeNetworkSession};
 use super::provider::start_network;
 use crate::options::{Connection, Endpoint, Exec, Launcher, StartOptions};
 
@@ -108,12 +108,12 @@ impl ScopeNetwork {
 
     /// Builds the network's part of the test report. Blocks until the switch answers, and fails if
     /// the switch is lost.
-    pub fn report(&self, has_failed: bool) -> Result<NetworkReport, Error> {
+    pub fn report(&self, detail: NetworkDetail) -> Result<NetworkReport, Error> {
         let Ok(Some(session)) = self.session() else {
             return Ok(NetworkReport::default());
         };
         session
-            .report(has_failed)
+            .report(detail)
             .map_err(|error| Error::new(ErrorKind::Io, "the network", error.to_string()))
     }
 

@@ -32,7 +32,7 @@ pub trait ScopeNetworkSession: Any + Send + Sync {
 
     /// Builds the network's part of the test report. Blocks until the switch answers, and fails if
     /// the switch is lost.
-    fn report(&self, has_failed: bool) -> io::Result<NetworkReport>;
+    fn report(&self, detail: NetworkDetail) -> io::Result<NetworkReport>;
 
     /// Heals the scope's faults and refuses new ones, so that its peers can shut down cleanly.
     fn heal_and_close(self: Arc<Self>) -> FaultFuture<'static, ()>;
@@ -40,6 +40,15 @@ pub trait ScopeNetworkSession: Any + Send + Sync {
     /// Releases the scope's addresses and forwarded ports, and ends the network if this session
     /// owns it.
     fn end(&self);
+}
+
+/// How much a [`NetworkReport`] contains.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NetworkDetail {
+    /// Only the doubts.
+    DoubtsOnly,
+    /// Also the traffic and the files, which the report of a failure needs.
+    Full,
 }
 
 /// The network's contribution to a test report.

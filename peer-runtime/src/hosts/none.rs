@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::failure::{HostFailure, HostProblem};
+use super::working_dir::WorkingDir;
 use crate::options::peer_ip::HostAddress;
 use crate::options::resolved::ResolvedOptions;
 use crate::process::client::{self, SpawnRequest, SpawnedProcess};
@@ -40,7 +41,7 @@ impl HostConnection {
         self: &Arc<Self>,
         _: SpawnRequest,
         _: Option<&str>,
-        _: bool,
+        _: WorkingDir,
     ) -> io::Result<SpawnedProcess> {
         match **self {}
     }

@@ -83,6 +83,14 @@ pub(crate) enum CallerKind {
     Library,
 }
 
+/// A call that is no longer pending.
+pub(crate) struct RemovedCall {
+    pub(crate) call: PendingCall,
+    /// Whether the peer's history should have the call. It should not if the previous recorded call
+    /// began just before this call, because recording every short call would slow the calls down.
+    pub(crate) should_record: bool,
+}
+
 /// The calls in flight. A call is in flight from the first poll of its future until the node
 /// replies or exits, even if the caller has stopped waiting.
 #[derive(Default)]
@@ -278,11 +286,7 @@ impl PendingCalls {
     }
 
     /// Removes the call `seq`, whose answer has arrived.
-    ///
-    /// Also returns whether the peer's history should have the call. It should not if the previous
-    /// recorded call began just before this call, because recording every short call would slow the
-    /// calls down.
-    pub(crate) fn remove(&self, seq: u64) -> Option<(PendingCall, bool)> {
+    pub(crate) fn remove(&self, seq: u64) -> Option<RemovedCall> {
         let mut table = self.table.lock();
         let call = table.pending.remove(&seq)?;
 
@@ -292,7 +296,10 @@ impl PendingCalls {
         if should_record {
             table.last_recorded_start = Some(call.started_at);
         }
-        Some((call, should_record))
+        Some(RemovedCall {
+            call,
+            should_record,
+        })
     }
 
     /// Fails all pending calls, and every later call, with `reason`. Returns the function name and

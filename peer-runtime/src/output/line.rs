@@ -3,6 +3,8 @@
 use std::fmt;
 use std::time::Duration;
 
+use super::journal::OutputSource;
+
 /// A line that a peer printed, without its line break. It compares equal to its text.
 ///
 /// ```
@@ -25,7 +27,8 @@ pub struct Line {
 }
 
 impl Line {
-    pub(crate) fn new(bytes: Vec<u8>, time: Duration, is_stderr: bool) -> Self {
+    pub(crate) fn new(bytes: Vec<u8>, time: Duration, source: OutputSource) -> Self {
+        let is_stderr = source == OutputSource::Stderr;
         let (text, non_utf8_bytes) = match String::from_utf8(bytes) {
             Ok(text) => (text, None),
             Err(error) => (

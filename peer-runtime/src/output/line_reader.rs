@@ -8,6 +8,15 @@ use super::journal::{Journal, OutputLoss, OutputSource};
 use super::line::Line;
 use super::line_splitter::LineSplitter;
 
+/// Whether a process can still add to its output.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OutputProgress {
+    /// A last line without a line break is held back, because its rest may follow.
+    Ongoing,
+    /// A last line without a line break counts as a line.
+    Complete,
+}
+
 /// The result of one step of a reader.
 pub(crate) enum LineReaderStep {
     Line(Line),
@@ -62,13 +71,12 @@ impl LineReader {
         Ok(lines)
     }
 
-    /// Returns the next line before the position `end`. If `is_complete` is true, a last line
-    /// without a line break is returned too.
+    /// Returns the next line before the position `end`.
     pub(crate) fn next(
         &mut self,
         journal: &Mutex<Journal>,
         end: u64,
-        is_complete: bool,
+        output: OutputProgress,
     ) -> LineReaderStep {
         if let Some(line) = self.lines.pop_front() {
             return LineReaderStep::Line(line);
@@ -84,7 +92,7 @@ impl LineReader {
             }
         }
 
-        if is_complete {
+        if output == OutputProgress::Complete {
             self.lines.extend(self.splitter.finish());
         }
         self.lines
@@ -108,9 +116,8 @@ impl LineReader {
                 continue;
             }
 
-            let is_stderr = record.source == OutputSource::Stderr;
             let mut queue_line =
-                |bytes, time| self.lines.push_back(Line::new(bytes, time, is_stderr));
+                |bytes, time| self.lines.push_back(Line::new(bytes, time, record.source));
             self.splitter
                 .push(record.source, record.time, record.bytes, &mut queue_line);
         }

@@ -126,8 +126,7 @@ impl LineSplitter {
 
     fn take_partial_line(&mut self, source: OutputSource) -> Option<Line> {
         let line = self.partial_lines[source as usize].take()?;
-        let is_stderr = source == OutputSource::Stderr;
-        Some(Line::new(line.bytes, line.time, is_stderr))
+        Some(Line::new(line.bytes, line.time, source))
     }
 }
 

@@ -313,19 +313,14 @@ impl Transcript {
     }
 
     /// Returns the logged lines, followed by the lines that `others` have logged since this
-    /// transcript was created. If `empties_log` is true, also empties the log. Of this transcript,
-    /// only the newest `min_lines` lines are certain to be included.
+    /// transcript was created. Of this transcript, only the newest `min_lines` lines are certain to
+    /// be included. `access` does not apply to `others`.
     pub(crate) fn logged_lines_with<'a>(
         &self,
         others: impl IntoIterator<Item = &'a Self>,
-        empties_log: bool,
+        access: LogAccess,
         min_lines: usize,
     ) -> Vec<Line> {
-        let access = if empties_log {
-            LogAccess::Take
-        } else {
-            LogAccess::Copy
-        };
         let mut lines = self.read_lines(Duration::ZERO, access, min_lines);
 
         for other in others {
@@ -386,7 +381,7 @@ impl Transcript {
 
 /// Whether reading the log leaves its entries in place.
 #[derive(Clone, Copy)]
-enum LogAccess {
+pub(crate) enum LogAccess {
     Copy,
     Take,
 }

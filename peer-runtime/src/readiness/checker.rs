@@ -21,6 +21,7 @@ use super::schedule::{AttemptOverlap, MIN_ANSWER_WAIT, ReadinessSchedule};
 use super::status::{NotReadyReason, ReadyCheckInterrupt, ReadyStatus};
 use super::{closure, http, port, probe, protocol, unix_socket};
 use crate::faults::provider;
+use crate::hosts::working_dir::WorkingDir;
 use crate::hosts::{self, HostConnection};
 use crate::options::resolved::ResolvedOptions;
 use crate::options::{Exec, HttpRequest, ReadyCondition, UrlHost, WaitBoot, abstract_socket_name};
@@ -390,7 +391,14 @@ impl ReadinessChecker {
         let request = self.probe_request(command).await?;
         match host {
             // The peer's directory does not exist on the host yet, so the spawn must create it.
-            Some(host) => host.spawn(request, None, self.options.own_dir).await,
+            Some(host) => {
+                let working_dir = if self.options.own_dir {
+                    WorkingDir::Create
+                } else {
+                    WorkingDir::MustExist
+                };
+                host.spawn(request, None, working_dir).await
+            }
             None => hosts::spawn_on_peer_host(&self.options, request).await,
         }
     }

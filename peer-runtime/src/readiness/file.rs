@@ -103,7 +103,7 @@ fn writers_among(pids: impl Iterator<Item = u32>, path: &Path) -> Vec<u32> {
     pids.filter(|pid| {
         os::files_open_for_writing(*pid)
             .iter()
-            .any(|(_, name, _)| *name == path)
+            .any(|file| file.path == path)
     })
     .collect()
 }

@@ -11,7 +11,7 @@ use peer_base::util::mutex::Mutex;
 use peer_node::diag::error::{Error, ErrorKind};
 
 use super::disposable::DisposableMark;
-use super::temp_dir::ScopeTempDir;
+use super::temp_dir::{DirectoryFate, ScopeTempDir};
 use super::{priv_dir_name, retention};
 use crate::os::directory::remove;
 use crate::os::processes::ProcessTableEntry;
@@ -201,9 +201,11 @@ impl PrivDir {
 
     /// Removes the directory, or returns its path if it is to be kept. Fails if the directory
     /// cannot be removed.
-    pub(crate) fn end(&self, keep: bool) -> io::Result<Option<PathBuf>> {
-        let keep = keep || self.is_kept();
-        self.temp_dir.end(keep);
+    pub(crate) fn end(&self, mut fate: DirectoryFate) -> io::Result<Option<PathBuf>> {
+        if fate == DirectoryFate::Remove && self.is_kept() {
+            fate = DirectoryFate::Keep;
+        }
+        self.temp_dir.end(fate);
 
         let path = match std::mem::replace(&mut *self.state.lock(), PrivDirState::Ended) {
             PrivDirState::Created(path) => path,
@@ -216,6 +218,7 @@ impl PrivDir {
             }
         };
 
+        let keep = fate == DirectoryFate::Keep;
         self.prune_old_runs(&path, keep);
         if keep {
             // If a node has created the directory, it may have known neither the run nor its
@@ -348,7 +351,7 @@ mod tests {
 
         fs::remove_file(&path).unwrap();
         for directory in [planned, peer] {
-            directory.end(false).unwrap();
+            directory.end(DirectoryFate::Remove).unwrap();
         }
     }
 
@@ -366,6 +369,6 @@ mod tests {
             fs::metadata(closed.join("inner")).unwrap().mode() & 0o777,
             secure_dir::MODE
         );
-        assert_eq!(directory.end(false).unwrap(), None);
+        assert_eq!(directory.end(DirectoryFate::Remove).unwrap(), None);
     }
 }

@@ -36,6 +36,14 @@ const MODE_MASK: u32 = 0o1777;
 /// The mode bit that lets all users pass through a directory.
 const SEARCHABLE_BY_OTHERS: u32 = 0o001;
 
+/// What happens to a scope's directory when the scope ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum DirectoryFate {
+    Keep,
+    /// Remove the directory, unless it is marked as kept.
+    Remove,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct ScopeTempDir {
     path: OnceLock<PathBuf>,
@@ -136,16 +144,16 @@ impl ScopeTempDir {
         state.moved.get(&usual_path).cloned().unwrap_or(usual_path)
     }
 
-    /// Removes the temp directory. With `keep`, the directories of peers first return to their
-    /// usual paths.
-    pub(super) fn end(&self, keep: bool) {
+    /// Removes the temp directory. If the scope's directory is kept, the directories of peers first
+    /// return to their usual paths.
+    pub(super) fn end(&self, fate: DirectoryFate) {
         let ended = ScopeTempDirState {
             has_ended: true,
             ..ScopeTempDirState::default()
         };
         let state = std::mem::replace(&mut *self.state.lock(), ended);
 
-        if keep {
+        if fate == DirectoryFate::Keep {
             for (usual_path, moved_path) in &state.moved {
                 move_peer_dir_back(moved_path, usual_path);
             }

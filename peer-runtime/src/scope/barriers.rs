@@ -14,7 +14,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use peer_base::diag::reason::Reason;
-use peer_base::util::io_thread;
+use peer_base::util::io_thread::{self, AbortOnDrop};
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::{self, Deadline};
 use peer_node::api::barrier::{
@@ -31,7 +31,7 @@ use crate::state::incarnation::Incarnation;
 mod table;
 mod timeout_report;
 
-use table::{ArrivalId, BarrierReplies, BarrierTable, BarrierTimer, BarrierWaiter, PendingBarrier};
+use table::{ArrivalId, BarrierReplies, BarrierTable, BarrierWaiter, PendingBarrier};
 use timeout_report::BarrierTimeoutReport;
 
 /// The barriers that are not closed. The scope of a plain test lives until the process exits, so
@@ -233,7 +233,7 @@ impl ScopeBarriers {
         name: String,
         id: ArrivalId,
         limit: Duration,
-    ) -> Option<BarrierTimer> {
+    ) -> Option<AbortOnDrop> {
         let deadline = Deadline::after_unless_debugging(limit);
         let can_expire = deadline.instant().is_some();
         if !can_expire {
@@ -247,7 +247,7 @@ impl ScopeBarriers {
                 barriers.time_out(&name, &id, limit);
             }
         });
-        Some(BarrierTimer(task.abort_handle()))
+        Some(AbortOnDrop(task.abort_handle()))
     }
 
     /// Breaks the barrier `name` for all its waiters, if the arrival `id` is still waiting there.

@@ -29,6 +29,7 @@ use crate::process::build;
 use crate::process::client::SpawnRequest;
 use crate::process::run_identity::{RunIdentity, is_runner, pid_and_ancestors, runs_program};
 use crate::util::cargo::{self, BinBuild, BinSource, RunnerInvocation};
+use crate::util::locked_file::LockedFile;
 
 /// How long the record of a run is kept.
 const RECORD_RETENTION: Duration = Duration::from_secs(24 * 60 * 60);
@@ -201,7 +202,7 @@ fn build_once_per_run(
     let records = folder.join("runs");
     fs::create_dir_all(&records)?;
     // All builds share one lock, because they may write the same executable.
-    let _lock = CargoBinLock::acquire(File::create(folder.join("lock"))?, build::time_limit())?;
+    let _lock = lock_within(File::create(folder.join("lock"))?, build::time_limit())?;
 
     let success_record = records.join(hex_hash(&(run, key)));
     let failure_record = success_record.with_extension("failed");
@@ -232,34 +233,21 @@ fn remove_old_records(records: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// The exclusive lock of a file.
-#[derive(Debug)]
-struct CargoBinLock(File);
+/// Takes the exclusive lock of `file`, and waits at most `limit` for it. `flock` has no time limit,
+/// so another thread calls it.
+fn lock_within(file: File, limit: Duration) -> io::Result<LockedFile> {
+    let (sender, receiver) = mpsc::channel();
+    threads::spawn("peer-build-lock", move || {
+        let locked = rustix::io::retry_on_intr(|| flock(&file, FlockOperation::LockExclusive));
+        // The send fails only after the deadline, and then releases the lock.
+        let _ = sender.send(locked.map(|()| LockedFile { file }));
+    })?;
 
-impl CargoBinLock {
-    /// Waits at most `limit` for the lock. `flock` has no time limit, so another thread calls it.
-    fn acquire(file: File, limit: Duration) -> io::Result<Self> {
-        let (sender, receiver) = mpsc::channel();
-        threads::spawn("peer-build-lock", move || {
-            let locked = rustix::io::retry_on_intr(|| flock(&file, FlockOperation::LockExclusive));
-            // The send fails only after the deadline, and then releases the lock.
-            let _ = sender.send(locked.map(|()| Self(file)));
-        })?;
-
-        let locked = receiver.recv_timeout(limit).map_err(|_| {
-            let text = format!("the build of another test did not finish within {limit:?}");
-            io::Error::new(io::ErrorKind::TimedOut, text)
-        })?;
-        Ok(locked?)
-    }
-}
-
-impl Drop for CargoBinLock {
-    fn drop(&mut self) {
-        // Closing the file would not release the lock while a forked child has a copy of the
-        // descriptor. If this call fails, the lock ends with the last copy.
-        let _ = flock(&self.0, FlockOperation::Unlock);
-    }
+    let locked = receiver.recv_timeout(limit).map_err(|_| {
+        let text = format!("the build of another test did not finish within {limit:?}");
+        io::Error::new(io::ErrorKind::TimedOut, text)
+    })?;
+    Ok(locked?)
 }
 
 fn hex_hash(value: &impl Hash) -> String {
@@ -345,7 +333,7 @@ mod tests {
     #[test]
     fn the_wait_for_another_build_has_a_deadline() {
         let path = std::env::temp_dir().join(name::random_name("peer-lock"));
-        let take = |limit| CargoBinLock::acquire(File::create(&path).unwrap(), limit);
+        let take = |limit| lock_within(File::create(&path).unwrap(), limit);
         let held = take(Duration::from_secs(60)).unwrap();
         assert_eq!(
             take(Duration::ZERO).unwrap_err().kind(),

@@ -10,6 +10,7 @@ use peer_node::diag::error::Error;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
+use super::end::cleanups::CleanupVerdict;
 use super::end::conclusion::ScopeEndReason;
 use super::handle::Scope;
 use crate::resources;
@@ -76,11 +77,9 @@ async fn end_and_remove(scope: Scope, directory: PathBuf) {
 
     // Ignore errors: whatever cannot be removed now is removed with the parent's directory.
     let remove_files = move || {
-        let has_passed = true;
-        let _ = scope.run_cleanups(has_passed);
+        let _ = scope.run_cleanups(CleanupVerdict::Passed);
 
-        let keep_directory = false;
-        let _ = scope.resources().end(keep_directory);
+        let _ = scope.resources().end(resources::DirectoryFate::Remove);
         let _ = resources::remove(&directory);
         let _ = resources::remove_short_links(&directory);
     };

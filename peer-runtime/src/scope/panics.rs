@@ -14,6 +14,15 @@ use crate::util::bounded_log::BoundedLog;
 /// The maximum number of panics kept. Code that catches its panics can produce any number of them.
 const MAX_PANICS: usize = 256;
 
+/// Whether a scope's output may be collected again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OutputCollection {
+    /// The scope keeps the output of its peers, and goes on recording panics.
+    Interim,
+    /// The scope's output is freed, and later panics are printed instead of recorded.
+    Final,
+}
+
 #[derive(Clone, Debug)]
 struct TestThreadPanic {
     number: usize,
@@ -140,12 +149,13 @@ impl TestPanics {
         self.state.lock().rank_panic.take()
     }
 
-    /// Removes the recorded panics, and returns as lines those that were not printed yet. After a
-    /// call with `is_final` set, no further panics are recorded.
-    pub fn take_lines(&self, is_final: bool) -> Vec<Line> {
+    /// Removes the recorded panics, and returns as lines those that were not printed yet.
+    pub fn take_lines(&self, collection: OutputCollection) -> Vec<Line> {
         let (panics, dropped) = {
             let mut state = self.state.lock();
-            state.is_closed |= is_final;
+            if collection == OutputCollection::Final {
+                state.is_closed = true;
+            }
             state.entries.take()
         };
 

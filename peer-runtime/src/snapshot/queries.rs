@@ -14,6 +14,13 @@ use crate::os::stack_copy::ProcessStackCopy;
 use crate::state::address;
 use crate::state::peer_state::PeerState;
 
+/// The process of a peer whose stacks the origin can read.
+#[derive(Debug)]
+pub struct InspectableProcess {
+    /// The process id, if the peer runs on this machine.
+    pub local_pid: Option<u32>,
+}
+
 impl PeerSnapshot {
     /// Asks the peer where its running async functions are waiting. Returns the name and the source
     /// location of each function.
@@ -53,10 +60,9 @@ impl PeerSnapshot {
         node_queries::fetch_stacks(&self.peer, deadline)
     }
 
-    /// Returns the peer's name and, if the peer runs on this machine, its process id. Returns
-    /// `None` if the origin cannot interpret the peer's stacks, or if the peer is paused or not
-    /// running.
-    pub fn inspectable_process(&self) -> Option<(String, Option<u32>)> {
+    /// Returns the peer's process. Returns `None` if the origin cannot interpret the peer's stacks,
+    /// or if the peer is paused or not running.
+    pub fn inspectable_process(&self) -> Option<InspectableProcess> {
         let is_local = self.peer.process.is_local();
         let can_read_stacks = if is_local {
             address::check_process_accessible(&self.peer, "look").is_ok()
@@ -68,7 +74,7 @@ impl PeerSnapshot {
         }
 
         let local_pid = is_local.then(|| self.peer.identity.os_pid());
-        Some((self.name().to_owned(), local_pid))
+        Some(InspectableProcess { local_pid })
     }
 
     /// Returns the peer's process id, if the process runs on this machine and has not exited.

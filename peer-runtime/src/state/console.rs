@@ -60,6 +60,13 @@ struct OutputEnd {
     bytes_since_mark: usize,
 }
 
+/// Whether the tail of the output has the origin's notes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum OriginNotes {
+    Include,
+    Omit,
+}
+
 impl OutputEnd {
     /// Moves the end to `position`, after `length` bytes of output were appended.
     fn advance(&mut self, position: u64, length: usize) {
@@ -241,10 +248,15 @@ impl ProcessConsole {
 
     /// The newest output, with the origin's notes.
     pub(crate) fn tail(&self) -> OutputTail {
-        self.read_tail(true)
+        self.read_tail(OriginNotes::Include)
     }
 
-    pub(crate) fn read_tail(&self, with_notes: bool) -> OutputTail {
+    /// The newest output of the process itself.
+    pub(crate) fn tail_without_notes(&self) -> OutputTail {
+        self.read_tail(OriginNotes::Omit)
+    }
+
+    fn read_tail(&self, notes: OriginNotes) -> OutputTail {
         let mut unread = {
             let end = self.end.lock();
             end.tail_start..end.position
@@ -266,7 +278,9 @@ impl ProcessConsole {
             for record in records.iter() {
                 unread.start += record.size();
                 match record.source {
-                    OutputSource::Note if with_notes => tail.push_line(record.bytes),
+                    OutputSource::Note if notes == OriginNotes::Include => {
+                        tail.push_line(record.bytes)
+                    }
                     OutputSource::Note => {}
                     OutputSource::Console | OutputSource::Stderr => tail.push(record.bytes),
                 }
@@ -280,7 +294,7 @@ impl ProcessConsole {
         let report = self.announcements.lock().report_explaining(reason);
         match report {
             Some(report) => Some(ExitMessage::from_printed_crash(report)),
-            None => ExitMessage::find(&self.read_tail(false).text(), reason),
+            None => ExitMessage::find(&self.tail_without_notes().text(), reason),
         }
     }
 

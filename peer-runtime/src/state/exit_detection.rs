@@ -19,6 +19,7 @@ use super::incarnation::Incarnation;
 use crate::options::Connection;
 use crate::options::peer_kind::PeerKind;
 use crate::os;
+use crate::os::process_facts::PtraceStopMeaning;
 use crate::verdicts::announcements::SERVER_RESET_TIMEOUT;
 use crate::verdicts::pending_warning::WarningMessage;
 
@@ -275,13 +276,12 @@ fn is_writing_dump(peer: &Incarnation) -> bool {
 
     os::files_open_for_writing(peer.process.pid)
         .iter()
-        .any(|(_, path, _)| *path == dump)
+        .any(|file| file.path == dump)
 }
 
 /// Whether the kernel shows that a node behind a command prefix is crashing or exiting.
 fn is_ending(pid: u32) -> bool {
-    let is_traced = false;
-    os::awaits_crash_signal(pid, is_traced)
+    os::awaits_crash_signal(pid, PtraceStopMeaning::Nothing)
         || os::is_dumping_core(pid)
         || os::processes::is_exiting(pid)
 }

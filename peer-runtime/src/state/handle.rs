@@ -199,8 +199,7 @@ impl PeerHandle {
 
         let launch_spec = self.launch_spec();
         if let Some(disk) = &launch_spec.disk {
-            let is_final_stop = true;
-            disk.before_stop(is_final_stop);
+            disk.before_final_stop();
         }
         if let Some(clock) = &launch_spec.clock {
             clock.before_final_stop();

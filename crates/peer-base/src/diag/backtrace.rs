@@ -45,10 +45,18 @@ pub fn user_location(backtrace: &str, root: &str) -> Option<Location> {
         .location
 }
 
-/// Returns the complete backtrace if `whole` is set. Otherwise returns only the code that panicked:
-/// it omits the frames that handle the panic, and the outer frames through which this library or a
-/// runtime called that code.
-pub fn format_for_report(backtrace: &str, whole: bool) -> String {
+/// How much of a backtrace a report shows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BacktraceStyle {
+    /// Only the code that panicked. Omits the frames that handle the panic, and the outer frames
+    /// through which this library or a runtime called that code.
+    Short,
+    /// Every frame.
+    Full,
+}
+
+/// Formats the printed backtrace of a panic for a report.
+pub fn format_for_report(backtrace: &str, style: BacktraceStyle) -> String {
     let frames = split_frames(backtrace);
 
     // Every backtrace of a panic contains functions such as `rust_begin_unwind`. If none is found,
@@ -56,7 +64,7 @@ pub fn format_for_report(backtrace: &str, whole: bool) -> String {
     let Some(last_panic_frame) = frames.iter().rposition(PrintedFrame::handles_panic) else {
         return NO_SYMBOLS.to_owned();
     };
-    if whole {
+    if style == BacktraceStyle::Full {
         return backtrace.trim_end().to_owned();
     }
 
@@ -148,10 +156,13 @@ mod tests {
                          3: suite::divide\n             at ./suite.rs:3:4\n   4: <unknown>\n   \
                          5: peer_runtime::node::call\n   6: std::panicking::catch_unwind\n";
         assert_eq!(
-            format_for_report(backtrace, false),
+            format_for_report(backtrace, BacktraceStyle::Short),
             "   3: suite::divide\n             at ./suite.rs:3:4"
         );
-        assert_eq!(format_for_report(backtrace, true), backtrace.trim_end());
+        assert_eq!(
+            format_for_report(backtrace, BacktraceStyle::Full),
+            backtrace.trim_end()
+        );
     }
 
     #[test]
@@ -162,7 +173,7 @@ mod tests {
                          5: core::iter::map\n   6: tokio::runtime::task::core::poll\n   \
                          7: std::thread::spawn\n";
         assert_eq!(
-            format_for_report(backtrace, false),
+            format_for_report(backtrace, BacktraceStyle::Short),
             "   4: kv::apply\n   5: core::iter::map"
         );
     }
@@ -173,8 +184,8 @@ mod tests {
                         at ./nptl/pthread_create.c:442:8\n   3: __clone3\n";
         assert_eq!(
             [
-                format_for_report(stripped, false),
-                format_for_report(stripped, true)
+                format_for_report(stripped, BacktraceStyle::Short),
+                format_for_report(stripped, BacktraceStyle::Full)
             ],
             [NO_SYMBOLS; 2]
         );

@@ -53,6 +53,15 @@ pub struct StackGroup {
     pub frames: Vec<StackFrame>,
 }
 
+/// How much time the inspection of tasks may take.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum InspectionBudget {
+    /// The usual time.
+    Full,
+    /// A fraction of the usual time, for example because the test run was interrupted.
+    Short,
+}
+
 /// The remote functions that a node may be running for its origin.
 #[derive(Debug)]
 pub struct RemoteFunctionPaths {

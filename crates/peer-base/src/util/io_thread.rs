@@ -71,6 +71,16 @@ pub fn abort(task: &AbortHandle) {
     tokio_context::run_in_context(&mut || task.abort());
 }
 
+/// Cancels a task of the I/O thread when it is dropped.
+#[derive(Debug)]
+pub struct AbortOnDrop(pub AbortHandle);
+
+impl Drop for AbortOnDrop {
+    fn drop(&mut self) {
+        abort(&self.0);
+    }
+}
+
 /// Runs `task` on the I/O thread. The task continues if the returned future is dropped. The result
 /// is `None` if the task did not finish.
 pub fn run<T: Send + 'static>(

@@ -63,15 +63,14 @@ impl Device {
     }
 
     /// Unblocks the syncs that `SyncFault::Hold` is blocking, so that the peer can shut down
-    /// cleanly. If this is the peer's final stop, also ends all other faults.
-    pub fn before_stop(&self, is_final: bool) {
-        self.tell(move |disk| {
-            if is_final {
-                disk.faults.heal()
-            } else {
-                disk.faults.end_hold()
-            }
-        });
+    /// cleanly.
+    pub fn before_stop(&self) {
+        self.tell(|disk| disk.faults.end_hold());
+    }
+
+    /// Like [`Self::before_stop`], but also ends all other faults.
+    pub fn before_final_stop(&self) {
+        self.tell(|disk| disk.faults.heal());
     }
 
     /// Tells the disk that all processes of the peer have ended. Call it before the test is

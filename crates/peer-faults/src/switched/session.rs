@@ -10,7 +10,7 @@ use peer_base::util::mutex::Mutex;
 use peer_base::util::{io_thread, setting};
 use peer_node::diag::error::{Error, ErrorKind};
 use peer_runtime::faults::disk::FaultFuture;
-use peer_runtime::faults::network_session::{NetworkReport, ScopeNetworkSession};
+use peer_runtime::faults::network_session::{NetworkDetail, NetworkReport, ScopeNetworkSession};
 use peer_runtime::options::Endpoint;
 use peer_runtime::process::client::SupervisedProcess;
 use peer_runtime::verdicts::fault_band::FaultBand;
@@ -210,7 +210,7 @@ impl ScopeNetworkSession for NetworkSession {
         self.network.setup.seed
     }
 
-    fn report(&self, has_failed: bool) -> io::Result<NetworkReport> {
+    fn report(&self, detail: NetworkDetail) -> io::Result<NetworkReport> {
         let state = self.state.lock();
         let traffic: Traffic = self.network.ask(&Request::Traffic)?;
         let idle = state
@@ -227,7 +227,7 @@ impl ScopeNetworkSession for NetworkSession {
             doubts: doubts(&traffic, &idle),
             ..NetworkReport::default()
         };
-        if has_failed {
+        if detail == NetworkDetail::Full {
             let shown = |host| self.shown(host);
             report.traffic = Some(traffic::summary(
                 &traffic,

@@ -16,6 +16,7 @@ use peer_base::util::timeouts::MIN_BUNDLE_RETENTION;
 use peer_report::page::{self, escaped};
 use peer_runtime::os::secure_dir;
 use peer_runtime::resources;
+use peer_runtime::util::locked_file::LockedFile;
 use rustix::fs::{FlockOperation, flock};
 
 use super::run_directory;
@@ -73,22 +74,9 @@ pub(crate) fn append_entry(entry: &IndexEntry<'_>) -> io::Result<()> {
     index.write_all(text.as_bytes())
 }
 
-struct LockedIndexJournal {
-    file: File,
-}
-
-impl Drop for LockedIndexJournal {
-    fn drop(&mut self) {
-        // Unlock explicitly: closing the file is not enough while a forked child shares the
-        // descriptor. Ignore errors, because the lock is still released when the last descriptor is
-        // closed.
-        let _ = flock(&self.file, FlockOperation::Unlock);
-    }
-}
-
 /// Opens and locks the journal of this run. The lock also guards the index. When the journal is
 /// first created, the journals of old runs are removed.
-fn lock_journal() -> io::Result<LockedIndexJournal> {
+fn lock_journal() -> io::Result<LockedFile> {
     let folder = resources::priv_dir_base()
         .join(format!("peer-runs-{}", rustix::process::geteuid().as_raw()));
     secure_dir::create_or_open(&folder)?;
@@ -104,7 +92,7 @@ fn lock_journal() -> io::Result<LockedIndexJournal> {
         .create(true)
         .open(path)?;
     flock(&file, FlockOperation::LockExclusive)?;
-    Ok(LockedIndexJournal { file })
+    Ok(LockedFile { file })
 }
 
 fn remove_old_journals(folder: &Path) -> io::Result<()> {

@@ -219,10 +219,19 @@ impl Test {
         format!("nodes[{rank}]")
     }
 
-    /// The runtime settings for the test body. `has_inits` says whether init hooks run on the same
-    /// runtime before the body.
-    pub(crate) fn runtime_spec(&self, has_inits: bool) -> RuntimeSpec {
-        if self.is_synchronous && (has_inits || self.each.is_some()) {
+    /// The runtime settings for the test body, if no init hooks run on the same runtime.
+    pub(crate) fn runtime_spec(&self) -> RuntimeSpec {
+        if self.each.is_some() {
+            self.runtime_spec_with_setup()
+        } else {
+            self.declared_runtime_spec()
+        }
+    }
+
+    /// The runtime settings for the test body, if init hooks or `each` run on the same runtime
+    /// before it.
+    pub(crate) fn runtime_spec_with_setup(&self) -> RuntimeSpec {
+        if self.is_synchronous {
             // Use a worker thread, so that tasks spawned by init hooks or by `each` keep running
             // while the body blocks its own thread.
             return RuntimeSpec {
@@ -230,6 +239,10 @@ impl Test {
                 worker_threads: Some(1),
             };
         }
+        self.declared_runtime_spec()
+    }
+
+    fn declared_runtime_spec(&self) -> RuntimeSpec {
         RuntimeSpec {
             flavor: self.flavor,
             worker_threads: self.worker_threads,

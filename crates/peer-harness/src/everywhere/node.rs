@@ -224,7 +224,10 @@ fn install_location_query(test: &Test) -> (Arc<Notify>, impl Fn(await_point::Awa
         }
     };
     // `RANK_BODY` is still unset, because a node runs only one rank of one test.
-    let _ = node::RANK_BODY.set((test.qualified_path(), Box::new(locate_body)));
+    let _ = node::RANK_BODY.set(node::RankBodyLocator {
+        test_path: test.qualified_path(),
+        locate: Box::new(locate_body),
+    });
 
     let answer = move |await_point| {
         // The send may fail if the node is ending.
@@ -239,9 +242,7 @@ fn run_body(
     rank: Rank,
     result_sender: oneshot::Sender<Result<(), RankError>>,
 ) {
-    let has_init_hooks = false;
-    let runtime_spec = test.runtime_spec(has_init_hooks);
-    let runtime = match runtime_spec.build(os::install_signal_stack) {
+    let runtime = match test.runtime_spec().build(os::install_signal_stack) {
         Ok(runtime) => runtime,
         Err(error) => {
             let error = rank_error_from_text(format!("cannot start the tokio runtime: {error}"));

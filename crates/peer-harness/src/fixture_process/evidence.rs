@@ -6,7 +6,7 @@ use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
 use peer_report::foreign::timestamps;
 use peer_report::problem::Problem;
-use peer_runtime::scope::{self, Scope};
+use peer_runtime::scope::{self, OutputCollection, Scope};
 use peer_runtime::verdicts::incident::JudgedIncident;
 use peer_runtime::verdicts::verdict::IncidentJudgement;
 
@@ -90,8 +90,7 @@ pub(super) fn diagnose(
 
     let peers = PeerSnapshots::capture_for_result(scope, Some(&problem));
     let mut outcome = AttemptOutcome::new(Some(problem), test_duration, peers);
-    let is_last_collection = false;
-    outcome.attempt.output = scope.collect_output(&[], is_last_collection);
+    outcome.attempt.output = scope.collect_output(&[], OutputCollection::Interim);
     outcome.attempt.directory = scope.directory();
     outcome.diagnose(scope, failed_at);
 

@@ -14,7 +14,7 @@ use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::Deadline;
 use peer_base::util::{io_thread, threads};
 use peer_runtime::process::client;
-use peer_runtime::scope::{self, Scope, ScopeEndReason};
+use peer_runtime::scope::{self, CleanupVerdict, OutputCollection, Scope, ScopeEndReason};
 use peer_runtime::verdicts::incident::JudgedIncident;
 use peer_runtime::verdicts::verdict::VerdictContext;
 use peer_runtime::verdicts::warning::IncidentPolicy;
@@ -154,10 +154,11 @@ impl FunctionFixtureProcess {
                 wire::send(stream, &self.check_incidents(None, policy))
             }
             FixtureRequest::Output => {
-                let is_last_collection = false;
-                let lines =
-                    self.scope
-                        .collect_newest_output(&[], is_last_collection, MAX_OUTPUT_LINES);
+                let lines = self.scope.collect_newest_output(
+                    &[],
+                    OutputCollection::Interim,
+                    MAX_OUTPUT_LINES,
+                );
                 wire::send(stream, &lines)
             }
             FixtureRequest::KeepDirectory => {
@@ -198,8 +199,7 @@ impl FunctionFixtureProcess {
         self.scope.make_directory_disposable();
 
         // The panic of a task belongs to no test, so it is printed, as are all later ones.
-        let is_last_collection = true;
-        for line in self.scope.panics().take_lines(is_last_collection) {
+        for line in self.scope.panics().take_lines(OutputCollection::Final) {
             report::print_note(self.scope.name(), &RunNote::Problem(line.text));
         }
 
@@ -316,8 +316,8 @@ impl FunctionFixtureProcess {
         });
 
         for scope in scopes {
-            let cleanups_result = scope.run_cleanups(has_passed);
-            let directory_result = scope.clean_up(removes_directories);
+            let cleanups_result = scope.run_cleanups(CleanupVerdict::passed_if(has_passed));
+            let directory_result = scope.clean_up(CleanupVerdict::passed_if(removes_directories));
             match cleanups_result.and(directory_result) {
                 // The report of the failed user has already named the kept directory.
                 Ok(_) if !removes_directories => {}

@@ -11,7 +11,7 @@ use peer_report::facts::labels::Labels;
 use peer_report::facts::replay::Replay;
 use peer_report::problem::Problem;
 use peer_report::report::{Attempt, Nodes};
-use peer_runtime::faults::network_session::NetworkReport;
+use peer_runtime::faults::network_session::{NetworkDetail, NetworkReport};
 use peer_runtime::scope::{self, BundleAttachment, Scope};
 use peer_runtime::snapshot::PeerSnapshot;
 
@@ -49,6 +49,13 @@ pub struct BundleContents {
     /// The attachments that have a command to load them.
     #[cfg(feature = "harness")]
     pub(crate) dumps: Vec<scope::FailureDump>,
+}
+
+/// Whether a finished attempt needs the facts for a bundle.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum BundleFactsNeed {
+    Needed,
+    Unneeded,
 }
 
 impl From<Attempt> for AttemptOutcome {
@@ -118,12 +125,14 @@ impl AttemptOutcome {
         }
 
         // Ignore the error: the loss of the network switch is reported separately.
-        let has_failed = true;
         let NetworkReport {
             doubts,
             traffic,
             files,
-        } = scope.network().report(has_failed).unwrap_or_default();
+        } = scope
+            .network()
+            .report(NetworkDetail::Full)
+            .unwrap_or_default();
         self.has_network_report = true;
 
         let comments = &mut self.attempt.comments;
@@ -281,18 +290,16 @@ impl AttemptOutcome {
 
     /// Describes the peers for a test in another process.
     pub(crate) fn into_attempt(self) -> Attempt {
-        let needs_bundle = false;
-        let (attempt, _) = self.finish(needs_bundle);
+        let (attempt, _) = self.finish(BundleFactsNeed::Unneeded);
         attempt
     }
 
-    /// Describes the peers, and lets go of them. Adds the facts for a bundle if the attempt
-    /// `needs_bundle`.
+    /// Describes the peers, and lets go of them.
     #[cfg_attr(
         not(feature = "harness"),
         expect(unused_variables, reason = "there are no bundles")
     )]
-    pub(super) fn finish(mut self, needs_bundle: bool) -> (Attempt, BundleContents) {
+    pub(super) fn finish(mut self, facts: BundleFactsNeed) -> (Attempt, BundleContents) {
         let earliest = self.failure_or_snapshot_time();
         let has_failure_time = self.failed_at.is_some() && self.peers.attempt_started_at.is_some();
         self.attempt.failed_at = if has_failure_time { earliest } else { None };
@@ -308,7 +315,7 @@ impl AttemptOutcome {
         self.attempt.nodes = self.describe_nodes();
 
         #[cfg(feature = "harness")]
-        if needs_bundle && bundle::is_enabled() {
+        if facts == BundleFactsNeed::Needed && bundle::is_enabled() {
             bundle_facts::add(
                 &mut self.attempt,
                 &self.peers,

@@ -81,10 +81,21 @@ fn classify(error: &Error) -> OwnError {
     }
 }
 
+/// Whether a problem gets the backtrace of its panic. A backtrace takes long to resolve, so only a
+/// problem that is reported gets one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PanicBacktrace {
+    Resolve,
+    Omit,
+}
+
 /// Takes the panic of `problem` out of the scope's output, since the report shows it as the
-/// failure. A backtrace takes long to resolve, so it is added only now, and only if the problem
-/// `is_reported`.
-pub(crate) fn move_panic_into_problem(problem: &mut Problem, scope: &Scope, is_reported: bool) {
+/// failure.
+pub(crate) fn move_panic_into_problem(
+    problem: &mut Problem,
+    scope: &Scope,
+    backtrace: PanicBacktrace,
+) {
     match problem.innermost_mut() {
         Problem::Panicked(panic) => {
             let frames = match panic.number.take() {
@@ -92,16 +103,18 @@ pub(crate) fn move_panic_into_problem(problem: &mut Problem, scope: &Scope, is_r
                 None => None,
             };
             panic.backtrace = match frames {
-                Some(frames) if is_reported => frames.format_if_requested(),
+                Some(frames) if backtrace == PanicBacktrace::Resolve => {
+                    frames.format_if_requested()
+                }
                 _ => None,
             };
         }
         Problem::Rank(failure) => {
-            let backtrace = match scope.panics().take_rank_panic() {
-                Some(panic) if is_reported => panic.backtrace().to_owned(),
+            let text = match scope.panics().take_rank_panic() {
+                Some(panic) if backtrace == PanicBacktrace::Resolve => panic.backtrace().to_owned(),
                 _ => String::new(),
             };
-            failure.backtrace = (!backtrace.is_empty()).then_some(backtrace);
+            failure.backtrace = (!text.is_empty()).then_some(text);
         }
         _ => {}
     }

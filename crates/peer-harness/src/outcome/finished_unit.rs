@@ -8,7 +8,7 @@ use peer_report::problem::Problem;
 use peer_report::report::{Attempt, Declaration, Report, Unit};
 use peer_report::verdict::TestVerdict;
 
-use super::attempt::{AttemptOutcome, BundleContents};
+use super::attempt::{AttemptOutcome, BundleContents, BundleFactsNeed};
 use crate::context::rerun::{self, IgnoreStatus};
 use crate::context::runner;
 use crate::declare::{Hook, Test};
@@ -69,7 +69,12 @@ impl FinishedUnit {
                 });
             }
 
-            let (mut attempt, contents) = last.finish(verdict.fails());
+            let facts = if verdict.fails() {
+                BundleFactsNeed::Needed
+            } else {
+                BundleFactsNeed::Unneeded
+            };
+            let (mut attempt, contents) = last.finish(facts);
             attempt.label_nodes();
             attempts.push(attempt);
             bundle_contents = contents;

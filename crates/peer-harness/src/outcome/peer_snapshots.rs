@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::timeouts::{Deadline, NODE_QUERY_TIMEOUT};
-use peer_inspect::{RemoteFunctionPaths, Stacks, Watch};
+use peer_inspect::{InspectionBudget, RemoteFunctionPaths, Stacks, Watch};
 use peer_node::protocol::registry;
 use peer_report::cause::evidence::MissedBarrier;
 use peer_report::facts::description::Description;
@@ -82,11 +82,18 @@ impl SnapshotsBeforeDrop {
     }
 }
 
+/// Whether to ask the nodes where their async functions wait, which thread stacks do not show.
+/// Asking is optional because the answer runs user code in the node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum AwaitQuery {
+    Ask,
+    Skip,
+}
+
 /// The failure for which the peers are inspected.
 struct InspectedFailure {
     failed_at: Instant,
-    /// Whether to ask the nodes where their async functions wait.
-    with_awaits: bool,
+    await_query: AwaitQuery,
     is_interrupted: bool,
     /// Whether the failure may be the time-out of a client's request that has ended long before.
     may_be_late: bool,
@@ -94,7 +101,7 @@ struct InspectedFailure {
 
 impl InspectedFailure {
     fn from_problem(scope: &Scope, problem: &Problem) -> Self {
-        let with_awaits = problem.is_timeout()
+        let needs_awaits = problem.is_timeout()
             || scope
                 .self_and_enclosing()
                 .any(|scope| !scope.barriers().missed().is_empty());
@@ -103,7 +110,11 @@ impl InspectedFailure {
             problem.is_timeout() && !problem.is_abandoned() && problem.own_error().is_none();
         Self {
             failed_at: problem.at(),
-            with_awaits,
+            await_query: if needs_awaits {
+                AwaitQuery::Ask
+            } else {
+                AwaitQuery::Skip
+            },
             is_interrupted,
             may_be_late,
         }
@@ -165,15 +176,20 @@ impl PeerSnapshots {
     fn capture_for_failure(scope: &Scope, failure: InspectedFailure) -> Self {
         let readings = KernelReadings::read(scope);
         let deadline = Deadline::after(NODE_QUERY_TIMEOUT);
-        let peers = Self::capture_with_stacks(scope, failure.with_awaits, deadline);
+        let peers = Self::capture_with_stacks(scope, failure.await_query, deadline);
         // The time of the inspection does not count against the queries.
         let remaining_query_time = deadline.remaining();
 
         let requests_since = failure.may_be_late.then(|| scope.started_at());
+        let budget = if failure.is_interrupted {
+            InspectionBudget::Short
+        } else {
+            InspectionBudget::Full
+        };
         peers.stacks.inspect(
             requests_since,
             failure.failed_at,
-            failure.is_interrupted,
+            budget,
             &peers.remote_functions(),
         );
 
@@ -216,7 +232,11 @@ impl PeerSnapshots {
         if has_trouble {
             let failure = InspectedFailure {
                 failed_at: taken_at,
-                with_awaits: has_calls,
+                await_query: if has_calls {
+                    AwaitQuery::Ask
+                } else {
+                    AwaitQuery::Skip
+                },
                 is_interrupted: false,
                 may_be_late: true,
             };
@@ -245,35 +265,28 @@ impl PeerSnapshots {
         })
     }
 
-    /// Like [`Self::capture`], but also captures the stacks. If `with_awaits` is true, also finds
-    /// where async functions are waiting.
+    /// Like [`Self::capture`], but also captures the stacks, and finds where async functions are
+    /// waiting.
     #[cfg(feature = "harness")]
-    pub(crate) fn capture_and_inspect(
-        scope: &Scope,
-        with_awaits: bool,
-        deadline: Deadline,
-    ) -> Self {
-        let peers = Self::capture_with_stacks(scope, with_awaits, deadline);
-        let is_interrupted = false;
+    pub(crate) fn capture_and_inspect(scope: &Scope, deadline: Deadline) -> Self {
+        let peers = Self::capture_with_stacks(scope, AwaitQuery::Ask, deadline);
         peers.stacks.inspect(
             None,
             Instant::now(),
-            is_interrupted,
+            InspectionBudget::Full,
             &peers.remote_functions(),
         );
         peers
     }
 
-    fn capture_with_stacks(scope: &Scope, with_awaits: bool, deadline: Deadline) -> Self {
+    fn capture_with_stacks(scope: &Scope, await_query: AwaitQuery, deadline: Deadline) -> Self {
         let mut peers = Self::capture(scope);
         if !peer_inspect::CAN_INSPECT {
             return peers;
         }
 
         peers.stacks = peers.capture_stacks(deadline);
-        // Thread stacks do not show where async functions are waiting, so the nodes must be asked.
-        // Answering runs user code in the node, so ask only if `with_awaits` is true.
-        if with_awaits {
+        if await_query == AwaitQuery::Ask {
             peers.suspended_functions = peers.query_suspended_functions(deadline);
         }
         peers
@@ -281,8 +294,8 @@ impl PeerSnapshots {
 
     fn capture_stacks(&self, deadline: Deadline) -> Stacks {
         let processes = self.own_and_group_peers().filter_map(|peer| {
-            let (_, local_pid) = peer.inspectable_process()?;
-            Some((peer.id(), local_pid))
+            let process = peer.inspectable_process()?;
+            Some((peer.id(), process.local_pid))
         });
         let query_node = |name: &str| {
             let peer = self
@@ -399,8 +412,7 @@ pub(super) fn missed_barrier(scope: &Scope, problem: &Problem) -> Option<MissedB
 
 /// Returns the process id of a peer that runs on this machine and can be inspected.
 fn inspectable_pid(peer: &PeerSnapshot) -> Option<u32> {
-    let (_, local_pid) = peer.inspectable_process()?;
-    local_pid
+    peer.inspectable_process()?.local_pid
 }
 
 /// Describes a peer. Adds the current source location to each call in flight, and lists the

@@ -14,7 +14,7 @@ use peer_base::util::mutex::Mutex;
 use peer_report::facts::line::Line;
 use peer_report::problem::Problem;
 use peer_runtime::resources::is_link_to_moved_dir;
-use peer_runtime::scope::Scope;
+use peer_runtime::scope::{CleanupVerdict, OutputCollection, Scope};
 
 use super::evidence;
 use crate::context::runner;
@@ -102,8 +102,12 @@ pub(super) fn add(mut test: EndedTest) {
     // Free the evidence. Also free the output, unless a peer outlives the test and may still print.
     let has_peers = test.outcome.peers.has_any();
     test.outcome = AttemptOutcome::default();
-    let frees_output = !scope.are_resources_needed();
-    let last_lines = scope.collect_newest_output(&[], frees_output, MAX_UNDECIDED_LINES);
+    let collection = if scope.are_resources_needed() {
+        OutputCollection::Interim
+    } else {
+        OutputCollection::Final
+    };
+    let last_lines = scope.collect_newest_output(&[], collection, MAX_UNDECIDED_LINES);
 
     if seems_failed {
         UNDECIDED_TESTS.lock().tests.push(test);
@@ -124,8 +128,7 @@ fn add_seemingly_passed(test: EndedTest) {
     if used_fixtures::has_any(scope) {
         UNDECIDED_TESTS.lock().has_shared_output = true;
     }
-    let has_passed = true;
-    run_cleanups(scope, has_passed);
+    run_cleanups(scope, CleanupVerdict::Passed);
 
     let keeps_directory = match scope.directory() {
         Some(directory) if !scope.has_other_hosts() => try_reserve_space(&directory),
@@ -134,12 +137,15 @@ fn add_seemingly_passed(test: EndedTest) {
     if keeps_directory {
         UNDECIDED_TESTS.lock().tests.push(test);
     } else {
-        report::print_cleanup_result(scope.name(), scope.clean_up_unless_needed(has_passed));
+        report::print_cleanup_result(
+            scope.name(),
+            scope.clean_up_unless_needed(CleanupVerdict::Passed),
+        );
     }
 }
 
-fn run_cleanups(scope: &Scope, has_passed: bool) {
-    if let Err(error) = scope.run_cleanups(has_passed) {
+fn run_cleanups(scope: &Scope, verdict: CleanupVerdict) {
+    if let Err(error) = scope.run_cleanups(verdict) {
         report::print_cleanup_result(scope.name(), Err(error));
     }
 }
@@ -283,8 +289,9 @@ impl EndedTest {
             self.withdraw_reports();
         }
 
-        run_cleanups(&scope, !has_report);
-        let cleanup_result = scope.clean_up_unless_needed(run.has_passed);
+        run_cleanups(&scope, CleanupVerdict::passed_if(!has_report));
+        let cleanup_result =
+            scope.clean_up_unless_needed(CleanupVerdict::passed_if(run.has_passed));
         scope.forget_peers();
 
         if !run.has_passed
@@ -309,7 +316,7 @@ impl EndedTest {
             report.withdraw();
         }
         if runner::is_nextest() {
-            report::print_muted(&self.scope.collect_output(&[], false));
+            report::print_muted(&self.scope.collect_output(&[], OutputCollection::Interim));
         }
     }
 

@@ -3,7 +3,7 @@
 
 use peer_base::util::io_thread;
 use peer_report::problem::Problem;
-use peer_runtime::scope::{self, Scope};
+use peer_runtime::scope::{self, OutputCollection, Scope};
 
 use crate::outcome::{AttemptOutcome, PeerSnapshots};
 use crate::run::nemesis;
@@ -48,7 +48,7 @@ pub(super) fn is_worth_a_report(scope: &Scope, outcome: &AttemptOutcome) -> bool
 pub(super) fn diagnose(scope: &Scope, mut outcome: AttemptOutcome) -> AttemptOutcome {
     outcome.collect_bundle_files(scope);
     outcome.add_tracing_comments();
-    outcome.attempt.output = scope.collect_output(&[], false);
+    outcome.attempt.output = scope.collect_output(&[], OutputCollection::Interim);
     outcome.attempt.drop_repeated_output();
 
     if let Some(failed_at) = outcome.failed_at {

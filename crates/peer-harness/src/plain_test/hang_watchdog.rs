@@ -11,7 +11,6 @@ use peer_report::problem::Problem;
 use peer_runtime::scope::Scope;
 use peer_runtime::verdicts::warning::Warning;
 use tokio::sync::oneshot;
-use tokio::task::AbortHandle;
 
 use super::evidence;
 use crate::context::runner;
@@ -21,7 +20,9 @@ use crate::{exit_handler, run, termination};
 
 /// Inspects the peers of a test that is still running when a `#[peer_test]` would time out, and
 /// again each time that its age has doubled. Dropping the watchdog cancels the inspections.
-pub(super) struct HangWatchdog(AbortHandle);
+pub(super) struct HangWatchdog {
+    _task: io_thread::AbortOnDrop,
+}
 
 impl HangWatchdog {
     pub(super) fn start(scope: &Scope) -> Self {
@@ -37,13 +38,9 @@ impl HangWatchdog {
             .and_then(|settings| settings.timetrap_factor);
         let time_limit = run::scale_time_limit(run::DEFAULT_TIMETRAP, factor.unwrap_or(1.0));
         let task = io_thread::spawn(inspect_until_defect(scope.clone(), time_limit));
-        Self(task.abort_handle())
-    }
-}
-
-impl Drop for HangWatchdog {
-    fn drop(&mut self) {
-        io_thread::abort(&self.0);
+        Self {
+            _task: io_thread::AbortOnDrop(task.abort_handle()),
+        }
     }
 }
 

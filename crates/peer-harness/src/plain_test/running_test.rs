@@ -10,7 +10,7 @@ use peer_base::util::{io_thread, threads};
 use peer_inspect::Watch;
 use peer_report::problem::Problem;
 use peer_runtime::os::functions::has_symbols;
-use peer_runtime::scope::{Scope, ScopeEndReason};
+use peer_runtime::scope::{OutputCollection, Scope, ScopeEndReason};
 use peer_runtime::verdicts::incident::JudgedIncident;
 use peer_runtime::verdicts::verdict::VerdictContext;
 
@@ -315,7 +315,7 @@ fn end_scope_and_collect(
     let mut outcome = capture_final_outcome(&scope, problem);
     let incidents = end_scope(&scope);
     if let Some(report) = reports.last() {
-        report.save_teardown_output(&scope.collect_output(&[], false));
+        report.save_teardown_output(&scope.collect_output(&[], OutputCollection::Interim));
     }
 
     // Only the end of the process shows whether a test that panicked has passed. So the incidents

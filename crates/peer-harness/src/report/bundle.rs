@@ -11,6 +11,7 @@ use peer_report::problem::Problem;
 use peer_report::render::result::Rendered;
 use peer_report::report::Report;
 use peer_report::verdict::TestVerdict;
+use peer_runtime::scope::OutputCollection;
 
 use super::{index_entry, stderr};
 use crate::bundle::{self, Bundle, BundleWriteError, core_files, source_excerpts};
@@ -122,8 +123,8 @@ fn outcome_at_exit(running: &RunningAttempt, reason: &str) -> AttemptOutcome {
     );
 
     outcome.attempt.labels = scope.labels();
-    let is_last_collection = false;
-    outcome.attempt.output = scope.collect_output(scope.enclosing_scopes(), is_last_collection);
+    outcome.attempt.output =
+        scope.collect_output(scope.enclosing_scopes(), OutputCollection::Interim);
     outcome.attempt.directory = scope.directory();
     outcome.collect_bundle_files(scope);
     outcome.attempt.comments.splice(0..0, scope.take_comments());

@@ -22,9 +22,8 @@ pub(crate) fn print_running() {
 }
 
 fn render_activity_and_stacks(running: &RunningAttempt) -> String {
-    let with_awaits = true;
     let deadline = Deadline::after(NODE_QUERY_TIMEOUT);
-    let peers = PeerSnapshots::capture_and_inspect(&running.scope, with_awaits, deadline);
+    let peers = PeerSnapshots::capture_and_inspect(&running.scope, deadline);
     let stacks =
         peer_report::render::stacks::listing(&peers.stacks.nodes(), &peers.suspended_functions);
 

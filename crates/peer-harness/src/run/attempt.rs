@@ -14,7 +14,9 @@ use peer_base::util::timeouts;
 use peer_report::problem::Problem;
 use peer_report::report::Blocked;
 use peer_report::verdict::ShouldPanic;
-use peer_runtime::scope::{LiveOutputSink, Scope, ScopeConclusion};
+use peer_runtime::scope::{
+    CleanupVerdict, LiveOutputSink, OutputCollection, Scope, ScopeConclusion,
+};
 
 use super::booting::BootingNodes;
 use super::cancel::CancelToken;
@@ -30,8 +32,8 @@ use crate::declare::{Body, FixtureValue, Fixtures, Inputs, Test, TestStatus, syn
 use crate::event::RunNote;
 use crate::everywhere;
 use crate::outcome::{
-    AttemptOutcome, BodyStatus, FixtureEvidence, IncidentSummary, UnresolvedProblem,
-    move_panic_into_problem,
+    AttemptOutcome, BodyStatus, FixtureEvidence, IncidentSummary, PanicBacktrace,
+    UnresolvedProblem, move_panic_into_problem,
 };
 
 /// The fixtures that the `init_per_testcase` hooks returned. There is one entry for each
@@ -55,9 +57,14 @@ pub(super) fn run(
     let add_note = |note| params.notes.borrow_mut().push(note);
 
     let needs_network = test.network || inherited.needs_network;
+    let runtime_spec = if inherited.has_init_per_testcase() {
+        test.runtime_spec_with_setup()
+    } else {
+        test.runtime_spec()
+    };
     let mut worker = ScopeWorker::new(
         &test.path(),
-        test.runtime_spec(inherited.has_init_per_testcase()),
+        runtime_spec,
         live_output,
         cancel,
         &inherited.outer_scopes,
@@ -385,8 +392,7 @@ impl AttemptTeardown<'_> {
                 problem: Box::new(problem),
             });
         } else {
-            let is_reported = true;
-            move_panic_into_problem(&mut problem, self.worker.scope(), is_reported);
+            move_panic_into_problem(&mut problem, self.worker.scope(), PanicBacktrace::Resolve);
             self.outcome.attempt.later.push((hook, problem));
         }
     }
@@ -483,7 +489,12 @@ fn collect_evidence(
 ) {
     let has_report = status == BodyStatus::Failed;
     if let Some(problem) = &mut outcome.attempt.problem {
-        move_panic_into_problem(problem, scope, has_report);
+        let backtrace = if has_report {
+            PanicBacktrace::Resolve
+        } else {
+            PanicBacktrace::Omit
+        };
+        move_panic_into_problem(problem, scope, backtrace);
     }
     if has_report {
         outcome.collect_bundle_files(scope);
@@ -497,8 +508,7 @@ fn collect_evidence(
     } else {
         scope.enclosing_scopes()
     };
-    let is_last_collection = true;
-    outcome.attempt.output = scope.collect_output(group_scopes, is_last_collection);
+    outcome.attempt.output = scope.collect_output(group_scopes, OutputCollection::Final);
     outcome.attempt.drop_repeated_output();
 
     for failure in shared_failures {
@@ -539,7 +549,7 @@ fn clean_up_scope(
     let has_failed = status == BodyStatus::Failed;
 
     outcome.attempt.directory = None;
-    match scope.clean_up_unless_needed(!has_failed) {
+    match scope.clean_up_unless_needed(CleanupVerdict::passed_if(!has_failed)) {
         Ok(None) => {}
         Ok(Some(directory)) if has_failed => outcome.attempt.directory = Some(directory),
         Ok(Some(directory)) => add_note(RunNote::DirectoryKept(directory)),

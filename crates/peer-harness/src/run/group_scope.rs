@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use peer_base::util::{io_thread, timeouts};
 use peer_report::problem::Problem;
 use peer_report::report::Blocked;
-use peer_runtime::scope::{LiveOutputSink, Scope};
+use peer_runtime::scope::{CleanupVerdict, LiveOutputSink, OutputCollection, Scope};
 use peer_runtime::verdicts::verdict::VerdictContext;
 use peer_runtime::verdicts::warning::Warning;
 
@@ -22,7 +22,7 @@ use crate::declare::{
 };
 use crate::event::{EventSink, RunNote};
 use crate::outcome::{
-    AttemptOutcome, BodyStatus, IncidentSummary, PeerSnapshots, UnresolvedProblem,
+    AttemptOutcome, BodyStatus, IncidentSummary, PanicBacktrace, PeerSnapshots, UnresolvedProblem,
     move_panic_into_problem,
 };
 
@@ -115,8 +115,7 @@ impl GroupScope {
                 .expect("the job returns this type")
                 .map_err(Problem::error),
             Err(mut problem) => {
-                let is_reported = false;
-                move_panic_into_problem(&mut problem, self.scope(), is_reported);
+                move_panic_into_problem(&mut problem, self.scope(), PanicBacktrace::Omit);
                 Err(problem_for_callers(function, problem))
             }
         }
@@ -194,8 +193,7 @@ impl GroupScope {
     ) -> Box<AttemptOutcome> {
         let scope = self.scope().clone();
         let failed_at = problem.at();
-        let is_reported = true;
-        move_panic_into_problem(&mut problem, &scope, is_reported);
+        move_panic_into_problem(&mut problem, &scope, PanicBacktrace::Resolve);
 
         outcome.attempt.directory = if problem.is_skip() {
             None
@@ -204,8 +202,8 @@ impl GroupScope {
         };
         self.has_reported_directory |= outcome.attempt.directory.is_some();
 
-        let is_last_collection = false;
-        outcome.attempt.output = scope.collect_output(scope.enclosing_scopes(), is_last_collection);
+        outcome.attempt.output =
+            scope.collect_output(scope.enclosing_scopes(), OutputCollection::Interim);
         outcome.attempt.problem = Some(problem);
         outcome.collect_bundle_files(&scope);
         outcome.attempt.comments.splice(0..0, scope.take_comments());
@@ -280,14 +278,13 @@ impl GroupScope {
         // If the group has failed, report the panics in its background tasks here, because no test
         // reports them. Their lines belong to no node.
         let scope = self.scope();
-        let is_last_collection = true;
-        for line in scope.collect_output(&[], is_last_collection) {
+        for line in scope.collect_output(&[], OutputCollection::Final) {
             if has_failed && line.node.is_empty() && !line.is_shown {
                 send_note(RunNote::Problem(line.text));
             }
         }
 
-        match scope.clean_up_unless_needed(!has_failed) {
+        match scope.clean_up_unless_needed(CleanupVerdict::passed_if(!has_failed)) {
             Ok(Some(directory)) if !self.has_reported_directory => {
                 send_note(RunNote::DirectoryKept(directory))
             }

@@ -150,9 +150,9 @@ fn install_handlers(cancel: &CancelToken, sink: &EventSink) {
     // Under nextest, do not print panics as they happen. Nextest passes `--nocapture`, so each
     // panic would appear twice: once immediately, and once in the report of the failed test.
     let capture_panic = if runner::is_nextest() {
-        scope::capture_panic::<false>
+        scope::capture_panic
     } else {
-        scope::capture_panic::<true>
+        scope::capture_panic_unless_live
     };
     panic::record_panics(PanicOutput::Capture(capture_panic));
     failure::set_observer(run::shared::used_fixtures::settle_test);

@@ -4,7 +4,7 @@ use std::backtrace::Backtrace;
 use std::ffi::OsString;
 use std::sync::Arc;
 
-use peer_base::diag::backtrace::{format_for_report, parse};
+use peer_base::diag::backtrace::{BacktraceStyle, format_for_report, parse};
 use peer_base::diag::stack_frame::StackFrame;
 
 /// The stack frames of a panic. Capturing them takes microseconds. Function names are resolved only
@@ -20,7 +20,7 @@ impl PanicFrames {
 
     /// The frames of the user's code.
     pub(super) fn format_user_frames(&self) -> String {
-        format_for_report(&self.0.to_string(), false)
+        format_for_report(&self.0.to_string(), BacktraceStyle::Short)
     }
 
     /// Whether the user's code caught the panic, that is, whether it called the innermost
@@ -33,8 +33,12 @@ impl PanicFrames {
     /// The backtrace in the style that `RUST_BACKTRACE` requests, or `None` if the variable does
     /// not request one.
     pub fn format_if_requested(&self) -> Option<String> {
-        let is_full = requested_backtrace_style()? == "full";
-        Some(format_for_report(&self.0.to_string(), is_full))
+        let style = if requested_backtrace_style()? == "full" {
+            BacktraceStyle::Full
+        } else {
+            BacktraceStyle::Short
+        };
+        Some(format_for_report(&self.0.to_string(), style))
     }
 }
 

@@ -7,7 +7,7 @@ use peer_base::diag::reason::Reason;
 use peer_base::diag::stacks::NodeStacks;
 use peer_base::util::interrupt;
 use peer_base::util::timeouts::BACKTRACE_TIMEOUT;
-use peer_inspect::{RemoteFunctionPaths, Stacks};
+use peer_inspect::{InspectionBudget, RemoteFunctionPaths, Stacks};
 use peer_node::protocol::wire::message::BootSpec;
 
 use crate::options::ReadyCondition;
@@ -155,12 +155,11 @@ pub(super) async fn record_hung_stop(peer: &Incarnation) {
 fn read_stacks(id: NodeId, pid: u32) -> Option<NodeStacks> {
     let stacks = Stacks::of(vec![(id, Some(pid))], |_| None);
 
-    let has_short_budget = true;
     let no_functions = RemoteFunctionPaths {
         remote: Vec::new(),
         in_flight: Vec::new(),
     };
-    stacks.inspect(None, Instant::now(), has_short_budget, &no_functions);
+    stacks.inspect(None, Instant::now(), InspectionBudget::Short, &no_functions);
 
     stacks.nodes().pop()
 }

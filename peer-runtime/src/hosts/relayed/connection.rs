@@ -41,6 +41,7 @@ use crate::hosts::placement::PLACEMENT_VARIABLE;
 use crate::hosts::wire::{
     FromRelay, PipeId, RelayHello, RelaySpawnFailure, RelaySpawnRequest, RelayedPipe, ToRelay,
 };
+use crate::hosts::working_dir::WorkingDir;
 use crate::options::peer_ip::HostAddress;
 use crate::options::{EnvValue, Host};
 use crate::os::open_files;
@@ -326,12 +327,11 @@ impl HostConnection {
 
     /// Spawns a process on the host, with pipes to this process. If cargo built the program on this
     /// machine, copies it to the host first. `name` is the peer's name, if the process is a peer.
-    /// `makes_dir` asks the relay to create the working directory.
     pub(crate) async fn spawn(
         self: &Arc<Self>,
         mut request: SpawnRequest,
         name: Option<&str>,
-        makes_dir: bool,
+        working_dir: WorkingDir,
     ) -> io::Result<SpawnedProcess> {
         // Take one number for the process, and the next one for the file of its program.
         let number = self.next_id.fetch_add(2, Ordering::Relaxed);
@@ -364,7 +364,7 @@ impl HostConnection {
             args: request.args,
             env: self.environment_changes(request.env),
             current_dir: request.current_dir.map(Into::into),
-            makes_dir,
+            makes_dir: working_dir == WorkingDir::Create,
             has_input: request.stdin == StdinMode::Pipe,
             has_frames: frames.is_some(),
         };

@@ -12,6 +12,7 @@ use tokio::sync::OnceCell;
 
 use super::connection::HostConnection;
 use crate::hosts::failure::HostFailure;
+use crate::hosts::working_dir::WorkingDir;
 use crate::options::resolved::ResolvedOptions;
 use crate::options::{Host, Launcher};
 use crate::os::ProcessHandle;
@@ -133,8 +134,7 @@ pub(crate) async fn spawn_on_peer_host(
     match HostConnectionKey::from_options(options) {
         Some(key) => {
             let connection = existing_connection(&key).ok_or(io::ErrorKind::NotConnected)?;
-            let makes_dir = false;
-            connection.spawn(request, None, makes_dir).await
+            connection.spawn(request, None, WorkingDir::MustExist).await
         }
         None => client::spawn(request, None).await,
     }

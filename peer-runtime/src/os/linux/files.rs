@@ -2,18 +2,17 @@
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
-use std::path::PathBuf;
 
 use rustix::fs::OFlags;
 
+use crate::os::process_facts::WritableFile;
 use crate::os::procfs::ProcDir;
 
 /// The flags for opening a directory only to change into it. They require no read permission.
 pub(crate) const OPEN_TO_ENTER: OFlags = OFlags::PATH;
 
-/// Lists the descriptors that a process has open for writing. Each entry has the descriptor number,
-/// the file's path, and a `/proc` path that still works after the file is deleted.
-pub fn files_open_for_writing(pid: u32) -> Vec<(u32, PathBuf, PathBuf)> {
+/// Lists the descriptors that a process has open for writing.
+pub fn files_open_for_writing(pid: u32) -> Vec<WritableFile> {
     let process = ProcDir::Id(pid);
     let mut files = Vec::new();
 
@@ -23,7 +22,11 @@ pub fn files_open_for_writing(pid: u32) -> Vec<(u32, PathBuf, PathBuf)> {
         let is_writable =
             fs::symlink_metadata(&link).is_ok_and(|metadata| metadata.mode() & libc::S_IWUSR != 0);
         if is_writable && let Ok(path) = fs::read_link(&link) {
-            files.push((fd.unsigned_abs(), path, link));
+            files.push(WritableFile {
+                fd: fd.unsigned_abs(),
+                path,
+                proc_path: link,
+            });
         }
     }
     files

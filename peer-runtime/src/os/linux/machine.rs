@@ -1,6 +1,7 @@
 //! The memory and the core files of this machine, the signs that a process is crashing, and the
 //! capabilities of this thread.
 
+use crate::os::process_facts::PtraceStopMeaning;
 use crate::os::procfs::{self, ProcDir, RunState};
 
 /// Returns how many bytes of memory are available to new processes.
@@ -37,7 +38,7 @@ pub(crate) fn is_dumping_core(pid: u32) -> bool {
 
 /// Whether a crash signal is pending for the process, or its main thread is in a ptrace stop that
 /// the tracer has not yet handled.
-pub(crate) fn awaits_crash_signal(pid: u32, is_traced: bool) -> bool {
+pub(crate) fn awaits_crash_signal(pid: u32, ptrace_stop: PtraceStopMeaning) -> bool {
     let status = ProcDir::Id(pid).status().unwrap_or_default();
 
     // In these masks, bit 0 stands for signal 1.
@@ -47,7 +48,9 @@ pub(crate) fn awaits_crash_signal(pid: u32, is_traced: bool) -> bool {
         .iter()
         .any(|signal| deliverable & (1 << (signal - 1)) != 0);
 
-    has_crash_signal || (is_traced && status.state() == Some(RunState::Traced))
+    has_crash_signal
+        || (ptrace_stop == PtraceStopMeaning::PossibleCrash
+            && status.state() == Some(RunState::Traced))
 }
 
 /// Whether this thread is known to lack a capability, such as `SYS_ADMIN`.

@@ -14,7 +14,8 @@
 
 use std::io;
 use std::ops::RangeInclusive;
-use std::path::PathBuf;
+
+use crate::os::process_facts::{PtraceStopMeaning, WritableFile};
 
 // Queries for information that callers can do without. These stubs return an empty or default
 // value.
@@ -39,7 +40,7 @@ pub fn core_pattern() -> Option<String> {
     None
 }
 
-pub(crate) fn awaits_crash_signal(_: u32, _: bool) -> bool {
+pub(crate) fn awaits_crash_signal(_: u32, _: PtraceStopMeaning) -> bool {
     false
 }
 
@@ -47,7 +48,7 @@ pub(crate) fn is_dumping_core(_: u32) -> bool {
     false
 }
 
-pub fn files_open_for_writing(_: u32) -> Vec<(u32, PathBuf, PathBuf)> {
+pub fn files_open_for_writing(_: u32) -> Vec<WritableFile> {
     Vec::new()
 }
 

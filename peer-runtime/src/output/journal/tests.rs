@@ -1,7 +1,7 @@
 use peer_base::util::mutex::Mutex;
 
 use super::*;
-use crate::output::line_reader::{LineReader, LineReaderStep};
+use crate::output::line_reader::{LineReader, LineReaderStep, OutputProgress};
 use crate::output::line_splitter::LineSplitter;
 
 /// Pushes numbered lines of 1,000 bytes each, in chunks that end in the middle of a line. Returns
@@ -28,7 +28,7 @@ fn read(journal: &Mutex<Journal>) -> Vec<Option<usize>> {
 
     let mut numbers = Vec::new();
     loop {
-        match reader.next(journal, end, true) {
+        match reader.next(journal, end, OutputProgress::Complete) {
             LineReaderStep::Line(line) => {
                 numbers.push(Some(line.text().trim_end().parse().unwrap()))
             }

@@ -48,7 +48,7 @@ fn a_report_has_the_lines_that_were_shown_live() {
         "a | two",
         "a | last",
     ];
-    let lines = transcript.logged_lines_with([], true, usize::MAX);
+    let lines = transcript.logged_lines_with([], LogAccess::Take, usize::MAX);
     assert_eq!(texts(&lines), expected);
     assert_eq!(*shown.lock(), expected[..4]);
     assert_eq!(lines.iter().position(|line| !line.is_shown), Some(4));
@@ -132,7 +132,7 @@ fn the_newest_lines_need_no_older_reads() {
     }
 
     assert_eq!(
-        texts(&transcript.logged_lines_with([], false, 2)),
+        texts(&transcript.logged_lines_with([], LogAccess::Copy, 2)),
         ["(2 earlier lines were dropped)", "a | 33", "a | 44"]
     );
 }
@@ -152,7 +152,7 @@ fn a_new_line_is_whole_although_it_began_long_ago() {
         a(OutputSource::Console, rest);
         transcript.flush();
 
-        let lines = transcript.logged_lines_with([], false, 2);
+        let lines = transcript.logged_lines_with([], LogAccess::Copy, 2);
         assert_eq!(lines[0].kind, LineKind::Gap(1));
         assert_eq!(lines.last().unwrap().text, "migrating... FAILED");
     }

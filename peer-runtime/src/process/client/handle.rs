@@ -23,6 +23,7 @@ use tokio::sync::{oneshot, watch};
 use super::oom_kills;
 use crate::options::peer_ip::HostAddress;
 use crate::os;
+use crate::os::process_facts::PtraceStopMeaning;
 use crate::os::process_tag::ProcessTag;
 use crate::os::processes::{self, ProcessTableEntry};
 use crate::os::segments::SharedMemorySegment;
@@ -178,9 +179,15 @@ impl SupervisedProcess {
             };
         }
 
+        let ptrace_stop = if self.is_traced() {
+            PtraceStopMeaning::PossibleCrash
+        } else {
+            PtraceStopMeaning::Nothing
+        };
+
         // A crash has three stages: the signal is pending, the handler runs, and the process exits.
         // Check them in that order, so that a crash that advances during the checks is not missed.
-        let is_suspect = os::awaits_crash_signal(self.pid, self.is_traced()) && !self.is_stopped();
+        let is_suspect = os::awaits_crash_signal(self.pid, ptrace_stop) && !self.is_stopped();
 
         let handler_condition = match self.crash_watch.get() {
             Some(watch) => watch.look_for_handler(depth),

@@ -13,16 +13,21 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
 use crate::os;
+use crate::util::locked_file::LockedFile;
 
 #[derive(Debug)]
-pub(super) struct SlotLock(File);
+pub(super) struct SlotLock {
+    _guard: LockedFile,
+}
 
 impl SlotLock {
     /// Returns `None` if the lock is already held.
     pub(super) fn try_acquire(path: &Path) -> io::Result<Option<Self>> {
         let file = open(path, File::options().read(true).write(true))?;
         match flock(&file, FlockOperation::NonBlockingLockExclusive).map_err(io::Error::from) {
-            Ok(()) => Ok(Some(Self(file))),
+            Ok(()) => Ok(Some(Self {
+                _guard: LockedFile { file },
+            })),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(None),
             Err(error) => Err(lock_error("lock", path, &error)),
         }
@@ -32,15 +37,7 @@ impl SlotLock {
 #[cfg(test)]
 impl std::os::fd::AsFd for SlotLock {
     fn as_fd(&self) -> std::os::fd::BorrowedFd<'_> {
-        self.0.as_fd()
-    }
-}
-
-impl Drop for SlotLock {
-    fn drop(&mut self) {
-        // Unlock explicitly. Closing the file would not release the lock while a child process
-        // between `fork` and `exec` has a copy of the descriptor.
-        let _ = flock(&self.0, FlockOperation::Unlock);
+        self._guard.file.as_fd()
     }
 }
 

@@ -3,12 +3,11 @@
 
 use std::time::{Duration, Instant};
 
-use peer_base::util::io_thread;
+use peer_base::util::io_thread::AbortOnDrop;
 use peer_node::api::barrier::{
     BarrierCallback, BarrierMembers, BarrierOutcome, BarrierParticipant, BrokenBarrier,
 };
 use peer_node::diag::error::BarrierBreakCause;
-use tokio::task::AbortHandle;
 
 /// The maximum number of participants that may wait at the barriers of one scope.
 const MAX_WAITERS: usize = 65_536;
@@ -51,7 +50,8 @@ pub(super) struct BarrierWaiter {
     /// Whether the test would receive the error if this wait failed.
     pub(super) error_reaches_test: bool,
     pub(super) on_outcome: BarrierCallback,
-    pub(super) timer: Option<BarrierTimer>,
+    /// The task that times out the wait.
+    pub(super) timer: Option<AbortOnDrop>,
 }
 
 impl BarrierWaiter {
@@ -65,15 +65,6 @@ pub(super) struct BarrierWaitSummary {
     /// The name of the barrier.
     pub(super) name: String,
     pub waited: Duration,
-}
-
-/// Times out a wait. Dropping the timer cancels it.
-pub(super) struct BarrierTimer(pub(super) AbortHandle);
-
-impl Drop for BarrierTimer {
-    fn drop(&mut self) {
-        io_thread::abort(&self.0);
-    }
 }
 
 impl PendingBarrier {
@@ -202,7 +193,7 @@ impl BarrierTable {
         None
     }
 
-    pub(super) fn set_timer(&mut self, name: &str, id: &ArrivalId, timer: Option<BarrierTimer>) {
+    pub(super) fn set_timer(&mut self, name: &str, id: &ArrivalId, timer: Option<AbortOnDrop>) {
         let Ok(index) = self.find(name) else { return };
         let waiters = &mut self.pending[index].waiters;
         if let Some(waiter) = waiters.iter_mut().find(|waiter| waiter.id == *id) {

@@ -8,6 +8,26 @@ use peer_base::util::threads;
 /// The argument says whether the owner of the scope has passed.
 type CleanupFn = Box<dyn FnOnce(bool) + Send>;
 
+/// Whether a scope is cleaned up as after a pass or as after a failure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CleanupVerdict {
+    /// The cleanups receive `true`.
+    Passed,
+    /// The cleanups receive `false`, and the scope's directory is kept.
+    Failed,
+}
+
+impl CleanupVerdict {
+    /// Returns `Passed` if the condition holds, and `Failed` otherwise.
+    pub fn passed_if(has_passed: bool) -> Self {
+        if has_passed {
+            Self::Passed
+        } else {
+            Self::Failed
+        }
+    }
+}
+
 #[derive(Default)]
 pub(crate) struct ScopeCleanups(Mutex<CleanupsState>);
 

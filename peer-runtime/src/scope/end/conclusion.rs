@@ -7,6 +7,7 @@ use peer_base::util::io_thread;
 use peer_node::diag::error::Error;
 
 use super::sharing::is_among;
+use crate::faults::network_session::NetworkDetail;
 use crate::scope::handle::Scope;
 use crate::scope::handle::stop::{StopCause, StopDeadlineFuture, run_until_deadline};
 use crate::verdicts::incident::JudgedIncident;
@@ -142,8 +143,7 @@ impl Scope {
 
     /// Adds the warnings of the scope's network to its incidents. Fails if the switch was lost.
     fn raise_network_warnings(&self) -> Result<(), Error> {
-        let has_failed = false;
-        let report = self.network().report(has_failed)?;
+        let report = self.network().report(NetworkDetail::DoubtsOnly)?;
         for warning in report.doubts {
             self.incidents().raise_warning(warning);
         }

@@ -131,14 +131,23 @@ pub fn first_unobserved_crash() -> Option<Arc<UnexpectedExit>> {
 }
 
 /// Records a panic for the report of the calling thread's test. Returns false if the caller must
-/// print the panic. That is the case if the thread belongs to no test, if the report is already
-/// written, or if `PRINTS_LIVE` is set and the test displays its output live.
-pub fn capture_panic<const PRINTS_LIVE: bool>(record: &PanicRecord) -> bool {
+/// print the panic. That is the case if the thread belongs to no test, or if the report is already
+/// written.
+pub fn capture_panic(record: &PanicRecord) -> bool {
+    capture_panic_unless(record, |_| false)
+}
+
+/// Like [`capture_panic`], but also returns false if the test displays its output live.
+pub fn capture_panic_unless_live(record: &PanicRecord) -> bool {
+    capture_panic_unless(record, |test| test.0.transcript.is_live())
+}
+
+fn capture_panic_unless(record: &PanicRecord, prints_panics: fn(&Scope) -> bool) -> bool {
     let Some(test) = current::test_scope() else {
         return false;
     };
 
-    let is_printed = PRINTS_LIVE && test.0.transcript.is_live();
+    let is_printed = prints_panics(&test);
     let is_recorded = test.panics().add(record, is_printed);
     is_recorded && !is_printed
 }

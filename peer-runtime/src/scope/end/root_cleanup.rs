@@ -8,7 +8,7 @@ use peer_node::node;
 
 use crate::os;
 use crate::output::transcript::Transcript;
-use crate::resources::ScopeResources;
+use crate::resources::{DirectoryFate, ScopeResources};
 
 /// What the exit handler needs in order to remove the directory of the root scope.
 struct RootResources {
@@ -101,8 +101,7 @@ extern "C" fn remove_directory_at_exit() {
         return;
     }
 
-    let keep_directory = false;
-    let note = match root.resources.end(keep_directory) {
+    let note = match root.resources.end(DirectoryFate::Remove) {
         Ok(None) => return,
         Ok(Some(kept_directory)) => format!("directory: {}", kept_directory.display()),
         Err(error) => error.to_string(),

@@ -13,7 +13,8 @@ use peer_report::facts::timeline::BandSpan;
 
 use super::Scope;
 use crate::control::peer::Peer;
-use crate::scope::panics::TestPanics;
+use crate::output::transcript::LogAccess;
+use crate::scope::panics::{OutputCollection, TestPanics};
 use crate::snapshot::PeerSnapshot;
 use crate::util::bounded_log::BoundedLog;
 use crate::verdicts::fault_band::FaultBand;
@@ -243,25 +244,28 @@ impl Scope {
     }
 
     /// Returns the output of the peers of this scope and of the scopes in `others`, merged by time
-    /// with the panics of this scope's threads. If `is_final` is true, this scope's output is
-    /// freed, and later panics are printed instead of recorded.
-    pub fn collect_output(&self, others: &[Self], is_final: bool) -> Vec<Line> {
-        self.collect_newest_output(others, is_final, usize::MAX)
+    /// with the panics of this scope's threads.
+    pub fn collect_output(&self, others: &[Self], collection: OutputCollection) -> Vec<Line> {
+        self.collect_newest_output(others, collection, usize::MAX)
     }
 
     /// Like [`Self::collect_output`], but reads and returns only the newest `max_lines` lines.
     pub fn collect_newest_output(
         &self,
         others: &[Self],
-        is_final: bool,
+        collection: OutputCollection,
         max_lines: usize,
     ) -> Vec<Line> {
+        let access = match collection {
+            OutputCollection::Interim => LogAccess::Copy,
+            OutputCollection::Final => LogAccess::Take,
+        };
         let mut lines = self.0.transcript.logged_lines_with(
             others.iter().map(|other| &*other.0.transcript),
-            is_final,
+            access,
             max_lines,
         );
-        lines.extend(self.0.records.panics.take_lines(is_final));
+        lines.extend(self.0.records.panics.take_lines(collection));
 
         // The sort is stable, so lines with the same timestamp keep their order.
         sort::by_key(&mut lines, |line| line.at);

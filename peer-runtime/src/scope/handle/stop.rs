@@ -22,6 +22,8 @@ use super::Scope;
 use crate::control::peer::Peer;
 use crate::control::task::leaks;
 use crate::hosts::HostLease;
+use crate::resources::DirectoryFate;
+use crate::scope::end::cleanups::CleanupVerdict;
 use crate::scope::end::stop_order;
 use crate::scope::peers::Survivors;
 use crate::state::exit_detection;
@@ -47,13 +49,13 @@ impl Scope {
     /// Removes the scope's directory if the test has passed. Returns the path if the directory is
     /// kept instead. The directory is never removed while a peer that outlives the scope needs it.
     /// Call this after the linked peers have ended.
-    pub fn clean_up_unless_needed(&self, has_passed: bool) -> io::Result<Option<PathBuf>> {
+    pub fn clean_up_unless_needed(&self, verdict: CleanupVerdict) -> io::Result<Option<PathBuf>> {
         if !self.are_resources_needed() {
-            return self.clean_up(has_passed);
+            return self.clean_up(verdict);
         }
 
         let directory = &self.0.resources.priv_dir;
-        if !has_passed {
+        if verdict == CleanupVerdict::Failed {
             directory.keep();
         }
         match directory.created_path() {
@@ -86,12 +88,18 @@ impl Scope {
     }
 
     /// Like [`Self::clean_up_unless_needed`], but does not keep the directory for surviving peers.
-    pub fn clean_up(&self, has_passed: bool) -> io::Result<Option<PathBuf>> {
+    pub fn clean_up(&self, verdict: CleanupVerdict) -> io::Result<Option<PathBuf>> {
+        let has_passed = verdict == CleanupVerdict::Passed;
         let cleanups_result = self.0.cleanups.run(has_passed);
         self.0.resources.ports.release_all();
 
         let kept_remotely = self.clean_up_remote_directories(has_passed);
-        let kept_locally = self.0.resources.end(!has_passed)?;
+        let fate = if has_passed {
+            DirectoryFate::Remove
+        } else {
+            DirectoryFate::Keep
+        };
+        let kept_locally = self.0.resources.end(fate)?;
 
         // The path of a kept directory takes precedence over the error of a cleanup.
         if let Some(path) = kept_locally.or(kept_remotely) {
@@ -132,11 +140,11 @@ impl Scope {
 
     /// Runs the cleanups, but leaves the directory. Does nothing while a surviving peer may need
     /// what the cleanups remove.
-    pub fn run_cleanups(&self, has_passed: bool) -> io::Result<()> {
+    pub fn run_cleanups(&self, verdict: CleanupVerdict) -> io::Result<()> {
         if self.are_resources_needed() {
             Ok(())
         } else {
-            self.0.cleanups.run(has_passed)
+            self.0.cleanups.run(verdict == CleanupVerdict::Passed)
         }
     }
 

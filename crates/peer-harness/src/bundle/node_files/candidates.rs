@@ -41,11 +41,11 @@ pub(super) fn changed_directories(node: &FileSearchInfo) -> impl Iterator<Item =
 pub(super) fn files_written_by(node: &FileSearchInfo, pid: u32) -> Vec<FileToCopy> {
     let mut files = Vec::new();
     if !matches!(node.state, PeerState::Down(_)) {
-        for (fd, source, read_path) in os::files_open_for_writing(pid) {
-            let is_stdout_or_stderr = matches!(fd, 1 | 2);
+        for file in os::files_open_for_writing(pid) {
+            let is_stdout_or_stderr = matches!(file.fd, 1 | 2);
             let is_shared_output = node.shares_output && is_stdout_or_stderr;
             if !is_shared_output {
-                files.extend(file_if_written(node, source, read_path));
+                files.extend(file_if_written(node, file.path, file.proc_path));
             }
         }
     }
