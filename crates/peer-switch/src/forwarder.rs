@@ -9,7 +9,7 @@ use crate::capture::Capture;
 use crate::frame::{self, Fragments, Headers, PACKET, Segment, Tcp};
 use crate::link::{Link, Queues};
 use crate::protocol::{Hits, Traffic};
-use crate::rule::{Effect, Hosts, Rule};
+use crate::rule::{Effect, MemberSet, Rule};
 use crate::subnet::Subnet;
 
 /// The memory limit for delayed frames. Frames beyond the limit are dropped and counted as
@@ -17,24 +17,24 @@ use crate::subnet::Subnet;
 pub(crate) const HELD_BYTES: usize = 32 << 20;
 /// The bookkeeping overhead of one delayed frame, in bytes.
 const HELD_OVERHEAD: usize = 160;
-/// The segments that make a host reveal the sequence number that it expects, in the order in which
-/// to try them.
+/// The segments that make a member reveal the sequence number that it expects, in the order in
+/// which to try them.
 ///
-/// A host answers an ACK that is outside its window, and no window contains both of these. Only an
-/// unfinished handshake needs the SYN. An established connection answers a SYN too, but only within
-/// `tcp_challenge_ack_limit`.
+/// A member answers an ACK that is outside its window, and no window contains both of these. Only
+/// an unfinished handshake needs the SYN. An established connection answers a SYN too, but only
+/// within `tcp_challenge_ack_limit`.
 pub const PROBES: [Segment; 3] = [Segment::Ack(0), Segment::Ack(1 << 31), Segment::Syn];
 
-/// A callback that sends a frame to a host. It returns false if the host's buffer had no room for
-/// the frame.
+/// A callback that sends a frame to a member. It returns false if the member's buffer had no room
+/// for the frame.
 pub(crate) type Transmit<'a> = &'a mut dyn FnMut(u8, &[u8]) -> bool;
-/// The sending and the receiving host.
+/// The sending and the receiving member.
 type Pair = (u8, u8);
 
 pub struct Forwarder {
     subnet: Subnet,
     seed: u64,
-    pub hosts: Hosts,
+    pub members: MemberSet,
     /// The active rules, keyed by rule number. Each has a count of the frames that it has matched.
     rules: BTreeMap<u64, (Rule, u64)>,
     links: BTreeMap<Pair, Link>,
@@ -66,11 +66,11 @@ enum Fate {
 
 impl Forwarder {
     pub fn new(subnet: Subnet, seed: u64) -> Self {
-        let (hosts, rules, links, held, reset, fragments, capture) = Default::default();
+        let (members, rules, links, held, reset, fragments, capture) = Default::default();
         Self {
             subnet,
             seed,
-            hosts,
+            members,
             rules,
             links,
             held,
@@ -82,17 +82,21 @@ impl Forwarder {
         }
     }
 
-    /// Processes a frame that the host `from` has sent.
+    /// Processes a frame that the member `from` has sent.
     pub fn receive(&mut self, from: u8, frame: &[u8], now: Instant, transmit: Transmit<'_>) {
         let Some(headers) = Headers::of(frame).map(|headers| self.fragments.with_ports(headers))
         else {
             return;
         };
         let ip = *headers.destination.ip();
-        if let Some(to) = self.subnet.host(ip).filter(|to| self.hosts.contains(to)) {
+        if let Some(to) = self
+            .subnet
+            .member(ip)
+            .filter(|to| self.members.contains(to))
+        {
             self.forward((from, to), headers, frame, now, transmit);
         } else if self.subnet.is_for_all(ip) {
-            for to in self.hosts.clone().into_iter().filter(|to| *to != from) {
+            for to in self.members.clone().into_iter().filter(|to| *to != from) {
                 self.forward((from, to), headers, frame, now, transmit);
             }
         } else {
@@ -281,17 +285,17 @@ impl Forwarder {
     }
 
     /// Resets the `local` side of a TCP connection. A RST must carry the exact sequence number, so
-    /// this first sends one of the [`PROBES`]. If the host answers, `rejects` sends the RST.
+    /// this first sends one of the [`PROBES`]. If the member answers, `rejects` sends the RST.
     pub fn reset(
         &mut self,
-        host: u8,
+        member: u8,
         local: SocketAddrV4,
         remote: SocketAddrV4,
         probe: Segment,
         transmit: Transmit<'_>,
     ) {
         self.reset.insert((local, remote), false);
-        self.forge(host, &frame::segment(remote, local, probe), transmit);
+        self.forge(member, &frame::segment(remote, local, probe), transmit);
     }
 
     pub(crate) fn has_sent_reset(&self, local: SocketAddrV4, remote: SocketAddrV4) -> bool {
@@ -327,16 +331,16 @@ impl Forwarder {
     }
 
     fn forge(&mut self, to: u8, frame: &[u8], transmit: Transmit<'_>) {
-        // It is harmless if the host's buffer has no room for this frame, because `rejects` answers
-        // the connection's next segment with a RST.
+        // It is harmless if the member's buffer has no room for this frame, because `rejects`
+        // answers the connection's next segment with a RST.
         transmit(to, frame);
         self.capture.add(&frame[PACKET..], Some("injected: reset"));
     }
 
-    pub(crate) fn needs_small_frames(&self, host: u8) -> bool {
+    pub(crate) fn needs_small_frames(&self, member: u8) -> bool {
         self.rules
             .values()
-            .any(|(rule, _)| rule.needs_small_frames(host))
+            .any(|(rule, _)| rule.needs_small_frames(member))
     }
 
     pub(crate) fn traffic(&self) -> Traffic {

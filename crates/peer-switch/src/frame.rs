@@ -1,4 +1,4 @@
-//! Parses and builds the frames exchanged between a host and the switch. Each consists of a
+//! Parses and builds the frames exchanged between a member and the switch. Each consists of a
 //! `virtio_net_hdr`, an Ethernet header, and an IPv4 packet.
 
 use std::collections::VecDeque;
@@ -8,8 +8,8 @@ use etherparse::{
     Ethernet2Header, IpNumber, Ipv4HeaderSlice, PacketBuilder, TcpHeaderSlice, UdpHeaderSlice,
 };
 
-/// The Ethernet address that all hosts share. The switch forwards by IP address, so hosts do not
-/// need ARP. This matters because all namespaces share one small kernel ARP table, which 33
+/// The Ethernet address that all members share. The switch forwards by IP address, so members do
+/// not need ARP. This matters because all namespaces share one small kernel ARP table, which 33
 /// connected nodes would fill.
 pub(crate) const MAC: [u8; 6] = [0x02, 0, 0, 0, 0, 1];
 const VIRTIO_HEADER: usize = 10;

@@ -1,10 +1,10 @@
-//! The test networks of the `peer` library. Each host of a network has its own namespaces, and a
+//! The test networks of the `peer` library. Each member of a network has its own namespaces, and a
 //! *switch* process forwards, drops and delays the frames between them.
 //!
 //! The origin starts its own executable as the switch, which calls [`serve_if_asked`] before
 //! `main`. The module `network` has the origin's handle to it. This crate also replaces `connect`,
 //! `bind` and the sending functions of the C library, so that the test's own sockets can reach the
-//! hosts. Use it only through `peer`: its own interface changes without notice.
+//! members. Use it only through `peer`: its own interface changes without notice.
 #![allow(
     missing_docs,
     missing_debug_implementations,

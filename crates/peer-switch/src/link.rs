@@ -1,4 +1,4 @@
-//! A one-way link between two hosts. It decides whether and when each frame arrives.
+//! A one-way link between two members. It decides whether and when each frame arrives.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

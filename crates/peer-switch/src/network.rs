@@ -19,7 +19,7 @@ use tokio::net::{TcpSocket, TcpStream};
 
 use crate::os;
 use crate::protocol::{self, Request, Setup};
-use crate::rule::Hosts;
+use crate::rule::MemberSet;
 use crate::subnet::{NODES, Subnet, TEST_MEMBER};
 
 /// How long a switch may take to answer.
@@ -46,7 +46,7 @@ pub struct Network {
 
 #[derive(Debug, Default)]
 struct Addresses {
-    /// The reserved host numbers, each with the names of its peers.
+    /// The reserved member numbers, each with the names of its peers.
     reserved: BTreeMap<u8, BTreeSet<String>>,
     latest: u8,
 }
@@ -103,55 +103,55 @@ impl Network {
         network.filter(|network| network.setup.id == id)
     }
 
-    /// Reserves a free host number. Returns `None` if all host numbers are reserved.
+    /// Reserves a free member number. Returns `None` if all member numbers are reserved.
     pub fn reserve(&self) -> Option<u8> {
         let mut addresses = self.addresses.lock();
-        let host = (addresses.latest + 1..NODES.end)
+        let member = (addresses.latest + 1..NODES.end)
             .chain(NODES)
-            .find(|host| !addresses.reserved.contains_key(host))?;
-        addresses.reserved.insert(host, BTreeSet::new());
-        addresses.latest = host;
-        Some(host)
+            .find(|member| !addresses.reserved.contains_key(member))?;
+        addresses.reserved.insert(member, BTreeSet::new());
+        addresses.latest = member;
+        Some(member)
     }
 
-    pub fn give_back(&self, hosts: &Hosts) {
+    pub fn give_back(&self, members: &MemberSet) {
         self.addresses
             .lock()
             .reserved
-            .retain(|host, _| !hosts.contains(host));
+            .retain(|member, _| !members.contains(member));
     }
 
-    /// The names of the peers on these hosts.
-    pub fn peers(&self, hosts: &Hosts) -> Vec<String> {
+    /// The names of the peers on these members.
+    pub fn peers(&self, members: &MemberSet) -> Vec<String> {
         let addresses = self.addresses.lock();
-        hosts
+        members
             .iter()
-            .filter_map(|host| addresses.reserved.get(host))
+            .filter_map(|member| addresses.reserved.get(member))
             .flatten()
             .cloned()
             .collect()
     }
 
-    /// Returns the namespaces of `host`, which the peer `name` will join.
+    /// Returns the namespaces of `member`, which the peer `name` will join.
     ///
-    /// This also creates the namespaces of all other reserved hosts. A connection to a host whose
-    /// peer has not started yet is then refused immediately.
-    pub fn namespaces(&self, host: u8, name: Option<String>) -> io::Result<Vec<String>> {
+    /// This also creates the namespaces of all other reserved members. A connection to a member
+    /// whose peer has not started yet is then refused immediately.
+    pub fn namespaces(&self, member: u8, name: Option<String>) -> io::Result<Vec<String>> {
         let mut addresses = self.addresses.lock();
-        addresses.reserved.entry(host).or_default().extend(name);
+        addresses.reserved.entry(member).or_default().extend(name);
         let highest = addresses
             .reserved
             .range(NODES)
             .next_back()
-            .map_or(0, |(host, _)| *host);
+            .map_or(0, |(member, _)| *member);
         drop(addresses);
-        self.ask::<Result<_, String>>(&Request::Namespaces { host, highest })?
+        self.ask::<Result<_, String>>(&Request::Namespaces { member, highest })?
             .map_err(io::Error::other)
     }
 
-    /// Creates a socket in the namespace of `host`. `arguments` are the arguments of `socket(2)`.
-    fn socket(&self, host: u8, arguments: [i32; 3]) -> io::Result<OwnedFd> {
-        self.exchange(&Request::Socket { host, arguments }, |socket| {
+    /// Creates a socket in the namespace of `member`. `arguments` are the arguments of `socket(2)`.
+    fn socket(&self, member: u8, arguments: [i32; 3]) -> io::Result<OwnedFd> {
+        self.exchange(&Request::Socket { member, arguments }, |socket| {
             Ok(match protocol::receive(socket)? {
                 Ok(()) => os::receive_socket(socket)?.ok_or_else(|| Errno::MFILE.into()),
                 Err(errno) => Err(io::Error::from_raw_os_error(errno)),
@@ -159,11 +159,11 @@ impl Network {
         })?
     }
 
-    /// Connects to `to` from `host`. Call it on the I/O thread.
-    pub async fn connect(self: Arc<Self>, host: u8, to: SocketAddr) -> io::Result<TcpStream> {
+    /// Connects to `to` from `member`. Call it on the I/O thread.
+    pub async fn connect(self: Arc<Self>, member: u8, to: SocketAddr) -> io::Result<TcpStream> {
         let arguments = [Domain::for_address(to).into(), Type::STREAM.into(), 0];
         let socket =
-            std::net::TcpStream::from(unblocked(move || self.socket(host, arguments)).await?);
+            std::net::TcpStream::from(unblocked(move || self.socket(member, arguments)).await?);
         socket.set_nonblocking(true)?;
         TcpSocket::from_std_stream(socket).connect(to).await
     }

@@ -26,12 +26,12 @@ pub struct Setup {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Request {
-    /// Creates all hosts up to `highest`. The answer is a `Result<Vec<String>, String>` with the
-    /// namespaces of `host`.
-    Namespaces { host: u8, highest: u8 },
-    /// Creates a socket on `host` by calling `socket(2)` with `arguments`. The answer is a
+    /// Creates all members up to `highest`. The answer is a `Result<Vec<String>, String>` with the
+    /// namespaces of `member`.
+    Namespaces { member: u8, highest: u8 },
+    /// Creates a socket on `member` by calling `socket(2)` with `arguments`. The answer is a
     /// `Result<(), i32>`, followed on success by the socket.
-    Socket { host: u8, arguments: [i32; 3] },
+    Socket { member: u8, arguments: [i32; 3] },
     /// Adds a fault rule. The answer is the number assigned to the rule.
     Inject(Rule),
     /// Removes the rules with these numbers. The answer is the [`Hits`] of the rules that were
@@ -51,14 +51,14 @@ pub type Hits = BTreeMap<u64, u64>;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Traffic {
-    /// The frame counts, keyed by sending host and receiving host.
+    /// The frame counts, keyed by sending member and receiving member.
     pub pairs: BTreeMap<(u8, u8), Counts>,
-    /// For each host, the number of frames that were lost before the switch could read them.
+    /// For each member, the number of frames that were lost before the switch could read them.
     pub unread: BTreeMap<u8, u64>,
     pub hits: Hits,
 }
 
-/// The frame counts for one direction between two hosts.
+/// The frame counts for one direction between two members.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counts {
     pub passed: u64,

@@ -10,13 +10,13 @@ use serde::{Deserialize, Serialize};
 /// The maximum delay and jitter. For a longer outage, a test should cut the link instead.
 const LONGEST_DELAY: Duration = Duration::from_secs(3600);
 
-/// A set of hosts, identified by their host numbers.
-pub type Hosts = BTreeSet<u8>;
+/// A set of members, identified by their member numbers.
+pub type MemberSet = BTreeSet<u8>;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Rule {
-    /// Groups of hosts. The rule matches frames sent from one group to a different group.
-    pub sides: Vec<Hosts>,
+    /// Groups of members. The rule matches frames sent from one group to a different group.
+    pub sides: Vec<MemberSet>,
     /// Match only frames sent from an earlier entry of `sides` to a later one.
     pub is_one_way: bool,
     /// Place the sides in a ring, and match no frames between sides that are at most this many
@@ -44,9 +44,9 @@ impl Rule {
                 .any(|side| self.sides[side].contains(&from) && leads_there(side))
     }
 
-    /// Whether this rule needs `host` to send frames of normal size. A host can otherwise batch
+    /// Whether this rule needs `member` to send frames of normal size. A member can otherwise batch
     /// many packets into one 64 KiB frame, which the rule would treat as a single packet.
-    pub(crate) fn needs_small_frames(&self, host: u8) -> bool {
+    pub(crate) fn needs_small_frames(&self, member: u8) -> bool {
         let Effect {
             loss,
             duplicate,
@@ -55,7 +55,7 @@ impl Rule {
             ..
         } = self.effect;
         (loss.or(duplicate).or(reorder).is_some() || rate.is_some())
-            && self.sides.iter().any(|it| it.contains(&host))
+            && self.sides.iter().any(|it| it.contains(&member))
     }
 }
 

@@ -1,4 +1,5 @@
-//! The main loop of a switch. It reads frames from the hosts, and answers requests from its origin.
+//! The main loop of a switch. It reads frames from the members, and answers requests from its
+//! origin.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -15,12 +16,12 @@ use crate::forwarder::{Forwarder, PROBES};
 use crate::frame;
 use crate::os::{self, Fabric};
 use crate::protocol::{self, Request, SWITCH, Setup, Traffic};
-use crate::rule::{Hosts, Rule};
+use crate::rule::{MemberSet, Rule};
 use crate::subnet::{NODES, TEST_MEMBER, member_name};
 
-/// How many frames of one host are read before the next host has its turn.
+/// How many frames of one member are read before the next member has its turn.
 const BATCH: usize = 32;
-/// The maximum number of frames that are read to drain a host's queue. It is more than a host's
+/// The maximum number of frames that are read to drain a member's queue. It is more than a member's
 /// queue can hold.
 const BACKLOG: usize = 16_384;
 /// The longest single wait for a delayed frame. The kernel may extend a `poll` time-out by 0.1 % of
@@ -61,22 +62,22 @@ struct Switch {
     setup: Setup,
     fabric: Fabric,
     forwarder: Forwarder,
-    with_small_frames: Hosts,
-    /// The hosts that have sent a batch of UDP datagrams that the switch could not read. Older
+    with_small_frames: MemberSet,
+    /// The members that have sent a batch of UDP datagrams that the switch could not read. Older
     /// kernels cannot pass such a batch to a packet socket.
-    with_unreadable_batches: Hosts,
-    /// For each host, the number of frames that were lost before the switch read them.
+    with_unreadable_batches: MemberSet,
+    /// For each member, the number of frames that were lost before the switch read them.
     unread: BTreeMap<u8, u64>,
     buffer: Vec<u8>,
 }
 
 fn transmit(fabric: &Fabric) -> impl FnMut(u8, &[u8]) -> bool {
-    |host, frame| rustix::io::write(fabric.cable(host), frame).is_ok()
+    |member, frame| rustix::io::write(fabric.cable(member), frame).is_ok()
 }
 
 impl Switch {
     fn new(setup: Setup) -> io::Result<Self> {
-        let line = |host| format!("{} {}\n", setup.subnet.ip(host), member_name(host));
+        let line = |member| format!("{} {}\n", setup.subnet.ip(member), member_name(member));
         let fabric = Fabric::new(
             &NODES.chain([TEST_MEMBER]).map(line).collect::<String>(),
             frame::MAC,
@@ -95,15 +96,15 @@ impl Switch {
             unread,
             buffer,
         };
-        switch.add_hosts([TEST_MEMBER]).map(|()| switch)
+        switch.add_members([TEST_MEMBER]).map(|()| switch)
     }
 
-    fn add_hosts(&mut self, hosts: impl IntoIterator<Item = u8>) -> io::Result<()> {
-        for host in hosts {
-            if !self.forwarder.hosts.contains(&host) {
+    fn add_members(&mut self, members: impl IntoIterator<Item = u8>) -> io::Result<()> {
+        for member in members {
+            if !self.forwarder.members.contains(&member) {
                 self.fabric
-                    .add(self.setup.subnet.ip(host), &member_name(host))?;
-                self.forwarder.hosts.insert(host);
+                    .add(self.setup.subnet.ip(member), &member_name(member))?;
+                self.forwarder.members.insert(member);
             }
         }
         self.size_frames()
@@ -126,7 +127,7 @@ impl Switch {
         self.fabric
             .senders()?
             .into_iter()
-            .for_each(|host| self.read(host, BATCH));
+            .for_each(|member| self.read(member, BATCH));
         if !self
             .with_unreadable_batches
             .is_subset(&self.with_small_frames)
@@ -136,34 +137,34 @@ impl Switch {
         Ok(has_request)
     }
 
-    fn read(&mut self, host: u8, most: usize) {
-        let (cable, mut transmit) = (self.fabric.cable(host), transmit(&self.fabric));
+    fn read(&mut self, member: u8, most: usize) {
+        let (cable, mut transmit) = (self.fabric.cable(member), transmit(&self.fabric));
         for _ in 0..most {
             match rustix::io::read(cable, &mut self.buffer[..]) {
                 Ok(length) => self.forwarder.receive(
-                    host,
+                    member,
                     &self.buffer[..length],
                     Instant::now(),
                     &mut transmit,
                 ),
                 Err(Errno::AGAIN) => return,
                 Err(errno) => {
-                    *self.unread.entry(host).or_default() += 1;
+                    *self.unread.entry(member).or_default() += 1;
                     self.with_unreadable_batches
-                        .extend((errno == Errno::INVAL).then_some(host));
+                        .extend((errno == Errno::INVAL).then_some(member));
                 }
             }
         }
     }
 
-    /// Processes all frames that the hosts have sent so far. Call this before changing the rules,
+    /// Processes all frames that the members have sent so far. Call this before changing the rules,
     /// so that the change does not affect earlier frames.
     fn catch_up(&mut self) {
         self.forwarder
-            .hosts
+            .members
             .clone()
             .into_iter()
-            .for_each(|host| self.read(host, BACKLOG));
+            .for_each(|member| self.read(member, BACKLOG));
     }
 
     fn answer(&mut self, request: Request, origin: &UnixStream) -> io::Result<()> {
@@ -171,14 +172,14 @@ impl Switch {
             self.catch_up();
         }
         match request {
-            Request::Namespaces { host, highest } => {
+            Request::Namespaces { member, highest } => {
                 let added = self
-                    .add_hosts(1..=highest)
+                    .add_members(1..=highest)
                     .map_err(|error| error.to_string());
-                protocol::send(origin, &added.map(|()| self.fabric.namespaces(host)))
+                protocol::send(origin, &added.map(|()| self.fabric.namespaces(member)))
             }
-            Request::Socket { host, arguments } => {
-                let socket = self.fabric.socket(host, arguments, self.setup.id);
+            Request::Socket { member, arguments } => {
+                let socket = self.fabric.socket(member, arguments, self.setup.id);
                 protocol::send(
                     origin,
                     &socket
@@ -207,12 +208,20 @@ impl Switch {
     }
 
     fn size_frames(&mut self) -> io::Result<()> {
-        let needs = |host: &u8| {
-            self.forwarder.needs_small_frames(*host) || self.with_unreadable_batches.contains(host)
+        let needs = |member: &u8| {
+            self.forwarder.needs_small_frames(*member)
+                || self.with_unreadable_batches.contains(member)
         };
-        let needed: Hosts = self.forwarder.hosts.iter().copied().filter(needs).collect();
-        for host in needed.symmetric_difference(&self.with_small_frames) {
-            self.fabric.set_small_frames(*host, needed.contains(host))?;
+        let needed: MemberSet = self
+            .forwarder
+            .members
+            .iter()
+            .copied()
+            .filter(needs)
+            .collect();
+        for member in needed.symmetric_difference(&self.with_small_frames) {
+            self.fabric
+                .set_small_frames(*member, needed.contains(member))?;
         }
         self.with_small_frames = needed;
         Ok(())
@@ -221,18 +230,20 @@ impl Switch {
     /// Resets the connections that match the rule, and returns how many there were.
     fn reset(&mut self, rule: &Rule) -> io::Result<usize> {
         let mut connections = BTreeSet::new();
-        for host in &rule.sides.iter().flatten().copied().collect::<Hosts>() & &self.forwarder.hosts
+        for member in
+            &rule.sides.iter().flatten().copied().collect::<MemberSet>() & &self.forwarder.members
         {
-            for (local, remote) in self.fabric.connections(host)? {
+            for (local, remote) in self.fabric.connections(member)? {
                 let other = self
                     .setup
                     .subnet
-                    .host(*remote.ip())
-                    .filter(|other| *other != host);
-                if other.is_some_and(|other| rule.meets(host, other, [local.port(), remote.port()]))
+                    .member(*remote.ip())
+                    .filter(|other| *other != member);
+                if other
+                    .is_some_and(|other| rule.meets(member, other, [local.port(), remote.port()]))
                 {
                     connections.insert((local.min(remote), local.max(remote)));
-                    self.reset_end(host, local, remote);
+                    self.reset_end(member, local, remote);
                 }
             }
         }
@@ -240,11 +251,11 @@ impl Switch {
         Ok(connections.len())
     }
 
-    fn reset_end(&mut self, host: u8, local: SocketAddrV4, remote: SocketAddrV4) {
+    fn reset_end(&mut self, member: u8, local: SocketAddrV4, remote: SocketAddrV4) {
         for probe in PROBES {
             self.forwarder
-                .reset(host, local, remote, probe, &mut transmit(&self.fabric));
-            self.read(host, BATCH);
+                .reset(member, local, remote, probe, &mut transmit(&self.fabric));
+            self.read(member, BATCH);
             if self.forwarder.has_sent_reset(local, remote) {
                 return;
             }
@@ -252,8 +263,8 @@ impl Switch {
     }
 
     fn traffic(&mut self) -> Traffic {
-        for host in &self.forwarder.hosts {
-            *self.unread.entry(*host).or_default() += self.fabric.take_overflow(*host);
+        for member in &self.forwarder.members {
+            *self.unread.entry(*member).or_default() += self.fabric.take_overflow(*member);
         }
         self.unread.retain(|_, frames| *frames > 0);
         Traffic {

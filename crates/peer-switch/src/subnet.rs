@@ -7,7 +7,7 @@ use std::ops::Range;
 pub use peer_base::util::network_member::{TEST_MEMBER, member_name};
 use serde::{Deserialize, Serialize};
 
-/// The range of host numbers that nodes can have.
+/// The range of member numbers that nodes can have.
 pub const NODES: Range<u8> = 1..TEST_MEMBER;
 
 /// The subnet `198.19.N.0/24`. RFC 2544 reserves these addresses for tests, so they cannot shadow a
@@ -23,16 +23,16 @@ impl Subnet {
         Some(Self(number))
     }
 
-    pub fn ip(self, host: u8) -> Ipv4Addr {
-        Ipv4Addr::new(198, 19, self.0, host)
+    pub fn ip(self, member: u8) -> Ipv4Addr {
+        Ipv4Addr::new(198, 19, self.0, member)
     }
 
-    /// The host number of an address in this subnet.
-    pub(crate) fn host(self, ip: Ipv4Addr) -> Option<u8> {
+    /// The member number of an address in this subnet.
+    pub(crate) fn member(self, ip: Ipv4Addr) -> Option<u8> {
         (Self::of(ip) == Some(self)).then(|| ip.octets()[3])
     }
 
-    /// Whether this is a broadcast or multicast address, whose frames go to every host.
+    /// Whether this is a broadcast or multicast address, whose frames go to every member.
     pub(crate) fn is_for_all(self, ip: Ipv4Addr) -> bool {
         ip.is_multicast() || ip.is_broadcast() || ip == self.ip(u8::MAX)
     }

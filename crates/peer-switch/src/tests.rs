@@ -28,7 +28,7 @@ fn run_with_ports(
 ) -> (Vec<(u16, Duration)>, Counts) {
     let (mut forwarder, start, mut arrived) =
         (Forwarder::new(SUBNET, seed), Instant::now(), Vec::new());
-    forwarder.hosts = [1, 2].into();
+    forwarder.members = [1, 2].into();
     for (port, effect) in rules {
         forwarder.inject(Rule {
             sides: vec![[1].into(), [2].into()],
@@ -53,7 +53,7 @@ fn run_with_ports(
         };
         forwarder.release(now, &mut transmit);
         if let Some((number, _)) = unsent.next_if(|(_, at)| *at == now) {
-            let [from, to] = [1, 2].map(|host| SocketAddrV4::new(SUBNET.ip(host), number));
+            let [from, to] = [1, 2].map(|member| SocketAddrV4::new(SUBNET.ip(member), number));
             let mut frame = frame::segment(from, to, frame::Segment::Syn);
             frame.resize(PACKET + SIZE, 0);
             forwarder.receive(1, &frame, now, &mut transmit);

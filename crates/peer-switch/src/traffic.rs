@@ -4,13 +4,13 @@ use std::fmt::Display;
 
 use crate::protocol::{Counts, Setup, Traffic};
 
-/// The name of the bundle file that lists the traffic of all host pairs.
+/// The name of the bundle file that lists the traffic of all member pairs.
 pub const FILE: &str = "network.txt";
-/// The maximum number of host pairs in a report. It is enough for all pairs among five nodes and
+/// The maximum number of member pairs in a report. It is enough for all pairs among five nodes and
 /// the test.
 const PAIRS: usize = 30;
 
-/// A function that returns the display name of a host.
+/// A function that returns the display name of a member.
 type Shown<'a> = &'a dyn Fn(u8) -> String;
 
 pub fn summary(
@@ -29,16 +29,16 @@ pub fn summary(
     )
 }
 
-/// Formats a table of up to `most` host pairs. If there are more, pairs that have lost frames are
+/// Formats a table of up to `most` member pairs. If there are more, pairs that have lost frames are
 /// preferred.
 pub fn table(traffic: &Traffic, most: usize, shown: Shown<'_>) -> String {
-    let hosts = traffic
+    let members = traffic
         .pairs
         .keys()
         .flat_map(|(from, to)| [from, to])
         .chain(traffic.unread.keys());
-    let width = hosts
-        .map(|host| shown(*host).chars().count())
+    let width = members
+        .map(|member| shown(*member).chars().count())
         .fold(5, usize::max);
     let row = |from: &str, to: &str, [passed, dropped, overload]: [&dyn Display; 3]| {
         format!("  {from:<width$} {to:<width$} {passed:>9} {dropped:>9} {overload:>9}\n")

@@ -7,11 +7,11 @@ use peer_switch::frame::Headers;
 use peer_switch::rule::{Effect, Rule};
 use peer_switch::subnet::Subnet;
 
-/// Sends a frame from host 1. Checks that it never reaches host 3, which is cut off, and that host
-/// 2 receives it unchanged.
+/// Sends a frame from member 1. Checks that it never reaches member 3, which is cut off, and that
+/// member 2 receives it unchanged.
 pub fn packets(frame: &[u8]) -> bool {
     let mut forwarder = Forwarder::new(Subnet(1), 0);
-    forwarder.hosts = [1, 2, 3].into();
+    forwarder.members = [1, 2, 3].into();
     let slow = Effect {
         jitter: Some(Duration::from_secs(1)),
         rate: Some(1),
@@ -25,8 +25,8 @@ pub fn packets(frame: &[u8]) -> bool {
             ..Rule::default()
         });
     }
-    let mut transmit = |host, sent: &[u8]| {
-        assert!(host == 1 && Headers::of(sent).is_some() || host == 2 && sent == frame);
+    let mut transmit = |member, sent: &[u8]| {
+        assert!(member == 1 && Headers::of(sent).is_some() || member == 2 && sent == frame);
         true
     };
     forwarder.receive(1, frame, Instant::now(), &mut transmit);
@@ -47,11 +47,11 @@ pub fn packets(frame: &[u8]) -> bool {
     true
 }
 
-/// Returns TCP segments addressed to host 2, to host 3, and to the broadcast address.
+/// Returns TCP segments addressed to member 2, to member 3, and to the broadcast address.
 #[cfg(test)]
 pub(super) fn seeds() -> Vec<Vec<u8>> {
     use peer_switch::frame::{Segment, segment};
-    let at = |host| std::net::SocketAddrV4::new(Subnet(1).ip(host), 80);
+    let at = |member| std::net::SocketAddrV4::new(Subnet(1).ip(member), 80);
     [2, 3, 255]
         .map(|to| segment(at(1), at(to), Segment::Syn))
         .into()

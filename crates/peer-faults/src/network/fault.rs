@@ -6,7 +6,7 @@ use peer_node::diag::error::{Error, ErrorKind};
 use peer_runtime::options::Endpoint;
 use peer_runtime::scope::Scope;
 use peer_runtime::verdicts::fault_band::FaultBand;
-use peer_switch::rule::{Hosts, Rule};
+use peer_switch::rule::{MemberSet, Rule};
 use peer_switch::subnet::member_name;
 use tokio::sync::oneshot;
 
@@ -80,24 +80,28 @@ impl Operation {
     }
 
     /// Validates the sides of a fault, which are the groups of endpoints that it affects. Returns
-    /// the simulated hosts of each side.
-    pub(super) fn hosts(&self, sides: &[Side], may_overlap: bool) -> Result<Vec<Hosts>, Error> {
-        let mut all: Vec<Hosts> = Vec::new();
+    /// the network members of each side.
+    pub(super) fn members(
+        &self,
+        sides: &[Side],
+        may_overlap: bool,
+    ) -> Result<Vec<MemberSet>, Error> {
+        let mut all: Vec<MemberSet> = Vec::new();
         for side in sides {
-            let mut hosts = Hosts::new();
+            let mut members = MemberSet::new();
             for (name, endpoint) in side {
-                let host = self.endpoint(name, *endpoint)?.host();
-                if !may_overlap && all.iter().any(|earlier| earlier.contains(&host)) {
+                let member = self.endpoint(name, *endpoint)?.host();
+                if !may_overlap && all.iter().any(|earlier| earlier.contains(&member)) {
                     return Err(
-                        self.invalid(format!("{name} ({}) is on two sides", member_name(host)))
+                        self.invalid(format!("{name} ({}) is on two sides", member_name(member)))
                     );
                 }
-                hosts.insert(host);
+                members.insert(member);
             }
-            if hosts.is_empty() {
+            if members.is_empty() {
                 return Err(self.invalid("a side has no node"));
             }
-            all.push(hosts);
+            all.push(members);
         }
         if all.len() > 1 && union(&all).len() == 1 {
             return Err(self.invalid(
@@ -109,10 +113,10 @@ impl Operation {
     }
 
     /// The sides as reports show them: `nodes[0] nodes[1] | n3`.
-    pub(super) fn names(&self, sides: &[Hosts], between: &str) -> String {
-        let names = |side: &Hosts| {
+    pub(super) fn names(&self, sides: &[MemberSet], between: &str) -> String {
+        let names = |side: &MemberSet| {
             side.iter()
-                .map(|host| self.session.shown(*host))
+                .map(|member| self.session.shown(*member))
                 .collect::<Vec<_>>()
                 .join(" ")
         };
@@ -120,12 +124,12 @@ impl Operation {
     }
 
     /// Injects the fault `rule`. The report's timeline shows the fault as an interval labelled
-    /// `text`, across the peers on `hosts`.
+    /// `text`, across the peers on `members`.
     pub(super) async fn inject(
         self,
         rule: Rule,
         text: String,
-        hosts: Hosts,
+        members: MemberSet,
     ) -> Result<NetFault, Error> {
         let Self {
             name,
@@ -136,7 +140,7 @@ impl Operation {
         // The receiver is gone if the caller has stopped waiting.
         let begun =
             move |band: &FaultBand| (scope.add_fault_band(band), drop(sender.send(band.clone()))).0;
-        let number = session.inject(name, rule, (text, hosts), begun).await?;
+        let number = session.inject(name, rule, (text, members), begun).await?;
         Ok(NetFault {
             session,
             number,
@@ -145,6 +149,6 @@ impl Operation {
     }
 }
 
-pub(super) fn union(sides: &[Hosts]) -> Hosts {
+pub(super) fn union(sides: &[MemberSet]) -> MemberSet {
     sides.iter().flatten().copied().collect()
 }

@@ -117,13 +117,13 @@ impl Link {
             Some(port) => format!(", port {port}"),
             None => String::new(),
         };
-        rule.sides = operation.hosts(&sides, !rule.effect.is_cut)?;
+        rule.sides = operation.members(&sides, !rule.effect.is_cut)?;
         let between = operation.names(&rule.sides, if rule.is_one_way { " -> " } else { " <-> " });
-        let (text, hosts) = (
+        let (text, members) = (
             format!("{}: {between}{port}", rule.effect),
             fault::union(&rule.sides),
         );
-        operation.inject(rule, text, hosts).await
+        operation.inject(rule, text, members).await
     }
 }
 

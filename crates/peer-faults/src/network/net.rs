@@ -271,12 +271,12 @@ impl Net {
     /// can still reach each other.
     pub async fn isolate(&self, nodes: impl Endpoints) -> Result<NetFault, Error> {
         let operation = self.operation("isolate");
-        let mut sides = operation.hosts(&[nodes.__endpoints()], false)?;
+        let mut sides = operation.members(&[nodes.__endpoints()], false)?;
         let (text, isolated) = (
             format!("isolate: {}", operation.names(&sides, "")),
             fault::union(&sides),
         );
-        sides.push(NODES.filter(|host| !isolated.contains(host)).collect());
+        sides.push(NODES.filter(|member| !isolated.contains(member)).collect());
         operation
             .inject(
                 Rule {
@@ -310,8 +310,8 @@ impl Net {
                 .invalid("it needs at least two sides")
                 .hint("`isolate` takes one side"));
         }
-        let sides = operation.hosts(&sides, false)?;
-        let (text, hosts) = (
+        let sides = operation.members(&sides, false)?;
+        let (text, members) = (
             format!("partition: {}", operation.names(&sides, " | ")),
             fault::union(&sides),
         );
@@ -323,7 +323,7 @@ impl Net {
                     ..Rule::default()
                 },
                 text,
-                hosts,
+                members,
             )
             .await
     }
@@ -332,8 +332,9 @@ impl Net {
     /// on either side.
     pub(crate) async fn ring(&self, nodes: &[Peer], reach: usize) -> Result<NetFault, Error> {
         let operation = self.operation("ring");
-        let sides = operation.hosts(&Vec::from_iter(nodes.iter().map(Peer::__endpoints)), false)?;
-        let (text, hosts) = (
+        let sides =
+            operation.members(&Vec::from_iter(nodes.iter().map(Peer::__endpoints)), false)?;
+        let (text, members) = (
             format!("ring: {}", operation.names(&sides, " - ")),
             fault::union(&sides),
         );
@@ -346,7 +347,7 @@ impl Net {
                     ..Rule::default()
                 },
                 text,
-                hosts,
+                members,
             )
             .await
     }
@@ -381,7 +382,7 @@ impl Net {
     /// ```
     pub async fn reset(&self, one: impl Endpoints, other: impl Endpoints) -> Result<usize, Error> {
         let operation = self.operation("reset");
-        let sides = operation.hosts(&[one.__endpoints(), other.__endpoints()], true)?;
+        let sides = operation.members(&[one.__endpoints(), other.__endpoints()], true)?;
         let text = format!("reset: {}", operation.names(&sides, " <-> "));
         let (connections, band) = operation
             .session

@@ -17,7 +17,7 @@ use peer_runtime::verdicts::fault_band::FaultBand;
 use peer_runtime::verdicts::pending_warning::WarningMessage;
 use peer_switch::network::{Network, unblocked};
 use peer_switch::protocol::{Hits, Request, Traffic};
-use peer_switch::rule::{Hosts, Rule};
+use peer_switch::rule::{MemberSet, Rule};
 use peer_switch::subnet::{NODES, TEST_MEMBER, member_name};
 use peer_switch::{forward, traffic};
 use tokio::task::AbortHandle;
@@ -31,13 +31,13 @@ pub(crate) struct NetworkSession {
     /// The switch, if this scope owns the network. Otherwise an enclosing group owns it.
     switch: Option<Arc<SupervisedProcess>>,
     state: Mutex<SessionState>,
-    /// The labels of this scope's nodes, keyed by host number.
+    /// The labels of this scope's nodes, keyed by member number.
     labels: Mutex<BTreeMap<u8, Arc<str>>>,
 }
 
 #[derive(Debug, Default)]
 struct SessionState {
-    hosts: Hosts,
+    members: MemberSet,
     /// The active faults, keyed by rule number.
     faults: BTreeMap<u64, (String, FaultBand)>,
     /// The descriptions of the faults that ended without matching any frame.
@@ -57,10 +57,10 @@ impl NetworkSession {
         })
     }
 
-    fn endpoint(&self, host: u8) -> Endpoint {
+    fn endpoint(&self, member: u8) -> Endpoint {
         Endpoint {
             network: self.network.setup.id,
-            ip: self.network.setup.subnet.ip(host),
+            ip: self.network.setup.subnet.ip(member),
         }
     }
 
@@ -68,13 +68,13 @@ impl NetworkSession {
         self.endpoint(TEST_MEMBER)
     }
 
-    /// Returns the name of a host in reports: its node's label, or its host name if there is no
+    /// Returns the name of a member in reports: its node's label, or its host name if there is no
     /// label.
-    pub(crate) fn shown(&self, host: u8) -> String {
+    pub(crate) fn shown(&self, member: u8) -> String {
         self.labels
             .lock()
-            .get(&host)
-            .map_or_else(|| member_name(host), ToString::to_string)
+            .get(&member)
+            .map_or_else(|| member_name(member), ToString::to_string)
     }
 
     /// Runs `change` with the state locked, so that the switch and the state are updated together.
@@ -102,17 +102,17 @@ impl NetworkSession {
 
     /// Activates a rule, and returns its number. `show` receives the `FaultBand`, the time span
     /// that represents the fault on the report's timeline. That time span is labelled `text`, and
-    /// covers the peers on `hosts`.
+    /// covers the peers on `members`.
     pub(crate) async fn inject(
         self: &Arc<Self>,
         operation: &'static str,
         rule: Rule,
-        (text, hosts): (String, Hosts),
+        (text, members): (String, MemberSet),
         show: impl FnOnce(&FaultBand) + Send + 'static,
     ) -> Result<u64, Error> {
         let inject = move |network: &Network, state: &mut SessionState| {
             let number = network.ask(&Request::Inject(rule))?;
-            let band = FaultBand::begin(&text, network.peers(&hosts));
+            let band = FaultBand::begin(&text, network.peers(&members));
             show(&band);
             state.faults.insert(number, (text, band));
             Ok(number)
@@ -182,7 +182,7 @@ impl ScopeNetworkSession for NetworkSession {
     }
 
     fn reserve_endpoint(&self) -> Result<Endpoint, Error> {
-        let host = self.network.reserve().ok_or_else(|| {
+        let member = self.network.reserve().ok_or_else(|| {
             Error::new(
                 ErrorKind::BadOption,
                 "reserving an address",
@@ -193,8 +193,8 @@ impl ScopeNetworkSession for NetworkSession {
                  `network`",
             )
         })?;
-        self.state.lock().hosts.insert(host);
-        Ok(self.endpoint(host))
+        self.state.lock().members.insert(member);
+        Ok(self.endpoint(member))
     }
 
     fn label_endpoint(&self, endpoint: Endpoint, label: &Arc<str>) {
@@ -228,7 +228,7 @@ impl ScopeNetworkSession for NetworkSession {
             ..NetworkReport::default()
         };
         if detail == NetworkDetail::Full {
-            let shown = |host| self.shown(host);
+            let shown = |member| self.shown(member);
             report.traffic = Some(traffic::summary(
                 &traffic,
                 self.network.setup,
@@ -261,7 +261,7 @@ impl ScopeNetworkSession for NetworkSession {
             .forwards
             .drain(..)
             .for_each(|task| io_thread::abort(&task));
-        self.network.give_back(&std::mem::take(&mut state.hosts));
+        self.network.give_back(&std::mem::take(&mut state.members));
         if let Some(switch) = &self.switch {
             self.network.end();
             // The keeper reaps the switch.

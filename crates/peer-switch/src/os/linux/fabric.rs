@@ -1,12 +1,12 @@
-//! The namespaces of a test network, one for each simulated host. A veth pair, called a *cable*,
+//! The namespaces of a test network, one for each network member. A veth pair, called a *cable*,
 //! connects each namespace to this process, which acts as the network's switch.
 //!
 //! The switch creates a user namespace, and the other namespaces inside it. It forwards every frame
 //! itself, so a network needs neither `tc`, `nft` nor netem. Only the switch and the peers keep the
 //! namespaces alive, so nothing has to be removed after they exit.
 //!
-//! The switch forwards by IP address and the hosts use no ARP, because all namespaces share one ARP
-//! table of only 1,024 entries.
+//! The switch forwards by IP address and the members use no ARP, because all namespaces share one
+//! ARP table of only 1,024 entries.
 
 use std::collections::BTreeMap;
 use std::ffi::c_int;
@@ -45,17 +45,17 @@ const PACKET_QDISC_BYPASS: c_int = 20;
 pub(crate) struct Fabric {
     /// The network namespace that holds the switch's end of every cable.
     hub: File,
-    /// The mount namespace of which each host gets a copy.
+    /// The mount namespace of which each member gets a copy.
     mounts: File,
     /// An epoll instance that watches every cable.
     cables: OwnedFd,
     netlink: Netlink,
     mac: [u8; 6],
-    /// The hosts, keyed by the last byte of their IP address.
-    hosts: BTreeMap<u8, Host>,
+    /// The members, keyed by the last byte of their IP address.
+    members: BTreeMap<u8, MemberNamespaces>,
 }
 
-struct Host {
+struct MemberNamespaces {
     network: File,
     name: File,
     mounts: File,
@@ -65,7 +65,7 @@ struct Host {
 
 impl Fabric {
     /// Moves this process, which must be single-threaded, into new namespaces. Inside them,
-    /// `/etc/hosts` begins with `names`, and every host has the MAC address `mac`.
+    /// `/etc/hosts` begins with `names`, and every member has the MAC address `mac`.
     pub(crate) fn new(names: &str, mac: [u8; 6]) -> io::Result<Self> {
         open_files::raise_to(open_files::KEEPER_LIMIT);
         become_owner()?;
@@ -79,26 +79,26 @@ impl Fabric {
             cables,
             netlink,
             mac,
-            hosts: BTreeMap::new(),
+            members: BTreeMap::new(),
         })
     }
 
     pub(crate) fn add(&mut self, ip: Ipv4Addr, name: &str) -> io::Result<()> {
-        let host = self
+        let member = self
             .build(ip, name)
             .map_err(of_namespaces("connect a network namespace"))?;
         let number = ip.octets()[3];
         epoll::add(
             &self.cables,
-            &host.cable,
+            &member.cable,
             epoll::EventData::new_u64(number.into()),
             epoll::EventFlags::IN,
         )?;
-        self.hosts.insert(number, host);
+        self.members.insert(number, member);
         Ok(())
     }
 
-    fn build(&self, ip: Ipv4Addr, name: &str) -> io::Result<Host> {
+    fn build(&self, ip: Ipv4Addr, name: &str) -> io::Result<MemberNamespaces> {
         enter(&self.hub)?;
         // Create the packet socket without a protocol. If it had one, the later `bind` would be
         // slow, because the kernel would wait for an RCU grace period.
@@ -116,7 +116,7 @@ impl Fabric {
         enter(&self.mounts)?;
         let mounts = new_mounts()?;
         mounts::show_interfaces()?;
-        Ok(Host {
+        Ok(MemberNamespaces {
             network,
             name: ProcDir::Own.open("ns/uts")?,
             mounts,
@@ -125,15 +125,15 @@ impl Fabric {
         })
     }
 
-    /// Returns the paths of the namespaces that a process must enter to join a host, in the order
+    /// Returns the paths of the namespaces that a process must enter to join a member, in the order
     /// of entering.
-    pub(crate) fn namespaces(&self, host: u8) -> Vec<String> {
-        let Host {
+    pub(crate) fn namespaces(&self, member: u8) -> Vec<String> {
+        let MemberNamespaces {
             mounts,
             network,
             name,
             ..
-        } = &self.hosts[&host];
+        } = &self.members[&member];
         let [mounts, network, name] =
             [mounts, network, name].map(|file| format!("fd/{}", file.as_raw_fd()));
         ["ns/user", &mounts, &network, &name]
@@ -146,10 +146,10 @@ impl Fabric {
             .into()
     }
 
-    /// Returns the non-blocking socket that carries the IPv4 frames of a host. Each frame is
+    /// Returns the non-blocking socket that carries the IPv4 frames of a member. Each frame is
     /// preceded by a `virtio_net_hdr`.
-    pub(crate) fn cable(&self, host: u8) -> BorrowedFd<'_> {
-        self.hosts[&host].cable.as_fd()
+    pub(crate) fn cable(&self, member: u8) -> BorrowedFd<'_> {
+        self.members[&member].cable.as_fd()
     }
 
     /// Returns a descriptor that is readable while any cable has a frame.
@@ -157,18 +157,18 @@ impl Fabric {
         self.cables.as_fd()
     }
 
-    /// Returns the hosts whose cables have a frame. Does not wait.
+    /// Returns the members whose cables have a frame. Does not wait.
     pub(crate) fn senders(&self) -> io::Result<Vec<u8>> {
         let mut events = [MaybeUninit::uninit(); 256];
         let (ready, _) = epoll::wait(&self.cables, &mut events, Some(&Timespec::default()))?;
         Ok(ready.iter().map(|event| event.data.u64() as u8).collect())
     }
 
-    /// How many frames of a host the kernel has dropped since the last call, because its cable was
-    /// full.
-    pub(crate) fn take_overflow(&self, host: u8) -> u64 {
+    /// How many frames of a member the kernel has dropped since the last call, because its cable
+    /// was full.
+    pub(crate) fn take_overflow(&self, member: u8) -> u64 {
         match option(
-            &self.hosts[&host].cable,
+            &self.members[&member].cable,
             libc::SOL_PACKET,
             libc::PACKET_STATISTICS,
         )
@@ -179,30 +179,30 @@ impl Fabric {
         }
     }
 
-    /// Sets whether a host sends frames of at most 1,500 bytes, instead of up to 64 KiB.
-    pub(crate) fn set_small_frames(&self, host: u8, is_small: bool) -> io::Result<()> {
-        self.hosts[&host]
+    /// Sets whether a member sends frames of at most 1,500 bytes, instead of up to 64 KiB.
+    pub(crate) fn set_small_frames(&self, member: u8, is_small: bool) -> io::Result<()> {
+        self.members[&member]
             .netlink
             .set_segments(ETH0, if is_small { 1 } else { u16::MAX.into() })
     }
 
-    /// Creates a socket in a host's namespace, from the arguments of `socket(2)`. `mark` identifies
-    /// the test network.
+    /// Creates a socket in a member's namespace, from the arguments of `socket(2)`. `mark`
+    /// identifies the test network.
     pub(crate) fn socket(
         &self,
-        host: u8,
+        member: u8,
         [domain, kind, protocol]: [i32; 3],
         mark: u32,
     ) -> io::Result<OwnedFd> {
-        enter(&self.hosts[&host].network)?;
+        enter(&self.members[&member].network)?;
         let socket = Socket::new(domain.into(), kind.into(), Some(protocol.into()))?;
         socket.set_mark(mark)?;
         Ok(socket.into())
     }
 
-    /// The local and the remote address of each TCP connection of a host.
-    pub(crate) fn connections(&self, host: u8) -> io::Result<Vec<(SocketAddrV4, SocketAddrV4)>> {
-        enter(&self.hosts[&host].network)?;
+    /// The local and the remote address of each TCP connection of a member.
+    pub(crate) fn connections(&self, member: u8) -> io::Result<Vec<(SocketAddrV4, SocketAddrV4)>> {
+        enter(&self.members[&member].network)?;
         let ipv4 = |address: SocketAddr| match address.ip().to_canonical() {
             IpAddr::V4(ip) => Some(SocketAddrV4::new(ip, address.port())),
             IpAddr::V6(_) => None,
