@@ -21,6 +21,9 @@
 //!
 //! The keeper never traces a process, because it would mistake the stops of traced threads for
 //! exits of its children.
+//!
+//! A *tag* is the number that identifies a spawned process in all messages. The descendants of the
+//! process inherit it.
 
 use std::io;
 use std::ops::ControlFlow;
@@ -54,7 +57,7 @@ const KILL_DELAY_AFTER_INTERRUPT: Duration = Duration::from_secs(30);
 const HIGHEST_PRIORITY: i32 = -20;
 
 /// Runs the keeper. It serves the origin over the socket on standard input, and exits when the
-/// origin exits.
+/// origin exits. `hook_factory` prepares the children that have a simulated disk or a clock.
 pub fn serve(before_main: &BeforeMain, hook_factory: PreExecHookFactory) -> ! {
     if let Err(error) = set_up_and_serve(before_main, hook_factory)
         && let Ok(mut socket) = OriginSocket::take_stdin()
@@ -68,6 +71,7 @@ pub fn serve(before_main: &BeforeMain, hook_factory: PreExecHookFactory) -> ! {
 /// Sets this process up as a keeper, and handles the origin's requests until the origin exits.
 /// Returns an error if the setup fails.
 fn set_up_and_serve(before_main: &BeforeMain, hook_factory: PreExecHookFactory) -> io::Result<()> {
+    // Do not keep open what the keeper has inherited from the origin.
     os::close_from(before_main, os::FIRST_NON_STDIO_FD);
     os::open_files::raise_to(os::open_files::KEEPER_LIMIT);
     let signals =
@@ -78,10 +82,12 @@ fn set_up_and_serve(before_main: &BeforeMain, hook_factory: PreExecHookFactory) 
 
     let orphan_tracker = OrphanTracker::adopt()?;
     let origin = WatchedOrigin::open()?;
-    let nice = raise_priority().map_err(|error| with_context("getpriority", error))?;
+    let original_nice = raise_priority().map_err(|error| with_context("getpriority", error))?;
     let socket = OriginSocket::take_stdin()?;
-    let mut supervisor = Supervisor::new(socket, signals, orphan_tracker, nice, hook_factory);
+    let mut supervisor =
+        Supervisor::new(socket, signals, orphan_tracker, original_nice, hook_factory);
 
+    // Catch a panic, because the descendants must be killed however the loop ends.
     let event_loop = AssertUnwindSafe(|| run_event_loop(&mut supervisor, origin));
     let result = match catch_unwind(event_loop) {
         Ok(result) => result,
@@ -147,6 +153,7 @@ impl WatchedOrigin {
         })
     }
 
+    /// Returns how much longer the origin may run. There is no limit until the runner has exited.
     fn time_until_kill(&self) -> Duration {
         match self.runner_exited_at {
             Some(exited_at) => self.kill_delay.saturating_sub(exited_at.elapsed()),
@@ -167,6 +174,7 @@ fn run_event_loop(supervisor: &mut Supervisor, mut origin: WatchedOrigin) -> io:
         let events = wait_for_events(supervisor, &origin, timeout)?;
 
         if events.has_runner_exited {
+            // The handle of an exited process would end every later wait at once.
             origin.runner = None;
             origin.runner_exited_at = Some(Instant::now());
         }
@@ -216,6 +224,8 @@ fn wait_for_events(
 
     let flags = ProcessHandle::poll(&processes, descriptors, timeout)
         .map_err(|error| with_context("poll", error))?;
+    // There is one flag for each descriptor and then one for each process, in the order above. The
+    // descriptor for exits only has to end the wait, so its flag is not read.
     let (is_ready, has_exited) = flags.split_at(descriptor_count);
     Ok(PolledEvents {
         is_socket_ready: is_ready[0],
@@ -236,12 +246,14 @@ fn handle_request(
             runner,
         } => {
             if origin_pid != origin.pid {
-                // The origin that the request names is not the keeper's parent process.
+                // The origin exited before the keeper could watch it, so the watched process is
+                // only the keeper's new parent.
                 return Ok(ControlFlow::Break(()));
             }
             if let Some(runner_pid) = runner {
                 origin.runner = open_runner(runner_pid, origin.pid);
                 if origin.runner.is_none() {
+                    // The runner has already exited, and the origin must not outlive it.
                     origin.kill()?;
                     return Ok(ControlFlow::Break(()));
                 }
@@ -274,7 +286,8 @@ fn handle_process_request(
 }
 
 /// Opens a handle to the test runner. Returns `None` if the runner is no longer the origin's
-/// parent.
+/// parent. The handle is opened before that check, so it cannot refer to a later process with the
+/// runner's pid.
 fn open_runner(runner_pid: u32, origin_pid: u32) -> Option<ProcessHandle> {
     let handle = ProcessHandle::open(runner_pid).ok()?;
     let origin = tree::ProcessTableEntry::read(origin_pid)?;

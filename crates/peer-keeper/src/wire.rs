@@ -47,7 +47,8 @@ pub enum ProcessRequest {
     Kill,
     /// Sends a signal to one process: the spawned process itself, or its descendant `pid`.
     Signal { pid: u32, signal: i32 },
-    /// Stops the process and all its descendants; answered with `Paused`.
+    /// Stops the process and all its descendants; answered with `Paused`. `turn` numbers the pauses
+    /// and resumes of one process.
     Pause { turn: u32 },
     /// Resumes the processes that `Pause` stopped. Answered with `Paused`.
     Resume { turn: u32 },
@@ -122,7 +123,8 @@ pub enum ProcessEvent {
     /// The process and all its descendants have exited. This is the last event for the process.
     Gone { leaked: Vec<LeakedProcess> },
     /// The answer to `Pause` and `Resume`, with an error number if a process could not be stopped
-    /// or continued.
+    /// or continued. `turn` repeats the number of the request, so that the origin can ignore a late
+    /// answer.
     Paused { turn: u32, errno: Option<i32> },
     /// The keeper of the process has failed with this error, and kills the process. Sent instead of
     /// `Exited`.

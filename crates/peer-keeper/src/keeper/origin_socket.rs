@@ -46,6 +46,7 @@ impl OriginSocket {
     pub(super) fn take_stdin() -> io::Result<Self> {
         let socket =
             rustix::io::fcntl_dupfd_cloexec(rustix::stdio::stdin(), os::FIRST_NON_STDIO_FD)?;
+        // Make the socket non-blocking.
         rustix::io::ioctl_fionbio(&socket, true)?;
         // The keeper's standard output is `/dev/null`.
         rustix::stdio::dup2_stdin(rustix::stdio::stdout())?;
@@ -58,6 +59,7 @@ impl OriginSocket {
         })
     }
 
+    /// Returns what to poll for: new requests and, while messages are queued, room to send them.
     pub(super) fn poll_fd(&self) -> PollFd<'_> {
         let mut events = PollFlags::IN;
         if !self.outgoing.is_empty() {
@@ -68,14 +70,14 @@ impl OriginSocket {
 
     /// Reads the requests that have arrived, without blocking.
     pub(super) fn receive(&mut self) -> io::Result<ReceiveOutcome> {
-        let mut space =
+        let mut ancillary_space =
             [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(SPAWN_DESCRIPTOR_COUNT))];
-        let mut control = RecvAncillaryBuffer::new(&mut space);
+        let mut ancillary = RecvAncillaryBuffer::new(&mut ancillary_space);
         let flags = os::RECV_CLOSE_ON_EXEC | RecvFlags::DONTWAIT;
         let received = recvmsg(
             &self.socket,
             &mut [IoSliceMut::new(self.stream.unfilled_mut())],
-            &mut control,
+            &mut ancillary,
             flags,
         );
 
@@ -88,16 +90,17 @@ impl OriginSocket {
             Err(error) => return Err(error.into()),
         };
 
-        self.store_descriptors(&mut control, received.flags);
+        self.store_descriptors(&mut ancillary, received.flags);
         self.stream.mark_filled(received.bytes);
         self.decode_requests().map(ReceiveOutcome::Requests)
     }
 
     /// Keeps the descriptors that one `recvmsg` has delivered, until their request is complete.
-    fn store_descriptors(&mut self, control: &mut RecvAncillaryBuffer<'_>, flags: ReturnFlags) {
+    fn store_descriptors(&mut self, ancillary: &mut RecvAncillaryBuffer<'_>, flags: ReturnFlags) {
         let mut received = Vec::new();
+        // `CTRUNC` means that the kernel has dropped some or all of the descriptors.
         let mut were_descriptors_sent = flags.contains(ReturnFlags::CTRUNC);
-        for message in control.drain() {
+        for message in ancillary.drain() {
             if let RecvAncillaryMessage::ScmRights(descriptors) = message {
                 were_descriptors_sent = true;
                 received.extend(descriptors);

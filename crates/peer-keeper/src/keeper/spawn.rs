@@ -27,7 +27,7 @@ pub(super) fn reserve_name(message: &SpawnMessage) -> Result<Option<NameLease>, 
     Ok(Some(lease))
 }
 
-/// Spawns the process, and returns its pid.
+/// Spawns the process, and returns its pid. `nice` is the nice value of the new process.
 pub(super) fn spawn(
     signals: &SignalFd,
     nice: i32,
@@ -69,7 +69,8 @@ fn to_c_strings(paths: Vec<Vec<u8>>) -> Result<Vec<CString>, SpawnFailure> {
     strings.map_err(|_| SpawnStep::Execute.failed(Errno::INVAL))
 }
 
-/// Returns the candidate paths of the program, in the order of the new process's `PATH`.
+/// Returns the candidate paths of the program, in the order of the new process's `PATH`. As in a
+/// shell, a name with a slash is not searched for.
 fn candidate_paths(message: &SpawnMessage) -> Vec<Vec<u8>> {
     let program = &message.program;
     if program.contains(&b'/') || program.is_empty() {

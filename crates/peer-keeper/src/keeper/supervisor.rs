@@ -10,6 +10,11 @@
 //!
 //! The keeper has only one thread. So killing and pausing advance in steps, one for each call of
 //! [`Supervisor::poll_children`], and the keeper serves other requests in between.
+//!
+//! A *tag* is a number that identifies a spawned child, and that its descendants inherit. An
+//! *orphan* is a descendant whose parent has exited. A *guard* is a spawned child that removes an
+//! external resource, such as a container, on SIGTERM. A *segment* is System V shared memory, which
+//! outlives its creator unless somebody removes it.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::io;
@@ -71,7 +76,24 @@ struct EndingSubtree {
 struct PendingPause {
     deadline: Deadline,
     /// The number of the request, which the answer repeats.
-    turn: u32,
+    request_number: u32,
+}
+
+/// The orphans to which an operation applies.
+#[derive(Clone, Copy)]
+enum OrphanFilter {
+    All,
+    /// Only those that descend from the spawned child with this tag.
+    WithTag(ProcessTag),
+}
+
+impl OrphanFilter {
+    fn selects(self, pid: u32, tracker: &mut OrphanTracker) -> bool {
+        match self {
+            Self::All => true,
+            Self::WithTag(tag) => tracker.tag(pid) == Some(tag),
+        }
+    }
 }
 
 /// The state of the origin at the time when the keeper exits.
@@ -91,7 +113,7 @@ pub(super) struct Supervisor {
     search: SubtreeSearch,
     children: HashMap<ProcessTag, SupervisedChild>,
     /// The spawned children that are not reaped yet. Every other child is an orphan.
-    tags_by_pid: HashMap<u32, ProcessTag>,
+    unreaped_children: HashMap<u32, ProcessTag>,
     /// The tags of the guards that clean up while the keeper exits. Their descendants are not
     /// killed as orphans.
     spared_guards: HashSet<ProcessTag>,
@@ -114,7 +136,7 @@ impl Supervisor {
             hook_factory,
             search: SubtreeSearch::default(),
             children: HashMap::new(),
-            tags_by_pid: HashMap::new(),
+            unreaped_children: HashMap::new(),
             spared_guards: HashSet::new(),
             orphan_tracker,
             leftovers: LeftoverResources::default(),
@@ -126,7 +148,8 @@ impl Supervisor {
         PollFd::new(&self.signals, PollFlags::IN)
     }
 
-    /// Reads the requests that have arrived, and records the directories that they name.
+    /// Reads the requests that have arrived. The directories to remove at exit are recorded at
+    /// once, because the keeper may stop serving before it has handled all requests.
     pub(super) fn receive(&mut self) -> io::Result<ReceiveOutcome> {
         let received = self.socket.receive()?;
         if let ReceiveOutcome::Requests(requests) = &received {
@@ -139,10 +162,12 @@ impl Supervisor {
         Ok(received)
     }
 
-    /// Tells the origin about the segments that descendants have created since the last call.
+    /// Tells the origin about the segments that descendants have created since the last call. Call
+    /// it before signalling or reaping a process, because a segment cannot be attributed once its
+    /// creator has been reaped.
     fn report_new_segments(&mut self) {
         for (owner_pid, segment) in self.leftovers.new_segments(&mut self.orphan_tracker) {
-            let tag = match self.tags_by_pid.get(&owner_pid) {
+            let tag = match self.unreaped_children.get(&owner_pid) {
                 Some(tag) => Some(*tag),
                 None => self.orphan_tracker.tag(owner_pid),
             };
@@ -175,6 +200,7 @@ impl Supervisor {
         descriptors: SpawnDescriptors,
     ) -> Result<u32, SpawnFailure> {
         let Some(descriptors) = descriptors else {
+            // The kernel has dropped the descriptors, because the keeper has too many open files.
             return Err(SpawnStep::Fork.failed(Errno::MFILE));
         };
         let name_lease = spawn::reserve_name(message)?;
@@ -195,8 +221,10 @@ impl Supervisor {
             _name_lease: name_lease,
         };
         self.children.insert(message.tag, child);
-        self.tags_by_pid.insert(pid, message.tag);
+        self.unreaped_children.insert(pid, message.tag);
 
+        // The child has its own copies of the descriptors. The portable tracker keeps a standard
+        // error that only this child has, to recognise descendants by it.
         let [other_descriptors @ .., stderr] = descriptors;
         drop(other_descriptors);
         let own_stderr = message.has_own_stderr.then_some(stderr);
@@ -209,9 +237,11 @@ impl Supervisor {
         let child = self.children.get(&tag)?;
         // Check that the pid still maps to this tag, because a reaped child's pid may have been
         // reused.
-        (self.tags_by_pid.get(&child.pid) == Some(&tag)).then_some(child.pid)
+        (self.unreaped_children.get(&child.pid) == Some(&tag)).then_some(child.pid)
     }
 
+    /// Kills a child and its process group. Its other descendants are killed when its exit is
+    /// handled.
     pub(super) fn kill(&mut self, tag: ProcessTag) {
         if let Some(pid) = self.unreaped_pid(tag) {
             self.orphan_tracker.record_before_kill(pid);
@@ -237,6 +267,7 @@ impl Supervisor {
             return;
         };
 
+        // The signal may end a process, so first record what can be found only through it.
         self.orphan_tracker.record_descendants();
         self.report_new_segments();
 
@@ -301,9 +332,11 @@ impl Supervisor {
         while exit_count < MAX_BATCH_SIZE
             && let Some((pid, exit)) = os::peek_exited_child()
         {
-            if let Some(&tag) = self.tags_by_pid.get(&pid) {
+            if let Some(&tag) = self.unreaped_children.get(&pid) {
                 self.handle_child_exit(tag, pid, exit)?;
             } else {
+                // An orphan has exited. Reap all exited orphans together, which needs only one
+                // search for segments.
                 let orphans = self.list_orphans();
                 let reaped = self.reap(orphans.into_iter().chain([pid]));
                 exit_count += reaped.len();
@@ -313,8 +346,10 @@ impl Supervisor {
         Ok(exit_count)
     }
 
+    /// Reaps a spawned child, and reports its exit. If it has left descendants, begins to end them.
+    /// Otherwise also reports the child as gone.
     fn handle_child_exit(&mut self, tag: ProcessTag, pid: u32, exit: ChildExit) -> io::Result<()> {
-        let orphans = self.running_orphans(Some(tag));
+        let orphans = self.reap_and_list_orphans(OrphanFilter::WithTag(tag));
         if orphans.is_empty() {
             // Kill the process group before reaping the child, because until then the group id
             // cannot be reused.
@@ -328,17 +363,21 @@ impl Supervisor {
 
         // If the child exited by itself rather than by a signal, give its descendants time to
         // notice and exit too.
-        let is_orderly = matches!(exit, ChildExit::Status(_));
-        let grace = GracePeriod::new(if is_orderly { orphans } else { Vec::new() });
+        let exited_by_itself = matches!(exit, ChildExit::Status(_));
+        let grace = if exited_by_itself {
+            GracePeriod::new(orphans)
+        } else {
+            GracePeriod::already_over()
+        };
         if let Some(child) = self.children.get_mut(&tag) {
             child.pausing = None;
             child.ending = Some(EndingSubtree {
                 grace,
-                kill: SubtreeKill::new(Some(pid)),
+                kill: SubtreeKill::with_leak_report(pid),
             });
         }
 
-        if !is_orderly {
+        if !exited_by_itself {
             // Run one kill step before killing the process group. The step records the command
             // lines of leaked processes, which cannot be read after the kill.
             self.step_subtree_kill(tag);
@@ -350,6 +389,7 @@ impl Supervisor {
     }
 
     /// Performs one step of killing a child's descendants. Returns true if no descendants remain.
+    /// During the grace period, it only looks for them.
     fn step_subtree_kill(&mut self, tag: ProcessTag) -> bool {
         let Some(child) = self.children.get_mut(&tag) else {
             return true;
@@ -361,7 +401,7 @@ impl Supervisor {
 
         let descendants = if ending.grace.is_over() {
             ending.kill.step(|| {
-                self.stop_groups(Some(tag));
+                self.stop_groups(OrphanFilter::WithTag(tag));
                 self.find_subtree(tag)
             })
         } else {
@@ -395,12 +435,13 @@ impl Supervisor {
         let descendants: Vec<_> = ending
             .kill
             .pids()
-            .filter(|pid| !self.tags_by_pid.contains_key(pid))
+            .filter(|pid| !self.unreaped_children.contains_key(pid))
             .collect();
         self.reap(descendants);
         self.handle_subtree_gone(tag, ending.kill.into_leaked())
     }
 
+    /// Sends the last event of a child. `leaked` lists the descendants that had to be killed.
     fn handle_subtree_gone(
         &mut self,
         tag: ProcessTag,
@@ -414,19 +455,18 @@ impl Supervisor {
             // All spawned children are gone, so any remaining orphan is left over from one of them,
             // even if its tag is unknown. Kill these orphans. Run only one step, so that an
             // unkillable process cannot block the keeper.
-            SubtreeKill::new(None).step(|| self.stop_and_find_orphans());
+            SubtreeKill::without_leak_report().step(|| self.stop_and_find_orphans());
         }
         Ok(())
     }
 
-    /// Sends SIGSTOP to the process groups of the orphans with `tag`, or of all orphans if `tag` is
-    /// `None`.
+    /// Sends SIGSTOP to the process groups of the orphans that `filter` selects.
     ///
     /// This catches a chain of processes in which each process forks and then exits, faster than
     /// the keeper can list them. The keeper adopts the exited processes of such a chain, and can
     /// read their process group id until it reaps them. Stopping that group also stops the process
     /// of the chain that is currently running.
-    fn stop_groups(&mut self, tag: Option<ProcessTag>) {
+    fn stop_groups(&mut self, filter: OrphanFilter) {
         let keeper_group = rustix::process::getpgrp();
         let mut groups_to_skip = HashSet::from([keeper_group]);
 
@@ -441,7 +481,7 @@ impl Supervisor {
 
             // Signalling a whole group cannot affect another peer: each peer has a session of its
             // own, so all processes of a group descend from the same peer.
-            if tag.is_none() || self.orphan_tracker.tag(pid) == tag {
+            if filter.selects(pid, &mut self.orphan_tracker) {
                 groups_to_skip.insert(group);
                 // Ignore errors: the group may be empty, or belong to another user.
                 let _ = rustix::process::kill_process_group(group, Signal::STOP);
@@ -451,14 +491,14 @@ impl Supervisor {
 
     /// Stops the process groups of all orphans, and returns the orphans with their descendants.
     fn stop_and_find_orphans(&mut self) -> Vec<FoundProcess> {
-        self.stop_groups(None);
-        self.find_from_roots(|supervisor| supervisor.running_orphans(None))
+        self.stop_groups(OrphanFilter::All);
+        self.find_from_roots(|supervisor| supervisor.reap_and_list_orphans(OrphanFilter::All))
     }
 
     /// Lists the orphans, running or exited, except those of the spared guards.
     fn list_orphans(&mut self) -> Vec<u32> {
         let mut orphans = self.orphan_tracker.list();
-        orphans.retain(|pid| !self.tags_by_pid.contains_key(pid));
+        orphans.retain(|pid| !self.unreaped_children.contains_key(pid));
         if !self.spared_guards.is_empty() {
             orphans.retain(|pid| {
                 self.orphan_tracker
@@ -469,15 +509,15 @@ impl Supervisor {
         orphans
     }
 
-    /// Returns the running orphans with `tag`, or all running orphans if `tag` is `None`.
-    fn running_orphans(&mut self, tag: Option<ProcessTag>) -> Vec<u32> {
+    /// Reaps the orphans that have exited, and returns the running ones that `filter` selects.
+    fn reap_and_list_orphans(&mut self, filter: OrphanFilter) -> Vec<u32> {
         for _ in 0..MAX_BATCH_SIZE {
             let mut orphans = self.list_orphans();
             // Reap exited orphans first, which is cheap. A process that keeps forking leaves many
             // of them.
             let reaped = self.reap(orphans.iter().copied());
             orphans.retain(|pid| !reaped.contains(pid));
-            orphans.retain(|pid| tag.is_none() || self.orphan_tracker.tag(*pid) == tag);
+            orphans.retain(|pid| filter.selects(*pid, &mut self.orphan_tracker));
 
             // If nothing was found but an orphan has just exited, search again. That orphan may
             // have left new orphans.
@@ -492,7 +532,7 @@ impl Supervisor {
     fn find_subtree(&mut self, tag: ProcessTag) -> Vec<FoundProcess> {
         let child_pid = self.unreaped_pid(tag);
         self.find_from_roots(|supervisor| {
-            let mut roots = supervisor.running_orphans(Some(tag));
+            let mut roots = supervisor.reap_and_list_orphans(OrphanFilter::WithTag(tag));
             roots.extend(child_pid);
             roots
         })
@@ -506,7 +546,7 @@ impl Supervisor {
 
             // If nothing was found but an orphan has just exited, search again. That orphan may
             // have left new orphans.
-            roots.retain(|pid| !self.tags_by_pid.contains_key(pid));
+            roots.retain(|pid| !self.unreaped_children.contains_key(pid));
             let reaped_orphans = self.reap(roots);
             if !found.is_empty() || reaped_orphans.is_empty() {
                 self.report_new_segments();
@@ -516,13 +556,14 @@ impl Supervisor {
         Vec::new()
     }
 
-    /// Kills everything below the keeper. Guards first get SIGTERM, and time to clean up.
+    /// Kills everything below the keeper. Guards first get SIGTERM, and time to clean up. Then
+    /// removes the segments and directories that are left.
     pub(super) fn end_all(&mut self, origin: OriginState) {
         // Forget the tags of all children except guards, so that those children are killed as
         // orphans.
-        self.tags_by_pid
+        self.unreaped_children
             .retain(|_, tag| self.children.get(tag).is_some_and(|child| child.is_guard));
-        if !self.tags_by_pid.is_empty() {
+        if !self.unreaped_children.is_empty() {
             self.end_guards();
         }
         self.kill_orphans();
@@ -537,28 +578,30 @@ impl Supervisor {
         self.leftovers.remove();
     }
 
-    /// Lets the guards clean up, and kills all other processes meanwhile. `tags_by_pid` must hold
-    /// only guards. Afterwards, whatever is left of them counts as orphans.
+    /// Lets the guards clean up, and kills all other processes meanwhile. `unreaped_children` must
+    /// hold only guards. Afterwards, whatever is left of them counts as orphans.
     fn end_guards(&mut self) {
-        self.spared_guards = self.tags_by_pid.values().copied().collect();
-        for &guard_pid in self.tags_by_pid.keys() {
+        self.spared_guards = self.unreaped_children.values().copied().collect();
+        for &guard_pid in self.unreaped_children.keys() {
             signal_child(guard_pid, Signal::TERM);
         }
 
         self.kill_orphans();
         self.wait_for_guards();
 
-        self.tags_by_pid.clear();
+        self.unreaped_children.clear();
         self.spared_guards.clear();
     }
 
     fn kill_orphans(&mut self) {
-        SubtreeKill::new(None).finish(|| self.stop_and_find_orphans());
+        SubtreeKill::without_leak_report().finish(|| self.stop_and_find_orphans());
     }
 
+    /// Waits until all guards have exited, or the time is up. They are the only entries of
+    /// `unreaped_children`, from which `reap` removes them.
     fn wait_for_guards(&mut self) {
         let deadline = Deadline::after(GUARD_EXIT_TIMEOUT);
-        while !self.tags_by_pid.is_empty() && !deadline.remaining().is_zero() {
+        while !self.unreaped_children.is_empty() && !deadline.remaining().is_zero() {
             if let Some((pid, _)) = os::peek_exited_child() {
                 self.reap([pid]);
             } else {
@@ -585,7 +628,8 @@ impl Supervisor {
         }
     }
 
-    /// Reaps those of `pids` that are children and have exited, and returns them.
+    /// Reaps those of `pids` that are children and have exited, and returns them. First reports
+    /// what can be learned only before that: their segments, and the crashes of orphans.
     fn reap(&mut self, pids: impl IntoIterator<Item = u32>) -> HashSet<u32> {
         let zombies: BTreeMap<u32, Zombie> = pids
             .into_iter()
@@ -598,7 +642,7 @@ impl Supervisor {
 
         let mut reaped = HashSet::new();
         for (pid, zombie) in zombies {
-            let is_orphan = !self.tags_by_pid.contains_key(&pid);
+            let is_orphan = !self.unreaped_children.contains_key(&pid);
             if is_orphan && let Some(signal) = zombie.terminating_signal {
                 self.report_crash_of_orphan(pid, signal);
             }
@@ -606,7 +650,7 @@ impl Supervisor {
             let status = rustix::process::waitpid(Some(zombie.pid), WaitOptions::NOHANG);
             if let Ok(Some(_)) = status {
                 self.orphan_tracker.forget_reaped(pid);
-                self.tags_by_pid.remove(&pid);
+                self.unreaped_children.remove(&pid);
                 reaped.insert(pid);
             }
         }

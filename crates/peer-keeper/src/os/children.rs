@@ -76,6 +76,8 @@ impl SpawnPlan<'_> {
         rustix::stdio::dup2_stderr(stderr).map_err(to_failure)
     }
 
+    /// Changes to the working directory. If that fails and the user has not chosen the directory,
+    /// the process stays where it is.
     pub(super) fn enter_directory(&self) -> Result<(), SpawnFailure> {
         match rustix::process::fchdir(self.directory) {
             Err(errno) if self.is_directory_required => Err(SpawnStep::Directory.failed(errno)),
@@ -96,10 +98,13 @@ impl SpawnPlan<'_> {
 /// The step at which a spawn failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SpawnStep {
+    /// Reserving the peer's name.
     Name,
+    /// Creating the process, or a part of its set-up that has no step of its own.
     Fork,
     Directory,
     Execute,
+    /// Running the [`PreExecHook`].
     Intercept,
     Network,
     User,

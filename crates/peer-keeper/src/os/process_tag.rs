@@ -30,6 +30,8 @@ const TAG_RANGE_END: ProcessTag = ProcessTag::MAX >> 2;
 /// Makes a tag from any number. `hard` is the hard limit of `RLIMIT_LOCKS`. If too few tags fit
 /// below that limit, the returned tag exceeds the limit, and the kernel will refuse to set the tag.
 pub(crate) fn from_number(number: u64, hard: Option<ProcessTag>) -> ProcessTag {
+    // A tag is `quotient * DIVISOR + REMAINDER`. Choose the quotient so that the tag is below the
+    // hard limit, or else above the threshold for unique tags.
     let quotients = match hard {
         Some(hard) if hard / DIVISOR > MIN_TAG_COUNT => 1..hard.min(TAG_RANGE_END) / DIVISOR,
         _ => (UNIQUE_TAG_THRESHOLD / DIVISOR + 1)..(TAG_RANGE_END / DIVISOR),
@@ -38,7 +40,8 @@ pub(crate) fn from_number(number: u64, hard: Option<ProcessTag>) -> ProcessTag {
     quotient * DIVISOR + REMAINDER
 }
 
-/// Whether the soft limit `soft` is a tag, given that the hard limit is `hard`.
+/// Whether the soft limit `soft` is a tag, given that the hard limit is `hard`. `None` means
+/// unlimited.
 #[cfg(any(test, linux_backend))]
 pub(crate) fn is_tag(soft: Option<ProcessTag>, hard: Option<ProcessTag>) -> bool {
     let Some(soft) = soft else {

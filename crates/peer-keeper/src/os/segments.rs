@@ -41,18 +41,20 @@ pub fn remove_unattached(segments: &[SharedMemorySegment]) {
         return;
     }
 
-    let is_abandoned = |segment: &SharedMemorySegment| {
+    let is_creator_gone = |segment: &SharedMemorySegment| {
         ProcessTableEntry::read(segment.creator_pid).is_none_or(|creator| creator.has_ended())
     };
-    let abandoned = Vec::from_iter(segments.iter().copied().filter(is_abandoned));
+    let abandoned = Vec::from_iter(segments.iter().copied().filter(is_creator_gone));
     let table = wait_until_detached(&abandoned, Deadline::after(DETACH_TIMEOUT), list);
-    let sets = semaphore_sets();
+    let all_semaphore_sets = semaphore_sets();
 
     // Ignore errors: the object may just have been removed, or a set-user-ID program may have
     // created it.
     for row in removable_rows(&table, segments) {
-        if is_abandoned(&row.segment) {
-            for set in &sets {
+        if is_creator_gone(&row.segment) {
+            // PostgreSQL also leaves semaphores behind, which it has signed with the pid of the
+            // segment's creator.
+            for set in &all_semaphore_sets {
                 let _ = removal::remove_if_signed(set, &row);
             }
         }

@@ -28,6 +28,10 @@ impl GracePeriod {
         }
     }
 
+    pub(super) fn already_over() -> Self {
+        Self::new(Vec::new())
+    }
+
     /// Whether the grace has ended. Once it has, an orphan that becomes busy cannot renew it.
     pub(super) fn is_over(&mut self) -> bool {
         if self.idle_deadline.remaining().is_zero() && !self.is_extended() {

@@ -9,6 +9,8 @@
 //!
 //! A segment is not removed in two cases: the keeper and the origin are killed together, or the
 //! child that created it exits within a second.
+//!
+//! A *tag* is the inherited number that tells from which peer a process descends.
 
 use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
@@ -29,7 +31,7 @@ pub(super) struct LeftoverResources {
     table: SegmentTable,
     /// Whether a descendant has created each segment. That is decided once, so a reused pid cannot
     /// change it.
-    is_own: HashMap<SharedMemorySegment, bool>,
+    is_from_descendant: HashMap<SharedMemorySegment, bool>,
 }
 
 impl LeftoverResources {
@@ -46,16 +48,19 @@ impl LeftoverResources {
             return Vec::new();
         }
 
-        let earlier_decisions = std::mem::take(&mut self.is_own);
+        // Build the map anew, so that it forgets the segments that no longer exist.
+        let earlier_decisions = std::mem::take(&mut self.is_from_descendant);
         let mut new_segments = Vec::new();
         for row in table.rows() {
-            if let Some(&is_own) = earlier_decisions.get(&row.segment) {
-                self.is_own.insert(row.segment, is_own);
+            if let Some(&is_from_descendant) = earlier_decisions.get(&row.segment) {
+                self.is_from_descendant
+                    .insert(row.segment, is_from_descendant);
                 continue;
             }
 
             let owner_pid = find_tagged_owner(&row, orphans);
-            self.is_own.insert(row.segment, owner_pid.is_some());
+            self.is_from_descendant
+                .insert(row.segment, owner_pid.is_some());
             if let Some(owner_pid) = owner_pid {
                 new_segments.push((owner_pid, row.segment));
             }
@@ -68,13 +73,15 @@ impl LeftoverResources {
     /// Removes the segments and the directories. Call it when no descendant is left.
     pub(super) fn remove(&self) {
         let own_segments: Vec<_> = self
-            .is_own
+            .is_from_descendant
             .iter()
-            .filter_map(|(segment, is_own)| is_own.then_some(*segment))
+            .filter_map(|(segment, is_from_descendant)| is_from_descendant.then_some(*segment))
             .collect();
         segments::remove_unattached(&own_segments);
 
         for path in &self.directories {
+            // The origin names a directory before it creates it, so the path may be missing or
+            // belong to another user.
             if secure_dir::is_own(path) {
                 // The origin is gone, so an error cannot be reported.
                 let _ = directory::remove(path);
@@ -90,6 +97,7 @@ fn find_tagged_owner(row: &SegmentRow, orphans: &mut OrphanTracker) -> Option<u3
     let ancestor = ancestor_among_children(creator).or_else(|| ancestor_among_children(creator));
     let owner = match ancestor {
         Some(ancestor) => ancestor,
+        // With the portable back end, an orphan is no longer below the keeper.
         None if orphans.is_escaped_descendant(creator) => creator,
         None => return None,
     };
@@ -99,7 +107,8 @@ fn find_tagged_owner(row: &SegmentRow, orphans: &mut OrphanTracker) -> Option<u3
     is_creator.then_some(owner)
 }
 
-/// Returns the child of this process that is the process `pid`, or its ancestor.
+/// Walks from the process `pid` up through its parents, until it reaches a child of the keeper.
+/// Returns `None` if the process is not below the keeper.
 fn ancestor_among_children(pid: u32) -> Option<u32> {
     let read_parent = |child: &ProcessTableEntry| {
         // A process that is younger than the child has only reused the parent's pid.

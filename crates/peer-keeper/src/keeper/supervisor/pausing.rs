@@ -1,4 +1,7 @@
 //! Pauses a child with all its descendants, and resumes them.
+//!
+//! The origin numbers its requests, and waits only for the answer to the latest one. It also stops
+//! waiting when the child exits, so a request for a child that is gone needs no answer.
 
 use std::io;
 
@@ -14,20 +17,27 @@ use crate::wire::ProcessEvent;
 
 impl Supervisor {
     /// Begins a pause, which [`continue_pausing`](Self::continue_pausing) carries out.
-    pub(in crate::keeper) fn pause(&mut self, tag: ProcessTag, turn: u32) {
+    pub(in crate::keeper) fn pause(&mut self, tag: ProcessTag, request_number: u32) {
         if let Some(child) = self.children.get_mut(&tag) {
             child.pausing = Some(PendingPause {
                 deadline: Deadline::after(PAUSE_TIMEOUT),
-                turn,
+                request_number,
             });
         }
     }
 
-    pub(in crate::keeper) fn resume(&mut self, tag: ProcessTag, turn: u32) -> io::Result<()> {
+    /// Continues the processes that a pause has stopped, and answers the origin. A failure does not
+    /// keep the other processes from being continued; the answer has the last error.
+    pub(in crate::keeper) fn resume(
+        &mut self,
+        tag: ProcessTag,
+        request_number: u32,
+    ) -> io::Result<()> {
         let subtree = self.find_subtree(tag);
         let Some(child) = self.children.get_mut(&tag) else {
             return Ok(());
         };
+        // Cancel an unfinished pause. The origin no longer waits for its answer.
         child.pausing = None;
 
         let mut errno = None;
@@ -41,18 +51,22 @@ impl Supervisor {
         }
 
         child.paused.clear();
-        self.socket
-            .send(&event_message(tag, ProcessEvent::Paused { turn, errno }))
+        self.answer_request(tag, request_number, errno)
     }
 
     /// Stops the child's processes that are still running, and answers the origin once all of them
-    /// are stopped.
+    /// are stopped. It is called repeatedly, because SIGSTOP takes effect with a delay, in which a
+    /// process may fork. An error or the deadline ends the pause early.
     pub(super) fn continue_pausing(&mut self, tag: ProcessTag) -> io::Result<()> {
         let subtree = self.find_subtree(tag);
         let Some(child) = self.children.get_mut(&tag) else {
             return Ok(());
         };
-        let Some(PendingPause { deadline, turn }) = child.pausing else {
+        let Some(PendingPause {
+            deadline,
+            request_number,
+        }) = child.pausing
+        else {
             return Ok(());
         };
 
@@ -60,7 +74,8 @@ impl Supervisor {
         let mut are_all_stopped = true;
         for process in &subtree {
             // Do not record a process that was already stopped by someone else, because it must
-            // stay stopped after a resume.
+            // stay stopped after a resume. `are_all_threads_stopped` also accepts a process in an
+            // uninterruptible wait, which suffices only if the keeper has already sent SIGSTOP.
             let is_stopped = if child.paused.contains(&process.key()) {
                 process.stat.are_all_threads_stopped()
             } else {
@@ -82,10 +97,23 @@ impl Supervisor {
         }
         if are_all_stopped || errno.is_some() {
             child.pausing = None;
-            self.socket
-                .send(&event_message(tag, ProcessEvent::Paused { turn, errno }))?;
+            self.answer_request(tag, request_number, errno)?;
         }
         Ok(())
+    }
+
+    /// Tells the origin that a pause or a resume has finished. The event `Paused` answers both.
+    fn answer_request(
+        &mut self,
+        tag: ProcessTag,
+        request_number: u32,
+        errno: Option<i32>,
+    ) -> io::Result<()> {
+        let answer = ProcessEvent::Paused {
+            turn: request_number,
+            errno,
+        };
+        self.socket.send(&event_message(tag, answer))
     }
 }
 

@@ -91,6 +91,8 @@ pub(crate) fn spawn(signals: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Spa
             (&raw mut context).cast::<c_void>(),
         )
     };
+    // The child shares the keeper's memory, so its change of user would also clear the keeper's
+    // dumpable flag.
     let pid = if plan.user.is_some() {
         preserve_dumpable_flag(clone)
     } else {
@@ -114,6 +116,8 @@ pub(crate) fn spawn(signals: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Spa
     if plan.stops_at_exec
         && let Some(child) = Pid::from_raw(pid)
     {
+        // Only a `clone` that shares memory is known to have waited for the child's `execve`. A
+        // SIGSTOP before that call would stop the child twice.
         if has_run {
             exec_stop::ensure_stop(child);
         }
@@ -122,6 +126,7 @@ pub(crate) fn spawn(signals: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Spa
     Ok(pid.unsigned_abs())
 }
 
+/// The entry point of the child. It executes the program, or else records the failure and exits.
 extern "C" fn child_main(context: *mut c_void) -> c_int {
     // SAFETY: `spawn` passes a `CloneContext`, and stays suspended until the child has called
     // `execve` or exited.
@@ -140,6 +145,8 @@ fn prepare_and_execute(context: &CloneContext<'_>) -> Result<(), SpawnFailure> {
         namespaces
             .join()
             .map_err(|error| SpawnStep::Network.failed(error))?;
+        // Enter the directory by its path, because the plan's descriptor belongs to the old mount
+        // namespace. That descriptor is only the fallback, below.
         is_in_directory = namespaces.enter_directory().is_ok();
     }
 
@@ -162,11 +169,13 @@ fn prepare_and_execute(context: &CloneContext<'_>) -> Result<(), SpawnFailure> {
     // SAFETY: the child has its own copies of the descriptors, and no later step uses them.
     unsafe { close_all_but_standard(context.highest_fd) };
     if plan.stops_at_exec {
+        // This opens a pipe that must stay open until `execve`, so it follows the closing.
         exec_stop::stop_at_exec();
     }
 
     let mut program_fd = None;
     if let Some(user) = &context.user {
+        // Open the program first, because the new user may be unable to reach its path.
         program_fd = open_first_executable(plan.programs);
         user.apply()
             .map_err(|errno| SpawnStep::User.failed(errno))?;
@@ -181,7 +190,8 @@ fn prepare_and_execute(context: &CloneContext<'_>) -> Result<(), SpawnFailure> {
 }
 
 /// Stores the tag that identifies this peer's descendants. If this fails, they can be found only
-/// through their parent processes.
+/// through their parent processes. The tag is stored as the soft limit on file locks, which
+/// children inherit and the kernel ignores.
 fn set_tag(tag: ProcessTag) {
     // SAFETY: all zeroes is a valid `rlimit`, and both calls get a pointer to it.
     unsafe {
@@ -192,6 +202,7 @@ fn set_tag(tag: ProcessTag) {
     }
 }
 
+/// Clears the signal mask, which the program would inherit. The keeper blocks all signals.
 fn unblock_signals() {
     // SAFETY: `sigemptyset` initialises the set.
     unsafe {
@@ -235,12 +246,13 @@ fn execute(context: &CloneContext<'_>, program_fd: Option<RawFd>) -> SpawnFailur
         }
     }
 
+    let is_path_search = programs.len() > 1;
     if let Some(program_fd) = program_fd {
         // The program may be below a directory that the user cannot enter. This fails for a
         // script, whose interpreter needs a path.
         // SAFETY: as for `execve`.
         unsafe { libc::fexecve(program_fd, args, env) };
-    } else if context.user.is_some() && programs.len() > 1 {
+    } else if context.user.is_some() && is_path_search {
         // A directory in root's `PATH` that the user cannot enter must not hide that the program
         // is missing.
         search_error = Errno::NOENT;

@@ -1,5 +1,7 @@
 //! Keeps track of the descendants of peers. The keeper is a child subreaper, so the kernel makes it
 //! the parent of orphaned descendants. An inherited tag shows which peer each orphan descends from.
+//!
+//! The functions that do nothing are needed by the portable back end, which has no subreaper.
 
 use std::collections::{HashMap, HashSet};
 use std::io;
@@ -31,7 +33,7 @@ impl OrphanTracker {
 
     /// Registers a new peer. Does nothing in this back end, since the kernel tracks the
     /// descendants.
-    pub(crate) fn track(&mut self, _: u32, _: ProcessTag, _stderr: Option<OwnedFd>) {}
+    pub(crate) fn track(&mut self, _pid: u32, _: ProcessTag, _stderr: Option<OwnedFd>) {}
 
     /// Records the current descendants of all peers, so that they are found after their parents
     /// have ended. This back end needs no record.
@@ -45,7 +47,8 @@ impl OrphanTracker {
     /// about to be killed.
     pub(crate) fn record_before_kill(&mut self, _: u32) {}
 
-    /// Whether a process that is not below the keeper descends from a peer nevertheless.
+    /// Whether a process that is not below the keeper descends from a peer nevertheless. That
+    /// cannot happen under a subreaper.
     pub(crate) fn is_escaped_descendant(&mut self, _: u32) -> bool {
         false
     }
@@ -73,6 +76,7 @@ impl OrphanTracker {
         *self.tags.entry(pid).or_insert_with(|| read_tag(pid))
     }
 
+    /// Drops the cached tag of a reaped process, whose pid may be reused.
     pub(crate) fn forget_reaped(&mut self, pid: u32) {
         self.tags.remove(&pid);
     }
@@ -88,7 +92,8 @@ pub fn listed_children(parent: u32) -> Option<Vec<u32>> {
     (!children_per_thread.is_empty()).then(|| children_per_thread.concat())
 }
 
-/// The tag of a process: see [`process_tag`].
+/// Reads the tag of a process, which is stored as its soft limit on file locks: see
+/// [`process_tag`].
 fn read_tag(pid: u32) -> Option<ProcessTag> {
     // The value `unlimited` fails to parse, which means that the process has no tag.
     ProcDir::Id(pid).limits().ok()?.number("Max file locks")
@@ -98,7 +103,8 @@ pub fn has_tag(pid: u32, tags: &HashSet<ProcessTag>) -> bool {
     read_tag(pid).is_some_and(|tag| tags.contains(&tag))
 }
 
-/// Makes a tag from a random number.
+/// Makes a tag from a random number. The tag is stored as the soft limit on file locks, so it has
+/// to fit below the hard limit.
 pub fn new_tag(number: u64) -> ProcessTag {
     process_tag::from_number(number, getrlimit(Resource::Locks).maximum)
 }

@@ -27,6 +27,7 @@ impl UserSwitch {
 
     /// Becomes the user for good. The kernel then clears the parent-death signal.
     pub(super) fn apply(&self) -> rustix::io::Result<()> {
+        // Change the user last, because that gives up the right to change the groups.
         thread::set_thread_groups(&self.groups)?;
         thread::set_thread_res_gid(self.gid, self.gid, self.gid)?;
         thread::set_thread_res_uid(self.uid, self.uid, self.uid)?;
@@ -34,7 +35,8 @@ impl UserSwitch {
             return Ok(());
         }
 
-        // The kernel keeps the inheritable capabilities, and with some secure bits all of them.
+        // The kernel keeps the inheritable capabilities, and with some secure bits all of them. So
+        // drop them explicitly.
         let none = CapabilitySet::empty();
         thread::set_capabilities(
             None,
@@ -48,7 +50,7 @@ impl UserSwitch {
 }
 
 /// Runs `change`, and restores the dumpable flag. A change of user clears it for all who share the
-/// address space.
+/// address space. Without the flag, a process writes no core file, and its user cannot inspect it.
 pub(super) fn preserve_dumpable_flag<T>(change: impl FnOnce() -> T) -> T {
     let original_flag = dumpable_behavior();
     let result = change();
@@ -70,6 +72,7 @@ pub(crate) fn with_effective_user(
     let parent_death_signal = rustix::process::parent_process_death_signal()?;
 
     preserve_dumpable_flag(|| {
+        // The real and the saved user stay as they are (`None`), which permits the change back.
         thread::set_thread_res_uid(None, Uid::from_raw(uid), None)?;
         let result = work();
         thread::set_thread_res_uid(None, original_uid, None)?;

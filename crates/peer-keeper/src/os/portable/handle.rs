@@ -32,6 +32,7 @@ impl ProcessHandle {
         Ok(kill_process(processes::checked_pid(self.0.pid)?, signal)?)
     }
 
+    /// Whether the process has exited. Another start time means that its pid has been reused.
     fn has_ended(&self) -> bool {
         match ProcessTableEntry::read(self.0.pid) {
             Some(current) => current.start_time != self.0.start_time || current.has_ended(),
@@ -41,6 +42,8 @@ impl ProcessHandle {
         }
     }
 
+    /// Waits at most `limit` until a descriptor is ready or a process has exited. Returns one
+    /// readiness flag per descriptor, followed by one per process.
     pub fn poll(
         processes: &[&Self],
         mut poll_fds: Vec<PollFd<'_>>,

@@ -18,6 +18,8 @@ pub struct NameLease {
 }
 
 impl NameLease {
+    /// Reserves `name` until the lease is dropped. Fails with `AddrInUse` if the name is already
+    /// held.
     pub fn acquire(name: &[u8]) -> io::Result<Self> {
         // `TMPDIR` is not used, because all runs must find the same directory.
         let uid = rustix::process::geteuid().as_raw();

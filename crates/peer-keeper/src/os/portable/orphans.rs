@@ -59,7 +59,9 @@ struct TrackedPeer {
 }
 
 impl TrackedPeer {
-    /// Lets the origin see the end of a pipe that the running peer has closed.
+    /// Closes the keeper's copy of the pipe if the running peer has closed its own, so that the
+    /// origin sees the end of the pipe. The copy stays if the peer is exiting, because it is then
+    /// needed to identify the descendants.
     fn release_closed_stderr(&mut self) {
         let Some(pipe) = &self.stderr else {
             return;
@@ -85,6 +87,7 @@ impl StderrPipe {
 }
 
 impl OrphanTracker {
+    /// Creates the tracker. Unlike its Linux counterpart, it cannot become the parent of orphans.
     pub(crate) fn adopt() -> io::Result<Self> {
         let keeper = ProcessTableEntry::read(std::process::id())
             .ok_or_else(|| io::Error::other("cannot read the process table"))?;
@@ -96,6 +99,7 @@ impl OrphanTracker {
         })
     }
 
+    /// Registers a new peer. `stderr` is its standard error, if that pipe was created for it alone.
     pub(crate) fn track(&mut self, pid: u32, tag: ProcessTag, stderr: Option<OwnedFd>) {
         let peer = TrackedPeer {
             pid,
@@ -105,6 +109,8 @@ impl OrphanTracker {
         self.peers.insert(tag, peer);
     }
 
+    /// Records the current descendants of all peers, so that they are found after their parents
+    /// have ended.
     pub(crate) fn record_descendants(&mut self) {
         if !self.peers.is_empty() {
             self.search();
@@ -117,12 +123,14 @@ impl OrphanTracker {
         }
     }
 
+    /// Stops the process group of a peer that is about to be killed, and records the descendants.
     pub(crate) fn record_before_kill(&mut self, peer_pid: u32) {
         // A stopped process starts no child that the record would miss.
         signal_group(peer_pid, Signal::STOP);
         self.record_descendants();
     }
 
+    /// Whether a process that is not below the keeper descends from a peer nevertheless.
     pub(crate) fn is_escaped_descendant(&mut self, pid: u32) -> bool {
         if self.peers.is_empty() || self.read_possible_descendant(pid).is_none() {
             return false;
@@ -140,7 +148,8 @@ impl OrphanTracker {
         self.peers.remove(&tag);
     }
 
-    /// Lists the roots of the process trees that belong to peers.
+    /// Lists the roots of the process trees that belong to peers. They are the keeper's children,
+    /// and the running descendants that have lost their parents.
     pub(crate) fn list(&mut self) -> Vec<u32> {
         if self.peers.is_empty() {
             return Vec::new();
@@ -165,6 +174,7 @@ impl OrphanTracker {
             .is_some_and(|known| known.tag.is_some() && !known.stat.has_ended())
     }
 
+    /// Returns the tag of the peer from which a process descends, according to the latest search.
     pub(crate) fn tag(&mut self, pid: u32) -> Option<ProcessTag> {
         self.known.get(&pid)?.tag
     }
@@ -207,7 +217,8 @@ impl OrphanTracker {
         self.last_search = Instant::now();
     }
 
-    /// Passes the tags on from parents to their children, and from leaders to their sessions.
+    /// Passes the tags on from parents to their children, and from leaders to their sessions. Each
+    /// round reaches one more generation.
     fn inherit_tags(&mut self) {
         loop {
             let mut heirs = Vec::new();
@@ -240,6 +251,8 @@ impl OrphanTracker {
             .find_map(|ancestor| ancestor.tag)
     }
 
+    /// Returns the tag of the peer from which `process` descends, judging only by the marks of the
+    /// process itself.
     fn identify(&self, process: &ProcessTableEntry) -> Option<ProcessTag> {
         self.tag_of_session(process)
             .or_else(|| self.tag_of_environment(process))
@@ -263,7 +276,8 @@ impl OrphanTracker {
     }
 
     fn tag_of_stderr(&self, process: &ProcessTableEntry) -> Option<ProcessTag> {
-        // A peer can send its pipe to a foreign server, whose session must not be killed.
+        // Accept only the leader of a session. A peer can send its pipe to a process of a foreign
+        // server, whose session must not be killed.
         if process.session != process.pid {
             return None;
         }
@@ -322,6 +336,7 @@ fn read_tags(pid: u32) -> Vec<ProcessTag> {
         .collect()
 }
 
+/// Returns `None`, which tells the caller to find the children by scanning all processes.
 pub fn listed_children(_: u32) -> Option<Vec<u32>> {
     None
 }
@@ -330,6 +345,8 @@ pub fn has_tag(pid: u32, wanted: &HashSet<ProcessTag>) -> bool {
     read_tags(pid).iter().any(|tag| wanted.contains(tag))
 }
 
+/// Makes a tag from a random number. No resource limit bounds it, because this back end stores tags
+/// in the environment.
 pub fn new_tag(number: u64) -> ProcessTag {
     process_tag::from_number(number, None)
 }

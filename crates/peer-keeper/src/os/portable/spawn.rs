@@ -25,6 +25,7 @@ pub(crate) const RECV_CLOSE_ON_EXEC: RecvFlags = RecvFlags::empty();
 /// The write end of the pipe that [`SignalFd`] reads.
 static SIGCHLD_PIPE_FD: AtomicI32 = AtomicI32::new(-1);
 
+/// A descriptor that becomes readable when a child has exited.
 #[derive(Debug)]
 pub(crate) struct SignalFd(PipeReader);
 
@@ -55,8 +56,10 @@ pub(crate) fn block_signals(_: &BeforeMain) -> io::Result<SignalFd> {
         };
     }
 
+    // Reset the signal actions, since children would inherit those that ignore a signal.
     reset_signals(processes::changed_signals());
     let (reader, writer) = io::pipe()?;
+    // Make both ends non-blocking: neither the handler nor `discard_pending` may wait.
     ioctl_fionbio(&reader, true)?;
     ioctl_fionbio(&writer, true)?;
     SIGCHLD_PIPE_FD.store(writer.into_raw_fd(), Ordering::Relaxed);
@@ -91,7 +94,10 @@ pub(super) fn open_descriptors() -> io::Result<Vec<RawFd>> {
         .collect())
 }
 
+/// Spawns a process, and returns its pid once it has executed its program. The [`SignalFd`] proves
+/// that this process has only one thread.
 pub(crate) fn spawn(_: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, SpawnFailure> {
+    // The child's tag goes into its environment, where it marks all its descendants.
     let tags_entry = CString::new(orphans::tags_env_entry(plan.tag)).unwrap_or_default();
     let other_entries = plan.env.iter().filter(|entry| !is_tags_entry(entry));
     let env = null_terminated_pointers(other_entries.chain([&tags_entry]));
@@ -121,6 +127,7 @@ pub(crate) fn spawn(_: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, SpawnFail
         exit_now(EXEC_FAILED_STATUS);
     }
 
+    // The read below ends only when no process has the write end open.
     drop(failure_writer);
     if let Some(failure) = read_failure(&mut failure_reader) {
         // SAFETY: `pid` is a child of this process that is exiting, and nothing else waits for it.
@@ -164,6 +171,7 @@ fn prepare_child(plan: &SpawnPlan<'_>, fds_to_close: &[RawFd]) -> Result<(), Spa
     Ok(())
 }
 
+/// Changes the groups and then the user, which gives up the right to change the groups.
 fn switch_user(user: &UserCredentials) -> Result<(), SpawnFailure> {
     let check = |result: c_int| match result {
         0 => Ok(()),
@@ -189,6 +197,7 @@ fn execute(programs: &[CString], args: &[*const c_char], env: &[*const c_char]) 
         unsafe { libc::execve(program.as_ptr(), args.as_ptr(), env.as_ptr()) };
         match Errno::from_io_error(&io::Error::last_os_error()) {
             Some(Errno::NOENT | Errno::NOTDIR) | None => {}
+            // Keep searching: a later directory may have an executable file of this name.
             Some(Errno::ACCESS) => search_error = Errno::ACCESS,
             Some(other) => return SpawnStep::Execute.failed(other),
         }

@@ -90,6 +90,7 @@ unsafe fn read_used_slots<Row>(name: &CStr, operation: c_int) -> Option<Vec<(c_i
         };
 
         let mut size = size_of::<IpcsCommand>();
+        // The query is both the input and the output of the call.
         let buffer = (&raw mut query).cast();
         // SAFETY: the kernel writes `size` bytes to the query, and `row_size` bytes to the row.
         let result =

@@ -18,7 +18,7 @@ const GETPID: c_int = if cfg!(target_os = "macos") { 4 } else { 11 };
 const GETVAL: c_int = if cfg!(target_os = "macos") { 5 } else { 12 };
 
 pub(super) fn remove_segment(segment: SharedMemorySegment) -> io::Result<()> {
-    as_creator(segment.creator_uid, || {
+    run_or_retry_as_user(segment.creator_uid, || {
         // SAFETY: `IPC_RMID` does not use the pointer.
         check_errno(unsafe { libc::shmctl(segment.id, libc::IPC_RMID, std::ptr::null_mut()) })?;
         Ok(())
@@ -34,19 +34,19 @@ pub(super) fn remove_if_signed(set: &SemaphoreSet, row: &SegmentRow) -> io::Resu
 
     let last_semaphore = set.count - 1;
     // SAFETY: none of the three commands below reads a fourth argument.
-    let control = |command| check_errno(unsafe { libc::semctl(set.id, last_semaphore, command) });
-    as_creator(set.creator_uid, || {
-        if control(GETVAL)? == POSTGRES_SEMAPHORE_MAGIC
-            && control(GETPID)?.cast_unsigned() == row.segment.creator_pid
+    let semctl = |command| check_errno(unsafe { libc::semctl(set.id, last_semaphore, command) });
+    run_or_retry_as_user(set.creator_uid, || {
+        if semctl(GETVAL)? == POSTGRES_SEMAPHORE_MAGIC
+            && semctl(GETPID)?.cast_unsigned() == row.segment.creator_pid
         {
-            control(libc::IPC_RMID)?;
+            semctl(libc::IPC_RMID)?;
         }
         Ok(())
     })
 }
 
 /// Runs `work`. If that is not permitted, runs it again as the user `uid`.
-fn as_creator(uid: u32, work: impl Fn() -> io::Result<()>) -> io::Result<()> {
+fn run_or_retry_as_user(uid: u32, work: impl Fn() -> io::Result<()>) -> io::Result<()> {
     match work() {
         // Root needs `CAP_SYS_ADMIN` for another user's object, and lacks it in most containers.
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {

@@ -28,7 +28,8 @@ pub struct SegmentRow {
 }
 
 impl SegmentRow {
-    /// Whether the segment was created by the process that has had the pid `pid` since `started`.
+    /// Whether the segment was created by the process that has had the pid `pid` since `started`. A
+    /// segment from before that time belongs to an earlier process with the same pid.
     pub fn was_created_by(&self, pid: u32, started: SystemTime) -> bool {
         self.segment.creator_pid == pid && started < self.changed_at + TIMESTAMP_TOLERANCE
     }

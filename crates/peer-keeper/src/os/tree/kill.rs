@@ -62,6 +62,7 @@ pub struct SubtreeKill {
 }
 
 impl SubtreeKill {
+    /// With the process `group` of a peer, the killed processes are recorded as leaks of that peer.
     pub fn new(group: Option<u32>) -> Self {
         let deadline = Deadline::after(SIGKILL_TIMEOUT);
         Self {
@@ -71,6 +72,15 @@ impl SubtreeKill {
             deadline,
             found_new_process: false,
         }
+    }
+
+    /// Creates a kill that records the processes as leaks of the peer with this process group.
+    pub(crate) fn with_leak_report(peer_group: u32) -> Self {
+        Self::new(Some(peer_group))
+    }
+
+    pub(crate) fn without_leak_report() -> Self {
+        Self::new(None)
     }
 
     /// Stops and kills the processes that `find` finds, and returns them.
@@ -102,7 +112,9 @@ impl SubtreeKill {
         }
     }
 
-    /// Sends SIGSTOP to the processes. Returns whether all of them were already stopped.
+    /// Sends SIGSTOP to the processes. Returns whether all of them were already stopped. A process
+    /// that is found for the first time counts as running, so that another search looks for its
+    /// children.
     fn stop(&mut self, found: &[FoundProcess]) -> bool {
         let is_new = |process: &FoundProcess| !self.found.contains(&process.key());
         let running: Vec<_> = found
@@ -140,6 +152,7 @@ impl SubtreeKill {
         }
     }
 
+    /// Describes the processes for [`into_leaked`](Self::into_leaked), if this kill reports leaks.
     fn record_leaks(&mut self, found: &[FoundProcess]) {
         let Some(peer_group) = self.group else {
             return;
@@ -255,6 +268,7 @@ fn describe_leak(
         command,
         in_group: process.stat.group == peer_group,
         ancestors,
+        // `into_leaked` sets this after the kill.
         alive: false,
     })
 }

@@ -162,6 +162,8 @@ fn find_tagged_processes(tags: &HashSet<ProcessTag>) -> Vec<ProcessTableEntry> {
             }
         }
 
+        // An empty result is not trusted if a process has vanished during the scan, because it may
+        // have left a tagged child that the listing lacks.
         if !has_any_vanished || !found.is_empty() {
             return found;
         }

@@ -67,7 +67,7 @@ fn both_ways_of_searching_find_the_same() {
         .unwrap();
     assert_eq!((inner.ancestors.len(), inner.ancestors[1]), (2, shell.id()));
 
-    let mut kill = SubtreeKill::new(Some(shell.id()));
+    let mut kill = SubtreeKill::with_leak_report(shell.id());
     kill.finish(|| SubtreeSearch::default().find_subtrees(&roots));
     let leaked = kill.into_leaked();
     assert_eq!(leaked.len(), 5, "{leaked:?}");
