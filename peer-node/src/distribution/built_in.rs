@@ -1,5 +1,7 @@
 //! The services that every node provides: `rpc`, `net_adm:ping/1`, and node functions such as
 //! `erlang:nodes/0`.
+//!
+//! Terms are read with a [`Reader`], whose `skip` returns the next whole term, still encoded.
 
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
@@ -124,6 +126,7 @@ pub fn nodes_of_kinds(kinds: &Term, own_name: &Atom, connected: Vec<Atom>) -> Op
                 includes_self = true;
                 includes_connected = true;
             }
+            // All connections of a hidden node are hidden.
             "visible" => {}
             _ => return None,
         }
@@ -140,19 +143,20 @@ pub fn nodes_of_kinds(kinds: &Term, own_name: &Atom, connected: Vec<Atom>) -> Op
 }
 
 /// Starts two servers: `rex`, which answers `rpc`, and `net_kernel`, which answers
-/// `net_adm:ping/1`.
+/// `net_adm:ping/1`. They share one inbox and one task, because the form of a request shows which
+/// of them it is for.
 pub(super) fn start_servers(local_node: &Arc<LocalNode>) {
-    let (inbox, mut events) = unbounded_channel();
+    let (inbox_tx, mut inbox_rx) = unbounded_channel();
     for name in ["rex", "net_kernel"] {
-        let pid = local_node.create_process(inbox.clone());
+        let pid = local_node.create_process(inbox_tx.clone());
         local_node.processes.lock().register(Atom::new(name), &pid);
     }
-    drop(inbox);
+    drop(inbox_tx);
 
     let local_node = local_node.clone();
     io_thread::spawn(async move {
         // The loop ends when the node stops.
-        while let Some(event) = events.recv().await {
+        while let Some(event) = inbox_rx.recv().await {
             if let InboxEvent::Message(message) = event {
                 // A message that is not understood is ignored, as in Erlang.
                 let _ = handle_request(&local_node, &message);
@@ -172,12 +176,14 @@ fn handle_request(local_node: &Arc<LocalNode>, message: &[u8]) -> Result<(), Pro
     }
 }
 
+/// Answers a `gen_server` call to `net_kernel` or `rex`.
 fn handle_call(local_node: &Arc<LocalNode>, caller: Caller, request: &[u8]) -> Result<(), Problem> {
     let Some((name, mut parts)) = split_tagged_tuple(request) else {
         return Ok(());
     };
 
     match name.as_str() {
+        // This is the request of `net_adm:ping/1`.
         "is_auth" => send_reply(local_node, &caller, &atom("yes")),
         "call" | "block_call" => {
             let call = read_rpc_call(&mut parts)?;
@@ -195,6 +201,7 @@ fn handle_call(local_node: &Arc<LocalNode>, caller: Caller, request: &[u8]) -> R
     Ok(())
 }
 
+/// Runs the function of an `rpc:cast`, and discards its outcome. Ignores all other casts.
 fn handle_cast(local_node: &LocalNode, request: &[u8]) -> Result<(), Problem> {
     if let Some((name, mut parts)) = split_tagged_tuple(request)
         && name == "cast"
@@ -225,6 +232,7 @@ fn handle_features_request(local_node: &Arc<LocalNode>, message: &[u8]) -> Resul
 
 /// Reads the module, function, arguments and group leader of an `rpc` request.
 fn read_rpc_call(parts: &mut Reader<'_>) -> Result<RpcCall, Problem> {
+    // The group leader, which gets the call's output, comes last in the request.
     let mut call = read_call(parts, None)?;
     if let Ok(Term::Pid(leader)) = Term::decode(parts.skip()?) {
         call.group_leader = Some(leader);

@@ -1,4 +1,6 @@
 //! Calls functions on other nodes through `erpc`.
+//!
+//! `erpc` is OTP's module for remote calls. It spawns a process on the other node for each call.
 
 use std::fmt;
 use std::future::{Future, IntoFuture};
@@ -88,9 +90,10 @@ impl<T: DeserializeOwned + 'static> IntoFuture for RemoteCall<T> {
         Box::pin(async move {
             let arguments = self.arguments?;
             let function = ErlangFunction::new(&self.module, &self.function);
+            let group_leader = None;
             let outcome = erpc_call(
                 self.local_node,
-                None,
+                group_leader,
                 &self.node,
                 function,
                 &arguments,
@@ -154,7 +157,7 @@ fn operation_name(function: ErlangFunction<'_>) -> String {
 }
 
 /// Calls a function on `node` with an encoded argument list, like OTP's `erpc:call/5`. The
-/// function's output goes to `group_leader`.
+/// function's output goes to `group_leader`. With `None`, this process prints it.
 pub(crate) async fn erpc_call(
     local_node: Arc<LocalNode>,
     group_leader: Option<Pid>,
@@ -171,6 +174,7 @@ pub(crate) async fn erpc_call(
         None => return Err(timeout_error()),
     }
 
+    // A temporary Erlang process monitors the spawned one.
     let mut caller = Process::new(Arc::clone(&local_node));
     let request = ErpcRequest::call(function, arguments);
     local_node.request_spawn(caller.pid(), node, request, group_leader);

@@ -7,6 +7,10 @@
 //! 4. The connecting node replies with the digest of that challenge and the cookie, and with a
 //!    challenge of its own.
 //! 5. The accepting node acknowledges with the digest of the second challenge.
+//!
+//! `attempt` is the number that [`RemoteNodes`] has given to one try to connect. Only the *current*
+//! attempt for a node may establish the connection. EPMD is the daemon that knows the ports of the
+//! nodes on its machine.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -109,7 +113,8 @@ pub(super) async fn dial(
     Ok(Some((handshake.stream, remote.capabilities)))
 }
 
-/// Asks the EPMD at `address` for the port of `node`, whose name without the host is `name`.
+/// Asks the EPMD at `address` for the port of `node`, whose name without the host is `name`. Falls
+/// back to the fixed port of all nodes, if `lookup` has one.
 async fn find_port(
     node: &Atom,
     name: &str,
@@ -157,7 +162,8 @@ impl OutgoingHandshake<'_> {
         }
 
         let step = "when this node introduced itself";
-        let name_message = NameMessage::encode(self.identity, None);
+        let no_challenge = None;
+        let name_message = NameMessage::encode(self.identity, no_challenge);
         self.send(&name_message, step).await?;
         let status = self.receive(step).await?;
 
@@ -165,7 +171,10 @@ impl OutgoingHandshake<'_> {
             Some(HandshakeStatus::Ok | HandshakeStatus::OkSimultaneous) => {
                 Ok(remote_nodes.lock().make_current(self.node, attempt))
             }
+            // The other node is connecting to this one, and its attempt wins.
             Some(HandshakeStatus::Nok) => Ok(false),
+            // The other node still has an old connection to this one, and asks whether to replace
+            // it.
             Some(HandshakeStatus::Alive) => {
                 let is_current = remote_nodes.lock().is_current(self.node, attempt);
                 let answer = if is_current {
@@ -214,6 +223,7 @@ impl OutgoingHandshake<'_> {
         let step = "when this node proved that it knows the cookie";
         let reply = handshake::encode_reply(cookie, their_challenge, our_challenge);
         self.send(&reply, step).await?;
+        // A node with another cookie closes the connection instead of answering.
         let acknowledgement = self
             .receive(step)
             .await
@@ -286,6 +296,7 @@ pub(super) async fn accept(
         return Ok(None);
     };
 
+    // A node without a name sends only its host, and this node chooses a name for it.
     let wants_name = remote.capabilities.has(CapabilityFlags::NAME_ME);
     if wants_name {
         let host = remote.name.as_str();
@@ -298,11 +309,12 @@ pub(super) async fn accept(
             .lock()
             .admit_incoming(&identity.name, &remote.name),
     };
+    // A refused node gets no attempt number, and the status tells it why.
     let Some(attempt) = attempt else {
         socket::write_message(&stream, &status.encode()).await?;
         return Ok(None);
     };
-    let guard = IncomingAttemptGuard {
+    let fail_on_drop = IncomingAttemptGuard {
         remote_nodes,
         node: &remote.name,
         attempt,
@@ -324,7 +336,7 @@ pub(super) async fn accept(
     let Some(acknowledgement) = challenge_remote(identity, &remote, &stream).await? else {
         return Ok(None);
     };
-    std::mem::forget(guard);
+    std::mem::forget(fail_on_drop);
     Ok(Some(AcceptedNode {
         node: remote.name.clone(),
         attempt,

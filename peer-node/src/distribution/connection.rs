@@ -4,6 +4,8 @@
 //! A sender appends its frame to the queue, and at once writes as much as the socket accepts.
 //! [`DistConnection::serve`] writes the rest on the I/O thread, where it also sends the ticks. The
 //! threads in [`readers`] read the socket.
+//!
+//! The *ticktime* is how long the other node may be silent before it counts as lost.
 
 use std::convert::Infallible;
 use std::fmt;
@@ -155,6 +157,8 @@ impl DistConnection {
         self.wait_until(|queue| queue.bytes.is_empty()).await;
     }
 
+    /// Waits until the queue meets a condition, which must hold for an empty queue. Closing empties
+    /// the queue, and so ends the wait.
     async fn wait_until(&self, is_met: fn(&SendQueue) -> bool) {
         loop {
             let notified = self.space_available.notified();
@@ -305,6 +309,7 @@ impl DistConnection {
 
             self.send_tick();
             let is_halfway = silent_checks == MAX_SILENT_CHECKS / 2;
+            // The probe monitors a registered name, which not every node supports.
             if is_halfway && self.capabilities.has(CapabilityFlags::MONITOR_NAME) {
                 probe();
             }
@@ -343,6 +348,8 @@ impl SendQueue {
             self.written = 0;
             buffers::clear(&mut self.bytes);
         } else if self.written > self.bytes.len() / 2 {
+            // Removing the written bytes moves the rest, so do it only once the rest is the smaller
+            // part.
             self.bytes.drain(..self.written);
             self.written = 0;
         }

@@ -4,6 +4,9 @@
 //! A frame consists of its length, the byte [`PASS_THROUGH`], a control tuple, and an optional
 //! payload. The tuple and the payload are terms, each with its own version byte. The first element
 //! of the tuple is the number of an [`operation`].
+//!
+//! Terms are read with a [`Reader`], whose `skip` returns the next whole term, still encoded.
+//! `Problem::Other` names what was expected instead of the term that was found.
 
 use peer_base::util::buffers;
 
@@ -100,6 +103,7 @@ pub(crate) enum DistMessage {
 /// The request for a new process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct DistSpawnRequest {
+    /// Identifies the request in the reply. It is also the reference of the monitor, if any.
     pub request: Reference,
     pub from: Pid,
     pub group_leader: Pid,
@@ -144,6 +148,7 @@ impl DistSpawnRequest {
             (false, true) => &["monitor"],
             (false, false) => &[],
         };
+        // A list ends with nil, and the empty list is nil alone.
         if !options.is_empty() {
             writer::list(out, options.len());
             for option in options {
@@ -512,7 +517,8 @@ impl DistMessage {
     }
 
     /// Returns the reply that the sender must receive when the destination node is not connected,
-    /// or `None` if this message needs no reply.
+    /// or `None` if this message needs no reply. A link, a monitor or a spawn fails as if the
+    /// remote process had exited.
     pub(crate) fn reply_if_unreachable(self) -> Option<Self> {
         match self {
             Self::Link { from, to } => Some(Self::LinkExit { from: to, to: from }),

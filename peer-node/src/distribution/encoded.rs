@@ -20,6 +20,7 @@ pub fn tuple(parts: &[&[u8]]) -> Vec<u8> {
     out
 }
 
+/// Encodes a list. A list ends with nil, and the empty list is nil alone.
 pub fn list(parts: &[&[u8]]) -> Vec<u8> {
     let mut out = Vec::new();
     if !parts.is_empty() {

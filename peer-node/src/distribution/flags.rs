@@ -57,6 +57,7 @@ pub fn expand_args_files(flags: Vec<ErlFlag>) -> Result<Vec<ErlFlag>, FlagsError
     expand_within(flags, MAX_ARGS_FILE_DEPTH)
 }
 
+/// Expands nested argument files. Exceeding `remaining_depth` is taken as proof of a cycle.
 fn expand_within(flags: Vec<ErlFlag>, remaining_depth: usize) -> Result<Vec<ErlFlag>, FlagsError> {
     let mut expanded = Vec::new();
     for flag in flags {

@@ -4,6 +4,9 @@
 //! `erpc:execute_call(Tag, Module, Function, Arguments)`. The exit reason of that process is the
 //! outcome: `{Tag, return | throw | exit, Value}` or `{Tag, error, Reason, Stack}`. A cast spawns
 //! `erpc:execute_cast(Module, Function, Arguments)` without a monitor.
+//!
+//! Terms are read with a [`Reader`], whose `skip` returns the next whole term, still encoded.
+//! `Problem::Other` names what was expected instead of the term that was found.
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -92,6 +95,7 @@ impl RpcOutcome {
     pub(crate) fn undef(call: &RpcCall) -> Self {
         let module = atom(call.module.as_str());
         let function = atom(call.function.as_str());
+        // As in Erlang, the stack names the missing function, with an empty source location.
         let frame = tuple(&[&module, &function, &call.arguments, &list(&[])]);
         Self::Raised {
             class: Class::Error,
@@ -172,7 +176,7 @@ impl SpawnTask {
         Ok(Self { call, erpc_tag })
     }
 
-    /// Encodes `outcome` as the exit reason of the spawned process.
+    /// Encodes `outcome` as the exit reason of the spawned process. `tag` is the task's `erpc_tag`.
     pub(super) fn encode_exit_reason(tag: Option<Vec<u8>>, outcome: RpcOutcome) -> Vec<u8> {
         let reason = match tag {
             Some(tag) => erpc_exit_reason(&tag, outcome),
@@ -219,7 +223,7 @@ fn erpc_exit_reason(tag: &[u8], outcome: RpcOutcome) -> Vec<u8> {
 }
 
 /// Converts the outcome of a function to the exit reason of the process that was spawned to run it,
-/// without `erpc`.
+/// without `erpc`. The forms are those with which an Erlang process exits.
 fn exit_reason(outcome: RpcOutcome) -> Vec<u8> {
     match outcome {
         RpcOutcome::Returned(_) => atom("normal"),
@@ -241,7 +245,8 @@ fn exit_reason(outcome: RpcOutcome) -> Vec<u8> {
     }
 }
 
-/// Encodes an outcome as the value that `rpc` returns to its caller.
+/// Encodes an outcome as the value that `rpc` returns to its caller. In `rpc`, a thrown value
+/// counts as a result, and any other exception becomes `{badrpc, {'EXIT', Reason}}`.
 pub(super) fn rpc_reply(outcome: RpcOutcome) -> Vec<u8> {
     match outcome {
         RpcOutcome::Returned(value)
@@ -357,7 +362,8 @@ fn read_erpc_outcome(reason: &[u8]) -> Result<RpcOutcome, Problem> {
         _ => return Err(Problem::Other("an outcome")),
     };
 
-    let stack = if tuple_size == 4 {
+    let has_stack = tuple_size == 4;
+    let stack = if has_stack {
         reader.skip()?.to_vec()
     } else {
         list(&[])
@@ -409,12 +415,12 @@ mod tests {
 
     #[test]
     fn a_dropped_call_ends() {
-        let (send, receive) = std::sync::mpsc::channel();
+        let (outcome_tx, outcome_rx) = std::sync::mpsc::channel();
         drop(RpcResponder::new(move |outcome| {
-            send.send(outcome).unwrap()
+            outcome_tx.send(outcome).unwrap()
         }));
         assert!(matches!(
-            receive.recv().unwrap(),
+            outcome_rx.recv().unwrap(),
             RpcOutcome::Raised {
                 class: Class::Exit,
                 ..

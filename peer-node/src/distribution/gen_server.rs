@@ -2,6 +2,8 @@
 //!
 //! A call is `{'$gen_call', {Pid, Tag}, Request}`, and its reply is `{Tag, Answer}`. A cast is
 //! `{'$gen_cast', Request}`.
+//!
+//! Terms are read with a [`Reader`], whose `skip` returns the next whole term, still encoded.
 
 use serde::{Deserialize, Serialize};
 
@@ -51,7 +53,8 @@ impl Caller {
     }
 }
 
-/// The alias in the tag `[alias | Alias]` or `[[alias | Alias] | _]`.
+/// The alias in the tag `[alias | Alias]` or `[[alias | Alias] | _]`. An alias is a reference that
+/// serves as a temporary address of the caller.
 fn alias_in_tag(tag: &Term) -> Option<&Reference> {
     match tag {
         Term::ImproperList(items, tail) => match (&items[..], &**tail) {
@@ -138,6 +141,7 @@ pub fn match_reply<'a>(reference: &Reference, message: &'a [u8]) -> Option<&'a [
 /// elements. A bare atom counts as a tag without elements.
 pub(crate) fn split_tagged_tuple(request: &[u8]) -> Option<(Atom, Reader<'_>)> {
     let mut reader = Reader::new(request);
+    // Look ahead with a copy, to consume the first token only if it begins a tuple.
     if let Ok(Token::Tuple(_)) = reader.clone().next() {
         reader.next().ok()?;
     }

@@ -1,5 +1,8 @@
 //! The handshake messages, with which two nodes prove to each other that they know the same cookie.
 //! See "Distribution Protocol", version 6, in the ERTS documentation.
+//!
+//! The first byte of a message gives its kind: `N` for a name, `s` for a status, `r` for the reply
+//! to a challenge, and `a` for the acknowledgement.
 
 use md5::{Digest, Md5};
 use rand::RngExt;
@@ -242,13 +245,15 @@ pub(crate) fn encode_acknowledgement(cookie: &str, their_challenge: u32) -> Vec<
     [&b"a"[..], &digest(cookie, their_challenge)].concat()
 }
 
+/// Whether the accepting node has answered this node's challenge with the right digest.
 pub(crate) fn check_acknowledgement(cookie: &str, our_challenge: u32, message: &[u8]) -> bool {
     message
         .strip_prefix(b"a")
         .is_some_and(|proof| constant_time_eq(proof, &digest(cookie, our_challenge)))
 }
 
-/// Compares the received digest `proof` with the expected `digest`, in constant time.
+/// Compares the received digest `proof` with the expected `digest`, in constant time. The time thus
+/// does not reveal how much of a guess was right.
 fn constant_time_eq(proof: &[u8], digest: &[u8; 16]) -> bool {
     let differing_bits = proof
         .iter()

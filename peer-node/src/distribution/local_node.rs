@@ -1,5 +1,9 @@
 //! This process as a node in a cluster. It routes signals between Erlang processes, both local and
 //! remote.
+//!
+//! A *signal* is anything that one Erlang process sends to another: a message, a link, an exit and
+//! so on. It consists of a control message and a payload. `attempt` is the number of one try to
+//! connect to a node; a later try can replace it as the *current* one.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -97,18 +101,19 @@ impl LocalNode {
         }
 
         let action = self.remote_nodes.lock().begin_outgoing(node);
-        let waiter = match action {
+        let result_rx = match action {
             ConnectAction::AlreadyConnected => return Ok(()),
-            ConnectAction::Wait(waiter) => waiter,
-            ConnectAction::Dial(attempt, waiter) => {
+            ConnectAction::Wait(result_rx) => result_rx,
+            ConnectAction::Dial(attempt, result_rx) => {
                 let this = Arc::clone(self);
                 let node = node.clone();
                 io_thread::spawn(async move { this.dial(&node, attempt).await });
-                waiter
+                result_rx
             }
         };
 
-        waiter.await.unwrap_or_else(|_| {
+        // The sender is dropped without a result only when this node is closed.
+        result_rx.await.unwrap_or_else(|_| {
             let message = "this process has stopped its own node";
             Err(connect_error(node, ErrorKind::NoConnection(None), message))
         })
@@ -135,6 +140,8 @@ impl LocalNode {
             // The other node is connecting to this node at the same time, and its attempt has
             // priority.
             Some(Ok(None)) => {
+                // If that attempt arrives meanwhile, it replaces this one, and `fail_attempt`
+                // ignores the error.
                 deadline.wait().await;
                 connect_error(
                     node,
@@ -232,6 +239,7 @@ impl LocalNode {
         let Ok(message) = control::decode(frame) else {
             return false;
         };
+        // `None` is a valid message that concerns no local process.
         if let Some((control, payload)) = message {
             let replies = self.receive(control, payload);
             self.route(replies);
@@ -257,20 +265,26 @@ impl LocalNode {
 
     /// Closes the connection to a node. Returns whether there was one.
     pub(super) fn disconnect(&self, node: &Atom, reason: &str) -> bool {
-        self.close_connection(node, None, &DisconnectReason::Other(reason.to_owned()))
+        let any_connection = None;
+        self.close_connection(
+            node,
+            any_connection,
+            &DisconnectReason::Other(reason.to_owned()),
+        )
     }
 
-    /// Closes the connection to `node`. If `only` holds a connection, does nothing unless that
-    /// connection is still the current one to `node`. Returns whether a connection was closed.
+    /// Closes the connection to `node`. If `expected` holds a connection, does nothing unless that
+    /// connection is still the current one to `node`. Returns whether a connection was closed. Node
+    /// monitors, and local processes with links or monitors to that node, are notified.
     fn close_connection(
         &self,
         node: &Atom,
-        only: Option<&Arc<DistConnection>>,
+        expected: Option<&Arc<DistConnection>>,
         reason: &DisconnectReason,
     ) -> bool {
         let connection = {
             let mut remote_nodes = self.remote_nodes.lock();
-            let Some(connection) = remote_nodes.take_connection(node, only) else {
+            let Some(connection) = remote_nodes.take_connection(node, expected) else {
                 return false;
             };
             let event = NodeEvent::Down {
@@ -319,6 +333,8 @@ impl LocalNode {
 
             let result = self.send_to_remote(&signal);
             buffers::recycle(signal.payload);
+            // A link, monitor or spawn that cannot be sent fails as if the remote process had
+            // exited. Other signals are lost silently, as in Erlang.
             if let Err(reason) = result
                 && let Some(exit) = signal.control.reply_if_unreachable()
             {
@@ -376,7 +392,9 @@ impl LocalNode {
         }
     }
 
-    /// Handles a spawn request by starting a process that runs one function.
+    /// Handles a spawn request by starting a process that runs one function. The spawn itself
+    /// always succeeds. The requester learns the outcome, even invalid arguments, from the exit
+    /// reason of the process.
     fn handle_spawn_request(self: &Arc<Self>, spawn: DistSpawnRequest, arguments: Vec<u8>) {
         let task = SpawnTask::new(&spawn, arguments);
         let pid = self.create_spawned_process(&spawn);
@@ -409,6 +427,7 @@ impl LocalNode {
         let mut processes = self.processes.lock();
         let pid = processes.create(closed_inbox);
 
+        // Act as if the requester had sent these signals, which have no payload.
         if spawn.is_linked {
             let link = DistMessage::Link {
                 from: spawn.from.clone(),
@@ -453,6 +472,7 @@ impl LocalNode {
         group_leader: Option<Pid>,
     ) {
         let is_monitored = matches!(erpc.kind, ErpcKind::Call);
+        // A reference identifies the request. For a call, it is also that of the monitor.
         let request = if is_monitored {
             self.processes
                 .lock()
@@ -479,6 +499,7 @@ impl LocalNode {
     /// Connects to `node` if necessary, and then waits until the connection's send queue has space.
     pub(super) async fn prepare_to_send(self: &Arc<Self>, node: &Atom) -> Result<(), Error> {
         self.connect(node).await?;
+        // There is no queue if `node` is this node, or if the connection has just been lost.
         let Some(connection) = self.connection(node) else {
             return Ok(());
         };
@@ -512,9 +533,10 @@ impl LocalNode {
     /// Creates a monitor for all nodes, or only for the node `only`. If `only` is not connected,
     /// the monitor reports it as down at once.
     pub(super) fn monitor_nodes(&self, only: Option<Atom>) -> NodeMonitor {
-        let (monitor, events) = unbounded_channel();
+        let (events_tx, events_rx) = unbounded_channel();
+        // Hold the lock to the end, so that no change falls between subscribing and checking.
         let remote_nodes = self.remote_nodes.lock();
-        self.monitors.lock().push(monitor.clone());
+        self.monitors.lock().push(events_tx.clone());
 
         if let Some(node) = &only
             && remote_nodes.connection(node).is_none()
@@ -523,13 +545,16 @@ impl LocalNode {
                 node: node.clone(),
                 reason: "the node is not connected".to_owned(),
             };
-            // The send cannot fail, because the receiver `events` still exists.
-            let _ = monitor.send(NodeChange {
+            // The send cannot fail, because the receiver `events_rx` still exists.
+            let _ = events_tx.send(NodeChange {
                 event,
                 was_silent: false,
             });
         }
-        NodeMonitor { only, events }
+        NodeMonitor {
+            only,
+            events: events_rx,
+        }
     }
 }
 

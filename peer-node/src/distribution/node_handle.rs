@@ -49,6 +49,7 @@ impl LocalNodeHandle {
         server::also_listen_on(self.epmd_port(), ip).await
     }
 
+    /// Reports when any other node connects or disconnects.
     pub fn monitor_nodes(&self) -> NodeMonitor {
         self.0.monitor_nodes(None)
     }

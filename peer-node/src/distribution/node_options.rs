@@ -177,6 +177,8 @@ impl NodeOptions {
             (Some(listener), registration)
         };
 
+        // The creation number tells this node from earlier ones with the same name. EPMD assigns
+        // it, if the node is registered.
         let creation = match &registration {
             Some(registration) => registration.creation,
             None => handshake::random_creation(),
@@ -238,7 +240,8 @@ impl NodeOptions {
         let is_printable = cookie.bytes().all(|byte| matches!(byte, b' '..=b'~'));
         if !has_valid_length || !is_printable {
             let problem = "a cookie has 1 to 255 printable ASCII characters";
-            return Err(invalid_option("cookie", "..", problem));
+            let masked_cookie = "..";
+            return Err(invalid_option("cookie", masked_cookie, problem));
         }
         Ok(cookie)
     }
@@ -281,6 +284,8 @@ async fn register_with_epmd(
     lookup: epmd::PortLookup,
 ) -> Result<Option<Registration>, Error> {
     let epmd = SocketAddr::from((Ipv4Addr::LOCALHOST, lookup.epmd_port));
+    // Other nodes look for EPMD at this node's address, which may be another loopback address than
+    // 127.0.0.1.
     if address.ip().is_loopback() {
         server::also_listen_on(epmd.port(), address.ip())
             .await

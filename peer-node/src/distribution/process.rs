@@ -102,13 +102,13 @@ pub enum Signal {
 }
 
 impl Process {
-    pub(super) fn new(cluster: Arc<LocalNode>) -> Self {
-        let (inbox, events) = unbounded_channel();
-        let pid = cluster.create_process(inbox);
+    pub(super) fn new(local_node: Arc<LocalNode>) -> Self {
+        let (inbox_tx, inbox_rx) = unbounded_channel();
+        let pid = local_node.create_process(inbox_tx);
         Self {
-            cluster,
+            cluster: local_node,
             pid,
-            events,
+            events: inbox_rx,
             held: VecDeque::new(),
         }
     }
@@ -387,6 +387,7 @@ impl Process {
             if wanted(&event) {
                 return Some(event);
             }
+            // No caller waits for the confirmation of a spawn, so it would be held for ever.
             if !matches!(event, InboxEvent::Spawned { .. }) {
                 self.held.push_back(event);
             }
@@ -402,7 +403,8 @@ impl Process {
         request: &[u8],
         timeout: Duration,
     ) -> Result<Vec<u8>, Error> {
-        // The reference of the monitor is also the tag of the call.
+        // Monitor the server, so that its exit ends the wait. The reference of the monitor is also
+        // the tag by which the reply is recognised.
         let monitor = self.watch(node, server.clone()).await?;
         let control = DistMessage::send(&self.pid, server.clone());
         let payload = gen_server::encode_call(&self.pid, &monitor, request);

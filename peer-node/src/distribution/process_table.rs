@@ -1,5 +1,8 @@
 //! The table of this node's processes, with their names, links and monitors. The table does no I/O:
 //! each change returns the control messages that must be sent.
+//!
+//! The processes are Erlang processes. A *link* tells each of two processes about the exit of the
+//! other, while a *monitor* tells only its watcher.
 
 use std::collections::{HashMap, HashSet};
 
@@ -124,7 +127,8 @@ impl ErlangProcessTable {
         }
     }
 
-    /// Creates a process, whose events arrive at `inbox`.
+    /// Creates a process, whose events arrive at `inbox`. After the node has stopped, the returned
+    /// pid is that of a process that has already ended.
     pub(super) fn create(&mut self, inbox: UnboundedSender<InboxEvent>) -> Pid {
         self.last_process += 1;
         let number = self.last_process;
@@ -190,6 +194,7 @@ impl ErlangProcessTable {
         true
     }
 
+    /// Returns the process that is registered as `name`.
     pub(super) fn whereis(&self, name: &Atom) -> Option<Pid> {
         self.names.get(name).map(|key| self.pid_of(*key))
     }
@@ -277,6 +282,7 @@ impl ErlangProcessTable {
         Vec::new()
     }
 
+    /// Links the process `local` to `sender`. If it does not exist, answers with the exit `noproc`.
     fn handle_link(&mut self, sender: Pid, local: Pid) -> Vec<OutgoingSignal> {
         let Some(process) = self.find(&local) else {
             let exit = DistMessage::LinkExit {
@@ -294,6 +300,8 @@ impl ErlangProcessTable {
         Vec::new()
     }
 
+    /// Removes a link. The request is always acknowledged, because `sender` ignores new links from
+    /// `local` until then.
     fn handle_unlink(&mut self, id: u64, sender: &Pid, local: Pid) -> Vec<OutgoingSignal> {
         if let Some(process) = self.find(&local) {
             process.links.remove(sender);
@@ -307,6 +315,8 @@ impl ErlangProcessTable {
         vec![OutgoingSignal::new(sender, acknowledgement, Vec::new())]
     }
 
+    /// Tells the local process `to` that `from` has exited, unless it has removed the link
+    /// meanwhile.
     fn handle_link_exit(&mut self, from: Pid, to: &Pid, reason: Vec<u8>) -> Vec<OutgoingSignal> {
         let Some(process) = self.find(to) else {
             return Vec::new();
@@ -335,6 +345,8 @@ impl ErlangProcessTable {
         self.end(to, &atom("killed"))
     }
 
+    /// Lets `watcher` monitor the local process `item`. If that does not exist, the monitor fires
+    /// at once with `noproc`.
     fn handle_monitor(
         &mut self,
         watcher: Pid,
@@ -432,6 +444,7 @@ impl ErlangProcessTable {
         let Some(process) = self.find(pid) else {
             return Vec::new();
         };
+        // The new link supersedes an unlink that is not acknowledged yet.
         process.pending_unlinks.remove(other);
         process.links.insert(other.clone());
 
@@ -442,6 +455,8 @@ impl ErlangProcessTable {
         vec![OutgoingSignal::new(other, link, Vec::new())]
     }
 
+    /// Removes the link from the local process `pid` to `other`. The unlink is pending until
+    /// `other` acknowledges it.
     pub(super) fn unlink(&mut self, pid: &Pid, other: &Pid) -> Vec<OutgoingSignal> {
         // The unlink ID only has to differ from the IDs of other pending unlinks between these
         // processes.
@@ -491,6 +506,7 @@ impl ErlangProcessTable {
 
     /// Ends a process: its links and monitors receive the reason.
     pub(super) fn end(&mut self, pid: &Pid, reason: &[u8]) -> Vec<OutgoingSignal> {
+        // The key alone could also match a pid of another node, or of an earlier run.
         if !self.is_alive(pid) {
             return Vec::new();
         }
@@ -535,7 +551,9 @@ impl ErlangProcessTable {
                 .pending_unlinks
                 .retain(|other, _| other.node != *node);
 
-            // The sends fail if nothing reads the process's inbox, which is harmless.
+            // The sends fail for a process that only runs one function, because nothing reads its
+            // inbox. Unlike in `deliver_exit`, that process is not ended before its function
+            // returns.
             for from in process.links.extract_if(|linked| linked.node == *node) {
                 let reason = atom("noconnection");
                 let _ = process.inbox.send(InboxEvent::Exit { from, reason });
@@ -568,7 +586,7 @@ fn is_atom(term: &[u8], name: &str) -> bool {
 }
 
 /// Builds the `Demonitor` message for a monitor. Returns `None` if the monitored process has not
-/// been spawned yet.
+/// been spawned yet. `handle_spawn_reply` removes that monitor when the pid is known.
 fn demonitor_signal(
     watcher: &Pid,
     reference: Reference,

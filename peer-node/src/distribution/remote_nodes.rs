@@ -61,8 +61,8 @@ impl RemoteNodes {
     pub(super) fn begin_outgoing(&mut self, node: &Atom) -> ConnectAction {
         if self.is_closed {
             // Return a waiter whose sender is already dropped, so that awaiting it fails.
-            let (_, waiter) = oneshot::channel();
-            return ConnectAction::Wait(waiter);
+            let (_, result_rx) = oneshot::channel();
+            return ConnectAction::Wait(result_rx);
         }
 
         let number = self.next_attempt_number();
@@ -71,17 +71,17 @@ impl RemoteNodes {
             return ConnectAction::AlreadyConnected;
         }
 
-        let (result_sender, waiter) = oneshot::channel();
-        state.waiters.push(result_sender);
+        let (result_tx, result_rx) = oneshot::channel();
+        state.waiters.push(result_tx);
         if state.attempt.is_some() {
-            return ConnectAction::Wait(waiter);
+            return ConnectAction::Wait(result_rx);
         }
 
         state.attempt = Some(ConnectAttempt {
             number,
             is_outgoing: true,
         });
-        ConnectAction::Dial(number, waiter)
+        ConnectAction::Dial(number, result_rx)
     }
 
     /// Decides how to answer an incoming connection from `node`. Returns the status, and the
@@ -102,6 +102,7 @@ impl RemoteNodes {
             .as_ref()
             .is_some_and(|attempt| attempt.is_outgoing);
         let status = if state.connection.is_some() {
+            // This status asks the other node whether the old connection is dead.
             HandshakeStatus::Alive
         } else if is_simultaneous {
             // Both nodes compare the two names, so they agree on which attempt wins.
@@ -185,17 +186,17 @@ impl RemoteNodes {
         self.remove_if_unused(node);
     }
 
-    /// Removes and returns the connection to `node`. If `only` holds a connection that is not the
-    /// current one to `node`, removes nothing and returns `None`.
+    /// Removes and returns the connection to `node`. If `expected` holds a connection that is not
+    /// the current one to `node`, removes nothing and returns `None`.
     pub(super) fn take_connection(
         &mut self,
         node: &Atom,
-        only: Option<&Arc<DistConnection>>,
+        expected: Option<&Arc<DistConnection>>,
     ) -> Option<Arc<DistConnection>> {
         let state = self.nodes.get_mut(node)?;
         let connection = state
             .connection
-            .take_if(|current| only.is_none_or(|expected| Arc::ptr_eq(expected, current)));
+            .take_if(|current| expected.is_none_or(|expected| Arc::ptr_eq(expected, current)));
         self.remove_if_unused(node);
         connection
     }

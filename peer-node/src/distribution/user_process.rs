@@ -32,8 +32,11 @@ pub(super) fn start(local_node: &Arc<LocalNode>) {
 }
 
 async fn serve(mut process: Process, local_node: Weak<LocalNode>) {
+    let no_deadline = Deadline::at(None);
+    let any_event = |_: &InboxEvent| true;
+
     // The loop ends when the node stops, because stopping removes all processes.
-    while let Some(event) = process.next(Deadline::at(None), |_| true).await {
+    while let Some(event) = process.next(no_deadline, any_event).await {
         let Some(local_node) = local_node.upgrade() else {
             return;
         };
@@ -76,6 +79,7 @@ fn parse_io_request(message: &[u8]) -> Option<IoRequest<'_>> {
 
 /// Serves an I/O request, and returns the encoded reply. Requests for input get `eof`.
 async fn serve_io_request(local_node: &Arc<LocalNode>, from: &Pid, request: &[u8]) -> Vec<u8> {
+    // `Printed::of` recognises the requests for output.
     if let Some(printed) = Printed::of(request) {
         let Some(text) = text_to_print(local_node, &from.node, printed).await else {
             return error_reply("badarg");
@@ -131,9 +135,10 @@ async fn text_to_print(
             function,
             arguments,
         } => {
+            let group_leader = None;
             let call = call::erpc_call(
                 Arc::clone(local_node),
-                None,
+                group_leader,
                 node,
                 ErlangFunction::new(&module, &function),
                 arguments,

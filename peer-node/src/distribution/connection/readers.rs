@@ -23,7 +23,7 @@ const READ_BUFFER_SIZE: usize = 64 << 10;
 pub(crate) type ByteConsumer = Box<dyn FnMut(&[u8]) -> Result<(), String> + Send>;
 
 thread_local! {
-    /// Whether this thread is consuming bytes, holds `ReaderThreads::busy`, and has no call yet.
+    /// Whether this thread is consuming bytes, holds the `call_permit`, and has no call yet.
     static MAY_DEFER: Cell<bool> = const { Cell::new(false) };
     /// The call that this thread runs after it has consumed the bytes.
     static DEFERRED: Cell<Option<Box<dyn FnOnce()>>> = const { Cell::new(None) };
@@ -53,7 +53,7 @@ struct ReaderThreads {
     /// `None` after the connection has ended.
     state: Mutex<Option<OpenConnection>>,
     /// A lock that a reader thread holds while it runs a function.
-    busy: Mutex<()>,
+    call_permit: Mutex<()>,
 }
 
 /// Reads the non-blocking `stream` until it ends or is shut down. Returns why it ended.
@@ -70,7 +70,7 @@ pub(crate) async fn read_until_closed(
             consumer,
             reason_sender,
         })),
-        busy: Mutex::new(()),
+        call_permit: Mutex::new(()),
     });
 
     for readers in [Arc::clone(&readers), readers] {
@@ -80,16 +80,19 @@ pub(crate) async fn read_until_closed(
 }
 
 impl ReaderThreads {
+    /// The loop of each of the two threads. It returns when the connection has ended.
     fn run(&self) {
         let mut chunk = vec![0; READ_BUFFER_SIZE];
         loop {
-            let Ok(is_ending) = self.readiness.wait(&self.stream) else {
+            let Ok(is_eof_pending) = self.readiness.wait(&self.stream) else {
+                // A signal has interrupted the wait.
                 continue;
             };
 
-            // The guard lives until the deferred call below has returned.
-            let busy_guard = self.busy.try_lock();
-            MAY_DEFER.set(busy_guard.is_some());
+            // The consumer may defer a call to this thread only if the other thread runs none. The
+            // permit is held until that call has returned, below.
+            let permit = self.call_permit.try_lock();
+            MAY_DEFER.set(permit.is_some());
             let byte_count = self.consume(&mut chunk);
             MAY_DEFER.set(false);
 
@@ -97,11 +100,12 @@ impl ReaderThreads {
             // if the other thread has to see the end of the connection.
             let has_ended = byte_count.is_none();
             let is_buffer_full = byte_count == Some(READ_BUFFER_SIZE);
-            if is_buffer_full || is_ending || has_ended {
+            if is_buffer_full || is_eof_pending || has_ended {
                 self.readiness.rearm(&self.stream);
             }
 
             if let Some(call) = DEFERRED.take() {
+                // Run the call. A panic in it must not end this reader.
                 panic::ignore_drop_panic(call);
             }
             if has_ended {

@@ -3,6 +3,10 @@
 //!
 //! This library never starts the EPMD daemon, which would outlive the test and listen on all
 //! interfaces. Unlike `erl`, the Rust peer of an Erlang origin does not start it either.
+//!
+//! EPMD is Erlang's port mapper daemon: nodes register their ports with it, and look up those of
+//! others. Each registration gets a *creation number*, which tells it from earlier nodes with the
+//! same name.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -29,8 +33,9 @@ pub(crate) struct Server {
     names: RegisteredNodes,
     /// The IP addresses on which the server listens.
     addresses: tokio::sync::Mutex<Vec<IpAddr>>,
-    /// Dropping this sender ends all tasks of the server.
-    stop: watch::Sender<bool>,
+    /// Dropping this sender ends all tasks of the server. Its flag is never set, but
+    /// `wait_until_set` also returns when the sender is gone.
+    stop_tx: watch::Sender<bool>,
 }
 
 #[derive(Debug)]
@@ -95,12 +100,12 @@ pub(crate) async fn get_or_start_shared() -> io::Result<Arc<Server>> {
 
 pub(crate) async fn start() -> io::Result<Server> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
-    let (stop, _) = watch::channel(false);
+    let (stop_tx, _) = watch::channel(false);
     let server = Server {
         port: listener.local_addr()?.port(),
         names: RegisteredNodes::default(),
         addresses: tokio::sync::Mutex::new(vec![Ipv4Addr::LOCALHOST.into()]),
-        stop,
+        stop_tx,
     };
 
     spawn_accept_loop(&server, listener);
@@ -110,12 +115,12 @@ pub(crate) async fn start() -> io::Result<Server> {
 fn spawn_accept_loop(server: &Server, listener: TcpListener) {
     let port = server.port;
     let names = Arc::clone(&server.names);
-    let mut stopped = server.stop.subscribe();
+    let mut stop_rx = server.stop_tx.subscribe();
 
     io_thread::spawn(async move {
         loop {
             let accepted = tokio::select! {
-                () = io_thread::wait_until_set(&mut stopped) => return,
+                () = io_thread::wait_until_set(&mut stop_rx) => return,
                 accepted = listener.accept() => accepted,
             };
             let Ok((stream, _)) = accepted else {
@@ -126,10 +131,10 @@ fn spawn_accept_loop(server: &Server, listener: TcpListener) {
             };
 
             let names = Arc::clone(&names);
-            let mut stopped = stopped.clone();
+            let mut stop_rx = stop_rx.clone();
             io_thread::spawn(async move {
                 tokio::select! {
-                    () = io_thread::wait_until_set(&mut stopped) => {}
+                    () = io_thread::wait_until_set(&mut stop_rx) => {}
                     // Ignore errors: a client that has disconnected needs no answer.
                     _ = serve(&stream, port, &names) => {}
                 }
@@ -166,6 +171,7 @@ fn port_response(name: &[u8], names: &RegisteredNodes) -> Vec<u8> {
     response
 }
 
+/// Lists all nodes. The protocol puts the server's own port before the lines.
 fn names_response(epmd_port: u16, names: &RegisteredNodes) -> Vec<u8> {
     let mut response = u32::from(epmd_port).to_be_bytes().to_vec();
     for (name, node) in names.lock().iter() {
