@@ -1,5 +1,7 @@
 //! The origin's internal calls to an Erlang node, and the handling of exceptions that any call
 //! raises.
+//!
+//! An [`Incarnation`] is one run of a peer, from a start or restart until its process exits.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,11 +20,12 @@ use crate::state::incarnation::Incarnation;
 /// Time limit for the Erlang node to format an exception as text.
 const FORMAT_EXCEPTION_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Starts the applications of a node that has booted. The node counts as started only after this
-/// step. Returns `false` if an application fails to start.
-pub(super) async fn start_applications(peer: &Incarnation, node: String) -> bool {
+/// Starts the applications of a node that has booted, connects it to its cluster, and records the
+/// name that it has reported. The node counts as started only after this step. Returns `false` if
+/// an application fails to start, or if the node exits.
+pub(super) async fn complete_start(peer: &Incarnation, node_name: String) -> bool {
     // This cannot fail, because a node starts only once.
-    let _ = peer.erlang.node.set(node);
+    let _ = peer.erlang.node.set(node_name);
 
     match ensure_applications_run(peer).await {
         Ok(()) => {}
@@ -39,20 +42,20 @@ pub(super) async fn start_applications(peer: &Incarnation, node: String) -> bool
         }
     }
 
-    let node = peer.erlang.node.get().cloned().unwrap_or_default();
+    let node_name = peer.erlang.node.get().cloned().unwrap_or_default();
     if let Some(erlang) = &peer.identity.options.erlang
         && let Some(local_node) = &erlang.cluster
     {
         // Connect the cluster to the node, so that node monitors will report the node's exit.
         // Connecting fails if the node has already exited.
-        local_node.connect(&node).await;
+        local_node.connect(&node_name).await;
     }
 
     // Every non-distributed node is named `nonode@nohost`, so reports use the peer's name instead.
-    let name = if node.starts_with("nonode@") {
+    let name = if node_name.starts_with("nonode@") {
         peer.identity.node()
     } else {
-        node
+        node_name
     };
     *peer.identity.node.lock() = name;
     true
@@ -79,6 +82,8 @@ async fn ensure_applications_run(peer: &Incarnation) -> Result<(), ApplicationEr
     Ok(())
 }
 
+/// Fails if an application that the release starts during boot is not running. The check passes if
+/// the node answers, but its list of applications cannot be read.
 async fn check_boot_applications(peer: &Incarnation) -> Result<(), ApplicationError> {
     #[derive(serde::Deserialize)]
     struct Applications {
@@ -89,7 +94,8 @@ async fn check_boot_applications(peer: &Incarnation) -> Result<(), ApplicationEr
     // `application:info/0` detects that case, because the application controller then no longer
     // answers.
     let no_args = encoded::list(&[]);
-    let info = match call_encoded(peer, "application", "info", &no_args, Deadline::at(None)).await {
+    let no_deadline = Deadline::at(None);
+    let info = match call_encoded(peer, "application", "info", &no_args, no_deadline).await {
         CallAnswer::Reply(info) => info,
         // The application controller has answered, but the answer exceeds a small `frame_limit`.
         CallAnswer::Refused(..) => return Ok(()),
@@ -112,8 +118,15 @@ async fn start_application(peer: &Incarnation, app: &str) -> Result<(), Applicat
     // Start the application as permanent, so that the node exits if the application stops, as it
     // would in a release.
     let args = (Atom::new(app.to_owned()), Atom::constant("permanent"));
-    let deadline = Deadline::at(None);
-    let answer = call(peer, "application", "ensure_all_started", &args, deadline).await;
+    let no_deadline = Deadline::at(None);
+    let answer = call(
+        peer,
+        "application",
+        "ensure_all_started",
+        &args,
+        no_deadline,
+    )
+    .await;
 
     let problem = match answer.ok_or(ApplicationError::NodeExiting)? {
         Ok(result) => match result.get::<Result<Term, Term>>() {
@@ -130,9 +143,13 @@ async fn start_application(peer: &Incarnation, app: &str) -> Result<(), Applicat
 
 /// Returns the hint to append to `problem`. It is empty unless an application was not found.
 fn missing_application_hint(peer: &Incarnation, problem: &str) -> &'static str {
-    if !problem.contains("no such file") {
-        ""
-    } else if !problem.contains("elixir.app") {
+    let is_application_missing = problem.contains("no such file");
+    if !is_application_missing {
+        return "";
+    }
+
+    let is_elixir_missing = problem.contains("elixir.app");
+    if !is_elixir_missing {
         "; add its directory with `.pa(..)`"
     } else if has_elixir(peer) {
         "; install Elixir, or add its directories with `.pa(..)`"
@@ -185,6 +202,7 @@ pub(super) async fn call_encoded(
         function: FunctionRef::Named {
             module,
             name,
+            // Only Rust functions have a signature.
             signature: "",
         },
     };
@@ -193,7 +211,8 @@ pub(super) async fn call_encoded(
         return CallAnswer::Refused(CallRefusal::TooLarge, error.to_string());
     }
 
-    let answer = peer.link.calls.add(
+    // Register the call before sending it, so that the answer cannot arrive first.
+    let answer_rx = peer.link.calls.add(
         seq,
         CallName::new(INTERNAL_QUERY),
         CallerKind::Library,
@@ -203,7 +222,7 @@ pub(super) async fn call_encoded(
 
     // The fallback should never be needed, because every pending call is answered before its sender
     // is dropped.
-    answer
+    answer_rx
         .await
         .map_or(CallAnswer::TimedOut, |arrival| arrival.answer)
 }
@@ -219,7 +238,7 @@ fn undecodable_term_exception(problem: &str) -> Exception {
 }
 
 /// Completes a call whose function raised an exception. The node itself is asked to format the
-/// exception as text.
+/// exception as text. `seq` is the sequence number of the call.
 pub(super) fn complete_with_exception(
     peer: &Arc<Incarnation>,
     seq: u64,

@@ -62,6 +62,7 @@ pub(crate) fn base_spawn_request(
     if let Some(exec) = &options.exec
         && exec.launcher() == Some("ssh")
     {
+        // Arguments that the user's `post_process_args` has returned are passed on unchanged.
         if options.given.post_process_args.is_none() {
             // Quote the arguments of `erl`, which follow those of `exec`, because `ssh` joins them
             // into one command for the remote shell.
@@ -75,6 +76,7 @@ pub(crate) fn base_spawn_request(
         env.extend(proxy_shell::ssh_environment());
     }
 
+    // If standard output carries the control connection, standard error needs a pipe of its own.
     let output = if options.connection == Connection::StandardIo {
         OutputPipes::Separate
     } else {
@@ -132,6 +134,8 @@ fn erl_command(erlang: &Erlang, options: &ResolvedOptions) -> Result<Exec, Erlan
     let release = read_release(erlang, options)?;
 
     let mut args = vec![OsString::from("-noshell")];
+    // These arguments hand the node to OTP's `peer` module. They also mark the place at which the
+    // flags of each start are inserted.
     args.extend(start_flags::ANCHOR_ARGS.map(OsString::from));
     if options.connection != Connection::StandardIo {
         // Without this flag, newer OTP releases use the node's own standard I/O instead of sending

@@ -23,11 +23,11 @@ use crate::options::Connection;
 /// Attaches the origin's ends of the node's pipes, and starts to read its control connection.
 ///
 /// That connection is Erlang distribution if the node was prepared for it, TCP if there is a
-/// `listener`, and otherwise the pair of `stdin` and `frames`.
+/// `listener`, and otherwise the pair of `stdin` and `stdout`.
 pub(crate) fn attach(
     context: ConnectionContext,
     stdin: OwnedFd,
-    frames: Option<OwnedFd>,
+    stdout: Option<OwnedFd>,
     console: Option<OwnedFd>,
     listener: Option<ControlListener>,
     tasks: &mut Vec<JoinHandle<()>>,
@@ -40,6 +40,8 @@ pub(crate) fn attach(
 
     let peer = &context.peer;
     let is_standard_io = peer.identity.options.connection == Connection::StandardIo;
+    // On standard I/O, frames share the stream with ordinary output, so OTP encodes them as
+    // characters.
     let framing = if is_standard_io {
         OtpFraming::Characters
     } else {
@@ -50,7 +52,8 @@ pub(crate) fn attach(
         translate: write_to_peer,
     });
 
-    // An Erlang node sends no hello message, so create one on its behalf.
+    // An Erlang node sends no hello message, so create one on its behalf. It has neither a build id
+    // nor an id for mailbox addresses (`home`), so both are 0.
     let hello = NodeHello {
         build: 0,
         os_pid: peer.identity.os_pid(),
@@ -61,17 +64,19 @@ pub(crate) fn attach(
 
     let decoder = OtpDecoder::new(framing, read_to_origin).with_substitute(substitute_oversized);
     let stream = FrameStream::translated(decoder, peer.link.frame_limit);
-    if let Some((local_node, process)) = peer.erlang.take_control() {
+    if let Some((local_node, erlang_process)) = peer.erlang.take_control() {
+        // `erlang_process` is the origin's mailbox for the node. A bridge translates between it and
+        // a socket, which the origin then uses like any other non-blocking connection.
         let (origin_end, bridge_end) = TermSocket::pair()?;
-        distribution::spawn_bridge(local_node, process, bridge_end, context.clone())?;
+        distribution::spawn_bridge(local_node, erlang_process, bridge_end, context.clone())?;
         rustix::io::ioctl_fionbio(&origin_end, true)?;
         peer.link.outbox.open(origin_end.try_clone()?)?;
         tasks.push(spawn_frame_reader(context, origin_end, stream)?);
     } else if let Some(listener) = listener {
         tasks.push(io_thread::spawn(accept_and_read(context, listener, stream)));
-    } else if let Some(frames) = frames {
+    } else if let Some(stdout) = stdout {
         peer.link.outbox.open(stdin)?;
-        tasks.push(spawn_frame_reader(context, frames, stream)?);
+        tasks.push(spawn_frame_reader(context, stdout, stream)?);
     }
     Ok(())
 }
@@ -141,8 +146,10 @@ fn intercept(context: &ConnectionContext, message: &ToOrigin<'_>, payload: &[u8]
     true
 }
 
-async fn finish_boot(context: ConnectionContext, node: String) {
-    let has_started = calls::start_applications(&context.peer, node).await;
+/// Starts the applications of a node that has booted, and tells the peer's control process whether
+/// the node has started.
+async fn finish_boot(context: ConnectionContext, node_name: String) {
+    let has_started = calls::complete_start(&context.peer, node_name).await;
     let event = if has_started {
         ConnectionEvent::Started
     } else {

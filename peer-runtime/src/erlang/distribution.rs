@@ -5,6 +5,8 @@
 //! The rest of the origin speaks the same protocol as with any other Erlang node, over one end of a
 //! socket pair. A bridge at the other end turns these control messages into calls and messages of
 //! the distribution, and writes the replies and the node's own messages back to the socket.
+//!
+//! Terms are read with a [`Reader`], whose `skip` returns the next whole term, still encoded.
 
 use std::io;
 use std::os::unix::net::UnixStream;
@@ -26,7 +28,8 @@ use tokio::sync::Mutex;
 
 use crate::calls::connection::{ConnectionContext, ConnectionEvent};
 
-/// The type of a node's name. Nodes with different types cannot connect.
+/// The type of a node's name. Nodes with different types cannot connect. The host of a long name
+/// contains a dot.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum NameType {
     Short,
@@ -57,6 +60,7 @@ pub(super) async fn origin_node(
     }
 
     let node = start_origin_node(cookie, name_type).await?;
+    // A handle does not keep the node running, so `NODES` owns the node.
     let handle = node.member();
     nodes.push(OriginNode {
         cookie: cookie.map(str::to_owned),
@@ -104,14 +108,17 @@ pub(super) fn spawn_bridge(
             calls: PendingFutures::new(),
         };
 
+        let no_deadline = Deadline::at(None);
+        let any_event = |_: &InboxEvent| true;
+
         // Returning drops `process`, which makes the Erlang node exit.
         loop {
             let has_calls = !bridge.calls.is_empty();
-            let to_control_process = tokio::select! {
+            let to_origin = tokio::select! {
                 message = socket.next() => {
                     let Some(message) = message else { return };
                     // A malformed message is ignored.
-                    let _ = bridge.handle_control_message(&process, &message).await;
+                    let _ = bridge.handle_origin_message(&process, &message).await;
                     None
                 }
                 Some(reply) = io_thread::next_completed(&mut bridge.calls), if has_calls => {
@@ -121,7 +128,7 @@ pub(super) fn spawn_bridge(
                     bridge.report_silence(change, &context);
                     None
                 }
-                event = process.next(Deadline::at(None), |_| true) => match event {
+                event = process.next(no_deadline, any_event) => match event {
                     Some(InboxEvent::Message(message)) => {
                         bridge.handle_node_message(&process, message).await
                     }
@@ -130,7 +137,7 @@ pub(super) fn spawn_bridge(
                 },
             };
 
-            if let Some(message) = to_control_process {
+            if let Some(message) = to_origin {
                 let result = socket.send(&message).await;
                 if result.is_err() {
                     return;
@@ -164,8 +171,8 @@ impl DistributionBridge {
         }
     }
 
-    /// Handles a message from the Erlang node. Returns the message to forward to the control
-    /// process, if any.
+    /// Handles a message from the Erlang node. Returns the message to forward to the origin's end
+    /// of the socket, if any.
     async fn handle_node_message(
         &mut self,
         process: &Process,
@@ -197,9 +204,9 @@ impl DistributionBridge {
         }
     }
 
-    /// Handles a message from the control process. A call or a cast is dropped if the node has not
-    /// started yet.
-    async fn handle_control_message(
+    /// Handles a message from the origin's end of the socket. A call or a cast is dropped if the
+    /// node has not started yet.
+    async fn handle_origin_message(
         &mut self,
         process: &Process,
         message: &[u8],

@@ -79,6 +79,7 @@ impl<R> Eval<R> {
         let function = FunctionRef::Named {
             module,
             name,
+            // Only Rust functions have a signature.
             signature: "",
         };
         let frame = send::encode_named_call(&self.peer, function, Encoding::Term, &args);
@@ -121,6 +122,7 @@ impl<R> Eval<R> {
         Ok(result.swap_remove(0))
     }
 
+    /// Scans, parses and evaluates the code, with one call to the node for each step.
     async fn run_erlang(&self) -> Result<Term, Error> {
         let source = Charlist::new(&self.code);
         let scan_result = self.call("erl_scan", "string", (source,)).await?;

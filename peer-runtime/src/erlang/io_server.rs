@@ -1,5 +1,8 @@
 //! The console of an Erlang node. The node sends requests to its origin to print output and to read
 //! input. See "The Erlang I/O Protocol" in the OTP documentation.
+//!
+//! An [`Incarnation`] is one run of a peer. [`Printed`] is a request for output: either the text,
+//! or a function that makes it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -37,7 +40,8 @@ pub(super) fn handle_request(peer: &Arc<Incarnation>, payload: &[u8]) {
         return;
     };
 
-    // Fast path: most requests only print text, which does not need a separate task.
+    // Fast path: most requests only print text, which does not need a separate task. The lock is
+    // taken while an earlier request is printing, which this one must not overtake.
     if let Ok(_printing) = peer.erlang.io.print_lock.try_lock()
         && let Some(Printed::Text(chars)) = Printed::of(reader.rest())
         && let Some(text) = term::characters(chars)
@@ -89,6 +93,7 @@ fn split_request(request: &Term) -> Option<(&str, &[Term])> {
 
 /// Serves an output request, and returns the reply.
 async fn print(peer: &Incarnation, printed: Printed<'_>) -> Term {
+    // Hold the lock while the node formats the text, so that later output stays behind it.
     let _printing = peer.erlang.io.print_lock.lock().await;
     let text = match printed {
         Printed::Text(chars) => term::characters(chars),
@@ -127,7 +132,8 @@ async fn format_in_node(
     }
 }
 
-/// Serves an encoded request, and returns the reply.
+/// Serves an encoded request, and returns the reply. The protocol answers an unknown request with
+/// `{error, request}`.
 async fn serve(peer: &Arc<Incarnation>, request: &[u8]) -> Term {
     if let Some(printed) = Printed::of(request) {
         return print(peer, printed).await;

@@ -1,4 +1,6 @@
 //! Without the feature `erlang`, no peer is an Erlang node or joins a cluster.
+//!
+//! The functions here only let their callers compile without the feature.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -51,5 +53,6 @@ pub(crate) fn base_spawn_request(
     erlang: &Erlang,
     _: &ResolvedOptions,
 ) -> Result<SpawnRequest, Error> {
+    // Without the feature, `Erlang` has no values, so this is never called.
     match *erlang {}
 }

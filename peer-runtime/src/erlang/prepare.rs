@@ -34,7 +34,8 @@ pub(crate) fn verify(name: &str, options: &ResolvedOptions) -> Result<(), Error>
         return Ok(());
     }
 
-    if options.endpoint().is_some() {
+    let is_in_network = options.endpoint().is_some();
+    if is_in_network {
         let problem =
             "a peer in a `network` cannot join the Erlang cluster of the process that starts it";
         let hint =
@@ -60,6 +61,8 @@ pub(crate) async fn prepare(
 ) -> Result<ErlangPeer, Error> {
     let options = &launch_spec.options;
     let cluster = choose_cluster(options).await?;
+    // If the control connection is Erlang distribution, the node needs an Erlang process in the
+    // origin to which it can send its messages.
     let control = match &cluster {
         Some(local_node) if options.connection == Connection::Distribution => {
             Some((local_node.clone(), local_node.create_process()))
@@ -74,7 +77,8 @@ pub(crate) async fn prepare(
             ..ErlangPeer::default()
         });
     };
-    if command::launcher(options).is_some() {
+    let is_remote = command::launcher(options).is_some();
+    if is_remote {
         return Ok(prepare_on_other_machine(launch_spec, erlang, request));
     }
 
@@ -111,6 +115,8 @@ async fn choose_cluster(options: &ResolvedOptions) -> Result<Option<LocalNodeHan
     distribution::origin_node(cookie, name_type).await.map(Some)
 }
 
+/// Completes the command line in `request` for a node that a program such as `ssh` starts. That
+/// node cannot read local files, so it gets at most a name.
 fn prepare_on_other_machine(
     launch_spec: &LaunchSpec,
     erlang: &Erlang,

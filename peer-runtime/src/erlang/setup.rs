@@ -18,7 +18,8 @@ use crate::options::Erlang;
 use crate::options::resolved::ResolvedOptions;
 use crate::process::client::SpawnRequest;
 
-/// Whether the node uses a long name. `None` if its options do not determine that.
+/// Whether the node uses a long name. `None` if its options do not determine that. Unless
+/// `longnames` is set, a host with a dot makes the name long.
 pub(super) fn has_long_name(options: &ResolvedOptions) -> Option<bool> {
     if let Some(is_long) = options.given.longnames {
         return Some(is_long);
@@ -61,6 +62,8 @@ impl ErlangNodeSetup<'_> {
         &mut self,
         erlang: &Erlang,
     ) -> Result<Vec<Atom>, ErlangSetupError> {
+        // The `erl` in `PATH` may be a shim: a version manager's wrapper, which does not work with
+        // the node's own home and working directory.
         if self.base.program == Path::new("erl") {
             self.start_flags.erl = tools::erl_behind_shim(self.options).await?;
         }
@@ -107,6 +110,7 @@ impl ErlangNodeSetup<'_> {
 
     /// Returns the directory of OTP's own libraries, for a node that `program` starts.
     fn system_libraries(&self, release: &OtpRelease, program: &Path) -> Option<PathBuf> {
+        // With `exec`, the program may be any wrapper, so use the installation in `PATH`.
         let erl = if self.options.exec.is_some() {
             Path::new("erl")
         } else {
@@ -135,7 +139,9 @@ impl ErlangNodeSetup<'_> {
 
         let mut script_flags = Vec::new();
         for (name, value) in variables {
-            if self.has_variable(&name) || command::REPLACED_KEYS.contains(&name.as_str()) {
+            // The script overrides neither the option `env`, nor what this library sets to connect
+            // and supervise the node.
+            if self.is_changed_by_user(&name) || command::REPLACED_KEYS.contains(&name.as_str()) {
                 continue;
             }
             if flags::FLAG_VARIABLES.contains(&name.as_str()) {
@@ -174,7 +180,7 @@ impl ErlangNodeSetup<'_> {
         }
 
         let host = self.options.given.host.as_deref().unwrap_or(cluster_host);
-        let interface_config_file = match self.listen_address(host, local_node).await? {
+        let interface_config_file = match self.prepare_listen_address(host, local_node).await? {
             Some(IpAddr::V4(ip)) => {
                 let config = command::interface_config(ip);
                 Some(self.write_file("peer_interface.config", config.as_bytes())?)
@@ -212,6 +218,7 @@ impl ErlangNodeSetup<'_> {
         }
 
         for flag in command::given_flags(&self.base.args, &self.options.given.env) {
+            // With two values, the flag sets the cookie for only one other node, which is allowed.
             if flag.name == "-setcookie"
                 && let [cookie] = &flag.values[..]
                 && cookie != local_node.cookie()
@@ -225,7 +232,7 @@ impl ErlangNodeSetup<'_> {
     /// Returns the address on which the node listens. Returns `None` if the cluster listens on all
     /// interfaces and the node has no `host` option. With that option, also makes the cluster's
     /// EPMD listen on the address.
-    async fn listen_address(
+    async fn prepare_listen_address(
         &self,
         host: &str,
         local_node: &LocalNodeHandle,
@@ -256,14 +263,14 @@ impl ErlangNodeSetup<'_> {
     /// Returns the value to which the option `env` sets a variable. An inherited value does not
     /// count.
     fn given_variable(&self, name: &str) -> Option<OsString> {
-        if !self.has_variable(name) {
+        if !self.is_changed_by_user(name) {
             return None;
         }
         node_env_var(&self.options.given.env, name)
     }
 
     /// Whether the option `env` sets or removes this variable.
-    fn has_variable(&self, name: &str) -> bool {
+    fn is_changed_by_user(&self, name: &str) -> bool {
         self.options
             .given
             .env
@@ -281,7 +288,8 @@ impl ErlangNodeSetup<'_> {
     }
 }
 
-/// Writes a file that only this user can read.
+/// Writes a file that only this user can read. It replaces an old file instead of overwriting it,
+/// because the mode applies only to a new file.
 fn write_private(path: &Path, content: &[u8]) -> io::Result<()> {
     match std::fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),

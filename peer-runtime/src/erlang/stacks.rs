@@ -136,6 +136,7 @@ impl ErlangProcessInfo {
 /// Returns the name of each call in flight, and where the call is waiting. The result is empty if
 /// the node does not answer.
 pub(crate) fn blocked_call_stacks(peer: &Incarnation, deadline: Deadline) -> Vec<(String, String)> {
+    // A stopped node cannot answer, so do not wait for the deadline.
     if peer.pause.is_paused() || peer.process.is_stopped() {
         return Vec::new();
     }
@@ -163,7 +164,8 @@ impl ErlangInspector<'_> {
         }
     }
 
-    /// Calls a function of the module `erlang` on any node of the peer's cluster.
+    /// Calls a function of the module `erlang` on any node of the peer's cluster. The call has a
+    /// short time limit of its own, because that node may not answer.
     async fn call_on_node<T: DeserializeOwned>(
         &self,
         node: &Atom,
@@ -183,6 +185,7 @@ impl ErlangInspector<'_> {
         if calls.len() != pids.len() {
             return None;
         }
+        // Put the oldest call first, as in `pids`.
         calls.sort_by_key(|call| std::cmp::Reverse(call.elapsed));
 
         let mut stacks = Vec::new();
@@ -197,11 +200,12 @@ impl ErlangInspector<'_> {
     /// Returns the processes that run the calls in flight, oldest first.
     async fn list_call_processes(&self) -> Option<Vec<Pid>> {
         let source = Charlist::new(LIST_CALL_PROCESSES_CODE);
-        let (_, tokens, _): (Atom, Term, Term) = self.call("erl_scan", "string", (source,)).await?;
-        let (_, code): (Atom, Term) = self.call("erl_parse", "parse_exprs", (tokens,)).await?;
+        let (_ok, tokens, _end_line): (Atom, Term, Term) =
+            self.call("erl_scan", "string", (source,)).await?;
+        let (_ok, code): (Atom, Term) = self.call("erl_parse", "parse_exprs", (tokens,)).await?;
 
         let bindings = Term::List(Vec::new());
-        let (_, pids, _): (Atom, Vec<Pid>, Term) =
+        let (_value_tag, pids, _bindings): (Atom, Vec<Pid>, Term) =
             self.call("erl_eval", "exprs", (code, bindings)).await?;
         Some(pids)
     }
@@ -222,7 +226,8 @@ impl ErlangInspector<'_> {
     }
 
     /// Returns at most `count` of the processes that `waiter` monitors. Processes that are
-    /// themselves waiting for a reply come first.
+    /// themselves waiting for a reply come first. The information is `None` for a process that
+    /// cannot be inspected.
     async fn likely_blockers(
         &self,
         waiter: &ErlangProcessInfo,

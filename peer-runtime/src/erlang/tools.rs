@@ -1,5 +1,7 @@
 //! Finds the installations of Erlang and Elixir, also behind the shims of a version manager, and
 //! runs `env.sh`.
+//!
+//! A *shim* is a wrapper in `PATH` that chooses an installation, and runs the real program from it.
 
 use std::ffi::{OsStr, OsString};
 use std::os::fd::OwnedFd;
@@ -57,6 +59,7 @@ pub(super) async fn erl_behind_shim(
         _ => return Ok(None),
     };
 
+    // The leading line break (`~n`) separates the path from anything that the shim prints.
     let print_root = "io:format(\"~n~ts\", [code:root_dir()]), halt().";
     let args = ["-noshell", "-boot", "no_dot_erlang", "-eval", print_root];
     let root = run_for_path(Exec::from((shim, args)), options).await?;
@@ -76,6 +79,7 @@ pub(super) async fn elixir_libraries(
         Some(root) if root.join("lib/elixir/ebin").is_dir() => root.join("lib"),
         // The program is outside its installation, as a shim is. Ask it for the directory.
         _ => {
+            // The character 10 is a line break, which separates the path from earlier output.
             let print_lib_dir = "IO.write([10, Path.dirname(:code.lib_dir(:elixir))])";
             run_for_path(Exec::from((elixir, ["-e", print_lib_dir])), options).await?
         }
@@ -115,7 +119,8 @@ pub(super) async fn exported_variables(
     node: &SpawnRequest,
 ) -> Result<Vec<(String, OsString)>, ErlangSetupError> {
     // The shell sources the script `$0`, whose output goes to standard error. Then it prints the
-    // environment, with a NUL byte after each entry.
+    // environment, with a NUL byte after each entry. The script sees `REL_VSN_DIR` and the argument
+    // `start`, as it would in the release's start script.
     const COMMAND: &str = r#"REL_VSN_DIR=${0%/*}; . "$0" >&2; exec /usr/bin/env -0"#;
     let request = SpawnRequest {
         program: "/bin/sh".into(),
@@ -151,7 +156,8 @@ async fn run_tool(mut request: SpawnRequest, name: &Path) -> Result<Vec<u8>, Erl
     };
 
     request.output = OutputPipes::Separate;
-    let spawned = client::spawn(request, None).await;
+    let peer_name = None;
+    let spawned = client::spawn(request, peer_name).await;
     let SpawnedProcess {
         process,
         stdin,

@@ -30,37 +30,42 @@ pub(crate) fn attach(
     tasks: &mut Vec<JoinHandle<()>>,
 ) -> io::Result<()> {
     let peer = Arc::clone(&context.peer);
-    let Some((local_node, process)) = peer.erlang.take_control() else {
+    // `prepare` has created the Erlang process to which the node sends its messages.
+    let Some((local_node, erlang_process)) = peer.erlang.take_control() else {
         return Err(io::ErrorKind::NotConnected.into());
     };
 
-    let (input, from_node) = TermSocket::pair()?;
-    let (output, to_node) = TermSocket::pair()?;
-    rustix::io::ioctl_fionbio(&input, true)?;
-    rustix::io::ioctl_fionbio(&output, true)?;
-    peer.link.outbox.open(output)?;
+    // One pair carries the bytes from the node, and the other one the bytes to it. The origin's
+    // ends must be non-blocking.
+    let (origin_reader, tunnel_writer) = TermSocket::pair()?;
+    let (origin_writer, tunnel_reader) = TermSocket::pair()?;
+    rustix::io::ioctl_fionbio(&origin_reader, true)?;
+    rustix::io::ioctl_fionbio(&origin_writer, true)?;
+    peer.link.outbox.open(origin_writer)?;
 
-    // The last frames may still be in transit when the node exits. So the reader gets another
-    // flag, which stops it only when `tunnel_open` is dropped.
-    let (tunnel_open, tunnel_closed) = watch::channel(false);
-    let node_exited = std::mem::replace(&mut context.process_exited, tunnel_closed);
+    // The last frames may still be in transit when the node exits. But a `FrameReader` stops
+    // when its flag `process_exited` is set, or when the sender of that flag is dropped. So the
+    // tunnel takes the real flag, and the reader gets one whose sender is dropped after the tunnel
+    // has ended.
+    let (stop_reading_tx, stop_reading_rx) = watch::channel(false);
+    let node_exited = std::mem::replace(&mut context.process_exited, stop_reading_rx);
     let frame_reader = FrameReader {
-        reader: AsyncFdReader::new(input)?,
+        reader: AsyncFdReader::new(origin_reader)?,
         stream: FrameStream::text_then_frames(peer.link.frame_limit),
         context,
     };
 
     let tunnel = Tunnel {
-        process,
+        erlang_process,
         node_exited,
-        from_node,
-        to_node,
+        tunnel_writer,
+        tunnel_reader,
         local_node,
         peer,
     };
     let run_tunnel = async move {
         tunnel.run().await;
-        drop(tunnel_open);
+        drop(stop_reading_tx);
     };
     tasks.push(io_thread::spawn(async move {
         tokio::join!(run_tunnel, frame_reader.run());
@@ -70,12 +75,12 @@ pub(crate) fn attach(
 
 struct Tunnel {
     /// The Erlang process in the origin to which the node sends its messages.
-    process: Process,
+    erlang_process: Process,
     node_exited: watch::Receiver<bool>,
     /// The tunnel writes the bytes from the node to this socket.
-    from_node: UnixStream,
+    tunnel_writer: UnixStream,
     /// The tunnel reads the bytes for the node from this socket.
-    to_node: UnixStream,
+    tunnel_reader: UnixStream,
     local_node: LocalNodeHandle,
     peer: Arc<Incarnation>,
 }
@@ -83,19 +88,20 @@ struct Tunnel {
 impl Tunnel {
     /// Carries bytes in both directions, until the node has exited or receiving fails.
     async fn run(mut self) {
-        let Some(pid) = self.receive_node_pid().await else {
+        let Some(node_pid) = self.receive_node_pid().await else {
             return;
         };
-        self.process
-            .watch_connected(&pid.node, PidOrName::Pid(pid.clone()));
+        // Monitor the node's process, so that `tunnel::receive` fails when the node goes down.
+        self.erlang_process
+            .watch_connected(&node_pid.node, PidOrName::Pid(node_pid.clone()));
 
         // An error closes the connection, which the control process then reports.
         let mut node_exited = self.node_exited.clone();
         let receive = async {
-            match tunnel::receive(&self.from_node, &mut self.process).await {
+            match tunnel::receive(&self.tunnel_writer, &mut self.erlang_process).await {
                 Ok(()) => {
-                    // The node waits for `process` to be dropped before it exits.
-                    drop(self.process);
+                    // The node waits for `erlang_process` to be dropped before it exits.
+                    drop(self.erlang_process);
                     io_thread::wait_until_set(&mut node_exited).await;
                 }
                 // The node is down. No note is needed, because its exit status gives the reason.
@@ -104,12 +110,14 @@ impl Tunnel {
             }
         };
         let send = async {
-            if let Err(error) = tunnel::send(self.to_node, &self.local_node, &pid).await {
+            if let Err(error) = tunnel::send(self.tunnel_reader, &self.local_node, &node_pid).await
+            {
                 note_broken_connection(&self.peer, &error);
             }
             // The end of this direction does not end the other one.
             pending().await
         };
+        // After the node's exit, wait only a limited time for its last frames.
         let give_up = async {
             io_thread::wait_until_set(&mut self.node_exited).await;
             Deadline::after(HALT_FLUSH_TIMEOUT).wait().await;
@@ -127,7 +135,7 @@ impl Tunnel {
     async fn receive_node_pid(&mut self) -> Option<Pid> {
         let message = tokio::select! {
             biased;
-            message = self.process.message(Deadline::at(None)) => message?,
+            message = self.erlang_process.message(Deadline::at(None)) => message?,
             () = io_thread::wait_until_set(&mut self.node_exited) => return None,
         };
 

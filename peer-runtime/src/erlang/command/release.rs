@@ -102,6 +102,7 @@ impl OtpRelease {
     /// Returns the arguments that make `erl` boot this release.
     pub(super) fn boot_flags(&self) -> Vec<OsString> {
         let mut args: Vec<OsString> = vec!["-boot".into(), self.version_file("start").into()];
+        // The paths in the boot script may begin with these variables.
         for name in ["RELEASE_LIB", "ERTS_LIB_DIR"] {
             args.extend([
                 "-boot_var".into(),
@@ -146,6 +147,8 @@ impl OtpRelease {
         applications
     }
 
+    /// Whether this is an Elixir release that boots a second time, to apply its runtime
+    /// configuration.
     pub(super) fn reboots_after_config(&self) -> bool {
         let config = fs::read_to_string(self.version_file("sys.config")).unwrap_or_default();
         config
@@ -204,6 +207,7 @@ impl OtpRelease {
         let mut release_flags = self.expand_args_files([script_flags, file_flags].concat())?;
         release_flags.retain(|flag| !is_replaced_flag(flag));
 
+        // A flag with the name of an application sets parameters of that application.
         let applications = self.applications();
         for flag in &mut release_flags {
             if let Some(name) = flag.name.strip_prefix('-')
@@ -246,6 +250,7 @@ impl OtpRelease {
         } else if chosen_path.is_none() && !path.exists() {
             return Ok(None);
         } else if node_env_var(env, "RELX_REPLACE_OS_VARS").is_some_and(|value| !value.is_empty()) {
+            // With this variable, rebar3's start script treats the file itself as a template.
             read_template(&path, env)?
         } else {
             read_file(&path)?

@@ -127,6 +127,7 @@ impl StartFlags {
         }
 
         if let Some(cluster) = &self.cluster {
+            // The node uses the cluster's EPMD (port mapper), and must not leave a daemon behind.
             args.extend(["-start_epmd".into(), "false".into()]);
             // Pass this as the first configuration file, so that all of the user's configuration
             // overrides it.
@@ -148,6 +149,8 @@ impl StartFlags {
         }
     }
 
+    /// Adds `-origin Pid` or `-origin Ip1,Ip2 Port`, from which OTP's `peer` module learns where to
+    /// connect.
     fn add_origin_flag(&self, args: &mut Vec<OsString>) {
         match &self.origin {
             Some(OriginFlag::Process(pid)) => args.extend(["-origin".into(), pid.into()]),
@@ -184,6 +187,7 @@ impl StartFlags {
 
         // The user cannot override the remaining variables.
         if let Some(file) = &self.release.config {
+            // Elixir expects this path without its extension.
             changes.push(set_variable("RELEASE_SYS_CONFIG", file.with_extension("")));
         }
         if let Some(cluster) = &self.cluster {
