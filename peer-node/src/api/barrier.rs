@@ -181,7 +181,7 @@ enum BarrierWaitState {
     Waiting {
         gate: Arc<dyn BarrierGate>,
         id: u64,
-        receiver: oneshot::Receiver<BarrierOutcome>,
+        outcome_rx: oneshot::Receiver<BarrierOutcome>,
     },
     Done,
 }
@@ -276,7 +276,7 @@ impl Barrier {
         };
 
         let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
-        let (sender, receiver) = oneshot::channel();
+        let (outcome_tx, outcome_rx) = oneshot::channel();
         let arrival = BarrierArrival {
             id,
             name: self.name.clone(),
@@ -284,18 +284,22 @@ impl Barrier {
             timeout: self.timeout,
             on_outcome: Box::new(move |outcome| {
                 // Sending fails only if the `Barrier` future was dropped.
-                let _ = sender.send(outcome);
+                let _ = outcome_tx.send(outcome);
             }),
         };
         gate.arrive(BarrierParticipant::Origin, arrival);
 
-        self.state = BarrierWaitState::Waiting { gate, id, receiver };
+        self.state = BarrierWaitState::Waiting {
+            gate,
+            id,
+            outcome_rx,
+        };
         Ok(())
     }
 
     /// Converts the outcome of the wait to its result. `None` means that the gate has dropped the
     /// arrival without an answer.
-    fn finish(&self, outcome: Option<BarrierOutcome>) -> Result<(), Error> {
+    fn to_result(&self, outcome: Option<BarrierOutcome>) -> Result<(), Error> {
         let broken = match outcome {
             Some(BarrierOutcome::Passed) => return Ok(()),
             Some(BarrierOutcome::Broken(broken)) => broken,
@@ -327,8 +331,8 @@ impl Future for Barrier {
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let received = loop {
             match &mut self.state {
-                BarrierWaitState::Waiting { receiver, .. } => {
-                    break ready!(Pin::new(receiver).poll(cx));
+                BarrierWaitState::Waiting { outcome_rx, .. } => {
+                    break ready!(Pin::new(outcome_rx).poll(cx));
                 }
                 // The first poll arrives, and the next iteration then finds the state `Waiting`.
                 _ => self.arrive()?,
@@ -336,7 +340,7 @@ impl Future for Barrier {
         };
 
         self.state = BarrierWaitState::Done;
-        Poll::Ready(self.finish(received.ok()))
+        Poll::Ready(self.to_result(received.ok()))
     }
 }
 

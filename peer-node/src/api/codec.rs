@@ -45,10 +45,10 @@ pub enum CodecError {
 impl Encoding {
     /// The encoding of a message for a process of the build `reader`, which a process of the build
     /// `relay` passes on. An older release cannot even pass on an encoding that it does not know.
-    pub fn for_message(reader: u128, relay: u128) -> Self {
-        if !os::knows_value_encoding(reader) || !os::knows_value_encoding(relay) {
+    pub fn for_message(reader_build: u128, forwarder_build: u128) -> Self {
+        if !os::knows_value_encoding(reader_build) || !os::knows_value_encoding(forwarder_build) {
             Self::MessagePack
-        } else if reader == os::build_id() {
+        } else if reader_build == os::build_id() {
             Self::TypedValue
         } else {
             Self::Value

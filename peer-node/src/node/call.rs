@@ -81,15 +81,15 @@ fn invoke(
     let definition = registry::find(function)?;
 
     // The handler appends the function's result to the header of the reply.
-    let mut out = Vec::with_capacity(INITIAL_REPLY_CAPACITY);
+    let mut reply = Vec::with_capacity(INITIAL_REPLY_CAPACITY);
     if let Some(seq) = seq {
-        frame::begin(&mut out);
-        message::append_header(&ToOrigin::Reply { seq }, &mut out);
+        frame::begin(&mut reply);
+        message::append_header(&ToOrigin::Reply { seq }, &mut reply);
     }
     let request = EncodedCall {
         encoding,
         arguments,
-        out,
+        out: reply,
     };
 
     match &definition.handler {

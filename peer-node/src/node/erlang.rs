@@ -89,7 +89,7 @@ pub(super) fn intercept(node: &NodeRuntime, message: &ToPeer<'_>, payload: &[u8]
         ToPeer::Message {
             to: MessageTarget::Term(Term::Pid(to)),
             ..
-        } => forward(to, payload),
+        } => forward_to_process(to, payload),
         ToPeer::IoReply => {
             let Some(erlang) = &node.erlang else {
                 return false;
@@ -103,7 +103,7 @@ pub(super) fn intercept(node: &NodeRuntime, message: &ToPeer<'_>, payload: &[u8]
 
 /// Forwards a message from the origin to the Erlang process `to`. Returns false if this node is in
 /// no cluster.
-fn forward(to: &Pid, message: &[u8]) -> bool {
+fn forward_to_process(to: &Pid, message: &[u8]) -> bool {
     let Some(node) = own_node() else { return false };
 
     let to = to.clone();
@@ -118,7 +118,7 @@ extern "C" fn show_output_if_not_entered() {
     let mut prepared = boot::PREPARED_NODE.lock();
     let erlang = prepared.take().and_then(|node| node.erlang);
     if let Some(erlang) = erlang {
-        erlang.show_output();
+        erlang.copy_output_to_stderr();
     }
 }
 
@@ -142,7 +142,7 @@ extern "C" fn flush_and_dump_at_exit(status: c_int, _: *mut c_void) {
 }
 
 /// Prepares a node if an Erlang node has started this process as its peer. Runs before main.
-pub fn prepare(args: &[OsString], start: &BeforeMain) -> Option<PreparedNode> {
+pub fn prepare(args: &[OsString], before_main: &BeforeMain) -> Option<PreparedNode> {
     let command_line = OtpCommandLine::parse(args)?;
     if !is_child_of_erlang() {
         return None;
@@ -153,14 +153,14 @@ pub fn prepare(args: &[OsString], start: &BeforeMain) -> Option<PreparedNode> {
 
     // Hide the `erl` flags, so that main sees only the program's own arguments.
     for &position in command_line.erl_arg_positions.iter().rev() {
-        start.hide_argument(position);
+        before_main.hide_argument(position);
     }
 
     let settings = ErlSettings::read(command_line.flags.clone())
         .unwrap_or_else(|problem| boot::fail(&problem.to_string()));
     for values in settings.occurrences("-env") {
         if let [name, value, ..] = values {
-            os::set_variable(start, name.as_ref(), value.as_ref());
+            os::set_variable(before_main, name.as_ref(), value.as_ref());
         }
     }
 
@@ -210,7 +210,7 @@ fn try_prepare(command_line: OtpCommandLine, settings: ErlSettings) -> io::Resul
     } else {
         None
     };
-    let console = descriptors::redirect_output_to_pipe()?;
+    let output_pipe = descriptors::redirect_output_to_pipe()?;
 
     if settings.has_flag("-init_debug") {
         // Print the same first line as `erl -init_debug`. The write fails only if the console is
@@ -238,7 +238,13 @@ fn try_prepare(command_line: OtpCommandLine, settings: ErlSettings) -> io::Resul
         OtpFraming::LengthPrefixed
     };
     let pending_join = full_name.map(|name| PendingJoin { name, control });
-    let erlang = ErlangOrigin::new(framing, console, settings, pending_join, original_stderr)?;
+    let erlang = ErlangOrigin::new(
+        framing,
+        output_pipe,
+        settings,
+        pending_join,
+        original_stderr,
+    )?;
 
     Ok(PreparedNode {
         spec,

@@ -115,7 +115,7 @@ impl ErlangOrigin {
     }
 
     /// Copies the output to the original standard error, where the origin may read it.
-    pub(super) fn show_output(&self) {
+    pub(super) fn copy_output_to_stderr(&self) {
         let text = replace_non_ascii(&self.console.take_output());
         // The write fails if standard error has no reader.
         let _ = rustix::io::write(&self.original_stderr, text.as_bytes());

@@ -52,13 +52,13 @@ pub trait ProcessExtension: Sync {
     }
 
     /// Returns the gate to which the calling thread reports its arrival at the barrier `name`. In a
-    /// node, `origin` is the gate that forwards arrivals to the node's origin.
+    /// node, `origin_gate` is the gate that forwards arrivals to the node's origin.
     fn barrier_gate(
         &self,
         name: &str,
-        origin: Option<Arc<dyn BarrierGate>>,
+        origin_gate: Option<Arc<dyn BarrierGate>>,
     ) -> Result<Arc<dyn BarrierGate>, Error> {
-        origin.ok_or_else(|| {
+        origin_gate.ok_or_else(|| {
             Error::new(
                 ErrorKind::Barrier(BarrierBreakCause::Refused),
                 format!("barrier `{name}`"),

@@ -40,9 +40,9 @@ impl StdinFeeder {
             unchanged => unchanged,
         };
 
-        if let InputState::Writing(sender) = &*state {
+        if let InputState::Writing(chunks_tx) = &*state {
             // Fails if standard input was closed.
-            let _ = sender.send(bytes.to_vec());
+            let _ = chunks_tx.send(bytes.to_vec());
         }
         Ok(())
     }
@@ -54,16 +54,16 @@ impl StdinFeeder {
 }
 
 fn spawn_writer(write_end: OwnedFd) -> io::Result<mpsc::Sender<Vec<u8>>> {
-    let (sender, chunks) = mpsc::channel::<Vec<u8>>();
+    let (chunks_tx, chunks_rx) = mpsc::channel::<Vec<u8>>();
     let mut pipe = File::from(write_end);
 
     threads::spawn("peer-input", move || {
-        for chunk in chunks {
+        for chunk in chunks_rx {
             if pipe.write_all(&chunk).is_err() {
                 // The user's code has closed standard input.
                 return;
             }
         }
     })?;
-    Ok(sender)
+    Ok(chunks_tx)
 }

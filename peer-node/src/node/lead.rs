@@ -96,35 +96,35 @@ impl Lead {
         loop {
             self.wakeups.wait();
             self.is_waking.swap(false, Ordering::AcqRel);
-            if let Some(leader) = self.try_take() {
+            if let Some(lead_guard) = self.try_take() {
                 self.remove_follower();
-                return leader;
+                return lead_guard;
             }
         }
     }
 
     /// Takes the lead if it is free.
     pub(super) fn try_take(&self) -> Option<LeadGuard<'_>> {
-        let leader = self.incoming.try_lock()?;
+        let lead_guard = self.incoming.try_lock()?;
         let was_watching_input = self.wakes_on_input.swap(false, Ordering::Relaxed);
         if was_watching_input {
             self.wakeups.ignore_input();
         }
-        Some(leader)
+        Some(lead_guard)
     }
 
     /// Releases the lead. A follower acquires it when bytes arrive, or when the connection closes.
-    pub(super) fn release(&self, leader: LeadGuard<'_>) {
+    pub(super) fn release(&self, lead_guard: LeadGuard<'_>) {
         // Unlock before enabling wake-ups. Otherwise a follower could wake, find the lead still
         // taken, and go back to sleep.
-        drop(leader);
+        drop(lead_guard);
         self.wakeups.wake_on_input();
         self.wakes_on_input.store(true, Ordering::Relaxed);
     }
 
     /// Frees the lead, and wakes a follower.
-    pub(super) fn pass_to_follower(&self, leader: LeadGuard<'_>) {
-        drop(leader);
+    pub(super) fn pass_to_follower(&self, lead_guard: LeadGuard<'_>) {
+        drop(lead_guard);
         let was_waking = self.is_waking.swap(true, Ordering::AcqRel);
         if !was_waking {
             self.wakeups.wake();

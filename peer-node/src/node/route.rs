@@ -125,11 +125,11 @@ pub fn send_to_root<M: Serialize>(home: u128, name: &str, message: &M) {
 fn encode_and_send<M: Serialize>(to: MessageTarget, reader_build: u128, message: &M) {
     // A message that leaves a node may pass through the origin, which must know its encoding, too.
     let is_local = matches!(to, MessageTarget::Address { home, .. } if home == own_home_id());
-    let relay_build = match runtime::get() {
+    let forwarder_build = match runtime::get() {
         Some(node) if !is_local && node.erlang.is_none() => node.spec.build,
         _ => reader_build,
     };
-    let encoding = Encoding::for_message(reader_build, relay_build);
+    let encoding = Encoding::for_message(reader_build, forwarder_build);
 
     let result =
         encode(to, encoding, message).and_then(|encoded| send(encoded, Backpressure::Wait));

@@ -128,11 +128,11 @@ fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
     loop {
         let frame = next_frame(node, &mut incoming);
         let Ok((message, payload)) = message::decode::<ToPeer<'_>>(&frame) else {
-            protocol_broken(node)
+            exit_on_invalid_message(node)
         };
         // The reply to a call carries the TCP acknowledgement.
-        let is_call = matches!(message, ToPeer::Call { .. } | ToPeer::Apply { .. });
-        if !is_call {
+        let gets_reply = matches!(message, ToPeer::Call { .. } | ToPeer::Apply { .. });
+        if !gets_reply {
             incoming.acknowledge();
         }
 
@@ -164,11 +164,11 @@ fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
 
         // Try to take the lead back. If that succeeds, the queued reply needs no flush here,
         // because `next_frame` flushes it before it waits for input.
-        let Some(leader) = lead.try_take() else {
+        let Some(lead_guard) = lead.try_take() else {
             node.out.flush();
             return;
         };
-        incoming = leader;
+        incoming = lead_guard;
     }
 }
 
@@ -176,7 +176,7 @@ fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
 fn give_up_lead(node: &NodeRuntime, lead: &Lead, incoming: LeadGuard<'_>) {
     // If the origin sends heartbeats, some thread must always be reading. Only a reading thread
     // notices when the heartbeats stop.
-    let must_read = matches!(
+    let has_heartbeats = matches!(
         node.spec.transport,
         ControlTransport::Tcp {
             heartbeat: true,
@@ -187,7 +187,7 @@ fn give_up_lead(node: &NodeRuntime, lead: &Lead, incoming: LeadGuard<'_>) {
     // Wake a follower at once if some thread must keep reading, or if there is buffered input or
     // queued output. That work must not wait until the called function returns. Otherwise only
     // release the lead, so that a follower wakes when more input arrives.
-    if must_read || !incoming.stream.is_empty() || !node.out.is_empty() {
+    if has_heartbeats || !incoming.stream.is_empty() || !node.out.is_empty() {
         lead.pass_to_follower(incoming);
     } else {
         lead.release(incoming);
@@ -200,7 +200,7 @@ fn next_frame(node: &'static NodeRuntime, incoming: &mut ControlReader) -> Vec<u
         match incoming.stream.next() {
             Ok(Some(StreamItem::Frame(frame))) => return buffers::copy(frame),
             Ok(None) => {}
-            Ok(Some(StreamItem::Console(_))) | Err(_) => protocol_broken(node),
+            Ok(Some(StreamItem::Console(_))) | Err(_) => exit_on_invalid_message(node),
         }
 
         node.out.flush_before_read();
@@ -285,7 +285,7 @@ fn handle_message(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8
 
 /// Ends the node: the origin sent bytes that are not a message, so nothing after them can be
 /// trusted.
-fn protocol_broken(node: &NodeRuntime) -> ! {
+fn exit_on_invalid_message(node: &NodeRuntime) -> ! {
     node.print_note(
         "the process that started this node sent an invalid message, so the node exits",
     );

@@ -25,7 +25,7 @@ use crate::term::Term;
 struct OpenTunnel {
     node: Arc<distribution::Node>,
     /// The sending end of the control connection.
-    output: OwnedFd,
+    node_write_end: OwnedFd,
     /// The operating system's id of the process that connected. The exit handler checks it, because
     /// a forked child must not close the connection.
     os_pid: u32,
@@ -58,12 +58,12 @@ pub(super) fn connect(
     };
 
     let node = Arc::new(threads::block_on(options.start()).map_err(io::Error::other)?);
-    let member = node.member();
+    let local_node = node.member();
     let process = node.process();
     threads::block_on(process.monitor(&origin)).map_err(io::Error::other)?;
 
-    let (read, to_node) = TermSocket::pair()?;
-    let (write, from_node) = TermSocket::pair()?;
+    let (node_read_end, to_node) = TermSocket::pair()?;
+    let (node_write_end, from_node) = TermSocket::pair()?;
     let own_pid = encoded::term(&Term::Pid(process.pid().clone()));
 
     // The two tasks ignore errors. A task that fails closes its socket, and the node then exits
@@ -71,18 +71,21 @@ pub(super) fn connect(
     io_thread::spawn(receive_from_origin(process, to_node));
     io_thread::spawn(async move {
         // The first message tells the origin which process is this end of the tunnel.
-        member.send_and_flush(&origin, own_pid).await;
-        let _ = tunnel::send(from_node, &member, &origin).await;
+        local_node.send_and_flush(&origin, own_pid).await;
+        let _ = tunnel::send(from_node, &local_node, &origin).await;
     });
 
     // This cannot fail, because a node connects only once.
     let _ = TUNNEL.set(OpenTunnel {
         node,
-        output: write.try_clone()?,
+        node_write_end: node_write_end.try_clone()?,
         os_pid: std::process::id(),
     });
     os::at_exit(close_at_exit);
-    Ok(ConnectionEnds { read, write })
+    Ok(ConnectionEnds {
+        read: node_read_end,
+        write: node_write_end,
+    })
 }
 
 /// Writes the bytes that `process` receives to the node's socket, until the origin ends the tunnel.
@@ -115,7 +118,7 @@ extern "C" fn close_at_exit() {
     }
 
     *IS_CLOSING.lock() = true;
-    let shutdown = rustix::net::shutdown(&tunnel.output, rustix::net::Shutdown::Write);
+    let shutdown = rustix::net::shutdown(&tunnel.node_write_end, rustix::net::Shutdown::Write);
     if shutdown.is_ok() {
         CLOSED.wait_while_for(IS_CLOSING.lock(), deadline.remaining(), |is_closing| {
             *is_closing

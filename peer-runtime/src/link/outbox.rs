@@ -40,14 +40,14 @@ struct OutboxState {
     /// The bytes waiting to be written. While the queue is not empty, only the I/O thread writes.
     queue: Vec<u8>,
     /// How many bytes of the queue are written already.
-    sent: usize,
+    bytes_written: usize,
     sink: OutboxSink,
     /// The number of frames that senders have written directly since data last arrived from the
     /// peer.
     direct_writes: usize,
     /// Whether further frames are refused. If set, the connection closes as soon as the queue is
     /// empty.
-    finishing: bool,
+    is_finishing: bool,
 }
 
 #[derive(Debug, Default)]
@@ -73,29 +73,29 @@ impl OutboxState {
         match &self.sink {
             OutboxSink::Closed => DriveStep::Stop,
             OutboxSink::Open(sink) if !self.queue.is_empty() => DriveStep::Write(Arc::clone(sink)),
-            OutboxSink::Open(_) if self.finishing => DriveStep::Close,
+            OutboxSink::Open(_) if self.is_finishing => DriveStep::Close,
             OutboxSink::Open(_) | OutboxSink::Pending => DriveStep::WaitForWork,
         }
     }
 
     /// Writes as much of the queue as the kernel accepts. Empties the queue if that is all of it.
     fn write_queue(&mut self, fd: &OwnedFd) {
-        self.sent += write(fd, &self.queue[self.sent..]);
+        self.bytes_written += write(fd, &self.queue[self.bytes_written..]);
 
-        if self.sent > COMPACTION_THRESHOLD && self.sent > self.queue.len() / 2 {
+        if self.bytes_written > COMPACTION_THRESHOLD && self.bytes_written > self.queue.len() / 2 {
             // Remove the written bytes now, because the queue may never become empty. Each removal
             // copies the remaining bytes to the front. Waiting until half of the queue is written
             // keeps the total cost of these copies linear in the number of bytes sent.
-            self.queue.drain(..self.sent);
-            self.sent = 0;
+            self.queue.drain(..self.bytes_written);
+            self.bytes_written = 0;
         }
 
-        if self.sent == self.queue.len() {
+        if self.bytes_written == self.queue.len() {
             // Allow direct writes again now that the queue is empty. Otherwise only data from the
             // peer would reset this counter. Casts get no replies, so a sender that only casts
             // could never write directly again.
             self.direct_writes = 0;
-            self.sent = 0;
+            self.bytes_written = 0;
             buffers::clear(&mut self.queue);
         }
     }
@@ -126,14 +126,14 @@ impl Outbox {
 
         state.sink = OutboxSink::Closed;
         state.queue = Vec::new();
-        state.sent = 0;
+        state.bytes_written = 0;
         drop(state);
         self.work_available.notify_one();
     }
 
     /// Closes the connection when the queue is sent, and refuses further frames.
     pub(crate) fn finish(&self) {
-        self.state.lock().finishing = true;
+        self.state.lock().is_finishing = true;
         self.work_available.notify_one();
     }
 
@@ -151,15 +151,15 @@ impl Outbox {
         };
 
         let translated = encoder.encode(frame);
-        let is_sent = self.send_bytes(&translated);
+        let is_accepted = self.send_bytes(&translated);
         buffers::recycle(translated);
-        is_sent
+        is_accepted
     }
 
     /// Writes or queues `frame`. Returns false if the connection is closed or about to close.
     fn send_bytes(&self, frame: &[u8]) -> bool {
         let mut state = self.state.lock();
-        if state.finishing || matches!(state.sink, OutboxSink::Closed) {
+        if state.is_finishing || matches!(state.sink, OutboxSink::Closed) {
             return false;
         }
 

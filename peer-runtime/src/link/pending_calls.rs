@@ -108,7 +108,7 @@ pub(crate) struct PendingCalls {
 struct CallTable {
     pending: BTreeMap<u64, PendingCall>,
     /// Why the node is down, once it is.
-    closed: Option<Reason>,
+    down_reason: Option<Reason>,
     /// The time at which `expire` wakes next. The call with this deadline may have ended already.
     next_deadline: Option<Instant>,
     /// The start time of the last call that was recorded in the history.
@@ -118,11 +118,11 @@ struct CallTable {
 impl CallTable {
     /// Takes the callers whose deadline has passed, and finds the next deadline. Their calls stay
     /// pending, because the node still runs them.
-    fn take_late_callers(&mut self, now: Instant) -> Vec<WaitingCaller> {
-        let mut late_callers = Vec::new();
+    fn take_timed_out_callers(&mut self, now: Instant) -> Vec<WaitingCaller> {
+        let mut timed_out_callers = Vec::new();
         for call in self.pending.values_mut() {
             if call.deadline().is_some_and(|deadline| deadline <= now) {
-                late_callers.extend(call.caller.take());
+                timed_out_callers.extend(call.caller.take());
             }
         }
 
@@ -131,7 +131,7 @@ impl CallTable {
             .values()
             .filter_map(PendingCall::deadline)
             .min();
-        late_callers
+        timed_out_callers
     }
 }
 
@@ -145,7 +145,7 @@ pub(crate) struct PendingCall {
 
 struct WaitingCaller {
     deadline: Deadline,
-    sender: oneshot::Sender<ReceivedAnswer>,
+    answer_tx: oneshot::Sender<ReceivedAnswer>,
 }
 
 impl PendingCall {
@@ -179,7 +179,7 @@ impl PendingCall {
     pub(crate) fn send_answer(&mut self, answer: CallAnswer) -> Option<ReceivedAnswer> {
         let received = ReceivedAnswer::now(answer);
         let undelivered = match self.caller.take() {
-            Some(caller) => caller.sender.send(received).err(),
+            Some(caller) => caller.answer_tx.send(received).err(),
             None => Some(received),
         };
 
@@ -235,19 +235,22 @@ impl PendingCalls {
         made_by: CallerKind,
         deadline: Deadline,
     ) -> oneshot::Receiver<ReceivedAnswer> {
-        let (sender, receiver) = oneshot::channel();
+        let (answer_tx, answer_rx) = oneshot::channel();
         let mut table = self.table.lock();
-        if let Some(reason) = &table.closed {
-            // The send cannot fail, because `receiver` is still alive.
-            let _ = sender.send(ReceivedAnswer::now(CallAnswer::Down(reason.clone())));
-            return receiver;
+        if let Some(reason) = &table.down_reason {
+            // The send cannot fail, because `answer_rx` is still alive.
+            let _ = answer_tx.send(ReceivedAnswer::now(CallAnswer::Down(reason.clone())));
+            return answer_rx;
         }
 
         let call = PendingCall {
             name,
             started_at: Instant::now(),
             made_by,
-            caller: Some(WaitingCaller { deadline, sender }),
+            caller: Some(WaitingCaller {
+                deadline,
+                answer_tx,
+            }),
         };
         table.pending.insert(seq, call);
 
@@ -258,7 +261,7 @@ impl PendingCalls {
             drop(table);
             self.earlier_deadline.notify_one();
         }
-        receiver
+        answer_rx
     }
 
     /// Whether the call `seq` is an internal query of the origin, as opposed to a call by the user.
@@ -306,8 +309,8 @@ impl PendingCalls {
     /// the start time of each pending call.
     pub(crate) fn close(&self, reason: &Reason) -> Vec<(Arc<str>, Instant)> {
         let mut table = self.table.lock();
-        if table.closed.is_none() {
-            table.closed = Some(reason.clone());
+        if table.down_reason.is_none() {
+            table.down_reason = Some(reason.clone());
         }
         let pending = std::mem::take(&mut table.pending);
         drop(table);
@@ -353,13 +356,13 @@ impl PendingCalls {
                     call.postpone(deadline);
                 }
             }
-            let late_callers = table.take_late_callers(now);
+            let timed_out_callers = table.take_timed_out_callers(now);
             drop(table);
 
-            for caller in late_callers {
+            for caller in timed_out_callers {
                 // The send fails if the `Call` future was dropped.
                 let _ = caller
-                    .sender
+                    .answer_tx
                     .send(ReceivedAnswer::now(CallAnswer::TimedOut));
             }
         }

@@ -8,13 +8,13 @@
 #[derive(Debug, Default)]
 pub(crate) struct LinkProbe {
     has_lost_console: bool,
-    has_ended: bool,
+    has_connection_ended: bool,
     /// Pings have no numbers, but the node answers them in order. So both counts include
     /// heartbeats.
-    pings: u64,
-    replies: u64,
-    /// The value of `pings` after the last probe.
-    awaited_replies: u64,
+    pings_sent: u64,
+    pongs_received: u64,
+    /// The value of `pings_sent` after the last probe.
+    pongs_needed: u64,
 }
 
 impl LinkProbe {
@@ -25,32 +25,32 @@ impl LinkProbe {
     /// Records that no reply can come any more, because the connection has ended or the node has
     /// said goodbye.
     pub(crate) fn on_connection_ended(&mut self) {
-        self.has_ended = true;
+        self.has_connection_ended = true;
     }
 
-    /// Calls `send` if a probe is useful. `send` returns whether it has sent a ping.
-    pub(crate) fn probe(&mut self, send: impl FnOnce() -> bool) {
-        if !self.has_lost_console || self.has_ended {
+    /// Calls `send_ping` if a probe is useful. `send_ping` returns whether it has sent a ping.
+    pub(crate) fn probe(&mut self, send_ping: impl FnOnce() -> bool) {
+        if !self.has_lost_console || self.has_connection_ended {
             return;
         }
 
-        let has_sent_ping = send();
+        let has_sent_ping = send_ping();
         if has_sent_ping {
             self.on_ping_sent();
-            self.awaited_replies = self.pings;
+            self.pongs_needed = self.pings_sent;
         }
     }
 
     pub(crate) fn on_ping_sent(&mut self) {
-        self.pings += 1;
+        self.pings_sent += 1;
     }
 
     pub(crate) fn on_pong(&mut self) {
-        self.replies += 1;
+        self.pongs_received += 1;
     }
 
     pub(crate) fn is_awaiting_reply(&self) -> bool {
-        !self.has_ended && self.replies < self.awaited_replies
+        !self.has_connection_ended && self.pongs_received < self.pongs_needed
     }
 }
 

@@ -65,20 +65,22 @@ impl ValueFormatter<'_> {
             return None;
         }
 
-        let item = |this: &mut Self| this.append_value(level + 1);
-        let entry = |this: &mut Self| this.append_entry(level + 1);
-        let field = |this: &mut Self| this.append_field(level + 1);
+        let append_item = |this: &mut Self| this.append_value(level + 1);
+        let append_entry = |this: &mut Self| this.append_entry(level + 1);
+        let append_field = |this: &mut Self| this.append_field(level + 1);
 
         let scalar = match self.input.read_token().ok()? {
-            ValueToken::Some => return self.append_list("Some(", 1, item, ")"),
-            ValueToken::Seq(count) => return self.append_list("[", count, item, "]"),
-            ValueToken::Map(count) => return self.append_list("{", count, entry, "}"),
-            ValueToken::Struct { count, .. } => return self.append_list("{ ", count, field, " }"),
+            ValueToken::Some => return self.append_list("Some(", 1, append_item, ")"),
+            ValueToken::Seq(count) => return self.append_list("[", count, append_item, "]"),
+            ValueToken::Map(count) => return self.append_list("{", count, append_entry, "}"),
+            ValueToken::Struct { count, .. } => {
+                return self.append_list("{ ", count, append_field, " }");
+            }
             ValueToken::Variant {
                 name,
                 has_value: true,
                 ..
-            } => return self.append_list(&format!("{name}("), 1, item, ")"),
+            } => return self.append_list(&format!("{name}("), 1, append_item, ")"),
             ValueToken::Variant { name, .. } => name.to_owned(),
             ValueToken::Unit => "()".to_owned(),
             ValueToken::None => "None".to_owned(),

@@ -77,9 +77,9 @@ pub(super) struct ValueReader<'de> {
     /// type of option. See [`retry`](Self::retry).
     flat_options: Vec<&'static str>,
     /// The first option in this attempt that got `Some(None)`, but did not read an inner option.
-    refusing_option: Option<&'static str>,
+    new_flat_option: Option<&'static str>,
     /// Whether a `None` has gone to a type that did not ask for an option.
-    has_stray_none: bool,
+    gave_none_to_non_option: bool,
 }
 
 impl<'de> ValueReader<'de> {
@@ -92,8 +92,8 @@ impl<'de> ValueReader<'de> {
             is_json_key: false,
             ambiguities: Ambiguities::NONE,
             flat_options: Vec::new(),
-            refusing_option: None,
-            has_stray_none: false,
+            new_flat_option: None,
+            gave_none_to_non_option: false,
         }
     }
 
@@ -113,9 +113,9 @@ impl<'de> ValueReader<'de> {
     /// but reads an `Option<T>` and wraps that in `Some`. The next attempt gives `None` to that
     /// type of option, and to no other.
     pub(super) fn retry(&self, bytes: &'de [u8]) -> Option<Self> {
-        let refusing = self.refusing_option?;
+        let new_flat_option = self.new_flat_option?;
         let mut flat_options = self.flat_options.clone();
-        flat_options.push(refusing);
+        flat_options.push(new_flat_option);
         Some(Self {
             flat_options,
             ..Self::new(bytes, self.presentation)
@@ -123,7 +123,7 @@ impl<'de> ValueReader<'de> {
     }
 
     /// Whether the presentation is one of those that imitate serde_json.
-    fn is_json(&self) -> bool {
+    fn imitates_json(&self) -> bool {
         !matches!(
             self.presentation,
             Presentation::Exact | Presentation::ByPosition
@@ -178,13 +178,13 @@ impl<'de> ValueReader<'de> {
 
     /// Passes the value that begins with `token` to the visitor.
     fn visit<V: Visitor<'de>>(&mut self, token: ValueToken<'de>, visitor: V) -> Result<V::Value> {
-        self.has_stray_none = matches!(token, ValueToken::None);
+        self.gave_none_to_non_option = matches!(token, ValueToken::None);
 
         let (layout, count) = match token {
             ValueToken::Some => return self.nested(|reader| visitor.visit_some(reader)),
             ValueToken::Seq(count) => (CompoundLayout::Items, count),
             ValueToken::ByteList(bytes) => (CompoundLayout::Bytes(bytes), bytes.len()),
-            ValueToken::Bytes(bytes) if self.is_json() => {
+            ValueToken::Bytes(bytes) if self.imitates_json() => {
                 (CompoundLayout::Bytes(bytes), bytes.len())
             }
             ValueToken::Map(count) => (CompoundLayout::Entries, count),
@@ -194,7 +194,7 @@ impl<'de> ValueReader<'de> {
                 has_value: true,
                 ..
             } => (CompoundLayout::Variant(name), 1),
-            _ if self.is_json() => return scalars::visit_as_json(token, visitor),
+            _ if self.imitates_json() => return scalars::visit_as_json(token, visitor),
             _ => return scalars::visit(token, visitor),
         };
         CompoundReader::new(self, layout, count).visit(visitor)
@@ -315,7 +315,9 @@ impl<'de> Deserializer<'de> for &mut ValueReader<'de> {
     fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         match self.next()? {
             ValueToken::Bytes(bytes) => visitor.visit_borrowed_bytes(bytes),
-            ValueToken::ByteList(bytes) if !self.is_json() => visitor.visit_borrowed_bytes(bytes),
+            ValueToken::ByteList(bytes) if !self.imitates_json() => {
+                visitor.visit_borrowed_bytes(bytes)
+            }
             ValueToken::Str(text) => visitor.visit_borrowed_bytes(text.as_bytes()),
             token => self.visit(token, visitor),
         }
@@ -347,14 +349,14 @@ impl<'de> Deserializer<'de> for &mut ValueReader<'de> {
             return visitor.visit_none();
         }
 
-        self.has_stray_none = false;
+        self.gave_none_to_non_option = false;
         let result = self.nested(|reader| visitor.visit_some(reader));
 
         // Ask for another attempt if the content of this option is not an option itself. Unless the
         // presentation imitates JSON, do so only if the content has refused the `None`.
-        let lacks_inner_option = is_some_none && self.has_stray_none;
-        if lacks_inner_option && (self.is_json() || result.is_err()) {
-            self.refusing_option.get_or_insert(type_name::<V>());
+        let lacks_inner_option = is_some_none && self.gave_none_to_non_option;
+        if lacks_inner_option && (self.imitates_json() || result.is_err()) {
+            self.new_flat_option.get_or_insert(type_name::<V>());
         }
         result
     }

@@ -46,7 +46,7 @@ pub struct PanicRecord {
     pub message: String,
     pub location: String,
     pub frames: PanicFrames,
-    is_caught: bool,
+    is_marked_caught: bool,
 }
 
 impl PanicRecord {
@@ -70,7 +70,7 @@ pub fn any_recorded() -> bool {
 /// other threads.
 pub(super) fn mark_caught(message: &str) -> Option<PanicRecord> {
     let this_thread = thread::current().id();
-    let is_candidate = |record: &PanicRecord| record.message == message && !record.is_caught;
+    let is_candidate = |record: &PanicRecord| record.message == message && !record.is_marked_caught;
 
     let mut records = RECORDS.lock();
     let on_this_thread = records
@@ -79,7 +79,7 @@ pub(super) fn mark_caught(message: &str) -> Option<PanicRecord> {
     let index = on_this_thread.or_else(|| records.iter().rposition(is_candidate))?;
 
     let record = &mut records[index];
-    record.is_caught = true;
+    record.is_marked_caught = true;
     Some(record.clone())
 }
 
@@ -210,7 +210,7 @@ impl RecordingHook {
             message,
             location,
             frames,
-            is_caught: false,
+            is_marked_caught: false,
         };
 
         if prints_backtrace {
@@ -266,13 +266,13 @@ fn store_record(record: PanicRecord) {
 
 /// Prints the earlier uncaught panics of a thread that is about to abort the process. No failure
 /// report will show them.
-fn print_panics_before(last: &PanicRecord) {
+fn print_panics_before(aborting_panic: &PanicRecord) {
     // Unlock `RECORDS` before printing. Another thread may hold the standard error lock while it
     // waits for `RECORDS`.
     let text: String = RECORDS
         .lock()
         .iter()
-        .filter(|record| record.thread == last.thread && !record.is_caught)
+        .filter(|record| record.thread == aborting_panic.thread && !record.is_marked_caught)
         .map(|record| format!("panicked at {}:\n{}\n", record.location, record.message))
         .collect();
     write_stderr(&secrets::mask(&text));

@@ -103,8 +103,8 @@ pub(super) fn run_built_in(
 }
 
 fn emulate(node: &'static NodeRuntime, module: &str, name: &str, args: &[Term]) -> EmulationResult {
-    if let Some(cluster) = cluster(node) {
-        let pending_answer = cluster.member().run_node_function(module, name, args);
+    if let Some(cluster_node) = cluster_node(node) {
+        let pending_answer = cluster_node.member().run_node_function(module, name, args);
         if let Some(pending_answer) = pending_answer {
             return Ok(decode_answer(&threads::block_on(pending_answer)));
         }
@@ -245,7 +245,7 @@ fn net_kernel_start(node: &'static NodeRuntime, options: &[Term]) -> EmulationRe
     }
 }
 
-fn cluster(node: &NodeRuntime) -> Option<&Arc<distribution::Node>> {
+fn cluster_node(node: &NodeRuntime) -> Option<&Arc<distribution::Node>> {
     node.erlang.as_ref()?.cluster.get()
 }
 

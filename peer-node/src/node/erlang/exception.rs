@@ -64,12 +64,12 @@ fn encode_exception(class: Class, reason: Term, frame: Term) -> EncodedException
 
 /// Builds an Erlang stack frame: the module, the function, its arity or arguments, and the source
 /// location.
-fn stack_frame(function: &FunctionRef<'_>, arguments: Term, location: Vec<Term>) -> Term {
+fn stack_frame(function: &FunctionRef<'_>, arity_or_arguments: Term, location: Vec<Term>) -> Term {
     let [module, name] = function.module_and_name();
     Term::Tuple(vec![
         atom(module.to_owned()),
         atom(name.to_owned()),
-        arguments,
+        arity_or_arguments,
         Term::List(location),
     ])
 }
@@ -93,7 +93,7 @@ fn location_terms(location: &str) -> Vec<Term> {
 /// The number of arguments in an encoded argument list.
 pub(super) fn arity(arguments: &[u8]) -> usize {
     match Reader::new(arguments).next() {
-        Ok(Token::List(items)) => items,
+        Ok(Token::List(length)) => length,
         // Erlang encodes a list of small integers as a string, with one byte for each.
         Ok(Token::Text(bytes)) => bytes.len(),
         _ => 0,

@@ -54,18 +54,18 @@ pub(in crate::node) fn spawn_control_relay(
 
 async fn relay(node: &distribution::Node, origin: &Pid, socket: UnixStream) -> Result<(), Error> {
     let mut socket = TermSocket::new(socket).map_err(socket_error)?;
-    let member = node.member();
-    let mut process = node.process();
-    process.monitor(origin).await?;
-    let group_leader = ask_for_group_leader(&mut process, origin).await?;
+    let local_node = node.member();
+    let mut relay_process = node.process();
+    relay_process.monitor(origin).await?;
+    let group_leader = ask_for_group_leader(&mut relay_process, origin).await?;
 
     loop {
         tokio::select! {
             from_node = socket.next() => match from_node {
-                Some(term) => forward(&member, &process, origin, &group_leader, &term).await,
+                Some(term) => forward(&local_node, &relay_process, origin, &group_leader, &term).await,
                 None => return Ok(()),
             },
-            event = process.next(Deadline::at(None), |_| true) => match event {
+            event = relay_process.next(Deadline::at(None), |_| true) => match event {
                 Some(InboxEvent::Message(message)) => {
                     if let Some(reply) = convert_io_reply(&message) {
                         socket.send(&reply).await.map_err(socket_error)?;
@@ -100,8 +100,8 @@ async fn ask_for_group_leader(process: &mut Process, origin: &Pid) -> Result<Pid
 /// Forwards a term from the node: a `started` notice, an I/O request, or a message. As in Erlang,
 /// the term is lost if the destination node cannot be reached.
 async fn forward(
-    member: &LocalNodeHandle,
-    process: &Process,
+    local_node: &LocalNodeHandle,
+    relay_process: &Process,
     origin: &Pid,
     group_leader: &Pid,
     term: &[u8],
@@ -114,18 +114,18 @@ async fn forward(
     };
 
     match (tag.as_str(), fields) {
-        ("started", _) => member.send(origin, term.to_vec()).await,
+        ("started", _) => local_node.send(origin, term.to_vec()).await,
         ("io_request", [from, _reply_as, _request]) => {
             // The group leader replies to `from`, so that must be the relay.
-            *from = Term::Pid(process.pid().clone());
+            *from = Term::Pid(relay_process.pid().clone());
             let request = encoded::term(&Term::Tuple(parts));
-            member.send(group_leader, request).await;
+            local_node.send(group_leader, request).await;
         }
         ("message", [to, content]) => {
             let content = encoded::term(content);
             match to {
-                Term::Pid(to) => member.send(to, content).await,
-                Term::Atom(to) => member.send_to_name(&origin.node, to, content).await,
+                Term::Pid(to) => local_node.send(to, content).await,
+                Term::Atom(to) => local_node.send_to_name(&origin.node, to, content).await,
                 _ => {}
             }
         }

@@ -34,11 +34,11 @@ pub(in crate::node) enum NameKind {
 pub(in crate::node) enum ClusterJoinError {
     #[error("`{flag} {value}` has an invalid value")]
     InvalidValue { flag: String, value: String },
-    #[error("a Rust node does not support `{flag} {other}`, only `{only}`")]
+    #[error("a Rust node does not support `{flag} {given}`, only `{supported}`")]
     Unsupported {
         flag: &'static str,
-        other: String,
-        only: &'static str,
+        given: String,
+        supported: &'static str,
     },
     #[error("cannot register the name `{0}`, because `-no_epmd` is set")]
     NoEpmd(String),
@@ -189,16 +189,18 @@ impl ErlSettings {
         Ok(options)
     }
 
-    /// Fails if the flag or kernel parameter `flag` is set to another value than `only`.
+    /// Fails if the flag or kernel parameter `flag` is set to another value than `supported`.
     fn require_default(
         &self,
         flag: &'static str,
-        only: &'static str,
+        supported: &'static str,
     ) -> Result<(), ClusterJoinError> {
         match self.value::<String>(flag)? {
-            Some(other) if other != only => {
-                Err(ClusterJoinError::Unsupported { flag, other, only })
-            }
+            Some(given) if given != supported => Err(ClusterJoinError::Unsupported {
+                flag,
+                given,
+                supported,
+            }),
             _ => Ok(()),
         }
     }

@@ -21,7 +21,7 @@ const CHUNK_BYTES: usize = 64 << 10;
 
 /// Forwards the bytes from `socket` to the process `to`. When the socket reaches end of file,
 /// closes this direction of the tunnel.
-pub async fn send(socket: StdUnixStream, member: &LocalNodeHandle, to: &Pid) -> io::Result<()> {
+pub async fn send(socket: StdUnixStream, local_node: &LocalNodeHandle, to: &Pid) -> io::Result<()> {
     let socket = AsyncFdReader::new(socket.into())?;
     let mut buffer = vec![0; CHUNK_BYTES];
 
@@ -30,19 +30,19 @@ pub async fn send(socket: StdUnixStream, member: &LocalNodeHandle, to: &Pid) -> 
         if bytes_read == 0 {
             break;
         }
-        send_binary(&buffer[..bytes_read], member, to).await;
+        send_binary(&buffer[..bytes_read], local_node, to).await;
         // Yield, so that a node that sends without pause cannot monopolise the I/O thread.
         tokio::task::yield_now().await;
     }
 
-    send_binary(&[], member, to).await;
+    send_binary(&[], local_node, to).await;
     Ok(())
 }
 
-async fn send_binary(bytes: &[u8], member: &LocalNodeHandle, to: &Pid) {
+async fn send_binary(bytes: &[u8], local_node: &LocalNodeHandle, to: &Pid) {
     let mut message = Vec::new();
     writer::binary(&mut message, bytes);
-    member.send_and_flush(to, message).await;
+    local_node.send_and_flush(to, message).await;
 }
 
 /// Writes the binaries that `process` receives to `socket`, until the other side closes this

@@ -108,11 +108,11 @@ pub struct ControlWriter {
 struct ControlSendQueue {
     queue: Vec<u8>,
     /// Whether a thread is writing to the connection.
-    sending: bool,
-    /// The number of threads that are waiting for `sending` to become false.
-    waiting: usize,
+    is_sending: bool,
+    /// The number of threads that are waiting for `is_sending` to become false.
+    waiting_threads: usize,
     /// Whether the final message has been queued. Later messages are dropped.
-    finished: bool,
+    is_finished: bool,
 }
 
 impl ControlSendQueue {
@@ -145,7 +145,7 @@ impl ControlWriter {
     /// Queues the bytes that `write` appends, for the next [`flush`](Self::flush) to send.
     pub(crate) fn enqueue(&self, write: impl FnOnce(&mut Vec<u8>)) -> QueueLevel {
         let mut state = self.state.lock();
-        if !state.finished {
+        if !state.is_finished {
             write(&mut state.queue);
         }
         state.level()
@@ -165,16 +165,16 @@ impl ControlWriter {
     /// reads.
     pub fn flush(&self) {
         let mut state = self.state.lock();
-        while state.sending && state.queue.len() > MAX_BATCH_BYTES {
+        while state.is_sending && state.queue.len() > MAX_BATCH_BYTES {
             state = self.wait_idle(state);
         }
-        self.send_all(state);
+        self.send_if_idle(state);
     }
 
     /// Sends the queue, unless another thread is sending. Unlike [`flush`](Self::flush), it never
     /// waits for another thread.
     pub(crate) fn flush_if_idle(&self) {
-        self.send_all(self.state.lock());
+        self.send_if_idle(self.state.lock());
     }
 
     /// Like [`flush_if_idle`](Self::flush_if_idle), but safe to call on the thread that must read
@@ -194,7 +194,7 @@ impl ControlWriter {
     /// both sides.
     fn flush_without_blocking(&'static self, encoder: &dyn DialectEncoder) {
         let mut state = self.state.lock();
-        if state.sending || state.finished || state.queue.is_empty() {
+        if state.is_sending || state.is_finished || state.queue.is_empty() {
             return;
         }
 
@@ -209,11 +209,11 @@ impl ControlWriter {
             return;
         }
 
-        state.sending = true;
+        state.is_sending = true;
         let spawned = threads::spawn("peer-send", move || {
             self.write_bytes(&bytes[sent..]);
             buffers::recycle(bytes);
-            self.state.lock().sending = false;
+            self.state.lock().is_sending = false;
             self.idle.notify_all();
             self.flush_if_idle();
         });
@@ -222,13 +222,13 @@ impl ControlWriter {
         }
     }
 
-    /// Sends the queue followed by `last`, and drops all later messages. Waits only until
+    /// Sends the queue followed by `last_frame`, and drops all later messages. Waits only until
     /// `deadline`, because the origin may have stopped reading.
-    pub fn finish(&'static self, last: &[u8], deadline: Deadline) {
+    pub fn finish(&'static self, last_frame: &[u8], deadline: Deadline) {
         let mut state = self.state.lock();
-        if !state.finished {
-            state.queue.extend_from_slice(last);
-            state.finished = true;
+        if !state.is_finished {
+            state.queue.extend_from_slice(last_frame);
+            state.is_finished = true;
         }
         drop(state);
 
@@ -238,7 +238,7 @@ impl ControlWriter {
         if spawned.is_err() {
             self.drain();
         }
-        let is_busy = |state: &mut ControlSendQueue| state.sending || !state.queue.is_empty();
+        let is_busy = |state: &mut ControlSendQueue| state.is_sending || !state.queue.is_empty();
         self.idle
             .wait_while_for(self.state.lock(), deadline.remaining(), is_busy);
 
@@ -263,35 +263,35 @@ impl ControlWriter {
     fn drain(&self) {
         loop {
             let mut state = self.state.lock();
-            while state.sending {
+            while state.is_sending {
                 state = self.wait_idle(state);
             }
             if state.queue.is_empty() {
                 return;
             }
-            self.send_all(state);
+            self.send_if_idle(state);
         }
     }
 
-    /// Sleeps until the sending thread stops. The caller must check `sending` again afterwards.
+    /// Sleeps until the sending thread stops. The caller must check `is_sending` again afterwards.
     fn wait_idle<'a>(
         &self,
         mut state: MutexGuard<'a, ControlSendQueue>,
     ) -> MutexGuard<'a, ControlSendQueue> {
-        state.waiting += 1;
+        state.waiting_threads += 1;
         state = self.idle.wait(state);
-        state.waiting -= 1;
+        state.waiting_threads -= 1;
         state
     }
 
     /// Sends until the queue is empty, or until a waiting thread can take over. Does nothing if
     /// another thread is already sending.
-    fn send_all<'a>(&'a self, mut state: MutexGuard<'a, ControlSendQueue>) {
-        if state.sending || state.queue.is_empty() {
+    fn send_if_idle<'a>(&'a self, mut state: MutexGuard<'a, ControlSendQueue>) {
+        if state.is_sending || state.queue.is_empty() {
             return;
         }
 
-        state.sending = true;
+        state.is_sending = true;
         let mut batch = Vec::new();
         while !state.queue.is_empty() {
             // Write without the lock, so that other threads can queue frames meanwhile.
@@ -305,15 +305,15 @@ impl ControlWriter {
                 // Put the emptied buffer back, so that the next sender does not have to allocate.
                 std::mem::swap(&mut batch, &mut state.queue);
             }
-            if state.waiting > 0 {
+            if state.waiting_threads > 0 {
                 break;
             }
         }
-        state.sending = false;
+        state.is_sending = false;
 
         // Notify only if a thread waits, because each notification is a system call. `finish` also
-        // waits, but is not counted in `waiting`.
-        let is_awaited = state.waiting > 0 || state.finished;
+        // waits, but is not counted in `waiting_threads`.
+        let is_awaited = state.waiting_threads > 0 || state.is_finished;
         drop(state);
         if is_awaited {
             self.idle.notify_all();

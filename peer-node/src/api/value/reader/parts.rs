@@ -69,13 +69,13 @@ impl<'a, 'de> CompoundReader<'a, 'de> {
         self.reader.depth -= 1;
 
         if self.position < self.count && result.is_ok() {
-            self.refuse_rest()?;
+            self.check_no_part_is_unread()?;
         }
         result
     }
 
     /// Fails unless the parts that the visitor has left are all skipped fields.
-    fn refuse_rest(&mut self) -> Result<()> {
+    fn check_no_part_is_unread(&mut self) -> Result<()> {
         let parts_read = self.position;
         let has_next = self.advance()?;
         if has_next {
@@ -184,7 +184,7 @@ impl<'de> MapAccess<'de> for CompoundReader<'_, 'de> {
             return Ok(None);
         }
 
-        self.reader.is_json_key = self.reader.is_json();
+        self.reader.is_json_key = self.reader.imitates_json();
         let key = seed.deserialize(&mut *self.reader);
         self.reader.is_json_key = false;
         key.map(Some)

@@ -103,9 +103,9 @@ pub struct OtpDecoder {
     /// How many more bytes of the stream must be skipped, because they belong to an oversized term
     /// that was replaced.
     bytes_to_skip: usize,
-    /// The received nibbles that may belong to terms. Those before `start` are already consumed.
+    /// The received nibbles that may belong to terms. Those before `consumed_nibbles` are already consumed.
     nibbles: Vec<u8>,
-    start: usize,
+    consumed_nibbles: usize,
     /// Whether `nibbles` may still contain a complete term.
     may_have_term: bool,
     /// The buffer for the most recently decoded item.
@@ -162,7 +162,7 @@ impl DialectDecoder for OtpDecoder {
     }
 
     fn is_empty(&self) -> bool {
-        self.start == self.nibbles.len()
+        self.consumed_nibbles == self.nibbles.len()
     }
 
     fn next<'a>(
@@ -176,10 +176,10 @@ impl DialectDecoder for OtpDecoder {
                 let skipped = self.bytes_to_skip.min(bytes.len());
                 self.bytes_to_skip -= skipped;
 
-                let (consumed, item) = self.next_by_length(&bytes[skipped..], limit)?;
+                let (consumed, item) = self.next_length_prefixed(&bytes[skipped..], limit)?;
                 Ok((skipped + consumed, item))
             }
-            OtpFraming::Characters => Ok(self.next_by_characters(bytes, limit)),
+            OtpFraming::Characters => Ok(self.next_within_text(bytes, limit)),
         }
     }
 }
@@ -195,7 +195,7 @@ impl OtpDecoder {
             substitute: None,
             bytes_to_skip: 0,
             nibbles: Vec::new(),
-            start: 0,
+            consumed_nibbles: 0,
             may_have_term: false,
             item: Vec::new(),
         }
@@ -212,7 +212,7 @@ impl OtpDecoder {
 
     /// Decodes a length-prefixed term. Returns the number of bytes consumed, and the message if the
     /// term is complete.
-    fn next_by_length<'a>(
+    fn next_length_prefixed<'a>(
         &'a mut self,
         bytes: &'a [u8],
         limit: usize,
@@ -245,7 +245,7 @@ impl OtpDecoder {
 
     /// Decodes text and nibble bytes. Returns the number of bytes consumed, and the first complete
     /// item.
-    fn next_by_characters<'a>(
+    fn next_within_text<'a>(
         &'a mut self,
         bytes: &'a [u8],
         limit: usize,
@@ -310,7 +310,7 @@ impl OtpDecoder {
     }
 
     fn buffered_nibbles(&self) -> &[u8] {
-        &self.nibbles[self.start..]
+        &self.nibbles[self.consumed_nibbles..]
     }
 
     fn item_for(&self, extracted: ExtractedItem) -> StreamItem<'_> {
@@ -418,7 +418,7 @@ impl OtpDecoder {
     fn consume_term(&mut self, term: VerifiedTerm<'_>, length: usize) {
         let total_nibbles = framed_nibble_count(length);
         let arrived_nibbles = total_nibbles.min(self.buffered_nibbles().len());
-        self.start += arrived_nibbles;
+        self.consumed_nibbles += arrived_nibbles;
         self.clear_if_consumed();
 
         match term {
@@ -434,18 +434,18 @@ impl OtpDecoder {
     /// Converts the first `count` buffered nibbles back into the text bytes that they came from,
     /// and appends those to `self.item`.
     fn restore_nibbles_as_text(&mut self, count: usize) {
-        let end = self.start + count;
-        let nibbles = &self.nibbles[self.start..end];
+        let end = self.consumed_nibbles + count;
+        let nibbles = &self.nibbles[self.consumed_nibbles..end];
         self.item.extend(nibbles.iter().copied().map(encode_nibble));
 
-        self.start = end;
+        self.consumed_nibbles = end;
         self.clear_if_consumed();
     }
 
     fn clear_if_consumed(&mut self) {
-        if self.start == self.nibbles.len() {
+        if self.consumed_nibbles == self.nibbles.len() {
             buffers::clear(&mut self.nibbles);
-            self.start = 0;
+            self.consumed_nibbles = 0;
         }
     }
 
