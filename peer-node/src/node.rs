@@ -50,11 +50,12 @@ pub fn has_not_entered() -> bool {
     boot::PREPARED_NODE.lock().is_some()
 }
 
-/// Sends a postcard value of this library to a Rust origin. It uses a mailbox, so an older origin
-/// just ignores it.
+/// Sends one of this library's own values, encoded with postcard, to a mailbox of a Rust origin. An
+/// origin of an older release ignores an unknown mailbox, but could not decode a new kind of
+/// protocol message.
 pub fn send_internal_to_origin(mailbox: &str, payload: Vec<u8>) {
     let Some(node) = runtime::get() else { return };
-    if node.erlang.is_some() {
+    if node.has_erlang_origin() {
         return;
     }
 
@@ -116,6 +117,7 @@ pub fn enter() -> Node {
 /// }
 /// ```
 pub fn enter_booting() -> Node {
+    // The hook before `main` has stored a value only if an origin started this process.
     let prepared = boot::PREPARED_NODE.lock().take();
     if let Some(prepared) = prepared {
         halt::record_has_main();
@@ -280,9 +282,11 @@ impl Origin {
         let Some(node) = runtime::get() else { return };
 
         let Recipient(Destination { target, build }) = to.into();
-        let encoding = if node.erlang.is_some() {
+        let encoding = if node.has_erlang_origin() {
             Encoding::Term
         } else {
+            // The origin reads a message to a name itself. An address has the build id of its own
+            // process, to which the origin passes the message on.
             let origin_build = node.spec.build;
             let reader_build = build.unwrap_or(origin_build);
             Encoding::for_message(reader_build, origin_build)

@@ -187,6 +187,7 @@ enum BarrierWaitState {
 }
 
 impl Barrier {
+    /// Creates the future. If `gate` is an error or `name` is invalid, its first poll fails.
     #[doc(hidden)]
     pub fn new(name: &str, gate: Result<Arc<dyn BarrierGate>, Error>) -> Self {
         let state = match (gate, check_name(name)) {
@@ -287,6 +288,7 @@ impl Barrier {
                 let _ = outcome_tx.send(outcome);
             }),
         };
+        // `Origin` is also harmless in a node, whose gate ignores the participant.
         gate.arrive(BarrierParticipant::Origin, arrival);
 
         self.state = BarrierWaitState::Waiting {
@@ -309,6 +311,7 @@ impl Barrier {
     }
 }
 
+/// Names the wait at the barrier `name` in an error message.
 fn operation_name(name: &str) -> String {
     format!("barrier `{name}`")
 }
@@ -347,6 +350,7 @@ impl Future for Barrier {
 impl Drop for Barrier {
     fn drop(&mut self) {
         if let BarrierWaitState::Waiting { gate, id, .. } = &self.state {
+            // As in `arrive`, the gate of a node ignores the participant.
             gate.withdraw(&BarrierParticipant::Origin, *id);
         }
     }

@@ -43,8 +43,9 @@ pub enum CodecError {
 }
 
 impl Encoding {
-    /// The encoding of a message for a process of the build `reader`, which a process of the build
-    /// `relay` passes on. An older release cannot even pass on an encoding that it does not know.
+    /// Chooses the encoding of a mailbox message, given the build ids of the process that reads it
+    /// and of the process that passes it on. An older release cannot even pass on an encoding that
+    /// it does not know.
     pub fn for_message(reader_build: u128, forwarder_build: u128) -> Self {
         if !os::knows_value_encoding(reader_build) || !os::knows_value_encoding(forwarder_build) {
             Self::MessagePack

@@ -16,6 +16,9 @@
 //! map as strings, as in JSON, and another expects a struct as a sequence, as in postcard. So the
 //! `reader` can present the same bytes in several ways, and the functions of this module choose
 //! among them. Nearly all values need only the first one.
+//!
+//! Such a way is a *presentation*. A result is *ambiguous* if the reader has seen a sign that
+//! another presentation could give another value.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -68,6 +71,7 @@ pub fn decode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<T, ValueE
         return best_result;
     }
 
+    // Matching by position can put a value into the wrong field, so it is the last resort.
     let presentations = FALLBACK_PRESENTATIONS
         .into_iter()
         .chain([Presentation::ByPosition]);
@@ -103,8 +107,8 @@ pub fn decode_same_type<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ValueErr
         by_name => by_name.map(|decoded| decoded.value),
     };
 
-    // The type may read other names than it writes. Positions still match, unless the reader sees a
-    // sign that they are shifted.
+    // The type may read other names than it writes, as with `rename(serialize = ..)`. So match its
+    // fields by position, unless the reader sees a sign that the positions differ, too.
     match read(bytes, Presentation::ByPosition) {
         Ok(decoded) if !decoded.ambiguities.may_be_shifted => Ok(decoded.value),
         _ => by_name,
@@ -130,6 +134,7 @@ fn read_by_name<T: DeserializeOwned>(bytes: &[u8]) -> Result<DecodedValue<T>, Va
         .ok_or(first_error)
 }
 
+/// Decodes `bytes` in one presentation. Fails if bytes are left after the value.
 fn read<T: DeserializeOwned>(
     bytes: &[u8],
     presentation: Presentation,
@@ -137,7 +142,8 @@ fn read<T: DeserializeOwned>(
     let mut reader = ValueReader::new(bytes, presentation);
     loop {
         let result = T::deserialize(&mut reader);
-        // The reader asks for another attempt if an option of `T` could not use a `Some(None)`.
+        // The reader asks for another pass if it has given `Some(None)` to an option in `T` that
+        // has no inner option. The next reader gives `None` to that option.
         if let Some(next_reader) = reader.retry(bytes) {
             reader = next_reader;
             continue;
@@ -150,8 +156,8 @@ fn read<T: DeserializeOwned>(
     }
 }
 
-/// Whether `value` encodes to `bytes`. The bytes may have any order, because two equal `HashMap`s
-/// write their entries in different orders.
+/// Whether `value` encodes to `bytes`, in any order. This is a heuristic: an exact comparison would
+/// fail for two equal `HashMap`s, which write their entries in different orders.
 fn encodes_to<T: Serialize>(value: &T, bytes: &[u8]) -> bool {
     let Ok(encoded) = encode(value) else {
         return false;

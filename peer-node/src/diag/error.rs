@@ -1,5 +1,9 @@
 //! The error type of all operations. Its text is meant for people. Code should inspect an error
 //! through its methods.
+//!
+//! An error can have *watchers* ([`ErrorWatcher`]), through which the origin finds the errors that
+//! a test has never looked at. The methods for users tell the watchers. The library's own code uses
+//! the `unwatched_*` methods, so that its reads do not count.
 
 use std::fmt;
 use std::panic::RefUnwindSafe;
@@ -207,8 +211,8 @@ impl Error {
         self
     }
 
-    /// Whether a boot failed because of a resource shortage or a time-out. In that case, a retry
-    /// may succeed.
+    /// Whether a boot failed because of the machine (the infrastructure), that is, from a resource
+    /// shortage or a time-out. In that case, a retry may succeed.
     #[doc(hidden)]
     pub fn is_infrastructure(&self) -> bool {
         matches!(
@@ -531,7 +535,9 @@ impl ErrorDetails {
         };
 
         f.write_str("\n  last output of the node:")?;
-        for line in sanitize::escape_workflow_commands(&sanitize::text(output)).lines() {
+        let sanitized = sanitize::text(output);
+        // GitHub Actions must not take a line of the node's output for a command.
+        for line in sanitize::escape_workflow_commands(&sanitized).lines() {
             write!(f, "\n    | {line}")?;
         }
         Ok(())

@@ -42,6 +42,8 @@ pub struct Failure {
 /// Whether this process has created a [`Failure`].
 static ANY_CREATED: AtomicBool = AtomicBool::new(false);
 
+/// The harness's callback for the moment at which a test may fail, before the failing thread drops
+/// its values. See [`set_observer`].
 static OBSERVER: OnceLock<fn()> = OnceLock::new();
 
 /// A callback that receives each failure that is formatted with `Debug`. libtest formats the error
@@ -56,6 +58,7 @@ pub fn set_debug_hook(hook: fn(&Failure) -> Option<String>) {
     let _ = DEBUG_HOOK.set(hook);
 }
 
+/// Whether this process has ever created a [`Failure`], even one that was handled.
 pub fn any_created() -> bool {
     ANY_CREATED.load(Ordering::Relaxed)
 }
@@ -118,6 +121,7 @@ impl<E: Into<Box<dyn StdError + Send + Sync>>> From<E> for Failure {
         Self {
             error: error.into(),
             location: Location::caller(),
+            // Reports compare this time across processes, so it ignores a peer's fake clock.
             created_at: true_time(),
         }
     }

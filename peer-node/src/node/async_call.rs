@@ -1,4 +1,8 @@
 //! Tracks the async functions that the origin has called, and finds where each one is waiting.
+//!
+//! A failure report asks for these locations. Another thread then polls each future once more, and
+//! sees from the stack where it waits. So a future is behind a lock, instead of being owned by its
+//! task.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, OnceLock, Weak};
@@ -73,6 +77,8 @@ impl AsyncCall {
         &self.name
     }
 
+    /// Polls the function for its own task, and stores the waker for the extra poll in
+    /// `await_location`.
     pub(super) fn poll(&self, cx: &mut Context<'_>) -> Poll<ResultOrPanic> {
         let mut state = self.state.lock();
         if let Some(outcome) = state.outcome.take() {
@@ -86,8 +92,8 @@ impl AsyncCall {
         poll_catching_panic(&mut state.future, cx)
     }
 
-    /// Describes where the function is waiting. Returns `None` if the function is being polled
-    /// right now.
+    /// Describes where the function is waiting, as the end of a sentence about it. Returns `None`
+    /// if it is being polled right now, has not been polled yet, or its stack shows no location.
     fn await_location(&self) -> Option<String> {
         let mut state = self.state.try_lock()?;
         let waker = state.waker.clone()?;
@@ -148,6 +154,7 @@ fn rank_await_location() -> Option<(String, String)> {
 /// Returns the name of each waiting async function, and where it waits. `runtime` is the runtime
 /// that runs these functions.
 pub(super) fn await_locations(runtime: &Handle) -> Vec<(String, String)> {
+    // The futures are polled on this thread, and tokio's timers and sockets need their runtime.
     let _entered = runtime.enter();
     let running: Vec<_> = RUNNING_CALLS
         .lock()

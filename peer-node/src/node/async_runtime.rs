@@ -25,6 +25,7 @@ pub(super) fn get_or_start() -> Result<&'static Runtime, String> {
             .thread_name("peer-node")
             .thread_stack_size(CALL_STACK_SIZE)
             .max_blocking_threads(MAX_BLOCKING_THREADS)
+            // The crash handler needs a stack of its own to report a stack overflow.
             .on_thread_start(os::install_signal_stack)
             .build()
             .map_err(|error| format!("the node cannot start a tokio runtime: {error}"))

@@ -9,7 +9,7 @@ use super::{extension, runtime};
 use crate::api::barrier::{
     Barrier, BarrierArrival, BarrierCallback, BarrierGate, BarrierOutcome, BarrierParticipant,
 };
-use crate::protocol::wire::message::ToOrigin;
+use crate::protocol::wire::message::{NO_PAYLOAD, ToOrigin};
 
 /// An arrival at a barrier that the origin has not answered yet.
 struct PendingArrival {
@@ -57,6 +57,8 @@ static PENDING_ARRIVALS: Mutex<Vec<PendingArrival>> = Mutex::new(Vec::new());
 pub fn barrier(name: &str) -> Barrier {
     let is_node = runtime::get().is_some();
     let origin_gate = is_node.then(|| Arc::new(OriginBarrierGate) as Arc<dyn BarrierGate>);
+    // The gate takes the arrival. In a process that can start peers, the extension may choose the
+    // gate of the current scope. A plain server has only the gate to its origin.
     Barrier::new(name, extension::get().barrier_gate(name, origin_gate))
 }
 
@@ -79,14 +81,14 @@ impl BarrierGate for OriginBarrierGate {
             members: arrival.members,
             timeout: arrival.timeout,
         };
-        node.send(&message, &[]);
+        node.send(&message, NO_PAYLOAD);
     }
 
     fn withdraw(&self, _: &BarrierParticipant, id: u64) {
         let Some(node) = runtime::get() else { return };
         let was_pending = take_callback(id).is_some();
         if was_pending {
-            node.send(&ToOrigin::Withdraw { id }, &[]);
+            node.send(&ToOrigin::Withdraw { id }, NO_PAYLOAD);
         }
     }
 }

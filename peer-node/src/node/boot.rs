@@ -63,7 +63,8 @@ pub(crate) fn prepare(args: Vec<OsString>) -> PreparedNode {
 /// Waits for a debugger if this node's name contains the value of `PEER_DEBUG`. Runs before main,
 /// so that the debugger can set breakpoints.
 fn wait_for_debugger(name: &str) {
-    if !debugged_node().is_some_and(|part| name.contains(part)) {
+    let is_selected = debugged_node().is_some_and(|name_part| name.contains(name_part));
+    if !is_selected {
         return;
     }
 
@@ -97,6 +98,8 @@ pub(super) fn fail(reason: &str) -> ! {
     std::process::exit(1)
 }
 
+/// Reads the boot specification from standard input. Moves the control connection to private
+/// descriptors, so that the user's code can use the standard ones.
 fn try_prepare(args: Vec<OsString>) -> io::Result<PreparedNode> {
     descriptors::save_console()?;
 
@@ -144,6 +147,7 @@ fn read_boot_spec(incoming: &mut ControlReader) -> io::Result<BootSpec> {
 /// Replaces the standard input that carried the boot specification with the one that the user's
 /// code should read.
 fn replace_stdin(spec: &BootSpec) -> io::Result<input::StdinFeeder> {
+    // The node reads from the origin's terminal, from what the test sends, or from nothing.
     if let Some(pid) = spec.terminal_pid {
         descriptors::share_terminal_stdin(pid)?;
         Ok(input::StdinFeeder::closed())
@@ -174,6 +178,8 @@ impl PreparedNode {
         let out = ControlWriter::new(write_end, halt::connection_lost);
         if let Some(erlang) = &self.erlang {
             erlang.join_cluster(halt::connection_lost)?;
+            // For TCP, `open_transport` has made a new reader, which expects this crate's frames
+            // instead of Erlang's terms.
             if matches!(self.spec.transport, ControlTransport::Tcp { .. }) {
                 self.incoming.stream = erlang.new_frame_stream();
             }
@@ -215,6 +221,7 @@ impl PreparedNode {
                 addresses,
                 heartbeat,
             } => {
+                // If the origin sends heartbeats, a long silence means that it is gone.
                 let max_silence =
                     heartbeat.then(|| timeouts::heartbeat_interval() * MAX_MISSED_HEARTBEATS);
                 let ends = connect_tcp(addresses, max_silence)?;
@@ -265,6 +272,7 @@ fn connect_tcp(
     })
 }
 
+/// Prints `step` and its time on the console, if the origin has asked for a log of the boot.
 fn log_boot_step(spec: &BootSpec, step: &str) {
     if spec.debug {
         let ms = BOOT_START.elapsed().as_secs_f64() * 1e3;

@@ -6,6 +6,9 @@
 //!
 //! `peer-inspect` recognises a running call by the path of this module, and the task of an async
 //! call by the name of [`start`].
+//!
+//! A *typed* call names its function by the Rust type name, and an `apply` by module and name. A
+//! *refusal* is any answer other than a result or a panic, even if the function has run.
 
 use std::fmt::Display;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -24,7 +27,7 @@ use crate::diag::panic;
 use crate::protocol::link::blocking::QueueLevel;
 use crate::protocol::registry::{self, BoxedCallFuture, EncodedCall, Handler, RefusedCall};
 use crate::protocol::wire::frame;
-use crate::protocol::wire::message::{self, CallRefusal, FunctionRef, ToOrigin};
+use crate::protocol::wire::message::{self, CallRefusal, FunctionRef, NO_PAYLOAD, ToOrigin};
 
 const INITIAL_REPLY_CAPACITY: usize = 64;
 
@@ -49,7 +52,7 @@ pub(super) fn refuse(node: &NodeRuntime, seq: Option<u64>, reason: &str) {
         refusal: CallRefusal::NotRun,
         text: reason,
     };
-    node.send(&message, &[]);
+    node.send(&message, NO_PAYLOAD);
 }
 
 /// Runs `function`, and queues its reply. If that fills the queue, the caller must flush the reply
@@ -61,7 +64,7 @@ pub(super) fn run(
     encoding: Encoding,
     arguments: &[u8],
 ) -> QueueLevel {
-    if node.erlang.is_some() {
+    if node.has_erlang_origin() {
         return super::erlang::run(node, seq, function, arguments);
     }
 
@@ -92,6 +95,7 @@ fn invoke(
         out: reply,
     };
 
+    // The handler of an async function only decodes the arguments, but that can panic, too.
     match &definition.handler {
         Handler::Sync(handler) => match catch_unwind(AssertUnwindSafe(|| handler(request))) {
             Ok(Ok(reply)) => Ok(CallOutcome::Reply(reply)),
@@ -165,6 +169,7 @@ fn queue_reply(
     }
 }
 
+/// Tells the origin if a cast was refused or has returned an `Err`. No caller would see that.
 fn report_if_cast_failed(
     node: &NodeRuntime,
     name: &dyn Display,
@@ -205,7 +210,7 @@ fn queue_result(node: &NodeRuntime, seq: u64, mut frame: Vec<u8>) -> QueueLevel 
 fn queue_panic(node: &NodeRuntime, seq: u64, panic: panic::RemotePanic) -> QueueLevel {
     let reply = ToOrigin::Panic { seq, panic };
     node.out.enqueue(|queue| {
-        let appended = message::append(queue, node.frame_limit(), &reply, &[]);
+        let appended = message::append(queue, node.frame_limit(), &reply, NO_PAYLOAD);
         if appended.is_err() {
             // A panic message that exceeds the frame limit cannot be sent. Send `Refused` instead,
             // so that the origin still gets an answer.
@@ -261,7 +266,7 @@ pub(super) fn answer_query(
         node.send(&ToOrigin::Reply { seq }, &answer);
     });
     if spawned.is_err() {
-        node.send(&ToOrigin::Reply { seq }, &[]);
+        node.send(&ToOrigin::Reply { seq }, NO_PAYLOAD);
     }
 }
 

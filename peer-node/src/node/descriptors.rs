@@ -79,6 +79,7 @@ pub(super) fn redirect_stdin_to_pipe() -> io::Result<OwnedFd> {
 /// Replaces standard input with the standard input of process `pid` if that is a terminal, and with
 /// `/dev/null` otherwise.
 pub(super) fn share_terminal_stdin(pid: u32) -> io::Result<()> {
+    // `NOCTTY` keeps the terminal from becoming the controlling terminal of this node.
     let origin_stdin = OpenOptions::new()
         .read(true)
         .write(true)

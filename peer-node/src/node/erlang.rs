@@ -62,6 +62,7 @@ const INIT_PID: u32 = 1;
 /// assert!(peer::erlang::own_node().is_none());
 /// ```
 pub fn own_node() -> Option<Arc<distribution::Node>> {
+    // A tunnel exists only with `Connection::Distribution` to a Rust origin.
     if let Some(node) = tunnel::node() {
         return Some(node);
     }
@@ -114,6 +115,8 @@ fn forward_to_process(to: &Pid, message: &[u8]) -> bool {
 
 /// An exit handler. If the process exits before main has called `enter`, this handler copies the
 /// output that the process has printed so far to the original standard error.
+///
+/// That output would otherwise be lost, because nothing reads the output pipe before `enter`.
 extern "C" fn show_output_if_not_entered() {
     let mut prepared = boot::PREPARED_NODE.lock();
     let erlang = prepared.take().and_then(|node| node.erlang);
@@ -128,6 +131,7 @@ extern "C" fn flush_and_dump_at_exit(status: c_int, _: *mut c_void) {
     if status == halt::PANIC_EXIT_STATUS
         && let Some(file) = std::env::var_os(console::CRASH_DUMP_VARIABLE)
     {
+        // "Slogan" is Erlang's word for the reason of a crash.
         let slogan = panic::describe_last().unwrap_or_default();
         // A failed write is ignored, because the console still shows the panic.
         let _ = std::fs::write(file, format!("=erl_crash_dump:0.5\nSlogan: {slogan}\n"));
@@ -137,7 +141,8 @@ extern "C" fn flush_and_dump_at_exit(status: c_int, _: *mut c_void) {
         && let Some(erlang) = &node.erlang
     {
         erlang.console.queue_output(&node.out);
-        node.out.finish(&[], Deadline::after(HALT_FLUSH_TIMEOUT));
+        node.out
+            .send_queue_and_finish(Deadline::after(HALT_FLUSH_TIMEOUT));
     }
 }
 
@@ -151,13 +156,15 @@ pub fn prepare(args: &[OsString], before_main: &BeforeMain) -> Option<PreparedNo
     halt::detect_keeper();
     os::at_exit(show_output_if_not_entered);
 
-    // Hide the `erl` flags, so that main sees only the program's own arguments.
+    // Hide the `erl` flags, so that main sees only the program's own arguments. Begin with the last
+    // one, because each removal shifts the later positions.
     for &position in command_line.erl_arg_positions.iter().rev() {
         before_main.hide_argument(position);
     }
 
     let settings = ErlSettings::read(command_line.flags.clone())
         .unwrap_or_else(|problem| boot::fail(&problem.to_string()));
+    // As for `erl`, `-env Name Value` sets an environment variable.
     for values in settings.occurrences("-env") {
         if let [name, value, ..] = values {
             os::set_variable(before_main, name.as_ref(), value.as_ref());
@@ -190,6 +197,7 @@ fn is_child_of_erlang() -> bool {
     }
 }
 
+/// Sets up the descriptors and the state of the node. It connects only when main calls `enter`.
 fn try_prepare(command_line: OtpCommandLine, settings: ErlSettings) -> io::Result<PreparedNode> {
     let OtpCommandLine {
         transport,
@@ -204,7 +212,9 @@ fn try_prepare(command_line: OtpCommandLine, settings: ErlSettings) -> io::Resul
     let mut frame_input = descriptors::dup_stdin()?;
     descriptors::redirect_stdin_to_null()?;
     let original_stderr = descriptors::dup_stderr()?;
-    let is_standard_io = transport == ControlTransport::StandardIo && control_pid.is_none();
+    // `transport` is also `StandardIo` if the origin controls this node through distribution.
+    let uses_distribution = control_pid.is_some();
+    let is_standard_io = transport == ControlTransport::StandardIo && !uses_distribution;
     let mut frame_output = if is_standard_io {
         Some(descriptors::dup_stdout()?)
     } else {
@@ -218,8 +228,8 @@ fn try_prepare(command_line: OtpCommandLine, settings: ErlSettings) -> io::Resul
         let _ = io::stdout().write_all(b"{progress,preloaded}\n");
     }
 
-    // If the origin controls this node through distribution, a socket to the relay takes the place
-    // of standard I/O.
+    // If the origin controls this node through distribution, a local socket takes the place of
+    // standard I/O. A `ControlRelay` exchanges that socket's terms with the origin.
     let mut control = None;
     if let Some(origin) = control_pid {
         let (node_socket, relay_socket) = TermSocket::pair()?;
@@ -237,6 +247,7 @@ fn try_prepare(command_line: OtpCommandLine, settings: ErlSettings) -> io::Resul
     } else {
         OtpFraming::LengthPrefixed
     };
+    // Only a node with a name joins a cluster.
     let pending_join = full_name.map(|name| PendingJoin { name, control });
     let erlang = ErlangOrigin::new(
         framing,
@@ -260,6 +271,9 @@ fn try_prepare(command_line: OtpCommandLine, settings: ErlSettings) -> io::Resul
 }
 
 /// Makes up the boot specification, which an Erlang origin does not send.
+///
+/// Such an origin has no token and no build id, so those are zero. A node without a name is
+/// `nonode@nohost`, as in Erlang.
 fn boot_spec(full_name: Option<&str>, transport: ControlTransport) -> BootSpec {
     let (name, host) = full_name
         .and_then(|name| name.split_once('@'))

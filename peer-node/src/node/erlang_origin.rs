@@ -77,6 +77,7 @@ impl ErlangOrigin {
         self.console.queue_output(out);
     }
 
+    /// Queues a request that asks the origin to print `text` as a `[peer]` note.
     pub(super) fn note(&self, out: &ControlWriter, text: &str) {
         self.console.note(out, text);
     }
@@ -114,7 +115,8 @@ impl ErlangOrigin {
         Ok(())
     }
 
-    /// Copies the output to the original standard error, where the origin may read it.
+    /// Drains what this process has printed, and writes it to the original standard error. The
+    /// origin may read it there even without a control connection.
     pub(super) fn copy_output_to_stderr(&self) {
         let text = replace_non_ascii(&self.console.take_output());
         // The write fails if standard error has no reader.

@@ -95,7 +95,8 @@ pub trait ProcessExtension: Sync {
     fn capture_stack(&self) -> CapturedStack {
         let captured = Backtrace::force_capture();
         Box::new(move || {
-            let frames = backtrace::parse(&captured.to_string(), "");
+            let no_source_root = "";
+            let frames = backtrace::parse(&captured.to_string(), no_source_root);
             user_frames::extract_trace(&frames)
         })
     }

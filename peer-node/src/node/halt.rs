@@ -114,10 +114,12 @@ pub(super) fn record_has_main() {
 /// # Ok(()) }
 /// ```
 pub fn halt(status: i32) -> ! {
+    // Without this, an exit handler could announce the exit to the origin as a crash.
     os::expect_exit();
 
     if let Some(node) = runtime::get() {
         super::extension::get().before_halt();
+        // An Erlang origin gets the node's output only through the control connection.
         if let Some(erlang) = &node.erlang {
             erlang.queue_output(&node.out);
         }
@@ -157,6 +159,8 @@ fn kill_rest_of_process_group() {
     }
 
     let own_pid = rustix::process::getpid();
+    // The node moves to its parent's group. It kills its old group only if it leads that group,
+    // whose id is then its own pid. Any other group may hold processes that it did not start.
     let Ok(parent_group) = rustix::process::getpgid(rustix::process::getppid()) else {
         return;
     };
@@ -321,6 +325,8 @@ pub(crate) fn connection_lost() -> ! {
         // The server has closed the node's descriptors. Wait before exiting, because the server may
         // be about to crash, and the exit status of a crash is more informative. If it does not
         // crash, the origin kills this process and reports why.
+        //
+        // The origin waits for `SERVER_EXIT_TIMEOUT`, so wait longer than that.
         let deadline = Deadline::after(2 * SERVER_EXIT_TIMEOUT);
         while !deadline.remaining().is_zero() {
             std::thread::park_timeout(deadline.remaining());

@@ -17,7 +17,10 @@ fn before_main(start: &os::BeforeMain) {
     std::hint::black_box(NODE_WITH_MAIN_ARG);
 
     let args = start.args();
+    // If this executable is a portable copy with its own libraries, its children must not inherit
+    // the path to those.
     os::loader::restore_library_path(start);
+    // The extension is what `peer-runtime` adds to the process, if this executable links it.
     let has_tests = extension::get().before_main(start, &args);
     erlang::offer_functions();
 
@@ -28,6 +31,7 @@ fn before_main(start: &os::BeforeMain) {
         // Never run the `main` of a test executable in a node, because it would run the tests
         // again.
         if args[position] == NODE_ONLY_ARG || has_tests {
+            // This hook is a constructor and will not return, so the loader cannot run the others.
             start.run_later_constructors();
             // This call never returns.
             serve::serve_here(prepared);

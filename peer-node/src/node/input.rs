@@ -34,6 +34,7 @@ impl StdinFeeder {
     /// started, this method fails, and standard input is closed.
     pub(super) fn feed(&self, bytes: &[u8]) -> io::Result<()> {
         let mut state = self.0.lock();
+        // Take the state out, to move the pipe to the thread. After an error, `Closed` remains.
         let previous = std::mem::replace(&mut *state, InputState::Closed);
         *state = match previous {
             InputState::Open(write_end) => InputState::Writing(spawn_writer(write_end)?),

@@ -66,6 +66,7 @@ impl Lead {
         }
 
         *followers += 1;
+        // The leader may be waiting in `has_follower_soon`.
         if *followers == 1 {
             self.follower_added.notify_one();
         }
@@ -95,6 +96,8 @@ impl Lead {
     pub(super) fn wait(&self) -> LeadGuard<'_> {
         loop {
             self.wakeups.wait();
+            // Unlike a store, the swap synchronizes with a `pass_to_follower` that has skipped its
+            // wake-up. So this thread sees that the lead is free.
             self.is_waking.swap(false, Ordering::AcqRel);
             if let Some(lead_guard) = self.try_take() {
                 self.remove_follower();
@@ -106,6 +109,7 @@ impl Lead {
     /// Takes the lead if it is free.
     pub(super) fn try_take(&self) -> Option<LeadGuard<'_>> {
         let lead_guard = self.incoming.try_lock()?;
+        // The new leader reads the input itself, so input must not wake a follower any more.
         let was_watching_input = self.wakes_on_input.swap(false, Ordering::Relaxed);
         if was_watching_input {
             self.wakeups.ignore_input();

@@ -47,11 +47,12 @@ fn find_mailboxes(table_id: u64) -> Option<Arc<Mailboxes>> {
         .find(|mailboxes| mailboxes.id() == table_id)
 }
 
-/// Delivers a message that was sent to the scope that owns `mailboxes`.
+/// Delivers a message that has arrived over a control connection. A name refers to one of
+/// `mailboxes`. An address is routed, because it may be in any process.
 pub fn deliver(mailboxes: &Mailboxes, message: MailboxMessage) -> Result<(), DeliveryProblem> {
     match &message.to {
         MessageTarget::Name(_) => mailboxes.put(message),
-        // This runs on the I/O thread, which must not wait.
+        // This thread reads the control connection, so it must not wait.
         _ => send(message, Backpressure::Ignore),
     }
 }
@@ -84,7 +85,8 @@ fn send(message: MailboxMessage, backpressure: Backpressure) -> Result<(), Deliv
     Ok(())
 }
 
-/// Reports a problem with a message to the test.
+/// Reports a problem with a message. A node tells its origin of a lost message, so that the test
+/// gets a warning. This process reports any other problem itself.
 pub(super) fn report_if_undelivered(sent: Result<(), DeliveryProblem>) {
     let Err(problem) = sent else { return };
     match runtime::get() {
@@ -126,7 +128,7 @@ fn encode_and_send<M: Serialize>(to: MessageTarget, reader_build: u128, message:
     // A message that leaves a node may pass through the origin, which must know its encoding, too.
     let is_local = matches!(to, MessageTarget::Address { home, .. } if home == own_home_id());
     let forwarder_build = match runtime::get() {
-        Some(node) if !is_local && node.erlang.is_none() => node.spec.build,
+        Some(node) if !is_local && !node.has_erlang_origin() => node.spec.build,
         _ => reader_build,
     };
     let encoding = Encoding::for_message(reader_build, forwarder_build);

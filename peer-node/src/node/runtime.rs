@@ -10,7 +10,7 @@ use super::erlang_origin::ErlangOrigin;
 use super::input::StdinFeeder;
 use crate::api::mailbox::MailboxMessage;
 use crate::protocol::link::blocking::ControlWriter;
-use crate::protocol::wire::message::{self, BootSpec, ToOrigin};
+use crate::protocol::wire::message::{self, BootSpec, NO_PAYLOAD, ToOrigin};
 
 /// An upper bound on the size of the header of a reply or a report, in bytes.
 pub(super) const MAX_HEADER_BYTES: usize = 64;
@@ -52,11 +52,15 @@ pub(super) fn install(node: NodeRuntime) -> &'static NodeRuntime {
 }
 
 impl NodeRuntime {
+    pub(super) fn has_erlang_origin(&self) -> bool {
+        self.erlang.is_some()
+    }
+
     /// Tells the origin that the node has started. Only the first call has an effect.
     pub(super) fn report_started(&self) {
         let is_first_report = self.started.set(()).is_ok();
         if is_first_report {
-            self.send(&ToOrigin::Started { node: &self.name }, &[]);
+            self.send(&ToOrigin::Started { node: &self.name }, NO_PAYLOAD);
         }
     }
 
@@ -100,13 +104,14 @@ impl NodeRuntime {
         }
     }
 
-    /// Reports an error that no caller receives. Erlang and older releases can only show it on the
-    /// console.
+    /// Tells the origin of an error that no caller receives, so that the test gets a warning. An
+    /// Erlang origin, or one of an older release, can only show it on the console.
     pub(super) fn report_lost(&self, text: &str) {
         let text = truncate::prefix(text, self.payload_limit());
         // The builds that know the value encoding also know the message `Lost`.
-        if os::knows_value_encoding(self.spec.build) {
-            self.send(&ToOrigin::Lost { text }, &[]);
+        let origin_knows_lost = os::knows_value_encoding(self.spec.build);
+        if origin_knows_lost {
+            self.send(&ToOrigin::Lost { text }, NO_PAYLOAD);
         } else {
             self.print_note(text);
         }
@@ -118,7 +123,7 @@ impl NodeRuntime {
             erlang.note(&self.out, text);
             self.out.flush_if_idle();
         } else {
-            self.send(&ToOrigin::Note { text }, &[]);
+            self.send(&ToOrigin::Note { text }, NO_PAYLOAD);
         }
     }
 

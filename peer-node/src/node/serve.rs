@@ -23,7 +23,7 @@ use crate::api::mailbox::MailboxMessage;
 use crate::diag::panic::{self, PanicOutput};
 use crate::protocol::link::blocking::{ControlReader, QueueLevel};
 use crate::protocol::wire::frame::StreamItem;
-use crate::protocol::wire::message::{self, ControlTransport, ToOrigin, ToPeer};
+use crate::protocol::wire::message::{self, ControlTransport, NO_PAYLOAD, ToOrigin, ToPeer};
 
 /// A node starts with one thread to read and one to run calls. It then works even if it cannot
 /// start more threads later.
@@ -32,6 +32,7 @@ const INITIAL_THREADS: usize = 2;
 /// Runs a node that does not run its own main. Starts the node's threads, reports the node as
 /// started, and never returns.
 pub(crate) fn serve_here(prepared: PreparedNode) -> ! {
+    // The standard library sets up these two only when it calls `main`, which never happens here.
     os::ignore_sigpipe();
     os::report_stack_overflow();
     if let Ok(name) = std::ffi::CString::new(prepared.name()) {
@@ -48,6 +49,7 @@ pub(crate) fn serve_here(prepared: PreparedNode) -> ! {
 
 /// Starts serving the control connection on new threads, and returns to the caller.
 pub(super) fn serve_in_background(prepared: PreparedNode) -> &'static NodeRuntime {
+    // A server may have closed all descriptors before it calls `enter`, as some daemons do.
     if descriptors::are_closed() {
         halt::connection_lost();
     }
@@ -74,6 +76,7 @@ pub(super) fn serve_in_background(prepared: PreparedNode) -> &'static NodeRuntim
             "cannot watch the control connection: {error}; see `ulimit -n`"
         ))
     });
+    // The threads share the lead until the process ends.
     let lead = Box::leak(Box::new(lead));
     for _ in 0..INITIAL_THREADS {
         if let Err(error) = spawn_follower(node, lead) {
@@ -116,6 +119,7 @@ fn ensure_follower(node: &'static NodeRuntime, lead: &'static Lead) -> io::Resul
     }
 
     let spawned = spawn_follower(node, lead);
+    // No new thread is needed after all if another one is just returning from its call.
     if spawned.is_err() && lead.has_follower_soon() {
         return Ok(());
     }
@@ -130,12 +134,14 @@ fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
         let Ok((message, payload)) = message::decode::<ToPeer<'_>>(&frame) else {
             exit_on_invalid_message(node)
         };
-        // The reply to a call carries the TCP acknowledgement.
+        // An Erlang origin delays its next message until TCP has acknowledged this one. The reply
+        // to a call carries that acknowledgement, so only other messages need one of their own.
         let gets_reply = matches!(message, ToPeer::Call { .. } | ToPeer::Apply { .. });
         if !gets_reply {
             incoming.acknowledge();
         }
 
+        // The reply repeats `seq`, the number of the call. A cast has no reply.
         let (seq, encoding, function) = match message {
             ToPeer::Call { seq, function } => (Some(seq), function.encoding(), function),
             ToPeer::Apply { seq, function } => (Some(seq), Encoding::Value, function),
@@ -203,6 +209,7 @@ fn next_frame(node: &'static NodeRuntime, incoming: &mut ControlReader) -> Vec<u
             Ok(Some(StreamItem::Console(_))) | Err(_) => exit_on_invalid_message(node),
         }
 
+        // No complete frame is left, so the burst is over. Send its replies before the read blocks.
         node.out.flush_before_read();
         let bytes_read = incoming.fill();
         if bytes_read == 0 {
@@ -237,6 +244,9 @@ fn handle_message(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8
             // Ignore the halt request if the node has crashed and is waiting for the origin to
             // acknowledge the crash. The crash ends the node as soon as this thread reads the
             // acknowledgement.
+            //
+            // If the node has not crashed, this check also turns off later announcements of
+            // crashes.
             let is_crashing = os::awaits_inspection_or_disarm();
             if !is_crashing {
                 halt::halt(0);
@@ -272,7 +282,7 @@ fn handle_message(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8
         }
         ToPeer::Stacks { seq } => call::answer_query(node, seq, call::encode_stacks),
         ToPeer::CrashSeen => os::mark_crash_inspected(),
-        ToPeer::Ping => node.send(&ToOrigin::Pong, &[]),
+        ToPeer::Ping => node.send(&ToOrigin::Pong, NO_PAYLOAD),
         // Ignore a second boot specification, and an I/O reply that was not requested. Calls and
         // casts never get here, because `serve` handles them.
         ToPeer::Boot(_)

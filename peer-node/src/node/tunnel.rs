@@ -62,6 +62,8 @@ pub(super) fn connect(
     let process = node.process();
     threads::block_on(process.monitor(&origin)).map_err(io::Error::other)?;
 
+    // Each direction has its own socket pair. The node gets the first socket of each pair, and a
+    // task gets the second one.
     let (node_read_end, to_node) = TermSocket::pair()?;
     let (node_write_end, from_node) = TermSocket::pair()?;
     let own_pid = encoded::term(&Term::Pid(process.pid().clone()));
@@ -92,6 +94,7 @@ pub(super) fn connect(
 async fn receive_from_origin(mut process: Process, to_node: UnixStream) {
     let _ = tunnel::receive(&to_node, &mut process).await;
 
+    // If `close_at_exit` is waiting, the end of the tunnel is the confirmation that it waits for.
     let was_closing = std::mem::replace(&mut *IS_CLOSING.lock(), false);
     if was_closing {
         CLOSED.notify_one();
@@ -114,9 +117,10 @@ extern "C" fn close_at_exit() {
     if let Some(node) = runtime::get() {
         // Flush the output now, and drop all later messages. A write after the socket shutdown
         // below would fail, and the process would then exit with the wrong status.
-        node.out.finish(&[], deadline);
+        node.out.send_queue_and_finish(deadline);
     }
 
+    // The sending task reads the shutdown as the end of file, and passes that on to the origin.
     *IS_CLOSING.lock() = true;
     let shutdown = rustix::net::shutdown(&tunnel.node_write_end, rustix::net::Shutdown::Write);
     if shutdown.is_ok() {

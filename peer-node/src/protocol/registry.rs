@@ -82,7 +82,9 @@ impl RemoteFunction {
         if self.module == module {
             return true;
         }
-        if self.erlang.is_empty() {
+
+        let has_erlang_name = !self.erlang.is_empty();
+        if !has_erlang_name {
             return false;
         }
         self.erlang == module || self.erlang == module.trim_start_matches("Elixir.")
@@ -118,6 +120,7 @@ fn sorted_functions() -> &'static [IndexedFunction] {
             })
             .collect();
 
+        // The further keys make error messages independent of the linker's order.
         sort::by_key(&mut entries, |entry| {
             let function = entry.function;
             (

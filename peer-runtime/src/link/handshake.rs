@@ -1,4 +1,7 @@
 //! The handshake: the bytes that a TCP client must send before the origin accepts it as the peer.
+//!
+//! Any process can connect to the origin's port. So the origin gives its peer a secret *token* in
+//! the boot specification, and the peer repeats it in its first message, the *hello*.
 
 use std::os::fd::OwnedFd;
 
@@ -99,6 +102,7 @@ impl TcpHandshake {
         }
     }
 
+    /// Returns the receive buffer, with any bytes that the client has sent after its hello.
     pub(super) fn into_stream(self) -> FrameStream {
         self.stream
     }
@@ -151,7 +155,8 @@ pub(crate) fn read_hello(frame: &[u8], expected_token: &[u8; 32]) -> Result<Node
     })
 }
 
-/// Compares two tokens in constant time.
+/// Compares two tokens in constant time, so that a client cannot learn from the delay how much of
+/// its guess was right.
 fn constant_time_eq(a: &[u8; 32], b: &[u8; 32]) -> bool {
     let differing_bits = a.iter().zip(b).fold(0, |bits, (a, b)| bits | (a ^ b));
     std::hint::black_box(differing_bits) == 0

@@ -102,7 +102,7 @@ impl OutboxState {
 }
 
 impl Outbox {
-    /// Connects the outbox to a non-blocking descriptor.
+    /// Connects the outbox to a non-blocking descriptor. An outbox that is closed stays closed.
     pub(crate) fn open(&self, fd: OwnedFd) -> io::Result<()> {
         let sink = Arc::new(os::register_async_fd(fd, Interest::WRITABLE)?);
         let mut state = self.state.lock();
@@ -180,6 +180,8 @@ impl Outbox {
         true
     }
 
+    /// Allows direct writes again: see [`MAX_DIRECT_WRITES`]. A caller that waits for each reply
+    /// has nothing to batch.
     pub(crate) fn on_data_received(&self) {
         self.state.lock().direct_writes = 0;
     }

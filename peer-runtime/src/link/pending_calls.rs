@@ -24,8 +24,8 @@ use tokio::sync::{Notify, oneshot};
 /// at least this long after the previous recorded call.
 const MIN_RECORDING_INTERVAL: Duration = Duration::from_micros(20);
 
-/// The placeholder function name of the origin's internal queries to a node. Reports do not show
-/// these queries.
+/// The function name of an *internal query*: a request that the origin makes for itself, such as
+/// for a backtrace. No user's function has an empty name. Reports do not show these queries.
 pub(crate) const INTERNAL_QUERY: &str = "";
 
 pub(crate) enum CallAnswer {
@@ -76,18 +76,18 @@ impl ReceivedAnswer {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CallerKind {
     Test,
-    /// An attempt of `eventually`, to which an error means "not yet". The time limit may cancel the
-    /// attempt.
+    /// One check of the condition of `eventually`, to which an error means "not yet". The time
+    /// limit may cancel the check.
     Attempt,
-    /// A history, the nemesis, a cleanup or an internal query.
+    /// This library: an operation of a `History`, the nemesis, a cleanup or an internal query.
     Library,
 }
 
 /// A call that is no longer pending.
 pub(crate) struct RemovedCall {
     pub(crate) call: PendingCall,
-    /// Whether the peer's history should have the call. It should not if the previous recorded call
-    /// began just before this call, because recording every short call would slow the calls down.
+    /// Whether the timeline should show the call even if it has succeeded. Calls in quick
+    /// succession are left out, because recording each of them would slow them down.
     pub(crate) should_record: bool,
 }
 
@@ -111,13 +111,26 @@ struct CallTable {
     down_reason: Option<Reason>,
     /// The time at which `expire` wakes next. The call with this deadline may have ended already.
     next_deadline: Option<Instant>,
-    /// The start time of the last call that was recorded in the history.
+    /// The start time of the last call that was chosen for the timeline.
     last_recorded_start: Option<Instant>,
 }
 
 impl CallTable {
-    /// Takes the callers whose deadline has passed, and finds the next deadline. Their calls stay
-    /// pending, because the node still runs them.
+    /// Makes the call that began at `started_at` the last recorded one. Returns false instead if
+    /// it began within [`MIN_RECORDING_INTERVAL`] after the last recorded call, or before it.
+    fn try_claim_timeline_entry(&mut self, started_at: Instant) -> bool {
+        if let Some(previous_start) = self.last_recorded_start
+            && started_at.saturating_duration_since(previous_start) < MIN_RECORDING_INTERVAL
+        {
+            return false;
+        }
+
+        self.last_recorded_start = Some(started_at);
+        true
+    }
+
+    /// Takes the callers whose deadline has passed. Their calls stay pending, because the node
+    /// still runs them.
     fn take_timed_out_callers(&mut self, now: Instant) -> Vec<WaitingCaller> {
         let mut timed_out_callers = Vec::new();
         for call in self.pending.values_mut() {
@@ -126,12 +139,14 @@ impl CallTable {
             }
         }
 
-        self.next_deadline = self
-            .pending
+        timed_out_callers
+    }
+
+    fn earliest_deadline(&self) -> Option<Instant> {
+        self.pending
             .values()
             .filter_map(PendingCall::deadline)
-            .min();
-        timed_out_callers
+            .min()
     }
 }
 
@@ -174,8 +189,9 @@ impl PendingCall {
         }
     }
 
-    /// Sends `answer` to the caller. Returns it instead if the caller is the test, and has stopped
-    /// waiting.
+    /// Sends `answer` to the caller. If the test made the call and has stopped waiting, returns the
+    /// answer instead, so that an error in it can be reported as lost. Other kinds of callers
+    /// abandon calls on purpose.
     pub(crate) fn send_answer(&mut self, answer: CallAnswer) -> Option<ReceivedAnswer> {
         let received = ReceivedAnswer::now(answer);
         let undelivered = match self.caller.take() {
@@ -288,17 +304,13 @@ impl PendingCalls {
         drop(caller);
     }
 
-    /// Removes the call `seq`, whose answer has arrived.
+    /// Removes the call `seq`, whose answer has arrived. Under the same lock, decides whether the
+    /// timeline shows the call. Returns `None` if there is no such call.
     pub(crate) fn remove(&self, seq: u64) -> Option<RemovedCall> {
         let mut table = self.table.lock();
         let call = table.pending.remove(&seq)?;
 
-        let should_record = table.last_recorded_start.is_none_or(|previous_start| {
-            call.started_at.saturating_duration_since(previous_start) >= MIN_RECORDING_INTERVAL
-        });
-        if should_record {
-            table.last_recorded_start = Some(call.started_at);
-        }
+        let should_record = table.try_claim_timeline_entry(call.started_at);
         Some(RemovedCall {
             call,
             should_record,
@@ -325,10 +337,12 @@ impl PendingCalls {
         calls
     }
 
+    /// Remembers for a failure report that `function` has just returned an `Err` to its caller.
     pub(crate) fn record_returned_err(&self, function: Arc<str>) {
         *self.last_err.lock() = Some((function, Instant::now()));
     }
 
+    /// The last function that has returned an `Err` to its caller, and when it did.
     pub(crate) fn last_err(&self) -> Option<(Arc<str>, Instant)> {
         self.last_err.lock().clone()
     }
@@ -337,6 +351,7 @@ impl PendingCalls {
     /// by then, the user's calls wait for [`close`](Self::close) instead, because the exit is the
     /// reason why they get no reply.
     pub(crate) async fn expire(&self, is_exiting: impl Fn() -> bool) {
+        // Set once the node is exiting. If `close` has not come by then, the calls time out anyway.
         let mut exit_report_deadline = None;
         loop {
             let next_deadline = self.table.lock().next_deadline;
@@ -357,6 +372,7 @@ impl PendingCalls {
                 }
             }
             let timed_out_callers = table.take_timed_out_callers(now);
+            table.next_deadline = table.earliest_deadline();
             drop(table);
 
             for caller in timed_out_callers {

@@ -4,6 +4,8 @@
 //! notice that without a ping, because the node's blocked `read` keeps the socket open until a
 //! message arrives. A reply proves nothing about a later moment: the node closes one descriptor
 //! after another, and can reply before it gets to the socket.
+//!
+//! A ping for this purpose is a *probe*. The other pings are heartbeats.
 
 #[derive(Debug, Default)]
 pub(crate) struct LinkProbe {
@@ -13,7 +15,7 @@ pub(crate) struct LinkProbe {
     /// heartbeats.
     pings_sent: u64,
     pongs_received: u64,
-    /// The value of `pings_sent` after the last probe.
+    /// The value of `pings_sent` after the last probe. That many pongs include its answer.
     pongs_needed: u64,
 }
 
@@ -28,7 +30,8 @@ impl LinkProbe {
         self.has_connection_ended = true;
     }
 
-    /// Calls `send_ping` if a probe is useful. `send_ping` returns whether it has sent a ping.
+    /// Calls `send_ping` if the console has closed while the connection still seems open.
+    /// `send_ping` returns whether it has sent a ping.
     pub(crate) fn probe(&mut self, send_ping: impl FnOnce() -> bool) {
         if !self.has_lost_console || self.has_connection_ended {
             return;
@@ -49,6 +52,7 @@ impl LinkProbe {
         self.pongs_received += 1;
     }
 
+    /// Whether the last probe is unanswered, so that it is not known yet if the connection is open.
     pub(crate) fn is_awaiting_reply(&self) -> bool {
         !self.has_connection_ended && self.pongs_received < self.pongs_needed
     }

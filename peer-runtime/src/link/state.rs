@@ -18,6 +18,7 @@ pub struct ControlLink {
     pub(crate) frame_limit: usize,
     /// Whether the node speaks the [older variant](crate::link::legacy_protocol) of the protocol.
     pub(crate) is_legacy_protocol: bool,
+    /// The node's first message, in which it describes itself.
     pub(crate) hello: OnceLock<NodeHello>,
     pub(crate) outbox: Outbox,
     pub(crate) calls: PendingCalls,
@@ -43,6 +44,7 @@ impl ControlLink {
         self.calls.in_flight().iter().any(|call| call.has_caller)
     }
 
+    /// Whether the node runs the same executable as this process. False until its hello arrives.
     pub(crate) fn is_same_build(&self) -> bool {
         self.hello
             .get()

@@ -56,6 +56,7 @@ impl ControlListener {
         };
 
         let socket = TcpListener::bind(address)?;
+        // `bind` already listens, but it cannot choose the backlog.
         SockRef::from(&socket).listen(LISTEN_BACKLOG)?;
         socket.set_nonblocking(true)?;
 
@@ -125,6 +126,8 @@ impl ControlListener {
 
     /// Waits for the first connection from the process `pid` or one of its descendants, and returns
     /// the read and write halves. Connections from other processes are refused.
+    ///
+    /// This is for an Erlang node, which sends no token to prove that it is the peer.
     #[cfg(feature = "erlang")]
     pub(crate) async fn accept_process(self, pid: u32) -> io::Result<(AsyncFdReader, OwnedFd)> {
         loop {
@@ -149,6 +152,7 @@ impl ControlListener {
     async fn accept_socket(&self) -> io::Result<OwnedFd> {
         loop {
             let mut ready = self.socket.readable().await?;
+            // `try_io` fails if no client is waiting after all.
             if let Ok(accepted) = ready.try_io(|socket| SockRef::from(socket).accept()) {
                 let (socket, _) = accepted?;
                 socket.set_nonblocking(true)?;
@@ -198,7 +202,8 @@ pub(crate) struct AcceptError {
     _socket: Option<OwnedFd>,
 }
 
-/// Disables Nagle's algorithm on `socket`, and returns a reader for a copy of it.
+/// Disables Nagle's algorithm on `socket`, which would delay small frames. Returns a reader for a
+/// copy of the socket.
 fn prepare_reader(socket: &OwnedFd) -> io::Result<AsyncFdReader> {
     SockRef::from(socket).set_tcp_nodelay(true)?;
     AsyncFdReader::new(socket.try_clone()?)

@@ -10,7 +10,8 @@ use crate::term::{Atom, Pid, Term};
 /// this list.
 static MAILBOXES_BY_PID: Mutex<Vec<MessageTarget>> = Mutex::new(Vec::new());
 
-/// The creation number in the pid of every mailbox.
+/// The creation number in the pid of every mailbox. Erlang uses this part of a pid to tell apart
+/// the runs of a node.
 const MAILBOX_CREATION: u32 = 0;
 
 impl MessageTarget {
@@ -50,6 +51,7 @@ impl<T> Address<T> {
         };
 
         Pid {
+            // This is Erlang's name for a node that is not distributed.
             node: Atom::new("nonode@nohost"),
             id: u32::try_from(index).unwrap_or(u32::MAX),
             serial: 0,

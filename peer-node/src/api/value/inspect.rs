@@ -15,7 +15,7 @@ pub fn is_err(bytes: &[u8]) -> bool {
     matches!(bytes, [tag::VARIANT, 1, 3, b'E', b'r', b'r', ..])
 }
 
-/// Whether the value is `false`, `None` or an `Err`, also inside `Ok` and `Some`.
+/// Whether the value means "no": it is `false`, `None` or an `Err`, also inside `Ok` and `Some`.
 pub fn is_negative(bytes: &[u8]) -> bool {
     let mut input = TokenCursor { unread: bytes };
     loop {
@@ -90,6 +90,8 @@ impl ValueFormatter<'_> {
             ValueToken::F32(value) => format!("{value:?}"),
             ValueToken::F64(value) => format!("{value:?}"),
             ValueToken::Char(value) => format!("{value:?}"),
+            // Format only the beginning of a long value. That is still longer than `MAX_LENGTH`, so
+            // `describe` marks the description as cut.
             ValueToken::Str(text) => format!("{:?}", truncate::prefix(text, 2 * MAX_LENGTH)),
             ValueToken::Bytes(bytes) | ValueToken::ByteList(bytes) => {
                 format!("{:?}", &bytes[..bytes.len().min(MAX_LENGTH)])
@@ -106,7 +108,7 @@ impl ValueFormatter<'_> {
         self.append_value(level)
     }
 
-    /// Appends the next field of a struct, or `_` for a skipped field.
+    /// Appends the next field of a struct, or `_` for a field that `skip_serializing_if` left out.
     fn append_field(&mut self, level: usize) -> Option<()> {
         let Some(name) = self.input.read_field_name().ok()? else {
             self.text.push('_');

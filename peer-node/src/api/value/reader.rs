@@ -8,6 +8,10 @@
 //! Some things that a visitor reads as values are not tokens in the input: the name of a field or
 //! of a variant, and one byte of a list of bytes. The reader makes up a token for those, and stores
 //! it as `pending`, so that the next read returns it.
+//!
+//! A *flat option* was written as an `Option<Option<T>>`, but is read as an `Option<T>`. The reader
+//! discovers one only by reading it, and then needs another pass over the input: see
+//! [`ValueReader::retry`].
 
 use std::any::type_name;
 
@@ -73,12 +77,13 @@ pub(super) struct ValueReader<'de> {
     /// Whether the next value is the key of a map, which JSON has as a string.
     is_json_key: bool,
     ambiguities: Ambiguities,
-    /// The options that get `None` for `Some(None)`. The type name of its visitor identifies each
-    /// type of option. See [`retry`](Self::retry).
+    /// The flat options that earlier passes have found. They get `None` for `Some(None)`. The type
+    /// name of its visitor identifies each type of option.
     flat_options: Vec<&'static str>,
-    /// The first option in this attempt that got `Some(None)`, but did not read an inner option.
+    /// The first flat option that this pass has found.
     new_flat_option: Option<&'static str>,
-    /// Whether a `None` has gone to a type that did not ask for an option.
+    /// Whether the last visited token was a `None`, and went to a type that did not ask for an
+    /// option.
     gave_none_to_non_option: bool,
 }
 
@@ -106,11 +111,11 @@ impl<'de> ValueReader<'de> {
         }
     }
 
-    /// Returns the reader for another attempt, if an option has got a `Some(None)` whose content it
+    /// Returns the reader for another pass, if an option has got a `Some(None)` whose content it
     /// does not read as an option.
     ///
     /// A field that tells JSON's `null` from a missing field often writes an `Option<Option<T>>`,
-    /// but reads an `Option<T>` and wraps that in `Some`. The next attempt gives `None` to that
+    /// but reads an `Option<T>` and wraps that in `Some`. The next pass gives `None` to that
     /// type of option, and to no other.
     pub(super) fn retry(&self, bytes: &'de [u8]) -> Option<Self> {
         let new_flat_option = self.new_flat_option?;
@@ -178,6 +183,7 @@ impl<'de> ValueReader<'de> {
 
     /// Passes the value that begins with `token` to the visitor.
     fn visit<V: Visitor<'de>>(&mut self, token: ValueToken<'de>, visitor: V) -> Result<V::Value> {
+        // `deserialize_option` handles its own `None`, so this visitor is not that of an option.
         self.gave_none_to_non_option = matches!(token, ValueToken::None);
 
         let (layout, count) = match token {
@@ -231,7 +237,9 @@ impl<'de> ValueReader<'de> {
                 count,
                 has_skips: false,
             } if self.is_by_position() => {
-                CompoundReader::new(self, CompoundLayout::FieldValues(&[]), count).visit(visitor)
+                // The visitor of a sequence expects no field names.
+                let layout = CompoundLayout::FieldValues(&[]);
+                CompoundReader::new(self, layout, count).visit(visitor)
             }
             _ => self.visit(token, visitor),
         }
@@ -312,6 +320,8 @@ impl<'de> Deserializer<'de> for &mut ValueReader<'de> {
         self.visit_untyped(visitor)
     }
 
+    /// Passes bytes and strings on as bytes. serde_json would present a `Vec<u8>` as a sequence, so
+    /// only the presentations that do not imitate it turn a `ByteList` into bytes.
     fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         match self.next()? {
             ValueToken::Bytes(bytes) => visitor.visit_borrowed_bytes(bytes),
@@ -341,18 +351,19 @@ impl<'de> Deserializer<'de> for &mut ValueReader<'de> {
             }
         };
 
-        // If an earlier attempt has shown that this option has no inner option, consume the inner
-        // `None`, and give it to this option.
+        // If an earlier pass has shown that this option is flat, consume the inner `None`, and give
+        // it to this option. That drops a `Some`, so the result counts as ambiguous.
         if is_some_none && self.flat_options.contains(&type_name::<V>()) {
             self.ambiguities.has_untyped_read = true;
             self.input.read_token()?;
             return visitor.visit_none();
         }
 
+        // Read the content of the `Some`, and watch whether it asks for an inner option.
         self.gave_none_to_non_option = false;
         let result = self.nested(|reader| visitor.visit_some(reader));
 
-        // Ask for another attempt if the content of this option is not an option itself. Unless the
+        // Ask for another pass if the content of this option is not an option itself. Unless the
         // presentation imitates JSON, do so only if the content has refused the `None`.
         let lacks_inner_option = is_some_none && self.gave_none_to_non_option;
         if lacks_inner_option && (self.imitates_json() || result.is_err()) {
@@ -418,6 +429,7 @@ impl<'de> Deserializer<'de> for &mut ValueReader<'de> {
                     self.ambiguities.may_be_shifted = true;
                 }
 
+                // A sequence cannot have gaps. So if fields are missing or extra, present a map.
                 let is_complete = !has_skips && count == fields.len();
                 let layout = if is_complete {
                     CompoundLayout::FieldValues(fields)

@@ -151,7 +151,8 @@ impl<'de> TokenCursor<'de> {
         })
     }
 
-    /// Reads the name of a field. Returns `None` for a skipped field, which has no value.
+    /// Reads the name of a field. Returns `None` for a field that `skip_serializing_if` has left
+    /// out, which has no value.
     pub(super) fn read_field_name(&mut self) -> Result<Option<&'de str>> {
         let name = self.read_str()?;
         if let [tag::SKIPPED, rest @ ..] = self.unread {
@@ -244,6 +245,7 @@ pub(super) fn to_zigzag(value: i128) -> u128 {
     ((value << 1) ^ (value >> 127)) as u128
 }
 
+/// The inverse of [`to_zigzag`].
 fn from_zigzag(number: u128) -> i128 {
     let half = (number >> 1) as i128;
     let is_negative = number & 1 == 1;

@@ -66,6 +66,7 @@ impl<'out> ValueWriter<'out> {
         }
     }
 
+    /// Writes the content of a `Some` or of a newtype variant, one nesting level deeper.
     fn write_nested<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
         self.descend(1)?;
         value.serialize(&mut *self)?;
@@ -250,6 +251,8 @@ impl<'a, 'out> Serializer for &'a mut ValueWriter<'out> {
         self.begin_compound(tag::STRUCT, COMPOUND_LEVELS)
     }
 
+    /// Writes a `Vec<u8>` or a `[u8]` in one copy. serde's default would write a token for each
+    /// byte.
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Result<()> {
         if let Some(bytes) = byte_vec::as_bytes(&items) {
             return self.write_bytes(tag::BYTE_LIST, bytes);
@@ -279,6 +282,7 @@ impl Compound<'_, '_> {
         value.serialize(&mut *self.writer)
     }
 
+    /// Fills in the count, and gives back the nesting levels that `begin_compound` has added.
     fn finish(self) -> Result<()> {
         let Ok(count) = u32::try_from(self.count) else {
             return Err(ValueError::new(format_args!(
@@ -332,6 +336,7 @@ macro_rules! write_fields {
                 self.write_item(value)
             }
 
+            /// Writes a placeholder, so that a reader can still match later fields by position.
             fn skip_field(&mut self, name: &str) -> Result<()> {
                 self.writer.out[self.start] = tag::STRUCT_WITH_SKIPS;
                 self.writer.write_name(name);
@@ -358,6 +363,7 @@ impl ser::SerializeMap for Compound<'_, '_> {
         self.write_item(key)
     }
 
+    /// Leaves the count unchanged, because `serialize_key` has already counted the entry.
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
         value.serialize(&mut *self.writer)
     }

@@ -73,6 +73,7 @@ fn masking_hook() -> BoxedPanicHook {
     reason = "libtest captures this macro, but not direct writes to standard error"
 )]
 fn print_masked(info: &PanicHookInfo<'_>) {
+    // `masked` returns an owned text only if it has found a secret.
     if IS_MASKING.load(Ordering::Relaxed)
         && let Cow::Owned(message) = sanitize::masked(&payload::message(info.payload()))
         && let Some(location) = info.location()

@@ -27,7 +27,9 @@ impl PanicFrames {
     /// `catch_unwind` on the stack. Returns false if a library caught the panic, such as one that
     /// runs threads, tasks or requests.
     pub(super) fn is_caught(&self) -> bool {
-        is_caught(&parse(&self.0.to_string(), ""))
+        let no_source_root = "";
+        let frames = parse(&self.0.to_string(), no_source_root);
+        is_caught(&frames)
     }
 
     /// The backtrace in the style that `RUST_BACKTRACE` requests, or `None` if the variable does
@@ -48,6 +50,7 @@ fn is_caught(frames: &[StackFrame]) -> bool {
     let Some(catch_index) = frames.iter().position(is_catch_frame) else {
         return false;
     };
+    // Skip the standard library's own frames, which implement `catch_unwind`.
     let caller = frames[catch_index..]
         .iter()
         .find(|frame| has_location_outside_std(frame));

@@ -46,6 +46,8 @@ pub struct PanicRecord {
     pub message: String,
     pub location: String,
     pub frames: PanicFrames,
+    /// Whether this library has caught the panic, and has matched it to this record with
+    /// [`mark_caught`]. In contrast, [`is_caught`] asks about the user's code.
     is_marked_caught: bool,
 }
 
@@ -68,6 +70,9 @@ pub fn any_recorded() -> bool {
 /// Among the recorded panics that have this message and are not yet marked as caught, finds the
 /// newest one and marks it as caught. A panic of the calling thread takes precedence over those of
 /// other threads.
+///
+/// The payload of a caught panic has only the message, so this is how the catcher learns the
+/// location. The mark keeps two panics with the same message from getting the same record.
 pub(super) fn mark_caught(message: &str) -> Option<PanicRecord> {
     let this_thread = thread::current().id();
     let is_candidate = |record: &PanicRecord| record.message == message && !record.is_marked_caught;
@@ -168,6 +173,7 @@ struct RecordingHook {
 
 impl RecordingHook {
     fn install(output: PanicOutput) {
+        // The harness captures panics, so this is a test or fixture process, not a server.
         if matches!(output, PanicOutput::Capture(_)) {
             default_hook::start_masking();
         }
@@ -190,6 +196,7 @@ impl RecordingHook {
         };
         let message = payload::message(info.payload());
 
+        // This hook prints in place of the default hook, but not in place of the program's own.
         let prints_message = self.previous.is_default && matches!(self.output, PanicOutput::Print);
         let prints_backtrace = prints_message && frames::requested_backtrace_style().is_some();
         if prints_backtrace {
@@ -308,6 +315,7 @@ fn store_and_print_backtrace(record: PanicRecord) {
     let frames = record.frames.clone();
     store_record(record);
 
+    // An abort runs no exit handlers, so also wait here for the backtraces of earlier panics.
     if aborts {
         print_backtrace(&location, &frames);
         finish_printing();

@@ -72,12 +72,14 @@ impl OtpCommandLine {
         while position < args.len() {
             let word = word_at(args, position).unwrap_or_default();
             let following = &args[position + 1..];
+            // As for `erl`, all words after `-extra` belong to the program.
             if word == "-extra" && position > marker_position {
                 parsed.erl_arg_positions.push(position);
                 parsed.args.extend_from_slice(following);
                 break;
             }
 
+            // The count is `None` if the word is no flag of `erl`.
             let value_count = match word {
                 "-user" if position == marker_position => Some(1),
                 "-origin" => Some(parsed.read_origin(following)),
@@ -108,8 +110,8 @@ impl OtpCommandLine {
         });
     }
 
-    /// Reads the values of `-origin Pid` or `-origin Addresses Port` from the arguments that follow
-    /// the flag. Returns the number of values.
+    /// Sets `control_pid` for `-origin Pid`, or `transport` for `-origin Addresses Port`.
+    /// `following` are the arguments after the flag. Returns how many of them are its values.
     fn read_origin(&mut self, following: &[OsString]) -> usize {
         let pid_or_addresses = word_at(following, 0).unwrap_or_default();
         self.control_pid = decode_pid(pid_or_addresses);

@@ -35,7 +35,8 @@ const EMULATED_MODULES: [&str; 10] = [
     "sys",
 ];
 
-/// The exit status after a halt with a slogan, or with a status that is out of range.
+/// The exit status after a halt with a slogan (a text that gives the reason), or with a status that
+/// is out of range.
 const FAILURE_STATUS: i32 = 1;
 
 /// A parameter that `application:set_env` has set.
@@ -92,7 +93,9 @@ pub(super) fn run_built_in(
         Ok(result) => Some(Ok(result)),
         Err(EmulationError::NotEmulated) => None,
         Err(EmulationError::BadArg) => {
-            let exception = encode_refusal(CallRefusal::BadArg, "", function, arguments);
+            let no_explanation = "";
+            let exception =
+                encode_refusal(CallRefusal::BadArg, no_explanation, function, arguments);
             Some(Err(exception))
         }
         Err(EmulationError::Raised { class, reason }) => {
@@ -102,6 +105,7 @@ pub(super) fn run_built_in(
     }
 }
 
+/// Answers a call to `module:name` in the form that an Erlang node would.
 fn emulate(node: &'static NodeRuntime, module: &str, name: &str, args: &[Term]) -> EmulationResult {
     if let Some(cluster_node) = cluster_node(node) {
         let pending_answer = cluster_node.member().run_node_function(module, name, args);
@@ -121,6 +125,7 @@ fn emulate(node: &'static NodeRuntime, module: &str, name: &str, args: &[Term]) 
         ("net_kernel", "start", [Term::List(options)]) => net_kernel_start(node, options),
         ("os", "getpid", []) => Ok(string(&std::process::id().to_string())),
         ("os", "getenv", [variable, rest @ ..]) => Ok(os_getenv(variable, rest.first())),
+        // OTP's tests call this function, but accept any result.
         ("sys", "get_state", _) => Ok(atom("ok")),
         _ => Err(EmulationError::NotEmulated),
     }
@@ -159,6 +164,7 @@ fn emulate_erlang(node: &NodeRuntime, name: &str, args: &[Term]) -> EmulationRes
     }
 }
 
+/// Runs `erlang:system_info(Item)`. This node has no release of OTP, and counts no processes.
 fn system_info(item: &str) -> EmulationResult {
     match item {
         "otp_release" => Ok(string("rust")),
@@ -181,7 +187,8 @@ fn emulate_code(name: &str) -> EmulationResult {
     }
 }
 
-/// Runs the function `name` of the module `application`.
+/// Runs the function `name` of the module `application`. A Rust node has no applications, so a
+/// start only pretends to succeed. Parameters are really stored.
 fn emulate_application(name: &str, args: &[Term]) -> EmulationResult {
     match (name, args) {
         ("ensure_all_started", _) => Ok(pair(atom("ok"), Term::List(Vec::new()))),
@@ -219,6 +226,7 @@ fn get_env(application: &Term, name: &Term) -> Option<Term> {
         .map(|parameter| parameter.value.clone())
 }
 
+/// Runs `os:getenv`, which returns `false` for an unset variable without a default.
 fn os_getenv(variable: &Term, default: Option<&Term>) -> Term {
     let value = term_text(variable).and_then(|name| std::env::var(name).ok());
     match (value, default) {
@@ -245,11 +253,13 @@ fn net_kernel_start(node: &'static NodeRuntime, options: &[Term]) -> EmulationRe
     }
 }
 
+/// The Erlang node that represents this process in its cluster, if it has joined one.
 fn cluster_node(node: &NodeRuntime) -> Option<&Arc<distribution::Node>> {
     node.erlang.as_ref()?.cluster.get()
 }
 
-/// Makes a running node join a cluster, and returns a pid on the new cluster node.
+/// Makes a running node join a cluster. Returns a new pid of this node, because `net_kernel:start`
+/// must answer with `{ok, Pid}`.
 fn become_distributed(
     node: &'static NodeRuntime,
     name: &str,
@@ -260,7 +270,8 @@ fn become_distributed(
         _ => return Err(ClusterJoinError::AlreadyJoined),
     };
 
-    let name = full_name(name, name_kind, None)?;
+    let origin_name = None;
+    let name = full_name(name, name_kind, origin_name)?;
     let joined = cluster::join(&name, &erlang.settings)?;
     let pid = Term::Pid(joined.process().pid().clone());
 
@@ -329,7 +340,8 @@ pub(super) struct ResolvedApply {
 }
 
 /// Resolves a call to `erlang:apply` into the function to call and its arguments. Returns a
-/// `badfun` exception for a fun that only Erlang can run, and `None` for any other call.
+/// `badfun` exception for a fun that only Erlang can run. Returns `None` if this is not a
+/// well-formed call to `erlang:apply`.
 pub(super) fn resolve_apply(
     function: &FunctionRef<'_>,
     arguments: &[u8],
@@ -347,6 +359,7 @@ pub(super) fn resolve_apply(
     };
     let (applied_arguments, applied_function) = args.split_last()?;
 
+    // The two forms are `apply(Module, Name, Arguments)` and `apply(Fun, Arguments)`.
     let (module, name) = match applied_function {
         [Term::Atom(module), Term::Atom(name)] => {
             (module.as_str().to_owned(), name.as_str().to_owned())

@@ -26,7 +26,7 @@ use crate::protocol::link::blocking::QueueLevel;
 use crate::protocol::registry::{
     self, BoxedCallFuture, EncodedCall, Handler, RefusedCall, RemoteFunction,
 };
-use crate::protocol::wire::message::{CallRefusal, FunctionRef, ToOrigin};
+use crate::protocol::wire::message::{CallRefusal, FunctionRef, NO_PAYLOAD, ToOrigin};
 use crate::term::reader::Reader;
 
 /// The encoded result of a function, or its exception.
@@ -60,6 +60,7 @@ pub(in crate::node) fn run(
     node.out.queue_level()
 }
 
+/// Queues the outcome of the call `seq`, or a refusal if the outcome does not fit into a frame.
 fn queue_reply(node: &NodeRuntime, seq: u64, outcome: ResultOrException) {
     let payload_length = match &outcome {
         Ok(result) => result.len(),
@@ -71,7 +72,7 @@ fn queue_reply(node: &NodeRuntime, seq: u64, outcome: ResultOrException) {
             refusal: CallRefusal::TooLarge,
             text: "the function's result or exception exceeds the message size limit",
         };
-        node.queue(&refused, &[]);
+        node.queue(&refused, NO_PAYLOAD);
         return;
     }
 
@@ -109,6 +110,7 @@ impl RpcHandler for ServedFunctions {
             let _entered = runtime.enter();
             serve_rpc(invocation, responder);
         };
+        // If the thread that has read the call may also run it, no other thread has to be woken.
         if distribution::can_run_on_reader() {
             ensure_signal_stack();
             distribution::run_after_reading(Box::new(job));
@@ -118,7 +120,8 @@ impl RpcHandler for ServedFunctions {
     }
 }
 
-/// Installs a signal stack for the calling thread, unless an earlier call has done so.
+/// Gives the calling thread the stack on which the crash handler reports a stack overflow, unless
+/// an earlier call has done so.
 fn ensure_signal_stack() {
     // The first access on each thread runs the initializer.
     thread_local!(static INSTALLED: () = os::install_signal_stack());
@@ -129,7 +132,7 @@ fn ensure_signal_stack() {
 fn serve_rpc(invocation: RpcCall, responder: RpcResponder) {
     let function =
         FunctionRef::from_erlang(invocation.module.as_str(), invocation.function.as_str());
-    let node = runtime::get().filter(|node| node.erlang.is_some());
+    let node = runtime::get().filter(|node| node.has_erlang_origin());
 
     call(node, &function, &invocation.arguments, move |outcome| {
         // Send the function's output before its result.
@@ -154,6 +157,7 @@ fn serve_rpc(invocation: RpcCall, responder: RpcResponder) {
 /// two terms. Returns `None` if that term cannot be read.
 fn exception_outcome(exception: &EncodedException) -> Option<RpcOutcome> {
     let mut reader = Reader::new(&exception.reason_and_stack);
+    // Read the header of the tuple. Each `skip` then returns the bytes of one element.
     reader.tuple().ok()?;
     let reason = reader.skip().ok()?;
     let stack = reader.skip().ok()?;
@@ -173,6 +177,7 @@ fn call(
     arguments: &[u8],
     on_outcome: impl FnOnce(ResultOrException) + Send + 'static,
 ) {
+    // `erlang:apply` stands for a call to another function.
     if let Some(resolved) = resolve_apply(function, arguments) {
         match resolved {
             Ok(target) => {
@@ -289,6 +294,7 @@ fn spawn_call(
         }
     };
 
+    // `raise` unwinds, and `AsyncCall` would take that for a panic. So catch it first.
     let raised = Arc::new(Mutex::new(None));
     let future = catch_raise(future, Arc::clone(&raised));
     let call = AsyncCall::new(function.to_string(), future);

@@ -131,7 +131,8 @@ pub(super) fn encode_raised(
     function: &FunctionRef<'_>,
     arguments: &[u8],
 ) -> EncodedException {
-    let frame = stack_frame(function, arity_term(arguments), Vec::new());
+    let no_location = Vec::new();
+    let frame = stack_frame(function, arity_term(arguments), no_location);
     encode_exception(class, reason, frame)
 }
 
@@ -149,7 +150,9 @@ pub(super) fn encode_refusal(
         _ => pair(atom("peer"), binary(text)),
     };
 
+    // As for Erlang's own `undef` and `badarg`, the frame shows the arguments instead of the arity.
     let arguments = Term::decode(arguments).unwrap_or_else(|_| arity_term(arguments));
-    let frame = stack_frame(function, arguments, Vec::new());
+    let no_location = Vec::new();
+    let frame = stack_frame(function, arguments, no_location);
     encode_exception(Class::Error, reason, frame)
 }

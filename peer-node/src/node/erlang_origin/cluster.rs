@@ -52,6 +52,8 @@ pub(in crate::node) fn spawn_control_relay(
     });
 }
 
+/// Passes terms between `socket` and the origin, until the node closes the socket or the Erlang
+/// process `origin` ends.
 async fn relay(node: &distribution::Node, origin: &Pid, socket: UnixStream) -> Result<(), Error> {
     let mut socket = TermSocket::new(socket).map_err(socket_error)?;
     let local_node = node.member();
@@ -59,13 +61,17 @@ async fn relay(node: &distribution::Node, origin: &Pid, socket: UnixStream) -> R
     relay_process.monitor(origin).await?;
     let group_leader = ask_for_group_leader(&mut relay_process, origin).await?;
 
+    let no_deadline = Deadline::at(None);
+    let any_event = |_: &InboxEvent| true;
     loop {
         tokio::select! {
             from_node = socket.next() => match from_node {
-                Some(term) => forward(&local_node, &relay_process, origin, &group_leader, &term).await,
+                Some(term) => {
+                    forward(&local_node, &relay_process, origin, &group_leader, &term).await;
+                }
                 None => return Ok(()),
             },
-            event = relay_process.next(Deadline::at(None), |_| true) => match event {
+            event = relay_process.next(no_deadline, any_event) => match event {
                 Some(InboxEvent::Message(message)) => {
                     if let Some(reply) = convert_io_reply(&message) {
                         socket.send(&reply).await.map_err(socket_error)?;
@@ -82,8 +88,8 @@ fn socket_error(error: std::io::Error) -> Error {
     Error::new(ErrorKind::Io, "reaching the origin", error.to_string())
 }
 
-/// Returns the Erlang process that serves this node's I/O requests. That is `origin` itself, unless
-/// `origin` names another one.
+/// Returns this node's group leader, the Erlang process that serves its I/O requests. That is
+/// `origin` itself, unless `origin` names another one.
 async fn ask_for_group_leader(process: &mut Process, origin: &Pid) -> Result<Pid, Error> {
     let server = PidOrName::Pid(origin.clone());
     let request = encoded::atom("group_leader");
@@ -142,6 +148,7 @@ fn convert_io_reply(message: &[u8]) -> Option<Vec<u8>> {
     if size != 3 || tag != "io_reply" {
         return None;
     }
+    // `skip` returns the bytes of the element that it passes over.
     let reply_as = reader.skip().ok()?;
     let reply = reader.skip().ok()?;
 

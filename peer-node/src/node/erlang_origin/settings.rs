@@ -1,4 +1,8 @@
 //! What the flags of `erl` mean for a Rust node: its name, its cookie and its ports.
+//!
+//! A setting whose name begins with `-` is a flag. Any other one is a *kernel parameter*, which is
+//! given as `-kernel Name Value`. EPMD is the daemon that maps node names to ports, and the cookie
+//! is the secret that the nodes of a cluster share.
 
 use std::fs;
 use std::io::{self, Write};
@@ -134,6 +138,7 @@ impl ErlSettings {
         &self,
         origin: Option<&str>,
     ) -> Result<Option<String>, ClusterJoinError> {
+        // A name on the command line wins over one from the other sources.
         let flag = self
             .command_line_flags
             .iter()
@@ -180,6 +185,7 @@ impl ErlSettings {
             let ticktime = Duration::from_secs(seconds.into());
             options = options.ticktime(ticktime.max(SHORTEST_TICKTIME));
         }
+        // `-setcookie Node Cookie` sets the cookie for the connection to one node.
         for values in self.occurrences("-setcookie") {
             if let [node, cookie] = values {
                 options.cookies.push((node.clone(), cookie.clone()));
@@ -217,6 +223,8 @@ impl ErlSettings {
         let min_port = self.value("inet_dist_listen_min")?;
         listen.ports = min_port.map(|min_port| min_port..=max_port.unwrap_or(min_port));
 
+        // Despite their names, these two set no port of EPMD, but a fixed port on which all nodes
+        // listen. Zero means that there is none.
         let flag_port = self.value("-erl_epmd_port")?;
         let kernel_port = self.value("erl_epmd_node_listen_port")?;
         listen.node_port = flag_port.or(kernel_port).filter(|port| *port != 0);

@@ -1,5 +1,8 @@
 //! Sends and receives length-prefixed terms over an in-process socket. The socket is the local end
 //! of a control connection that uses Erlang distribution as its transport.
+//!
+//! Every term of Erlang's external format begins with a *version byte*. The socket carries that
+//! byte, but the callers of this module handle terms without it.
 
 use std::io;
 use std::os::fd::OwnedFd;

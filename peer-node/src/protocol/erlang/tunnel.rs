@@ -35,6 +35,7 @@ pub async fn send(socket: StdUnixStream, local_node: &LocalNodeHandle, to: &Pid)
         tokio::task::yield_now().await;
     }
 
+    // The empty binary closes this direction.
     send_binary(&[], local_node, to).await;
     Ok(())
 }
@@ -50,8 +51,9 @@ async fn send_binary(bytes: &[u8], local_node: &LocalNodeHandle, to: &Pid) {
 pub async fn receive(socket: &StdUnixStream, process: &mut Process) -> io::Result<()> {
     let socket = UnixStream::from_std(socket.try_clone()?)?;
 
-    while let Some(InboxEvent::Message(message)) = process.next(Deadline::at(None), |_| true).await
-    {
+    let no_deadline = Deadline::at(None);
+    let any_event = |_: &InboxEvent| true;
+    while let Some(InboxEvent::Message(message)) = process.next(no_deadline, any_event).await {
         match reader::Reader::new(&message).next() {
             Ok(Token::Binary([])) => return Ok(()),
             Ok(Token::Binary(bytes)) => write_all(&socket, bytes).await?,

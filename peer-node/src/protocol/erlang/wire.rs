@@ -19,6 +19,10 @@
 //!
 //! The arguments of an incoming call remain an Erlang term until the function has been looked up,
 //! because only the function's signature says which Rust types they have.
+//!
+//! The `write_*` functions produce OTP's terms, and the `read_*` functions consume them.
+//! `Reader::skip` returns the bytes of the element that it passes over. The text of a
+//! `Problem::Other` says what the term should have been.
 
 use peer_base::util::buffers;
 
@@ -49,6 +53,7 @@ pub struct OtpEncoder {
 
 impl DialectEncoder for OtpEncoder {
     fn is_half_duplex(&self) -> bool {
+        // This is the framing for sockets, which OTP does not read while its own write blocks.
         self.framing == OtpFraming::LengthPrefixed
     }
 
@@ -120,6 +125,7 @@ fn write_cast(module: &str, function: &str, out: &mut Vec<u8>) {
 /// Appends module, function and the list of arguments.
 fn write_function_and_arguments(function: &FunctionRef<'_>, arguments: &[u8], out: &mut Vec<u8>) {
     let [module, name] = function.module_and_name();
+    // `term::module` adds the prefix `Elixir.` to the name of an Elixir module.
     writer::atom(out, &term::module(module));
     writer::atom(out, name);
     buffers::extend(out, arguments);
@@ -234,6 +240,7 @@ pub(crate) fn write_to_origin(frame: &[u8], out: &mut Vec<u8>) {
     }
 }
 
+/// Appends `{reply, Seq, Class, Result}` up to the class. The caller appends the result.
 fn begin_reply(seq: u64, class: &str, out: &mut Vec<u8>) {
     begin_tagged_tuple(out, 4, "reply");
     writer::integer(out, seq.into());

@@ -192,6 +192,9 @@ impl ControlWriter {
     /// Sends as much as the socket accepts at once, and leaves the rest to a new thread. An OTP
     /// origin does not read while its own write blocks, so a blocking write here could deadlock
     /// both sides.
+    ///
+    /// If that thread cannot start, the connection counts as lost, because the origin may have got
+    /// only a part of a message.
     fn flush_without_blocking(&'static self, encoder: &dyn DialectEncoder) {
         let mut state = self.state.lock();
         if state.is_sending || state.is_finished || state.queue.is_empty() {
@@ -238,6 +241,7 @@ impl ControlWriter {
         if spawned.is_err() {
             self.drain();
         }
+
         let is_busy = |state: &mut ControlSendQueue| state.is_sending || !state.queue.is_empty();
         self.idle
             .wait_while_for(self.state.lock(), deadline.remaining(), is_busy);
@@ -245,9 +249,17 @@ impl ControlWriter {
         self.wait_until_kernel_has_sent(deadline);
     }
 
+    /// Like [`finish`](Self::finish), without a last frame.
+    #[cfg(feature = "erlang")]
+    pub(crate) fn send_queue_and_finish(&'static self, deadline: Deadline) {
+        self.finish(&[], deadline);
+    }
+
     /// Waits until the kernel has sent all written bytes. If a process exits with unread input, the
     /// kernel resets the TCP connection and discards unsent data.
     fn wait_until_kernel_has_sent(&self, deadline: Deadline) {
+        // After this, `poll` reports the socket as writable only once all is sent. Only TCP has
+        // this option, and only TCP needs the wait.
         let can_wait = os::set_writable_only_when_sent(&self.fd);
         if !can_wait {
             return;
@@ -273,7 +285,7 @@ impl ControlWriter {
         }
     }
 
-    /// Sleeps until the sending thread stops. The caller must check `is_sending` again afterwards.
+    /// Sleeps until the sending thread stops. The caller must then check `is_sending` again.
     fn wait_idle<'a>(
         &self,
         mut state: MutexGuard<'a, ControlSendQueue>,

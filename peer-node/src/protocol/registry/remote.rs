@@ -181,7 +181,7 @@ pub(crate) type CallResult = Result<Vec<u8>, RefusedCall>;
 pub(crate) type BoxedCallFuture = Pin<Box<dyn Future<Output = CallResult> + Send>>;
 pub(crate) type AsyncCallResult = Result<BoxedCallFuture, RefusedCall>;
 
-/// Runs a sync function.
+/// Decodes the arguments of a synchronous function, runs it, and encodes its result.
 pub fn answer<F, A, M>(function: F, request: EncodedCall<'_>) -> CallResult
 where
     F: ReadArguments<A, Output: RemoteResult<M>>,
@@ -208,6 +208,7 @@ where
 
 fn decode_arguments<A: Arguments>(request: &EncodedCall<'_>) -> Result<A, RefusedCall> {
     let bytes = request.arguments;
+    // Calls never use postcard, so the last arm has only the two encodings of `value`.
     let arguments = match request.encoding {
         Encoding::MessagePack => codec::from_message_pack(bytes),
         Encoding::Term => codec::from_term(bytes),
@@ -216,6 +217,8 @@ fn decode_arguments<A: Arguments>(request: &EncodedCall<'_>) -> Result<A, Refuse
     arguments.map_err(|problem| (CallRefusal::BadArg, problem.to_string()))
 }
 
+/// Appends a function's result to `out`. The `Err` of a `peer::Result` cannot be encoded, so it is
+/// sent as the text of a refusal.
 fn encode_result<R: RemoteResult<M>, M>(
     encoding: Encoding,
     mut out: Vec<u8>,

@@ -3,6 +3,10 @@
 //! A frame is a four-byte big-endian length, followed by that many bytes. [`FrameStream`] does no
 //! I/O. Its owner reads into [`FrameStream::unfilled_mut`], calls [`FrameStream::mark_filled`], and
 //! then takes items from [`FrameStream::next`] until there is none.
+//!
+//! A node's standard output may carry text before its first frame, so the node marks the start of
+//! the frames with the *magic bytes*, [`MAGIC`]. A *dialect* is a foreign wire format, which a
+//! decoder translates into frames.
 
 use std::ops::Range;
 
@@ -78,6 +82,8 @@ impl FrameStream {
         }
     }
 
+    /// Sets the maximum length of a frame. A buffer that was made for a smaller limit grows to the
+    /// initial size for the new one.
     pub fn set_limit(&mut self, limit: usize) {
         self.limit = limit;
         if self.buffer.len() < initial_buffer_size(limit) {
@@ -178,7 +184,10 @@ impl FrameStream {
     /// Whether the other end delays messages until earlier ones are acknowledged, as Erlang does
     /// over TCP.
     pub fn sender_awaits_acks(&self) -> bool {
-        self.dialect.is_some() && self.content == FrameStreamContent::Frames
+        // The only dialect is Erlang's, and its stream has text only over standard I/O.
+        let is_from_erlang = self.dialect.is_some();
+        let is_socket = self.content == FrameStreamContent::Frames;
+        is_from_erlang && is_socket
     }
 
     fn next_translated(&mut self) -> Result<Option<StreamItem<'_>>, FrameTooLong> {
@@ -267,7 +276,7 @@ fn partial_magic_length(bytes: &[u8]) -> usize {
         .unwrap_or(0)
 }
 
-/// The size of a new buffer.
+/// The size of a new buffer. It need not be larger than the longest frame that `limit` allows.
 fn initial_buffer_size(limit: usize) -> usize {
     limit.saturating_add(PREFIX_BYTES).min(INITIAL_BUFFER_BYTES)
 }

@@ -1,6 +1,9 @@
 //! The messages, in both directions: the whole contract between an origin and a node.
 //!
 //! The enums have the same variants with and without the feature `erlang`.
+//!
+//! A frame holds a *header*, which is a [`ToPeer`] or a [`ToOrigin`], and then a *payload*. `seq`
+//! is the number that the origin gives a call or a query, and that the node's answer repeats.
 
 use std::ffi::OsString;
 use std::fmt;
@@ -15,6 +18,9 @@ use crate::api::barrier::{BarrierMembers, BarrierOutcome};
 use crate::api::codec::{self, Encoding};
 use crate::api::mailbox::MessageTarget;
 use crate::diag::panic::RemotePanic;
+
+/// The payload of a message that consists only of its header.
+pub(crate) const NO_PAYLOAD: &[u8] = &[];
 
 /// The boot specification: what a peer needs to know before anything else.
 #[derive(Clone, Serialize, Deserialize, PartialEq, Eq)]
@@ -101,7 +107,8 @@ impl<'a> FunctionRef<'a> {
         }
     }
 
-    /// The encoding of the payload of a `Call` or a `Cast`.
+    /// The encoding of the payload of a `Call` or a `Cast`. By name, they use MessagePack, which
+    /// older releases know. Builds that know the value encoding get [`ToPeer::Apply`] instead.
     pub(crate) fn encoding(&self) -> Encoding {
         match self {
             Self::Typed(_) => Encoding::TypedValue,
@@ -191,7 +198,8 @@ pub enum ToPeer<'a> {
 /// Why a call has no result.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize, PartialEq, Eq)]
 pub enum CallRefusal {
-    /// The node cannot find the function.
+    /// The node has no single function that matches: the name is unknown or ambiguous, the arity
+    /// differs, or a typed call comes from another build.
     Undef,
     /// The arguments cannot be decoded.
     BadArg,
@@ -298,7 +306,7 @@ pub fn append_header<M: Serialize>(message: &M, out: &mut Vec<u8>) {
 /// the message must fit within the smallest allowed limit.
 pub fn to_frame<M: Serialize>(message: &M) -> Vec<u8> {
     let mut out = Vec::new();
-    match append(&mut out, u32::MAX as usize, message, &[]) {
+    match append(&mut out, u32::MAX as usize, message, NO_PAYLOAD) {
         Ok(()) => out,
         Err(length) => unreachable!("a small message of {length} bytes"),
     }

@@ -1,4 +1,12 @@
 //! Gives a visitor the parts of a sequence, a map, a struct or a variant.
+//!
+//! A *part* is one item, entry or field. For a field that `skip_serializing_if` has left out, the
+//! writer stores a *placeholder*, so that later fields keep their positions. A placeholder counts
+//! as a part, but the visitor never sees it: `read_field_name` returns `None` for it.
+//!
+//! Positions are *shifted* if the same position means another field or variant to the reading type
+//! than to the writing one. This module records signs of that in the reader's [`Ambiguities`], so
+//! that the caller can distrust a value that was matched by position.
 
 use serde::de::{DeserializeSeed, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -39,6 +47,7 @@ pub(super) struct CompoundReader<'a, 'de> {
 }
 
 impl<'a, 'de> CompoundReader<'a, 'de> {
+    /// Prepares to read `count` parts. Even if the whole is the key of a map, its parts are not.
     pub(super) fn new(
         reader: &'a mut ValueReader<'de>,
         layout: CompoundLayout<'de>,
@@ -74,7 +83,8 @@ impl<'a, 'de> CompoundReader<'a, 'de> {
         result
     }
 
-    /// Fails unless the parts that the visitor has left are all skipped fields.
+    /// Fails if the visitor has returned before the last part. Only placeholders may remain, and
+    /// this method consumes them.
     fn check_no_part_is_unread(&mut self) -> Result<()> {
         let parts_read = self.position;
         let has_next = self.advance()?;
@@ -85,7 +95,7 @@ impl<'a, 'de> CompoundReader<'a, 'de> {
         Ok(())
     }
 
-    /// Makes the next item or key the reader's next value, passing over skipped fields. Returns
+    /// Makes the next item or key the reader's next value, passing over placeholders. Returns
     /// false at the end.
     fn advance(&mut self) -> Result<bool> {
         while self.position < self.count {
@@ -112,6 +122,7 @@ impl<'a, 'de> CompoundReader<'a, 'de> {
                     };
                     Some(self.renamed_field_key(name, position, fields))
                 }
+                // The reader chooses this layout only for a struct without placeholders.
                 CompoundLayout::FieldValues(fields) => {
                     let Some(name) = self.reader.input.read_field_name()? else {
                         return Err(damaged_error());
@@ -142,8 +153,8 @@ impl<'a, 'de> CompoundReader<'a, 'de> {
             return ValueToken::Str(similar);
         }
 
-        // `fields` includes aliases. Unless those explain a difference in the counts, one side
-        // skips a field, which shifts the positions.
+        // If the counts differ, one of the two types may lack a field, which shifts the positions.
+        // That is not certain, because `fields` also includes aliases.
         if self.count != fields.len() {
             self.reader.ambiguities.may_be_shifted = true;
         }
@@ -184,6 +195,8 @@ impl<'de> MapAccess<'de> for CompoundReader<'_, 'de> {
             return Ok(None);
         }
 
+        // JSON has every key as a string, so the reader converts between strings and other scalars
+        // while this flag is set.
         self.reader.is_json_key = self.reader.imitates_json();
         let key = seed.deserialize(&mut *self.reader);
         self.reader.is_json_key = false;
@@ -241,11 +254,14 @@ impl<'a, 'de> VariantReader<'a, 'de> {
             _ => return Ok(None),
         };
 
+        // Even if the enum is the key of a map, the reader must not convert its parts like JSON
+        // keys.
         reader.pending = Some(identifier);
         reader.is_json_key = false;
         Ok(Some(Self { reader, has_value }))
     }
 
+    /// Calls `read` for the content of the variant. Fails if it was written as a unit variant.
     fn read_value<T>(self, read: impl FnOnce(&mut ValueReader<'de>) -> Result<T>) -> Result<T> {
         if !self.has_value {
             return Err(ValueError::new(
@@ -344,6 +360,7 @@ impl<'de> VariantAccess<'de> for VariantReader<'_, 'de> {
         fields: ExpectedNames,
         visitor: V,
     ) -> Result<V::Value> {
+        // serde gives the fields of a variant no struct name.
         self.read_value(|reader| reader.deserialize_struct("", fields, visitor))
     }
 }

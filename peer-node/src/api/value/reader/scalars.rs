@@ -32,6 +32,7 @@ pub(super) fn visit<'de, V: Visitor<'de>>(token: ValueToken<'de>, visitor: V) ->
             visitor.visit_borrowed_str(text)
         }
         ValueToken::Bytes(bytes) => visitor.visit_borrowed_bytes(bytes),
+        // These tokens are no scalars. `ValueReader::visit` handles them itself.
         ValueToken::Some
         | ValueToken::ByteList(_)
         | ValueToken::Seq(_)
@@ -50,6 +51,7 @@ pub(super) fn visit_as_json<'de, V: Visitor<'de>>(
     const U64_MAX: i128 = u64::MAX as i128;
 
     match token {
+        // serde_json presents `null` as a unit.
         ValueToken::None => visitor.visit_unit(),
         ValueToken::Unsigned { value, .. } if value <= U64_MAX as u128 => {
             visitor.visit_u64(value as u64)

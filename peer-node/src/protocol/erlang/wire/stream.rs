@@ -103,8 +103,9 @@ pub struct OtpDecoder {
     /// How many more bytes of the stream must be skipped, because they belong to an oversized term
     /// that was replaced.
     bytes_to_skip: usize,
-    /// The received nibbles that may belong to terms. Those before `consumed_nibbles` are already consumed.
+    /// The received nibbles that may belong to terms.
     nibbles: Vec<u8>,
+    /// How many of `nibbles`, from the front, have already become terms or text.
     consumed_nibbles: usize,
     /// Whether `nibbles` may still contain a complete term.
     may_have_term: bool,
@@ -119,7 +120,8 @@ enum ExtractedItem {
     Message,
 }
 
-/// What the header at the first buffered nibble shows.
+/// What the header at the first buffered nibble shows. A *candidate* is a run of nibbles that may
+/// be a term, but has not been verified yet.
 enum TermCandidate {
     /// More nibbles are needed for a decision.
     Incomplete,
@@ -230,6 +232,7 @@ impl OtpDecoder {
             return Ok((U32_BYTES + length, Some(StreamItem::Frame(&self.item))));
         }
 
+        // The term is oversized. Consume only its prefix here: later calls of `next` skip the rest.
         if self.substitute.is_some() {
             let Some(head) = rest.get(..HEAD_BYTES) else {
                 return Ok((0, None));
@@ -250,6 +253,7 @@ impl OtpDecoder {
         bytes: &'a [u8],
         limit: usize,
     ) -> (usize, Option<StreamItem<'a>>) {
+        // The previous call may have left a term in the buffer, which comes before the new bytes.
         if self.may_have_term
             && let Some(extracted) = self.extract_item(limit)
         {
@@ -417,6 +421,7 @@ impl OtpDecoder {
     /// Removes the nibbles of a term of `length` bytes, and puts its message into `self.item`.
     fn consume_term(&mut self, term: VerifiedTerm<'_>, length: usize) {
         let total_nibbles = framed_nibble_count(length);
+        // Of an oversized term, only the beginning may have arrived.
         let arrived_nibbles = total_nibbles.min(self.buffered_nibbles().len());
         self.consumed_nibbles += arrived_nibbles;
         self.clear_if_consumed();
