@@ -53,6 +53,7 @@ pub(crate) fn entry_fields(arguments: &MacroArguments, errors: &mut MacroErrors)
     let mut fields = TokenStream::new();
     let mut start_options = Vec::new();
     for argument in arguments.iter() {
+        // The parser has stored with each argument the example that has its name.
         if START_OPTIONS.contains(&argument.example) {
             start_options.push(argument);
         } else if let Some(field) = entry_field(argument, arguments, errors) {
@@ -190,6 +191,7 @@ fn entry_field(
         | "own_dirs" | "sequence" | "strict" => {
             quote!(true)
         }
+        // These have no field. The attribute's own code reads them.
         "everywhere" | "parallel" | "crate" => return None,
         // Only the `REPEATS` remain, because the parser has rejected unknown names.
         _ => return repeat_field(&name, argument, errors),
@@ -198,6 +200,7 @@ fn entry_field(
     Some(quote!(#key: #value,))
 }
 
+/// Generates the field `repeat` for the argument `name`, which is one of the [`REPEATS`].
 fn repeat_field(
     name: &str,
     argument: &MacroArgument,
@@ -307,6 +310,7 @@ fn unknown_warning_message() -> String {
     format!("unknown kind of warning: the kinds are {kinds}")
 }
 
+/// Generates the fields for `shuffle`, or for `shuffle = 42` with its seed.
 fn shuffle_fields(argument: &MacroArgument, errors: &mut MacroErrors) -> Option<TokenStream> {
     if argument.value.is_empty() {
         return Some(quote!(shuffle: true,));
@@ -395,6 +399,7 @@ fn one_of(
     None
 }
 
+/// Generates `Some(duration)` for `timetrap = "30s"`, or reports an invalid time.
 fn timetrap_value(argument: &MacroArgument, errors: &mut MacroErrors) -> Option<TokenStream> {
     let Some(limit) = string_value(argument).as_deref().and_then(duration) else {
         errors.add_at(

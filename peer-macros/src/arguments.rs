@@ -1,4 +1,7 @@
 //! The arguments of attributes: `key = value`, `key(list)` or `flag`, separated by commas.
+//!
+//! Each attribute declares the arguments that it accepts by a list of *examples*, such as `nodes =
+//! 4`. An example gives the name and the form of an argument, and error messages quote it.
 
 use proc_macro2::{Delimiter, Ident, TokenStream, TokenTree};
 use quote::{ToTokens, quote};
@@ -35,6 +38,8 @@ impl MacroArgument {
         };
 
         let Some(value) = ArgumentForm::of_example(example).parse_value(tokens) else {
+            // The brackets in `shuffle[ = 42]` only mark the value as optional. Users do not write
+            // them.
             let message = format!("write `{}`", example.replace("[ = 42]", " = 42"));
             return Err(syn::Error::new_spanned(input, message));
         };

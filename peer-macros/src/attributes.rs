@@ -57,31 +57,33 @@ impl TestAttributes {
             return;
         }
 
-        let written = match condition {
+        let attribute_tokens = match condition {
             Some(condition) => quote!(#[cfg_attr(#condition, #meta)]),
             None => quote!(#[#meta]),
         };
         match meta.path().get_ident().map(ToString::to_string).as_deref() {
-            Some("doc") => self.test.push(written),
-            Some("cfg") => self.cfg.push(written),
+            Some("doc") => self.test.push(attribute_tokens),
+            Some("cfg") => self.cfg.push(attribute_tokens),
             Some("ignore") => {
                 self.record_ignore(meta, condition, errors);
-                self.test.push(written);
+                self.test.push(attribute_tokens);
             }
             Some("should_panic") => {
                 self.record_should_panic(meta, condition, errors);
-                self.test.push(written);
+                self.test.push(attribute_tokens);
             }
             // Lint levels go on both the `#[test]` function and the function with the test body.
             // `#[expect]` does not, because its lint might fire in only one of the two.
             Some("allow" | "warn" | "deny") => {
-                self.test.push(written.clone());
-                self.body.push(written);
+                self.test.push(attribute_tokens.clone());
+                self.body.push(attribute_tokens);
             }
-            _ => self.body.push(written),
+            _ => self.body.push(attribute_tokens),
         }
     }
 
+    /// Puts the reason of an `#[ignore]` into the table entry, which `peer::main!` reads in place
+    /// of the attribute.
     fn record_ignore(
         &mut self,
         meta: &Meta,
@@ -96,6 +98,7 @@ impl TestAttributes {
         self.ignore = select_by_cfg(condition, &value, &self.ignore);
     }
 
+    /// Like [`Self::record_ignore`], for `#[should_panic]`.
     fn record_should_panic(
         &mut self,
         meta: &Meta,

@@ -12,11 +12,13 @@ use crate::{path, start_option};
 
 const USAGE: &str = "`ct_peer!` takes options and a release";
 
+/// Expands `ct_peer!()`, `ct_peer!(options)` or `ct_peer!(options, release)`. The last form skips
+/// the test if that release of OTP is not installed.
 pub(crate) fn expand(input: TokenStream) -> TokenStream {
     let mut errors = MacroErrors::default();
     let (crate_path, input) = path::split_crate_path(input);
     let (options, release) = split_release(input);
-    let release = only_expression(USAGE, release, &mut errors);
+    let release = parse_single_expression(USAGE, release, &mut errors);
     let options = options_expression(options, &mut errors);
 
     let private = path::private_alias();
@@ -46,11 +48,11 @@ fn options_expression(input: TokenStream, errors: &mut MacroErrors) -> TokenStre
     let private = path::private_alias();
     let default = quote!(#private::StartOptions::new());
 
-    if let Some(pairs) = only_group(&input, Delimiter::Brace) {
+    if let Some(pairs) = single_group_content(&input, Delimiter::Brace) {
         let calls = option_calls(pairs, errors);
         return quote!(#default #calls);
     }
-    if only_group(&input, Delimiter::Bracket).is_some_and(|list| list.is_empty()) {
+    if single_group_content(&input, Delimiter::Bracket).is_some_and(|list| list.is_empty()) {
         return default;
     }
     if begins_with_key(&input) {
@@ -61,7 +63,7 @@ fn options_expression(input: TokenStream, errors: &mut MacroErrors) -> TokenStre
         return default;
     }
 
-    match only_expression(USAGE, input, errors) {
+    match parse_single_expression(USAGE, input, errors) {
         Some(Expr::Array(list)) => {
             let arguments = start_option::argument_array(list.elems.iter());
             quote!(#default.args(#arguments))
@@ -93,18 +95,21 @@ fn split_release(input: TokenStream) -> (TokenStream, TokenStream) {
         .unwrap_or((input, TokenStream::new()))
 }
 
+/// Expands `ct_peer_name!()`, or `ct_peer_name!(case)`, in which `case` replaces the name of the
+/// enclosing function.
 pub(crate) fn expand_name(input: TokenStream) -> TokenStream {
     let mut errors = MacroErrors::default();
     let (crate_path, input) = path::split_crate_path(input);
     let private = path::private_alias();
 
-    let name = match only_expression("`ct_peer_name!` takes one argument", input, &mut errors) {
-        Some(case) => quote!(#private::ct_peer_name_of(::core::module_path!(), #case)),
-        None => {
-            let function_path = enclosing_function_path();
-            quote!(#private::ct_peer_name(#function_path))
-        }
-    };
+    let name =
+        match parse_single_expression("`ct_peer_name!` takes one argument", input, &mut errors) {
+            Some(case) => quote!(#private::ct_peer_name_of(::core::module_path!(), #case)),
+            None => {
+                let function_path = enclosing_function_path();
+                quote!(#private::ct_peer_name(#function_path))
+            }
+        };
     wrap_in_block(&crate_path, &errors, &name)
 }
 
@@ -143,7 +148,7 @@ fn is_colon_or_equals(token: &TokenTree) -> bool {
 
 /// If the input is a single token group with this delimiter, returns its content. A trailing comma
 /// is allowed.
-fn only_group(input: &TokenStream, delimiter: Delimiter) -> Option<TokenStream> {
+fn single_group_content(input: &TokenStream, delimiter: Delimiter) -> Option<TokenStream> {
     let tokens: Vec<TokenTree> = input.clone().into_iter().collect();
     let group = match &tokens[..] {
         [TokenTree::Group(group)] => group,
@@ -154,7 +159,11 @@ fn only_group(input: &TokenStream, delimiter: Delimiter) -> Option<TokenStream> 
 }
 
 /// Parses the whole input as one expression. Returns `None` for empty input, and after an error.
-fn only_expression(usage: &str, input: TokenStream, errors: &mut MacroErrors) -> Option<Expr> {
+fn parse_single_expression(
+    usage: &str,
+    input: TokenStream,
+    errors: &mut MacroErrors,
+) -> Option<Expr> {
     if input.is_empty() {
         return None;
     }
@@ -185,6 +194,7 @@ fn option_calls(input: TokenStream, errors: &mut MacroErrors) -> TokenStream {
             let (key, value) = parse_option(input)?;
             calls.extend(start_option::method_call(&key, &value));
 
+            // These two methods append a value, while the others replace the previous one.
             let may_repeat = key == "arg" || key == "env_var";
             if seen_keys.contains(&key) && !may_repeat {
                 errors.add_at(&key, format!("duplicate option `{key}`: remove one"));
@@ -202,6 +212,7 @@ fn option_calls(input: TokenStream, errors: &mut MacroErrors) -> TokenStream {
     errors.ok_or_add(calls).unwrap_or_default()
 }
 
+/// Parses one `key: value`.
 fn parse_option(input: ParseStream<'_>) -> syn::Result<(Ident, Expr)> {
     let key = Ident::parse_any(input)?;
     if !input.peek(Token![:]) || input.peek(Token![::]) {

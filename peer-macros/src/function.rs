@@ -1,4 +1,7 @@
 //! An annotated function. Its body is not parsed.
+//!
+//! The macros register a function by an *entry* in a link-time table, which the harness or the node
+//! reads at run time.
 
 use proc_macro2::{Ident, Span, TokenStream, TokenTree};
 use quote::{ToTokens, quote, quote_spanned};
@@ -241,6 +244,9 @@ impl AnnotatedFunction {
         for parameter in self.parameters() {
             let ty = &parameter.ty;
             let EndSpans { first, last } = EndSpans::of(ty);
+            // The type of a parameter says what it requires of the harness, such as nodes, and
+            // takes its value from the harness's `Inputs`. `check` rejects a requirement that this
+            // role of test or hook cannot have.
             let from_inputs = quote_spanned!(first=> <#ty as #private::FromInputs<'_>>);
             let requirement = quote_spanned!(first=> #from_inputs::REQUIRES);
             let check = quote_spanned!(last=> .check(#role));
@@ -256,6 +262,7 @@ impl AnnotatedFunction {
         }
         let mut call = quote!(#callee(#(#arguments),*));
         if !self.is_async() {
+            // This future calls the function outside the async runtime.
             call = quote!(#private::synchronous(move || #call));
         }
 

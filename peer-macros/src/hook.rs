@@ -159,6 +159,8 @@ struct ResultParts {
     codec: TokenStream,
 }
 
+/// Generates the handling of the hook's result. An init hook provides a value to the tests, while
+/// an end hook only succeeds or fails.
 fn result_parts(function: &AnnotatedFunction, moment: Moment, sharing: Sharing) -> ResultParts {
     let return_type = function.return_type_or_unit();
     let span = function.return_type_span();
@@ -187,6 +189,9 @@ fn result_parts(function: &AnnotatedFunction, moment: Moment, sharing: Sharing) 
 }
 
 /// Generates an anonymous constant that registers the function in the hook table.
+///
+/// The constant imports the trait `Infallible`, which supplies the items of `Returned<T>` for a
+/// hook that returns no `Result`.
 fn hook_entry(
     function: &AnnotatedFunction,
     moment: Moment,

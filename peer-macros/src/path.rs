@@ -111,6 +111,8 @@ fn dependency_name<'a>(command_line: &'a [String], library: &str) -> Option<&'a 
 /// that span, so they report its position.
 pub(crate) fn source_location(span: Span) -> TokenStream {
     let private = private_alias_at(span);
+    // All items from one call of a user's macro have the same `line!` and `column!`. Their
+    // positions inside that macro's definition put them in order.
     let (line, column) = written_at(span);
     quote_spanned! {span=>
         #private::SourceLocation {

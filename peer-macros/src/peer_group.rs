@@ -23,6 +23,8 @@ const SUITE_ARGUMENTS: [&str; 3] = ["timetrap = \"30s\"", "weight = 3", "network
 /// The arguments about warnings, which both a group and a suite take.
 const WARNING_ARGUMENTS: [&str; 2] = ["strict", "allow = [\"panic\"]"];
 
+/// Emits the module with additional items: its entry in the table of groups, and entries for the
+/// functions that are hooks by their name. On an error, the module stays unchanged.
 pub(crate) fn expand(arguments: TokenStream, item: TokenStream) -> TokenStream {
     let mut errors = MacroErrors::default();
     let known = [
@@ -124,6 +126,7 @@ pub(crate) fn expand_suite(input: TokenStream) -> TokenStream {
     let known = [&SUITE_ARGUMENTS[..], &WARNING_ARGUMENTS].concat();
     let arguments = MacroArguments::parse("peer::main!", arguments, &known, &mut errors);
     let fields = argument_values::entry_fields(&arguments, &mut errors);
+    // A test target without settings needs no entry.
     if fields.is_empty() {
         return quote!(#errors);
     }

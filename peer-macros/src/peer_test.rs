@@ -178,6 +178,8 @@ fn libtest_function(
     }
 }
 
+/// Generates the code that checks the test's parameters and calls it. The `Role` decides which
+/// parameters are allowed.
 fn test_entry_parts(function: &AnnotatedFunction, arguments: &MacroArguments) -> EntryParts {
     let private = path::private_alias();
     let role = if arguments.has("everywhere") {

@@ -62,6 +62,7 @@ fn check(function: &AnnotatedFunction, errors: &mut MacroErrors) {
     }
 }
 
+/// Rejects `&`, `impl` and `_` at any depth of a type.
 fn check_type(ty: TokenStream, errors: &mut MacroErrors) {
     for token in ty {
         match &token {
@@ -101,6 +102,7 @@ fn remote_entry(
     let name = function.name();
     let signature = signature_text(function);
     let arity = function.parameters().count();
+    // This is the module name for calls from Erlang. An empty string means that there is none.
     let erlang = match arguments.get("erlang") {
         Some(argument) => argument.value.clone(),
         None => quote!(""),

@@ -58,6 +58,9 @@ fn split_final_expression(body: &Expr) -> (&[Stmt], &Expr) {
 }
 
 /// Generates an `OsString` array from command-line arguments, which can have different types.
+///
+/// `Argument::os_string` takes strings and paths unchanged. For other types, the call resolves to
+/// the trait `Displayed`, which formats them.
 pub(crate) fn argument_array<'a>(elements: impl ExactSizeIterator<Item = &'a Expr>) -> TokenStream {
     let private = path::private_alias();
     let count = elements.len();

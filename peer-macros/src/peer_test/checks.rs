@@ -149,8 +149,11 @@ fn reject_second_test_attribute(function: &AnnotatedFunction, errors: &mut Macro
     errors.add_at(attribute, message);
 }
 
+/// Rejects `#[serial]` of the crate `serial_test` on a test with parameters.
+///
 /// A `#[serial]` above `#[peer_test]` has already expanded, and shows only in the function's body.
-/// One below `#[peer_test]` is still an attribute.
+/// The argument for nodes then stands in for the parameters. One below `#[peer_test]` is still an
+/// attribute.
 fn reject_serial_with_parameters(
     function: &AnnotatedFunction,
     arguments: &MacroArguments,

@@ -9,6 +9,9 @@ use crate::diag::stack_frame::StackFrame;
 const NO_SYMBOLS: &str = "   the executable has no symbols, so its frames have no names";
 
 /// Reads the text of a backtrace: lines such as `  3: kv::sum` and `     at ./src/kv.rs:2:3`.
+///
+/// `root` is the directory in which the executable was compiled. It helps to tell the user's files
+/// from those of libraries.
 pub fn parse(backtrace: &str, root: &str) -> Vec<StackFrame> {
     let mut frames: Vec<StackFrame> = Vec::new();
     for line in backtrace.lines().map(str::trim) {
@@ -34,6 +37,7 @@ fn without_frame_number(line: &str) -> &str {
 /// any panic hook.
 pub fn user_location(backtrace: &str, root: &str) -> Option<Location> {
     let frames = parse(backtrace, root);
+    // The frames are listed innermost first, so those of the hook precede `rust_begin_unwind`.
     let hook_frame_count = frames
         .iter()
         .position(|frame| frame.function.contains("rust_begin_unwind"))
@@ -77,7 +81,7 @@ pub fn format_for_report(backtrace: &str, style: BacktraceStyle) -> String {
 
     let lines: Vec<&str> = callers[first_shown..]
         .iter()
-        .take_while(|frame| !frame.is_runner())
+        .take_while(|frame| !frame.calls_user_code())
         .filter(|frame| !frame.is_uninformative())
         .flat_map(|frame| frame.lines.iter().copied())
         .collect();
@@ -135,8 +139,8 @@ impl PrintedFrame<'_> {
     }
 
     /// Whether this library or a runtime calls the user's code through this frame.
-    fn is_runner(&self) -> bool {
-        own_code::mentions(self.heading(), "")
+    fn calls_user_code(&self) -> bool {
+        own_code::mentions(self.heading(), own_code::ANY_MODULE)
             || self.mentions_any(&[libtest::BEGIN_BACKTRACE, tokio::TASK_MODULE])
     }
 

@@ -13,6 +13,7 @@ pub struct CrashReport {
     pub place: Option<String>,
     /// Additional details for the crash dump.
     pub details: String,
+    /// Whether the crash is a stack overflow.
     pub is_overflow: bool,
     /// The source location that `place` mentions. An older relay does not send this field.
     #[serde(deserialize_with = "default_if_absent")]
@@ -33,6 +34,8 @@ impl CrashReport {
     }
 }
 
+/// Returns the default if the message ends before this field. Postcard has no field names, so a
+/// missing field shows only as an error, and `#[serde(default)]` would not apply.
 #[expect(clippy::unnecessary_wraps, reason = "serde requires this signature")]
 fn default_if_absent<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
     deserializer: D,

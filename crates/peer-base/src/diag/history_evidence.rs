@@ -11,15 +11,19 @@ use std::time::Duration;
 pub struct HistoryViolation {
     /// The first line of the explanation.
     pub headline: String,
+    /// The operations that show the violation.
     pub rows: Vec<OperationSpan>,
     /// The dependencies between the transactions of `rows`, if they form a cycle.
     pub cycle: Vec<TransactionDependency>,
 }
 
 impl HistoryViolation {
-    /// The time in which the system went wrong: from the last two good replies before the wrong
-    /// one, until that one. Two are needed, because a successful write does not show that the state
-    /// was still right.
+    /// Estimates the period in which the system went wrong, so that a report can focus on the
+    /// faults and the output of that time. Returns `None` if no operation has a wrong reply.
+    ///
+    /// The period ends with the wrong reply. It reaches back to cover the last two successful
+    /// operations among those that began no later than the wrong one, or else to the start of the
+    /// attempt.
     pub fn period(&self) -> Option<RangeInclusive<Duration>> {
         let wrong = self
             .rows
@@ -33,6 +37,8 @@ impl HistoryViolation {
             .collect();
         good_rows.sort_by_key(|row| std::cmp::Reverse(row.end));
 
+        // Taking two is a heuristic. The last one may be a write, whose success does not show that
+        // the state was still right.
         let last_two = good_rows.iter().take(2);
         let begin = last_two.map(|row| row.begin).min().unwrap_or_default();
         Some(begin..=wrong.end)

@@ -29,6 +29,9 @@ const CRATES: &[(&str, &[&str])] = &[
     ("peer_switch", &[]),
 ];
 
+/// The `module` for [`starts_with`] and [`mentions`] that matches all of this library.
+pub const ANY_MODULE: &str = "";
+
 /// Whether `path_in_crate`, the path of an item or of a file, is in a module of this library.
 fn is_own_module(crate_name: &str, path_in_crate: &str) -> bool {
     let module = path_in_crate
@@ -49,8 +52,8 @@ pub(crate) fn is_own_file(path: &str) -> bool {
     is_own_module(&package.replace('-', "_"), path_in_crate)
 }
 
-/// Whether `path` begins with one of this library's crates, followed by `module`. An empty `module`
-/// matches the whole crate.
+/// Whether `path`, such as `peer_node::node::serve`, begins with one of this library's crates,
+/// followed by `module`.
 pub fn starts_with(path: &str, module: &str) -> bool {
     path.split_once("::").is_some_and(|(crate_name, rest)| {
         is_own_module(crate_name, rest) && rest.starts_with(module)
@@ -89,7 +92,7 @@ mod tests {
             "peer_nodes::node::lead",
             "peer_node::main",
         ] {
-            assert!(!mentions(path, ""), "{path}");
+            assert!(!mentions(path, ANY_MODULE), "{path}");
         }
         assert!(
             !is_own_file("/p2p/peer-node/src/main.rs")

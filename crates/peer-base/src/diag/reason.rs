@@ -88,7 +88,8 @@ impl Reason {
         }
     }
 
-    /// Whether this is an exit status that does not stand for a crash signal.
+    /// Whether the process has chosen its exit status itself. That excludes death by a signal, and
+    /// the status with which a shell reports a crash signal.
     #[doc(hidden)]
     #[must_use]
     pub fn is_own_status(&self) -> bool {

@@ -27,7 +27,8 @@ pub struct NodeStacks {
 }
 
 impl NodeStacks {
-    /// Returns `notes`, `unrecognised` and `copied` as text.
+    /// Returns all remarks on the limits of this data: what could not be collected, which libraries
+    /// were not recognised, and how old the data of the tasks is.
     pub fn all_notes(&self) -> Vec<String> {
         let unrecognised = self.unrecognised.iter().map(ToString::to_string);
         self.notes

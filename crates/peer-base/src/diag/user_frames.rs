@@ -40,6 +40,8 @@ pub fn extract_trace(frames: &[StackFrame]) -> Option<UserTrace> {
     })
 }
 
+/// Shortens the function's name if a source location identifies the frame. Otherwise the full path
+/// is all that the reader has.
 fn to_user_frame(frame: &StackFrame) -> UserFrame {
     let function = if frame.location.is_some() {
         informative_name(frame).unwrap_or_default()

@@ -11,7 +11,8 @@ pub const SECCOMP_BYPASS_MARK: u32 = u32::from_be_bytes(*b"peer");
 pub fn true_time() -> SystemTime {
     #[cfg(all(linux_backend, target_arch = "x86_64"))]
     {
-        // The kernel ignores the high bits of a clock id.
+        // A clock fault intercepts `clock_gettime`, unless the call has the mark. The kernel itself
+        // ignores the high bits of a clock id.
         let clock = u64::from(SECCOMP_BYPASS_MARK) << 32 | libc::CLOCK_REALTIME as u64;
         let mut now = libc::timespec {
             tv_sec: 0,

@@ -24,9 +24,9 @@ use crate::util::mutex::Mutex;
 pub const CUT_CONTEXT_BYTES: usize = 4 << 10;
 
 static KNOWN: LazyLock<Mutex<Arc<Secrets>>> =
-    LazyLock::new(|| Mutex::new(Arc::new(Secrets::from_iter(in_environment()))));
+    LazyLock::new(|| Mutex::new(Arc::new(Secrets::from_iter(passwords_in_environment()))));
 
-fn in_environment() -> impl Iterator<Item = Secret> {
+fn passwords_in_environment() -> impl Iterator<Item = Secret> {
     std::env::vars_os().flat_map(|(name, value)| passwords::in_variable(&name, &value))
 }
 
@@ -47,7 +47,7 @@ pub fn add_password(password: &str) {
 
 /// Adds the passwords in the variables of this process, which a test may have changed.
 pub fn add_from_environment() {
-    add(in_environment());
+    add(passwords_in_environment());
 }
 
 /// Adds the passwords in a variable of a peer.

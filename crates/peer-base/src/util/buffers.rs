@@ -30,14 +30,14 @@ struct BufferPool {
     /// Whether a buffer was recycled since the last check of [`free_when_idle`].
     was_used: bool,
     /// Whether a thread runs [`free_when_idle`].
-    is_watched: bool,
+    has_cleanup_thread: bool,
 }
 
 impl BufferPool {
     const EMPTY: Self = Self {
         buffers: Vec::new(),
         was_used: false,
-        is_watched: false,
+        has_cleanup_thread: false,
     };
 
     /// Removes the largest suitable buffer from the pool. Larger is better, since the message may
@@ -67,8 +67,8 @@ impl BufferPool {
     }
 }
 
-/// Reserves space for `more` additional bytes. If `buffer` must grow to a large size, its contents
-/// move to a pooled buffer when one fits.
+/// Prepares `buffer` for `more` additional bytes, if they would make it grow to a large size. Its
+/// contents move to a pooled buffer when one fits. A small buffer is left to grow by itself.
 pub fn reserve(buffer: &mut Vec<u8>, more: usize) {
     let needed = buffer.len() + more;
     if needed <= buffer.capacity() || needed < LARGE_SIZE {
@@ -87,6 +87,7 @@ pub fn reserve(buffer: &mut Vec<u8>, more: usize) {
     recycle(smaller);
 }
 
+/// Like `Vec::extend_from_slice`, but uses the pool if `buffer` becomes large.
 pub fn extend(buffer: &mut Vec<u8>, bytes: &[u8]) {
     reserve(buffer, bytes.len());
     buffer.extend_from_slice(bytes);
@@ -103,6 +104,7 @@ pub fn grow(buffer: &mut Vec<u8>, length: usize) {
     }
 }
 
+/// Like `to_vec`, but uses the pool for a large copy.
 pub fn copy(bytes: &[u8]) -> Vec<u8> {
     if bytes.len() < LARGE_SIZE {
         return bytes.to_vec();
@@ -127,15 +129,16 @@ pub fn recycle(buffer: Vec<u8>) {
     }
 
     let mut pool = POOL.lock();
-    if !pool.is_watched {
-        pool.is_watched = threads::spawn("peer-buffers", free_when_idle).is_ok();
+    if !pool.has_cleanup_thread {
+        pool.has_cleanup_thread = threads::spawn("peer-buffers", free_when_idle).is_ok();
     }
     // Without that thread, nothing would free a pooled buffer.
-    if pool.is_watched {
+    if pool.has_cleanup_thread {
         pool.add(buffer);
     }
 }
 
+/// The cleanup thread. Frees the pool and ends once no buffer was recycled for [`IDLE_TIMEOUT`].
 fn free_when_idle() {
     loop {
         let mut pool = POOL.lock();

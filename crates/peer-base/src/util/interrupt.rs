@@ -1,5 +1,8 @@
 //! Whether this process is shutting down cleanly after an interrupt, and waits that are shorter in
 //! that case.
+//!
+//! After an interrupt such as Ctrl-C, all cleanup must fit into a *grace period*, which is
+//! `timeouts::INTERRUPT_GRACE`.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -65,16 +68,16 @@ mod tests {
     #[test]
     fn a_wait_is_given_up_only_after_both_the_interrupt_and_the_deadline() {
         let is_given_up = |is_interrupted, limit| {
-            let (interrupt, interrupted) = watch::channel(false);
+            let (interrupted_tx, interrupted_rx) = watch::channel(false);
             let work = async move {
-                interrupt.send_replace(is_interrupted);
+                interrupted_tx.send_replace(is_interrupted);
                 // A wait whose deadline has passed ends after a few rounds of the I/O thread.
                 for _ in 0..100 {
                     io_thread::read_pending_input().await;
                 }
             };
 
-            let wait = within_if_interrupted(interrupted, Deadline::after(limit), work);
+            let wait = within_if_interrupted(interrupted_rx, Deadline::after(limit), work);
             let outcome = io_thread::handle().block_on(io_thread::run(wait)).unwrap();
             outcome.is_none()
         };

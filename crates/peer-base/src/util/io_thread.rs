@@ -40,6 +40,7 @@ fn start_runtime() -> Handle {
         });
     let handle = runtime.handle().clone();
 
+    // The deadline clock never completes, so the runtime keeps running the spawned tasks.
     let run_forever = move || runtime.block_on(timeouts::run_deadline_clock());
     if let Err(error) = threads::spawn(NAME, run_forever) {
         panic!("peer: the I/O thread cannot start: {error}; raise `ulimit -u`");
@@ -53,6 +54,8 @@ pub fn spawn(task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> 
     spawn_boxed(Box::pin(task))
 }
 
+/// Spawns through `tokio_context`, so that a thread whose thread-locals are destroyed can still
+/// spawn and wake the task.
 fn spawn_boxed(task: Pin<Box<dyn Future<Output = ()> + Send>>) -> JoinHandle<()> {
     // The closure is `FnMut`, so it can move the task only out of an `Option`.
     let mut task = Some(tokio_context::wakeable(task));
@@ -86,13 +89,13 @@ impl Drop for AbortOnDrop {
 pub fn run<T: Send + 'static>(
     task: impl Future<Output = T> + Send + 'static,
 ) -> impl Future<Output = Option<T>> {
-    let (done, result) = oneshot::channel();
+    let (result_tx, result_rx) = oneshot::channel();
     spawn(async move {
         // The send fails if the caller has dropped the returned future. The result is not needed in
         // that case.
-        let _ = done.send(task.await);
+        let _ = result_tx.send(task.await);
     });
-    async move { result.await.ok() }
+    async move { result_rx.await.ok() }
 }
 
 /// Waits until all input that has arrived so far has been read. Call it on the I/O thread.
@@ -142,6 +145,7 @@ pub async fn within<F: Future>(deadline: Deadline, future: F) -> Option<F::Outpu
         if let Poll::Ready(value) = future.as_mut().poll(cx) {
             return Poll::Ready(Some(value));
         }
+        // An unlimited wait needs no timer.
         if deadline.instant().is_none() {
             return Poll::Pending;
         }

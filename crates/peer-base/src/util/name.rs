@@ -109,6 +109,7 @@ pub fn from_function(path: &str) -> String {
     // The macro defines a nested function named `here` and passes its path, so strip that last
     // segment.
     let path = path.strip_suffix("::here").unwrap_or(path);
+    // Leave out the segments of anonymous constants (`_`) and of closures (`{{closure}}`).
     let is_named = |part: &&str| !part.is_empty() && *part != "_" && !part.starts_with('{');
     let parts: Vec<String> = path
         .split("::")
@@ -193,7 +194,7 @@ pub fn own_full_name() -> String {
     NODE_NAME
         .get()
         .cloned()
-        .unwrap_or_else(|| format!("{}@{}", origin_name(), short_host_name()))
+        .unwrap_or_else(|| format!("{}@{}", default_short_name(), short_host_name()))
 }
 
 /// Returns the part of [`own_full_name`] before the `@`.
@@ -205,6 +206,8 @@ pub fn own_short_name() -> String {
     }
 }
 
+/// Returns the path at which this executable was started. A rebuild may have put another file
+/// there.
 pub fn own_executable_path() -> PathBuf {
     let path = std::env::current_exe()
         .unwrap_or_else(|_| std::env::args_os().next().unwrap_or_default().into());
@@ -215,7 +218,8 @@ pub fn own_executable_path() -> PathBuf {
         .unwrap_or(path)
 }
 
-fn origin_name() -> String {
+/// Returns `<package>-<ospid>`, the name of a process that is not a node.
+fn default_short_name() -> String {
     let name = match program_name() {
         Some(name) if invalid_reason(&name).is_none() => name,
         _ => "origin".to_owned(),

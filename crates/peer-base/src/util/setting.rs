@@ -86,7 +86,8 @@ pub fn read_file_path(name: &str, default: &str) -> Option<PathBuf> {
     Some(path)
 }
 
-/// Returns the seed that `PEER_SEED` sets, which then counts as used.
+/// Returns the seed that `PEER_SEED` sets. Also records the use of the variable, so that the run
+/// does not report it as having no effect.
 pub fn seed() -> Result<Option<u64>, InvalidVariable> {
     variables::mark_used("PEER_SEED");
     parse_variable("PEER_SEED", |text| parse_number(text, 0..=u64::MAX))

@@ -19,8 +19,8 @@ thread_local! {
     static SPAWNS_OWN: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Whether the thread that is being spawned is one of this library. Such a thread belongs to no
-/// test.
+/// Whether the calling thread is in the middle of spawning one of this library's threads. The
+/// harness asks this in its hook for new threads, because such a thread belongs to no test.
 pub fn is_spawning_own() -> bool {
     SPAWNS_OWN.get()
 }
@@ -53,6 +53,8 @@ pub fn run_on_new_thread<T: Send + 'static>(
 }
 
 /// Like [`spawn`], but with the larger stack that a thread needs to execute remote calls.
+///
+/// The thread runs the user's code, and [`is_spawning_own`] is false for it.
 pub fn spawn_for_calls(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<()> {
     let run: Box<dyn FnOnce() + Send> = Box::new(run);
     Builder::new()

@@ -1,5 +1,7 @@
 //! The table of the environment variables that users set, and the record of those that this process
 //! has used.
+//!
+//! Both serve to tell the user of a variable that is set, but has no effect.
 
 use std::sync::OnceLock;
 
@@ -24,6 +26,7 @@ pub struct KnownVariable {
     pub needs: &'static [Prerequisite],
 }
 
+/// Describes a variable that is either on or off.
 const fn switch(name: &'static str, needs: &'static [Prerequisite]) -> KnownVariable {
     KnownVariable {
         name,
@@ -32,6 +35,7 @@ const fn switch(name: &'static str, needs: &'static [Prerequisite]) -> KnownVari
     }
 }
 
+/// Describes a variable that takes a number, a path or another text.
 const fn value(name: &'static str, needs: &'static [Prerequisite]) -> KnownVariable {
     KnownVariable {
         name,

@@ -15,6 +15,7 @@ pub const TEST_CALLER_SYMBOLS: &[&str] = &[
 /// them, even if it is stripped. They are built at run time, so that this crate does not put them
 /// into other executables.
 pub fn marker_variables() -> [String; 2] {
+    // `black_box` keeps the optimizer from storing the upper-case names as constants.
     std::hint::black_box(["rust_test_time_integration", "__rust_test_invoke"])
         .map(str::to_ascii_uppercase)
 }

@@ -114,6 +114,9 @@ pub fn install_crash_handlers() {
     install_handler(&CRASH_SIGNALS);
 }
 
+/// Reports the crash, waits for the origin to inspect it, and then passes the signal on to its
+/// previous action. A stack overflow ends as in the standard library: with its message, and with an
+/// abort.
 unsafe extern "C" fn handle_crash_signal(
     signal: c_int,
     info: *mut libc::siginfo_t,
@@ -229,8 +232,10 @@ pub fn expect_exit() {
     WATCHED_PID.store(DISARMED, Ordering::Relaxed);
 }
 
-/// Whether a thread has announced a crash and still waits for the origin's answer. As a side
-/// effect, if no crash has been announced, this function turns off future announcements.
+/// Decides the race between a crash and a request to halt, in one atomic step.
+///
+/// Returns true if a thread has announced a crash and still waits for the origin, so that the node
+/// must not halt. If no crash has been announced, this turns announcements off, and returns false.
 pub fn awaits_inspection_or_disarm() -> bool {
     let pid = std::process::id().cast_signed();
     match WATCHED_PID.compare_exchange(pid, DISARMED, Ordering::Relaxed, Ordering::Relaxed) {
@@ -249,6 +254,8 @@ fn inode(fd: &BorrowedFd<'_>) -> Option<u64> {
     Some(rustix::fs::fstat(fd).ok()?.st_ino)
 }
 
+/// The exit handler. It announces an exit with an error status like a crash, so that the origin can
+/// find the caller of `exit` on the stack.
 extern "C" fn announce_exit(status: c_int, _: *mut c_void) {
     if has_exit_site(status) {
         announce(frame_registers(&own_context()));

@@ -46,20 +46,20 @@ pub(super) fn save(signal: c_int) {
     // async-signal-safe. The `output` descriptor is non-blocking, and stays open as long as the
     // process runs.
     unsafe {
-        let file = libc::open(
+        let dump_fd = libc::open(
             file.as_ptr(),
             libc::O_WRONLY | libc::O_CREAT | libc::O_TRUNC | libc::O_CLOEXEC,
             0o600,
         );
-        libc::write(file, slogan.as_ptr().cast::<c_void>(), slogan.len());
+        libc::write(dump_fd, slogan.as_ptr().cast::<c_void>(), slogan.len());
 
         for _ in 0..PIPE_CAPACITY / BUFFER_SIZE {
             let read = libc::read(*output, buffer.as_mut_ptr().cast(), buffer.len());
             let Ok(length @ 1..) = usize::try_from(read) else {
                 break;
             };
-            libc::write(file, buffer.as_ptr().cast(), length);
+            libc::write(dump_fd, buffer.as_ptr().cast(), length);
         }
-        libc::close(file);
+        libc::close(dump_fd);
     }
 }

@@ -61,6 +61,7 @@ pub fn copy_other_stacks(deadline: Deadline) -> Option<ProcessStackCopy> {
     })
 }
 
+/// Builds a sample from a `stack` that was copied from the stack pointer upwards.
 fn new_sample(registers: UnwindRegisters, stack: Vec<u8>) -> ThreadSample {
     ThreadSample {
         tid: None,
@@ -116,6 +117,7 @@ pub fn copy_stack(tid: u32, deadline: Deadline) -> Option<ThreadSample> {
 
 /// Makes the thread `tid` run [`handle_copy_signal`]. Returns whether the signal was sent.
 fn send_copy_signal(tid: u32) -> bool {
+    // The book names this real-time signal, so that users can avoid it.
     let signal = libc::SIGRTMAX() - 3;
     // SAFETY: all zeroes is a valid `sigaction`, and the handler performs only async-signal-safe
     // operations. The signal goes to a thread of this process.
@@ -142,6 +144,7 @@ pub fn copy_own_stack() -> Option<ThreadSample> {
     Some(new_sample(UnwindRegisters::from_frame(registers), stack))
 }
 
+/// Runs on the target thread, and copies its registers and its stack into the pending request.
 unsafe extern "C" fn handle_copy_signal(_: c_int, _: *mut libc::siginfo_t, context: *mut c_void) {
     if TARGET_TID.load(Ordering::Acquire) != thread_id() {
         return;

@@ -40,6 +40,8 @@ impl RegisterSnapshot {
         (number == call as u64).then_some(first_argument)
     }
 
+    /// Returns the registers that an unwinder needs, and the futex on which the thread waits, if
+    /// any.
     pub fn for_unwinding(&self) -> UnwindRegisters {
         // Ignore small and negative values, which are not addresses. On aarch64, a finished system
         // call overwrites the futex address with its result, which is a count or an error code.

@@ -38,8 +38,11 @@ pub(super) fn is_overflow(address: usize) -> bool {
 
 /// Gives the calling thread a stack for the crash handler, if this process reports stack overflows.
 pub fn install_signal_stack() {
+    if !IS_ENABLED.load(Ordering::Relaxed) {
+        return;
+    }
     let is_installed = STACK_LOW.get() != 0;
-    if !IS_ENABLED.load(Ordering::Relaxed) || is_installed {
+    if is_installed {
         return;
     }
 

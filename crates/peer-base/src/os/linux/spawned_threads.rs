@@ -87,7 +87,8 @@ fn replace_pthread_create() -> bool {
     }
 }
 
-/// Sets [`STD_START_ROUTINE`].
+/// Learns [`STD_START_ROUTINE`], which is private to the standard library, by pretending to spawn a
+/// thread.
 fn probe_std_start_routine() {
     IS_PROBING.set(true);
     // No thread starts here: `create_with_prologue` records the start routine and returns an error.
@@ -146,6 +147,7 @@ struct ThreadLaunch {
     argument: *mut c_void,
 }
 
+/// The start routine of a thread with a prologue. Runs the prologue, and then the original routine.
 unsafe extern "C-unwind" fn start_with_prologue(launch: *mut c_void) -> *mut c_void {
     // SAFETY: `create_with_prologue` passes a box of this type, whose `argument` is meant for
     // its `routine`.
@@ -165,6 +167,8 @@ unsafe extern "C-unwind" fn start_with_prologue(launch: *mut c_void) -> *mut c_v
 const REPLACED: c_int = 1;
 const UNCHANGED: c_int = 2;
 
+/// The `dl_iterate_phdr` callback. Writes [`create_with_prologue`] into each slot through which the
+/// executable calls `pthread_create`.
 unsafe extern "C" fn replace_import(
     info: *mut libc::dl_phdr_info,
     _: usize,

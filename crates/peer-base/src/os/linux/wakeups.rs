@@ -33,14 +33,17 @@ impl Wakeups {
         connection: BorrowedFd<'_>,
         copy: fn(BorrowedFd<'_>) -> io::Result<OwnedFd>,
     ) -> io::Result<Self> {
-        // The original stays open meanwhile, so that no copy takes the lowest free number.
+        // The original stays open meanwhile, so that no copy takes the lowest free number, which is
+        // left to the server.
         let original_epoll = epoll::create(CreateFlags::CLOEXEC)?;
         let epoll = copy(original_epoll.as_fd())?;
         let connection = copy(connection)?;
         drop(original_epoll);
+        // The initial count of 1 ends the first wait.
         let counter = copy(eventfd(1, EventfdFlags::CLOEXEC)?.as_fd())?;
 
         epoll::add(&epoll, &counter, EVENT, EventFlags::IN | EventFlags::ET)?;
+        // The connection is registered without `IN`, which `wake_on_input` adds.
         epoll::add(&epoll, &connection, EVENT, EventFlags::ONESHOT)?;
         Ok(Self {
             epoll,
@@ -56,6 +59,7 @@ impl Wakeups {
         let _ = epoll::wait(&self.epoll, &mut [MaybeUninit::uninit()], None);
     }
 
+    /// Wakes one thread now.
     pub fn wake(&self) {
         // The write cannot fail in practice, since the counter overflows only after 2^64 writes.
         let _ = rustix::io::write(&self.counter, &1_u64.to_ne_bytes());
@@ -63,15 +67,15 @@ impl Wakeups {
 
     /// Wakes a thread once, when bytes arrive or the connection ends.
     pub fn wake_on_input(&self) {
-        self.watch(EventFlags::IN);
+        self.watch_connection_once(EventFlags::IN);
     }
 
     /// Undoes [`wake_on_input`](Self::wake_on_input).
     pub fn ignore_input(&self) {
-        self.watch(EventFlags::empty());
+        self.watch_connection_once(EventFlags::empty());
     }
 
-    fn watch(&self, events: EventFlags) {
+    fn watch_connection_once(&self, events: EventFlags) {
         // Modifying a registered descriptor allocates nothing, so it cannot fail.
         let _ = epoll::modify(
             &self.epoll,
@@ -106,7 +110,8 @@ impl StreamReadiness {
 
         // Copy the flags, because a comparison cannot borrow the field of a packed struct.
         let flags = event.flags;
-        Ok(flags != EventFlags::IN)
+        let has_hang_up_or_error = flags != EventFlags::IN;
+        Ok(has_hang_up_or_error)
     }
 
     /// Triggers another wake-up if the stream is still readable. It stays readable if a read did

@@ -16,6 +16,8 @@ type ExitHandler = extern "C" fn(c_int, *mut c_void);
 pub fn at_exit_with_status(run: ExitHandler) {
     static HANDLERS: Mutex<Vec<ExitHandler>> = Mutex::new(Vec::new());
 
+    /// Runs and removes the newest handler. `atexit` passes no argument, so this function is
+    /// registered once for each handler.
     extern "C" fn run_latest() {
         // Use `try_lock`, since the list may stay locked forever in a forked child.
         let Some(mut handlers) = HANDLERS.try_lock() else {
@@ -57,6 +59,8 @@ pub fn terminal_variable() -> Option<Vec<u8>> {
     Some([TERMINAL.as_bytes(), b"=", name.to_bytes()].concat())
 }
 
+/// Returns the origin's terminal, which [`terminal_variable`] has passed to this node. The path is
+/// empty if the origin has no terminal.
 pub fn origin_stdin_path(_: u32) -> PathBuf {
     std::env::var_os(TERMINAL).unwrap_or_default().into()
 }

@@ -40,6 +40,7 @@ impl MainThreadSnapshot {
         Self
     }
 
+    /// Always true, as on Linux without the kernel's counters, so that no caller waits in vain.
     pub fn has_waited_since(&self) -> bool {
         true
     }
@@ -49,6 +50,7 @@ pub fn copy_other_stacks(_: Deadline) -> Option<ProcessStackCopy> {
     None
 }
 
+/// Always false, because no crash waits for an inspection by the origin.
 pub fn awaits_inspection_or_disarm() -> bool {
     false
 }

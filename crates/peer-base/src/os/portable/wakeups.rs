@@ -17,6 +17,7 @@ pub struct Wakeups {
 }
 
 impl Wakeups {
+    /// Ignores the connection and the function that copies descriptors, which only epoll needs.
     pub fn new(
         _: BorrowedFd<'_>,
         _: fn(BorrowedFd<'_>) -> io::Result<OwnedFd>,
@@ -45,6 +46,7 @@ impl Wakeups {
         self.wake();
     }
 
+    /// Does nothing, because [`wake_on_input`](Self::wake_on_input) has already woken a thread.
     pub fn ignore_input(&self) {}
 }
 
@@ -59,6 +61,7 @@ impl StreamReadiness {
     pub fn wait(&self, stream: &TcpStream) -> io::Result<bool> {
         let mut polls = [PollFd::new(stream, PollFlags::IN)];
         poll(&mut polls, None)?;
+        // Any other flag means a hang-up or an error.
         Ok(polls[0].revents() != PollFlags::IN)
     }
 

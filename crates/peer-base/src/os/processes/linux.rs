@@ -175,6 +175,7 @@ pub fn is_debugged() -> bool {
     is_traced(std::process::id())
 }
 
+/// Whether a debugger or another tracer is attached to the process with `ptrace`.
 pub fn is_traced(pid: u32) -> bool {
     ProcDir::for_pid(pid)
         .status()
@@ -223,6 +224,8 @@ pub fn arguments(pid: u32) -> Vec<Vec<u8>> {
 
 /// Returns the environment that a process received in its last `exec`, as `NAME=value` entries.
 /// Returns `None` while an `exec` is in progress.
+///
+/// The list is empty if the environment cannot be read.
 #[cfg(not(linux_backend))]
 pub fn environment(pid: u32) -> Option<Vec<Vec<u8>>> {
     let layout_before = MemoryLayout::read(pid);
@@ -259,6 +262,7 @@ impl MemoryLayout {
         })
     }
 
+    /// Whether an `exec` has created the new address space, but has not yet loaded the program.
     fn is_loading(self) -> bool {
         self.has_memory && self.code_address == 0
     }

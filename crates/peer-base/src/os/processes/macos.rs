@@ -56,6 +56,8 @@ impl ProcessTableEntry {
         self.state == libc::SSTOP
     }
 
+    /// Whether no thread of the process runs. This module knows only the state of the whole
+    /// process.
     pub fn are_all_threads_stopped(&self) -> bool {
         self.is_stopped() || self.has_ended()
     }
@@ -114,6 +116,7 @@ pub fn all_pids() -> impl Iterator<Item = u32> {
         .filter(|pid| *pid != 0)
 }
 
+/// Returns the start time in whole seconds, or the epoch if the process cannot be read.
 pub fn start_time(pid: u32) -> SystemTime {
     SystemTime::UNIX_EPOCH + Duration::from_secs(info(pid).map_or(0, |info| info.pbi_start_tvsec))
 }

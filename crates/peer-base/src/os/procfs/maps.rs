@@ -36,10 +36,10 @@ impl<'a> MapsEntry<'a> {
 
 /// Parses the text of a `maps` file, which may come from another machine.
 pub fn mappings(text: &str) -> impl Iterator<Item = MapsEntry<'_>> {
-    text.lines().filter_map(mapping)
+    text.lines().filter_map(parse_mapping)
 }
 
-fn mapping(line: &str) -> Option<MapsEntry<'_>> {
+fn parse_mapping(line: &str) -> Option<MapsEntry<'_>> {
     let (start, rest) = line.split_once('-')?;
     let (end, rest) = rest.split_once(' ')?;
     // The permissions have four letters, and a space follows them.
@@ -57,7 +57,8 @@ mod tests {
 
     #[test]
     fn a_path_may_contain_spaces() {
-        let found = mapping("55d0-55d8 r-xp 00001000 fe:01 4711   /opt/my kv (deleted)").unwrap();
+        let found =
+            parse_mapping("55d0-55d8 r-xp 00001000 fe:01 4711   /opt/my kv (deleted)").unwrap();
         assert_eq!(
             (found.start, found.end, found.permissions),
             (0x55d0, 0x55d8, "r-xp")
@@ -67,7 +68,7 @@ mod tests {
             (Some(4096), Some(4711), Some("/opt/my kv (deleted)"))
         );
         assert_eq!(
-            mapping("10-20 rw-p 00000000 00:00 0   [heap]")
+            parse_mapping("10-20 rw-p 00000000 00:00 0   [heap]")
                 .unwrap()
                 .path(),
             None

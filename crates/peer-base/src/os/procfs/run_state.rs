@@ -33,6 +33,8 @@ impl RunState {
     }
 
     /// Whether the thread is known not to run until something wakes it.
+    ///
+    /// A traced thread does not count, because its stop hides whether it was running.
     pub fn is_asleep(self) -> bool {
         !matches!(self, Self::Runnable | Self::Traced)
     }

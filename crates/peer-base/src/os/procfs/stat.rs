@@ -34,6 +34,7 @@ impl ProcStat {
 
     /// Parses the field that one of this type's constants selects.
     pub fn number(&self, field: usize) -> Option<u64> {
+        // The stored text begins with the field `STATE`.
         self.0.split(' ').nth(field - Self::STATE)?.parse().ok()
     }
 }

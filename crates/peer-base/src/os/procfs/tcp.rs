@@ -68,6 +68,7 @@ pub(super) fn parse_row(line: &str) -> Option<TcpRow> {
     };
     let (_, receive_queue) = fields.next()?.split_once(':')?;
     let queued = u64::from_str_radix(receive_queue, 16).ok()?;
+    // Skip the timer, the retransmissions, the user id and the probes.
     let inode = fields.nth(4)?.parse().ok()?;
 
     // Skip closed connections early, since a busy machine has thousands of them.
@@ -130,6 +131,7 @@ fn read_closed(table: impl Read, now: impl Fn() -> Instant) -> Vec<ClosedConnect
         }
 
         line.clear();
+        // With an empty buffer, the next line comes from a new `read`.
         if table.buffer().is_empty() {
             read_at = now();
         }
@@ -148,9 +150,11 @@ fn parse_closed_row(line: &str) -> Option<([SocketAddr; 2], Duration)> {
         return None;
     }
 
-    let (_, remaining_ticks) = fields.nth(1)?.split_once(':')?;
+    let _queues = fields.next()?;
+    let (_timer_kind, remaining_ticks) = fields.next()?.split_once(':')?;
     let remaining_ticks = u32::from_str_radix(remaining_ticks, 16).ok()?;
     let addresses = [parse_address(local)?, parse_address(remote)?];
+    // The timer counts down from `TIME_WAIT`. One more tick allows for its rounding.
     let max_age = (TIME_WAIT + TICK).saturating_sub(TICK * remaining_ticks);
     Some((addresses, max_age))
 }

@@ -17,14 +17,16 @@ use crate::os::{image, processes};
 const MARK: u128 = 0x7661_6c75_6573;
 const MARK_MASK: u128 = (1 << 48) - 1;
 
-/// Whether the build with this id knows the encoding of users' values, and the messages that came
-/// with it.
+/// Whether the build with this id is recent enough to understand `Encoding::Value`, and the
+/// messages `Apply` and `Lost`. The ids of older builds lack the `MARK`.
 pub fn knows_value_encoding(build: u128) -> bool {
     build & MARK_MASK == MARK
 }
 
 /// Returns a hash of the build id that the linker wrote into this executable. If there is no such
 /// id, hashes the whole file.
+///
+/// The lowest bits of the hash are replaced, for [`knows_value_encoding`].
 pub fn build_id() -> u128 {
     static UNMARKED_ID: OnceLock<u128> = OnceLock::new();
     let unmarked = UNMARKED_ID.get_or_init(compute_unmarked_id);

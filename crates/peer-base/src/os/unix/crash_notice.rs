@@ -10,6 +10,8 @@ use std::borrow::Cow;
 use std::fmt::Write;
 use std::ops::Range;
 
+use super::byte_search::find_bytes;
+
 /// The prefix of a notice line. It starts with a control character that programs do not normally
 /// print.
 const MARK: &str = "\x1epeer looks at ";
@@ -66,15 +68,7 @@ impl CrashNotice {
 
     /// Finds a notice in a node's output. Returns its byte range and the parsed notice.
     pub fn find(printed: &[u8]) -> Option<(Range<usize>, Self)> {
-        // Return early if the first byte of `MARK` is absent, since all console output passes
-        // through here. Without optimization, `contains` is much faster than the search below.
-        if !printed.contains(&MARK.as_bytes()[0]) {
-            return None;
-        }
-
-        let start = printed
-            .windows(MARK.len())
-            .position(|part| part == MARK.as_bytes())?;
+        let start = find_bytes(printed, MARK.as_bytes())?;
         let newline = start + printed[start..].iter().position(|byte| *byte == b'\n')?;
 
         let numbers = std::str::from_utf8(&printed[start + MARK.len()..newline]).ok()?;

@@ -38,6 +38,8 @@ struct SoftLimit {
 
 impl SoftLimit {
     /// Returns the limit that the user chose, given the `current` limit in the kernel.
+    ///
+    /// If `current` is not the value that this module knows, the user's code has set it since.
     fn chosen(&self, current: u64) -> u64 {
         if current == self.known {
             self.chosen

@@ -1,4 +1,7 @@
 //! A waker that reports when it is cloned.
+//!
+//! A future clones its waker at the place where it begins to wait. So a stack that is captured
+//! during the clone shows where the future waits.
 
 use std::mem::ManuallyDrop;
 use std::task::{Context, RawWaker, RawWakerVTable, Waker};
@@ -30,6 +33,7 @@ unsafe fn clone(data: *const ()) -> RawWaker {
     // SAFETY: a waker that uses `VTABLE` always has a data pointer to a live `ObservedWaker`.
     let observed = unsafe { &*data.cast::<ObservedWaker<'_>>() };
     (observed.on_clone)();
+    // The returned `RawWaker` takes over the ownership of the clone.
     let clone = ManuallyDrop::new(observed.waker.clone());
     RawWaker::new(clone.data(), clone.vtable())
 }

@@ -8,6 +8,8 @@ use percent_encoding::percent_decode;
 use super::set::Secret;
 use super::urls;
 
+/// Returns the whole value if the variable's name announces a password, and otherwise the passwords
+/// within the value.
 pub(super) fn in_variable(name: &OsStr, value: &OsStr) -> Vec<Secret> {
     let value = value.to_string_lossy();
     if names_password(&name.to_string_lossy()) {
@@ -17,6 +19,7 @@ pub(super) fn in_variable(name: &OsStr, value: &OsStr) -> Vec<Secret> {
     }
 }
 
+/// Finds the passwords in `--password a` and `--password=a`, and within any other argument.
 pub(super) fn in_arguments(arguments: &[impl AsRef<OsStr>]) -> Vec<Secret> {
     let mut secrets = Vec::new();
     let mut follows_password_flag = false;
@@ -43,6 +46,8 @@ fn is_password_flag(text: &str) -> bool {
         && names_password(text)
 }
 
+/// Whether a variable or a flag with this name holds a password. `requirepass` and `masterauth` are
+/// the names that Redis uses.
 fn names_password(name: &str) -> bool {
     let name = name.to_lowercase();
     ["password", "requirepass", "masterauth"]

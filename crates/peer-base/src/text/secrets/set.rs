@@ -23,6 +23,7 @@ pub enum Secret {
 }
 
 impl Secret {
+    /// Chooses how to mask a password, by whether other text could contain it by chance.
     pub fn password(text: &str) -> Self {
         if words::is_ordinary(text.trim()) {
             Self::Word(text.to_owned())
@@ -79,6 +80,7 @@ impl Secrets {
             .map(|login| login.password)
             .collect();
 
+        // A program may print only a part of a secret, next to `...`.
         let has_ellipsis = os::find_bytes(bytes, b"...").is_some();
         for (secret, spellings) in &self.0 {
             match secret {
@@ -103,6 +105,8 @@ impl Secrets {
         merge_ranges(ranges)
     }
 
+    /// Replaces the secrets, and the password of any URL, with stars. The result is borrowed only
+    /// if `text` has none.
     pub fn mask<'a>(&self, text: &'a str) -> Cow<'a, str> {
         match self.mask_bytes(text.as_bytes()) {
             Cow::Borrowed(_) => Cow::Borrowed(text),
@@ -136,6 +140,7 @@ impl Secrets {
     ) -> Cow<'a, [u8]> {
         let mut masked = Vec::new();
         let mut copied_until = part.start;
+        // Search all bytes, because a secret may cross an end of `part`.
         for found in self.find(bytes) {
             let found = found.start.max(part.start)..found.end.min(part.end);
             if !found.is_empty() {

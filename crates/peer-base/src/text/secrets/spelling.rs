@@ -2,6 +2,9 @@
 //!
 //! Encoders disagree on which characters they escape, but all leave ASCII letters and digits alone.
 //! So each other character of a secret may appear in any of its spellings.
+//!
+//! A secret is split into *pieces*: runs of letters and digits, and single other characters. The
+//! longest piece is the *anchor*, at which a search begins.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -26,7 +29,7 @@ struct Surroundings<'a> {
 }
 
 impl SecretSpellings {
-    /// `secret` must not be empty.
+    /// Splits `secret`, which must not be empty, into its pieces, and lists the spellings of each.
     pub(super) fn new(secret: &str) -> Self {
         let characters = Vec::from_iter(secret.chars());
         let runs: Vec<&[char]> = characters
@@ -165,6 +168,7 @@ fn strip_pieces<'a, 'b>(
     rests.first().copied()
 }
 
+/// Returns the ways to write `character`: plain, escaped, and escaped repeatedly.
 fn character_spellings(character: char) -> PieceSpellings {
     let mut spellings = BTreeSet::new();
     // Escaped text is often escaped again: a URL in a query, or `Debug` output in a line of JSON.

@@ -54,7 +54,9 @@ pub(super) fn find_logins(bytes: &[u8]) -> Vec<LoginRanges> {
     logins
 }
 
-/// Removes the scheme of the next URL, and its `@` in a list such as `1@tcp://a:1,2@tcp://b:1`.
+/// Takes the text between the `://` of two URLs, and removes the scheme of the second one from its
+/// end. It also removes an `@` before that scheme, as in `1@tcp://a:1,2@tcp://b:1`, which would
+/// look like the end of a password.
 fn before_next_url(bytes: &[u8]) -> &[u8] {
     let scheme = bytes
         .iter()
@@ -110,10 +112,10 @@ fn login_before_host(url: &[u8]) -> Option<LoginRanges> {
         // That `@` is in a later field of a JSON object.
         return None;
     }
-    let with_host = take_until(&after_colon[first_at_sign..], |byte| {
+    let until_end_of_host = take_until(&after_colon[first_at_sign..], |byte| {
         matches!(byte, b'/' | b'?' | b',') || is_quote(byte)
     });
-    let last_at_sign = first_at_sign + with_host.iter().rposition(|byte| *byte == b'@')?;
+    let last_at_sign = first_at_sign + until_end_of_host.iter().rposition(|byte| *byte == b'@')?;
 
     let start = user.len() + 1;
     Some(LoginRanges {

@@ -23,8 +23,8 @@ pub(super) fn is_ordinary(password: &str) -> bool {
     password.len() < SHORTEST_UNIQUE || (is_word && password.len() <= LONGEST_WORD)
 }
 
-/// Whether the text between `before` and `after` is a whole word that follows a label, or stands as
-/// in `user:password@host`.
+/// Whether the text between `before` and `after` stands where a password would: as a whole word
+/// after one of the [`LABELS`], or as in `user:password@host`.
 pub(super) fn is_password_position(before: &[u8], after: &[u8]) -> bool {
     for (colon, at_sign) in [(":", "@"), ("%3A", "%40")] {
         if before.ends_with(colon.as_bytes()) && after.starts_with(at_sign.as_bytes()) {
@@ -51,6 +51,7 @@ pub(super) fn is_password_position(before: &[u8], after: &[u8]) -> bool {
     LABELS.iter().any(|label| previous_word.ends_with(label))
 }
 
+/// Removes the terminal's color sequences, which have the form `ESC [ 1 ; 31 m`.
 fn without_colors(line: &str) -> String {
     let mut parts = line.split("\u{1b}[");
     let mut plain = parts.next().unwrap_or_default().to_owned();
