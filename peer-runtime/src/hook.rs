@@ -34,10 +34,14 @@ static RUNTIME: &'static dyn ProcessExtension = &RuntimeExtension;
 struct RuntimeExtension;
 
 impl ProcessExtension for RuntimeExtension {
+    /// Prepares any process of this executable, and returns whether the executable has tests.
     fn before_main(&self, start: &os::BeforeMain, args: &[OsString]) -> bool {
         os::open_files::record_initial_limit();
 
-        if args.len() == 2 && args[1] == KEEPER_ARGUMENT {
+        // This library starts its helper processes from the same executable. In such a process, one
+        // of these calls does the helper's work, and never returns.
+        let is_keeper = args.len() == 2 && args[1] == KEEPER_ARGUMENT;
+        if is_keeper {
             peer_keeper::serve(start, faults::prepare_interception);
         }
         hosts::run_relay_if_asked(args);
@@ -61,8 +65,10 @@ impl ProcessExtension for RuntimeExtension {
         false
     }
 
+    /// Prepares a process that does not become a node.
     fn before_main_of_origin(&self, start: &os::BeforeMain, args: &[OsString], has_tests: bool) {
         if has_tests {
+            // If the parent is a test runner, the keeper kills this process when that runner ends.
             client::record_runner(std::os::unix::process::parent_id());
         }
         if let Some(provider) = faults::linked_provider() {

@@ -722,6 +722,7 @@ impl StartOptions {
         self.erlang.is_some()
     }
 
+    /// The peer's endpoint in a test network. `None` if the option `network` is unset or `None`.
     #[doc(hidden)]
     pub fn endpoint(&self) -> Option<Endpoint> {
         self.network.flatten()
@@ -838,6 +839,9 @@ pub(crate) fn format_clock_at(time: std::time::SystemTime) -> String {
 
 /// Whether the process may listen on a fixed address, or read a configuration file that names its
 /// directory.
+///
+/// Two processes with such options could get in each other's way, so an exploration must not run
+/// them at once.
 pub fn is_server(options: &StartOptions) -> bool {
     options.ready.is_some()
         || options.exec.is_some()

@@ -1,6 +1,8 @@
 //! The directories, ports, slots and segments that a scope owns on this machine.
 //!
 //! It uses no other subject.
+//!
+//! A *slot* is the right to run one node, and a *segment* is System V shared memory.
 
 mod disposable;
 mod ports;

@@ -5,6 +5,8 @@ use crate::util::cargo::test_target::{flags_from_fingerprint, flags_from_metadat
 
 /// Checks that each list of arguments begins with a flag, so that cargo cannot take its first word
 /// for the name of a test.
+///
+/// Returns whether any of the readers has accepted the input.
 pub fn cargo(input: &[u8]) -> bool {
     let flag_lists = [
         flags_from_metadata(input, "kv", "kv", Some(&"src/lib.rs".into())),

@@ -22,6 +22,8 @@ const MIN_LINE_BYTES: usize = 4;
 /// Fuzzes the console. The first four input bytes are parameters: the seed for read sizes, the
 /// maximum line length, the size of the `OutputTail` buffer that keeps the last output, and the
 /// number of lines to show from that buffer. The rest is the node's standard output.
+///
+/// Returns whether the output had both text and a frame.
 pub fn console(input: &[u8]) -> bool {
     let Some((&[seed, line_bytes, tail_bytes, tail_lines], bytes)) = input.split_first_chunk()
     else {
@@ -49,6 +51,7 @@ pub fn console(input: &[u8]) -> bool {
 /// Makes two nodes print the same text concurrently. The console splits long lines into pieces, so
 /// this checks that the pieces add up to the original line.
 fn check_lines(text: &[u8], max_line_bytes: usize, mut read_sizes: ReadSizes) {
+    // The displayed lines are discarded. The check reads them from the log, which has no limit.
     let console = Transcript::with_limits(Some(Arc::new(|_, _| {})), max_line_bytes, usize::MAX);
     let print = |node, bytes| {
         console.add_output(
@@ -58,6 +61,10 @@ fn check_lines(text: &[u8], max_line_bytes: usize, mut read_sizes: ReadSizes) {
         )
     };
 
+    // Each node has one unfinished line, whose buffer may be twice as large as needed.
+    let node_count = 2;
+    let max_buffer_capacity = 2 * max_line_bytes;
+
     let mut rest_of_one = text;
     let mut rest_of_other = text;
     while !rest_of_one.is_empty() || !rest_of_other.is_empty() {
@@ -65,7 +72,7 @@ fn check_lines(text: &[u8], max_line_bytes: usize, mut read_sizes: ReadSizes) {
         print("other", read_sizes.take_piece(&mut rest_of_other));
         let unfinished = console.partial_line_bytes();
         assert!(
-            unfinished <= 2 * 2 * max_line_bytes,
+            unfinished <= node_count * max_buffer_capacity,
             "room for {unfinished} bytes of unfinished lines"
         );
     }
@@ -122,6 +129,7 @@ fn check_tail(text: &[u8], tail_bytes: usize, mut read_sizes: ReadSizes, count: 
         end.lines().collect::<Vec<_>>().join("\n")
     );
 
+    // The tail may add one line, which says how many lines of a crash message it has left out.
     let shown = tail.last_lines(count);
     assert!(
         shown.split('\n').count() <= count + 1,
@@ -140,7 +148,8 @@ fn check_panics(text: &str) {
 
 /// Checks that the reports of crashes do not depend on how the output is cut into pieces.
 fn check_reports(text: &[u8], mut read_sizes: ReadSizes) {
-    let starts = [
+    // Random bytes rarely begin a crash report, so the text also follows the opening of each kind.
+    let report_openings = [
         "",
         "panicked at ",
         "panic.file=",
@@ -148,13 +157,15 @@ fn check_reports(text: &[u8], mut read_sizes: ReadSizes) {
         "==7==ERROR: AddressSanitizer: ",
     ];
 
-    for start in starts {
-        let text = [start.as_bytes(), text].concat();
+    for opening in report_openings {
+        let text = [opening.as_bytes(), text].concat();
         let mut single_read = ReadSizes::WHOLE;
         let whole = scan_for_crashes(&text, &mut single_read);
         let in_pieces = scan_for_crashes(&text, &mut read_sizes);
         assert_eq!(whole, in_pieces);
 
+        // A report must begin with `New`. An `Indicator` belongs to no report, so it may come
+        // earlier.
         let first_report_event = whole
             .iter()
             .find(|event| !matches!(event, CrashScanEvent::Indicator(_)));

@@ -15,6 +15,8 @@ const MAX_HELLO_BYTES: u32 = 1024;
 
 /// Fuzzes the handshake. The first input byte seeds the read sizes, the second selects a bit of the
 /// token to flip, and the rest is the data that the connecting side sends.
+///
+/// Returns whether the handshake has accepted the connection.
 pub fn hello(input: &[u8]) -> bool {
     let Some((&[seed, flipped_bit], bytes)) = input.split_first_chunk() else {
         return false;
@@ -30,6 +32,7 @@ pub fn hello(input: &[u8]) -> bool {
     let after_magic = bytes.strip_prefix(MAGIC).unwrap_or_default();
     let frame = after_magic.get(LENGTH_PREFIX_BYTES..).unwrap_or(bytes);
     let parsed = read_hello(frame, &TOKEN);
+    // An error must stay short, however long the input is.
     if let Err(problem) = &parsed {
         assert!(problem.len() < 1000, "{parsed:?}");
     }

@@ -5,6 +5,8 @@ use crate::readiness::http_response::{HttpStatusError, MAX_HEAD_BYTES, parse_sta
 
 /// Checks two properties. Once a response has yielded a status or an error, further bytes never
 /// change that result. A URL is either rejected or yields one well-formed request.
+///
+/// Returns whether the input is a response with a status.
 pub fn http(input: &[u8]) -> bool {
     if let Ok(request) = ReadyUrl::new(&String::from_utf8_lossy(input)).request {
         let mut headers = [httparse::EMPTY_HEADER; 5];

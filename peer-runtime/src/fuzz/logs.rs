@@ -15,6 +15,7 @@ pub fn logs(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input);
     let lines: Vec<&str> = text.lines().collect();
 
+    // After an error, a panic or an abort, the message that explains the exit must be one line.
     for reason in [Reason::Exited(1), Reason::Exited(101), Reason::Killed(6)] {
         assert!(
             ExitMessage::find(&text, &reason)
@@ -31,7 +32,7 @@ pub fn logs(input: &[u8]) -> bool {
     has_message
 }
 
-/// Returns whether the line is an error or a warning.
+/// Runs the parsers of single lines, and returns whether the line is an error or a warning.
 fn check_line(line: &str) -> bool {
     assert!(line.ends_with(without_time(line)));
     // These parsers are only checked for panics.
@@ -48,6 +49,7 @@ fn check_line(line: &str) -> bool {
     }
 
     assert!(!message.is_empty(), "{line:?}");
+    // Messages that differ only in a number must have the same pattern.
     assert_eq!(pattern(&format!("{message} 4711")), pattern(&message));
     true
 }

@@ -50,7 +50,10 @@ macro_rules! check {
 }
 
 /// Checks the decoders of messages. The input is the content of a frame.
+///
+/// Returns whether it is a message in either direction.
 pub fn messages(input: &[u8]) -> bool {
+    // This decoder is only checked for panics.
     let _ = legacy_protocol::decode_panic(input);
     let to_peer = check!(ToPeer<'_>, input);
     let to_origin = check!(ToOrigin<'_>, input);

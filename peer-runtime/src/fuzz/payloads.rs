@@ -85,7 +85,9 @@ fn reversed<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D::Er
 
 /// No decoder may panic, and a decoded value must survive further round trips.
 pub fn payloads(bytes: &[u8]) -> bool {
+    // A negative value is `false`, `None` or an `Err`, so the two recognisers must agree on errors.
     assert!(!value::is_err(bytes) || value::is_negative(bytes));
+    // A description must stay short, however large the value is.
     assert!(value::describe(bytes).len() < 2_000);
     let _ = value::decode_by_name::<IgnoredAny>(bytes);
     let _ = value::decode_same_type::<Value>(bytes);

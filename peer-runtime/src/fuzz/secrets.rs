@@ -4,13 +4,19 @@ use peer_base::text::secrets::{Secret, Secrets};
 
 /// The first line is a password, and the rest is output. Checks that the password does not remain,
 /// and that binary data keeps its length.
+///
+/// Returns whether anything was masked.
 pub fn secrets(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input);
     let (password, output) = text.split_once('\n').unwrap_or(("", &text));
     let secret = Secret::password(password);
+    // An ordinary word is masked only in some places, and a mask could recreate a password with
+    // stars.
     let must_vanish = matches!(secret, Secret::Anywhere(_)) && !password.contains('*');
     let secrets = Secrets::from_iter([secret]);
 
+    // The NUL makes the data binary. Leaving out the first byte tests a cut, and restores the
+    // length.
     let binary = [input, b"\0"].concat();
     assert_eq!(
         secrets.mask_file(&binary, 1..binary.len()).len(),

@@ -85,6 +85,7 @@ fn payloads() -> [Vec<u8>; 2] {
     })
 }
 
+/// Returns sample frames of the messages that an origin sends. Their values are arbitrary.
 fn frames_to_peer() -> Vec<Vec<u8>> {
     let [postcard, message_pack] = payloads();
     let boot = |transport| {
@@ -185,6 +186,7 @@ fn frames_to_peer() -> Vec<Vec<u8>> {
     ]
 }
 
+/// Returns sample frames of the messages that a node sends. Their values are arbitrary.
 fn frames_to_origin() -> Vec<Vec<u8>> {
     let [postcard, message_pack] = payloads();
     let to = MessageTarget::Address {
@@ -241,6 +243,7 @@ fn frames_to_origin() -> Vec<Vec<u8>> {
     ]
 }
 
+/// The first two bytes of each seed select the frame limit and the sizes of the reads.
 fn frames() -> Vec<Vec<u8>> {
     let stream = all_frames().concat();
     vec![
@@ -261,6 +264,8 @@ fn frames() -> Vec<Vec<u8>> {
     ]
 }
 
+/// Returns valid handshakes, and ones without the magic, with a wrong token or with another
+/// message.
 fn hello() -> Vec<Vec<u8>> {
     let hello_frame = message::to_frame(&hello_message());
     let handshake = [&MAGIC[..], &hello_frame].concat();
@@ -291,6 +296,7 @@ fn hello() -> Vec<Vec<u8>> {
     ]
 }
 
+/// The first four bytes of each seed are the parameters that the target `console` describes.
 fn console() -> Vec<Vec<u8>> {
     let session = frames_to_origin().concat();
     let panic_text =

@@ -11,6 +11,12 @@ pub(super) const LENGTH_PREFIX_BYTES: usize = 4;
 /// Only inputs below this length are also read byte by byte.
 const MAX_BYTE_BY_BYTE_LENGTH: usize = 4096;
 
+/// The greatest factor by which a `FrameStream` may enlarge its full buffer.
+const MAX_GROWTH_FACTOR: usize = 8;
+
+/// How many characters of an oversized frame its error may quote.
+const MAX_QUOTED_CHARS: usize = 60;
+
 const FRAME_LIMITS: [usize; 8] = [
     0,
     1,
@@ -205,7 +211,8 @@ fn read(
 /// The buffer must grow with the bytes that have arrived, not with the announced length of a frame,
 /// and must respect the limit.
 fn check_buffer_size(stream: &FrameStream, arrived: usize, limit: usize) {
-    let bound_by_input = arrived.saturating_mul(8);
+    let bound_by_input = arrived.saturating_mul(MAX_GROWTH_FACTOR);
+    // A buffer that is just too small for the longest frame may still double.
     let bound_by_limit = limit.saturating_add(LENGTH_PREFIX_BYTES).saturating_mul(2);
     let max_size = bound_by_input.min(bound_by_limit).max(INITIAL_BUFFER_BYTES);
 
@@ -241,7 +248,7 @@ fn take_items(stream: &mut FrameStream, limit: usize, content: &mut StreamConten
             }
             Err(problem) => {
                 assert!(
-                    problem.length > limit && problem.start.chars().count() <= 60,
+                    problem.length > limit && problem.start.chars().count() <= MAX_QUOTED_CHARS,
                     "{problem}"
                 );
                 content.too_long = Some(problem.length);
@@ -288,6 +295,7 @@ fn expected_content(start: StreamStart, limit: usize, bytes: &[u8]) -> StreamCon
     content
 }
 
+/// Whether this is a node's last frame, after which the stream carries text again.
 fn is_bye(frame: &[u8]) -> bool {
     matches!(
         message::decode::<ToOrigin<'_>>(frame),

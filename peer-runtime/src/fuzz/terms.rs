@@ -63,6 +63,7 @@ pub fn terms(input: &[u8]) -> bool {
         bytes,
         "{term}"
     );
+    // Sending a decoded term may fail for only one reason: a map has a key twice.
     if let Err(problem) = term::append(&term, &mut Vec::new()) {
         assert!(problem.to_string().ends_with("twice"), "{problem}");
     }

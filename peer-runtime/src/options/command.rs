@@ -26,6 +26,8 @@ pub(crate) struct UnsupportedCommandSetting {
 }
 
 impl HiddenCommandSettings {
+    /// Reads the settings from the `Debug` output, because `Command` has no stable getters for
+    /// them.
     pub(super) fn parse(command: &Command) -> Self {
         let text = format!("{command:#?}");
         let debug = CommandDebugLines(text.lines().map(str::trim).collect());
@@ -36,6 +38,7 @@ impl HiddenCommandSettings {
         };
         Self {
             clears_env: debug.clears_env(),
+            // `MakePipe` is how that output shows `Stdio::piped()`.
             pipes_input: debug.optional_field("stdin") == Some("MakePipe,"),
             user,
             unsupported: find_unsupported_setting(command, &debug),
@@ -70,6 +73,7 @@ impl CommandDebugLines<'_> {
         self.0.contains(&"clear: true,")
     }
 
+    /// Whether `stream`, such as `stdout`, is redirected to an existing descriptor.
     fn is_file_or_pipe(&self, stream: &str) -> bool {
         self.optional_field(stream) == Some("Fd(")
     }

@@ -339,6 +339,7 @@ impl Host {
     /// unchanged.
     pub fn command(command: impl Into<Exec>) -> Self {
         let command = command.into();
+        // Mask any password in the arguments, in case a report or the launcher prints it.
         secrets::add_from_arguments(&command.args);
         Self::new(Launcher::Command(command))
     }
@@ -347,6 +348,7 @@ impl Host {
     /// `["--network", "lab"]` for `docker`.
     pub fn args<I: IntoIterator<Item: Into<OsString>>>(mut self, args: I) -> Self {
         self.args.extend(args.into_iter().map(Into::into));
+        // Mask any password in the arguments, in case a report or the launcher prints it.
         secrets::add_from_arguments(&self.args);
         self
     }

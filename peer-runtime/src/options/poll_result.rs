@@ -11,6 +11,8 @@
 //!
 //! The type of that value is generic and not `'static`, and a further bound on it would break
 //! existing programs. So this module finds the type at run time.
+//!
+//! This use of "attempt" has nothing to do with the attempts of a test that is retried.
 
 use std::any::type_name;
 use std::cell::Cell;
@@ -54,11 +56,12 @@ struct NegativeList {
 }
 
 impl NegativeList {
-    /// Whether an attempt with the type `return_type` may have returned the list without checking
-    /// its answers.
+    /// Whether a closure that returns `return_type` seems to pass the list on without a look at its
+    /// answers. Its `Ok` would then end the wait by mistake.
     ///
-    /// An attempt that checks the list, for example for a single leader, needs its own way to say
-    /// "not yet". So it cannot return the result of `call_all` itself.
+    /// That is assumed if it returns the type of `call_all`'s own result, which leaves it no way to
+    /// say "not yet". Any other `Ok` or `Some` with the list may follow a check, such as for a
+    /// single leader. So that counts only if all answers are negative.
     fn may_be_unchecked(self, return_type: &str) -> bool {
         let returns = |inner_type| is_or_wraps(return_type, inner_type);
         if returns(self.result_type) {
@@ -68,12 +71,14 @@ impl NegativeList {
     }
 }
 
+/// Whether the caller runs inside the closure of `eventually` or of `Ready::Check`.
 pub(crate) fn is_in_attempt() -> bool {
     NEGATIVE_LIST.try_with(|_| ()).is_ok()
 }
 
-/// Tells the current attempt, if there is one, how many of the nodes' answers of type `R` are
-/// negative. A list from anywhere else is only data.
+/// Tells the current attempt, if there is one, how many nodes have answered `false`, `None` or
+/// `Err` to a call with the result type `R`. [`run_attempt`] needs this because it cannot look into
+/// a returned list.
 pub(crate) fn record_negative_answers<R>(negative_count: usize, total_count: usize) {
     let list = NegativeList {
         result_type: type_name::<Result<Vec<R>, Error>>(),
@@ -148,6 +153,8 @@ fn classify_result<L: Look>(look: L) -> Result<PollSuccess<L::Found>, String> {
 }
 
 /// Whether `T` is a `Result`, and `value` is an `Err`.
+///
+/// Generic code cannot match on `T`, so this compares the discriminant with that of a known `Err`.
 fn is_err<T>(value: &T) -> bool {
     type_name::<T>().starts_with(RESULT_TYPE_PREFIX)
         && discriminant_hash(value) == discriminant_hash(&Err::<(), ()>(()))

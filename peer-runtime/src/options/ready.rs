@@ -153,6 +153,7 @@ impl Ready {
     /// after 5 s. So the probe should check once and exit, instead of waiting for the peer.
     pub fn Probe(command: impl Into<Exec>) -> Self {
         let command = command.into();
+        // Mask any password in the arguments, because errors show the command.
         secrets::add_from_arguments(&command.args);
         Self(ReadyCondition::Probe(command))
     }

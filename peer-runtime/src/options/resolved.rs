@@ -37,8 +37,11 @@ pub struct ResolvedOptions {
 }
 
 impl ResolvedOptions {
-    /// `completed` is `written` with the implied options, a name, a host and an endpoint, and must
-    /// be valid.
+    /// Derives the options in effect. `written` has the options as the user wrote them. `completed`
+    /// has the same options after validation, plus the implied ones and the assigned name, host and
+    /// endpoint.
+    ///
+    /// The caller sets `tmp_dir` and `serial` afterwards.
     pub(crate) fn new(written: StartOptions, completed: StartOptions) -> Result<Self, Error> {
         let account = resolve_account(&completed)?;
         let StartOptions {
@@ -68,6 +71,7 @@ impl ResolvedOptions {
                 .map_err(|error| Error::option("current_dir", format!("{dir:?}"), error))?;
         }
 
+        // `given` takes the assigned values, so remember what `as_written` needs to undo that.
         let written_host = written.on.clone();
         let has_written_network = written.network.is_some();
         let given = StartOptions {
@@ -140,6 +144,8 @@ impl ResolvedOptions {
 }
 
 /// Looks up the option `user`, and checks that this process can manage such a peer.
+///
+/// Returns `None` if the peer runs as the user of this process.
 fn resolve_account(options: &StartOptions) -> Result<Option<UserAccount>, Error> {
     let Some(user) = &options.user else {
         return Ok(None);

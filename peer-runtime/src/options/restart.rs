@@ -74,6 +74,7 @@ fn inherit_program(new: &mut StartOptions, written: &StartOptions) {
         }
     }
 
+    // An Erlang node does not accept the option `ready`.
     if new.ready.is_none() && new.erlang.is_none() {
         new.ready.clone_from(&written.ready);
     }
@@ -122,8 +123,8 @@ fn require_same_directory(new: &StartOptions, current: &StartOptions) -> Result<
         return Ok(());
     };
 
-    // A path on another host is not relative to the origin's working directory, so leave it
-    // unchanged.
+    // On this machine, the current path is stored as an absolute one. A path on another host is
+    // stored as it was written.
     if current.on.is_none()
         && let Ok(absolute) = std::path::absolute(&path)
     {
@@ -132,7 +133,8 @@ fn require_same_directory(new: &StartOptions, current: &StartOptions) -> Result<
     require_unchanged("current_dir", Some(&path), current.current_dir.as_ref())
 }
 
-/// Checks the boolean options.
+/// Fails if `new` changes a boolean option. A `false` counts only if the user has set it
+/// explicitly.
 fn require_same_switches(new: &StartOptions, current: &StartOptions) -> Result<(), Error> {
     let mut new = new.clone();
     new.enable_implied_options();

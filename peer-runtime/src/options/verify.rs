@@ -70,7 +70,7 @@ impl StartOptions {
             || self.user.is_some()
             || self.exec.is_some()
             || self.program.is_some()
-            || self.detached == Some(false)
+            || self.keeps_terminal()
             || self.endpoint().is_some()
             || self.is_erlang()
             || self.connection.is_distribution()
@@ -81,6 +81,11 @@ impl StartOptions {
     fn runs_elsewhere(&self) -> bool {
         let command = self.exec.as_ref().or(self.program.as_ref());
         self.on.is_some() || command.and_then(Exec::launcher).is_some()
+    }
+
+    /// Whether the node uses the origin's terminal, because of `detached: false`.
+    fn keeps_terminal(&self) -> bool {
+        !self.relays_console()
     }
 
     fn verify_name(&self) -> Result<(), Error> {
@@ -181,7 +186,7 @@ impl StartOptions {
         if self.on.is_some() {
             return conflict("on", "write `exec: (\"ssh\", [host, \"erl\"])`");
         }
-        if self.detached == Some(false) {
+        if self.keeps_terminal() {
             return conflict(
                 "detached",
                 "`peer` always captures the output of an Erlang node",
@@ -331,7 +336,7 @@ impl StartOptions {
             let problem = "a `program` has no control connection";
             return only_for_nodes("connection", &format!("{:?}", self.connection), problem);
         }
-        if self.detached == Some(false) {
+        if self.keeps_terminal() {
             let problem = "`peer` always captures the output of a peer that is started with the \
                            option `program`";
             return only_for_nodes("detached", &false, problem);
@@ -353,7 +358,7 @@ impl StartOptions {
                            itself when it has started";
             return refuse("ready", ready, problem);
         }
-        if matches!(condition, ReadyCondition::Line(_)) && !self.relays_console() {
+        if matches!(condition, ReadyCondition::Line(_)) && self.keeps_terminal() {
             let problem = "with `detached: false`, the node prints directly to the terminal, so \
                            `peer` cannot wait for a line of its output";
             return refuse("ready", ready, problem);
@@ -394,6 +399,8 @@ impl StartOptions {
 
     /// Validates `longnames` for a peer without the option `host`.
     fn verify_default_host_name(&self) -> Result<(), Error> {
+        // Only a node of this executable is checked. `exec` may lead to another machine, and an
+        // Erlang node has its own default host.
         let needs_domain = self.longnames == Some(true) && self.exec.is_none() && !self.is_erlang();
         if !needs_domain {
             return Ok(());
@@ -460,7 +467,7 @@ impl StartOptions {
             return Ok(());
         };
 
-        if self.detached == Some(false) {
+        if self.keeps_terminal() {
             let problem = "a node on another host cannot use this terminal";
             return refuse("detached", false, problem);
         }
@@ -476,15 +483,13 @@ impl StartOptions {
 
     /// If the node keeps the terminal, rejects the options that also need its standard streams.
     fn verify_terminal(&self) -> Result<(), Error> {
-        let keeps_terminal = self.detached == Some(false);
-
-        if keeps_terminal && self.connection == Connection::StandardIo {
+        if self.keeps_terminal() && self.connection == Connection::StandardIo {
             let problem = "the control connection uses standard I/O, so the node cannot also use \
                            the terminal; set `connection: Connection::Tcp(0)` to keep the \
                            terminal";
             return refuse("detached", false, problem);
         }
-        if keeps_terminal && self.input == Input::Fed {
+        if self.keeps_terminal() && self.input == Input::Fed {
             let problem = "with `detached: false`, the node reads its input from the terminal; \
                            remove `detached: false` to send input to the node";
             return refuse("input", "Fed", problem);

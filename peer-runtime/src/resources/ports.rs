@@ -41,6 +41,7 @@ impl Default for PortLeases {
 }
 
 impl PortLeases {
+    /// Finds a free port, and reserves it until the scope ends.
     pub(crate) fn lease(&self) -> Result<u16, Error> {
         let mut leases = self.0.lock();
         let Some(leases) = &mut *leases else {
@@ -137,7 +138,7 @@ fn is_free(port: u16) -> io::Result<bool> {
 
     for &kind in kinds {
         for address in addresses {
-            match bind(address, kind) {
+            match probe_bind(address, kind) {
                 Ok(()) => {}
                 Err(error) if name::is_out_of_descriptors(&error) => return Err(error),
                 Err(error) if error.kind() == io::ErrorKind::AddrInUse || address.is_ipv4() => {
@@ -151,8 +152,8 @@ fn is_free(port: u16) -> io::Result<bool> {
     Ok(true)
 }
 
-/// Binds a socket to `address`, and closes it again.
-fn bind(address: SocketAddr, kind: Type) -> io::Result<()> {
+/// Checks that a socket can be bound to `address`, and closes it again.
+fn probe_bind(address: SocketAddr, kind: Type) -> io::Result<()> {
     let socket = Socket::new(Domain::for_address(address), kind, None)?;
     if address.is_ipv6() {
         socket.set_only_v6(true)?;
@@ -181,6 +182,8 @@ fn candidate_ports() -> &'static PortSet {
     })
 }
 
+/// Returns the best set of ports, as [`candidate_ports`] describes it. If too few ports remain, it
+/// gives up one preference after another.
 fn select_candidates(ephemeral: &RangeInclusive<u16>, reserved: &[RangeInclusive<u16>]) -> PortSet {
     let mut unreserved = PortSet(vec![MIN_UNPRIVILEGED_PORT..=u16::MAX]);
     for range in reserved {
@@ -250,7 +253,7 @@ mod tests {
     /// Waits for a dropped socket to close. A child that another test is spawning could hold a copy
     /// of it.
     #[track_caller]
-    fn after_close(is_closed: impl Fn() -> bool) {
+    fn wait_until_closed(is_closed: impl Fn() -> bool) {
         let deadline = Deadline::after(Duration::from_secs(30));
         while !is_closed() {
             assert!(!deadline.remaining().is_zero(), "the socket is still open");
@@ -304,7 +307,7 @@ mod tests {
             );
 
             drop(held);
-            after_close(|| NameLease::acquire(&name).is_ok());
+            wait_until_closed(|| NameLease::acquire(&name).is_ok());
         }
     }
 
@@ -312,7 +315,7 @@ mod tests {
     fn a_port_in_use_is_not_free() {
         let ports = PortLeases::default();
         let port = ports.lease().unwrap();
-        after_close(|| is_free(port).unwrap());
+        wait_until_closed(|| is_free(port).unwrap());
 
         let has_ipv6 = TcpListener::bind("[::1]:0").is_ok();
         for address in ["127.0.0.1", "0.0.0.0", "::1", "::"] {
@@ -323,12 +326,12 @@ mod tests {
             let listener = TcpListener::bind((address, port)).unwrap();
             assert!(!is_free(port).unwrap(), "{address}");
             drop(listener);
-            after_close(|| is_free(port).unwrap());
+            wait_until_closed(|| is_free(port).unwrap());
 
             let socket = UdpSocket::bind((address, port)).unwrap();
             assert!(!is_free(port).unwrap(), "{address}");
             drop(socket);
-            after_close(|| is_free(port).unwrap());
+            wait_until_closed(|| is_free(port).unwrap());
         }
     }
 }

@@ -1,5 +1,9 @@
 //! The directory of a scope. It is made when it is first used, and removed or kept when the scope
 //! ends.
+//!
+//! Its path is *planned* first, and passed to the peers. Whichever process needs the directory
+//! first then creates it. So a planned path that `is_secure`, which means a private directory of
+//! this user, counts as created by a peer.
 
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -184,8 +188,10 @@ impl PrivDir {
         self.keep.load(Ordering::Relaxed) || retention::keeps_all_dirs()
     }
 
+    /// Keeps the directory after the scope has ended, even if the test passes.
     pub(crate) fn keep(&self) {
         self.keep.store(true, Ordering::Relaxed);
+        // Dropping the mark undoes `make_disposable`.
         *self.disposable.lock() = None;
     }
 
@@ -205,6 +211,8 @@ impl PrivDir {
         if fate == DirectoryFate::Remove && self.is_kept() {
             fate = DirectoryFate::Keep;
         }
+        // The temp directory ends first, because it moves the directories of peers back into a kept
+        // one.
         self.temp_dir.end(fate);
 
         let path = match std::mem::replace(&mut *self.state.lock(), PrivDirState::Ended) {
@@ -221,8 +229,8 @@ impl PrivDir {
         let keep = fate == DirectoryFate::Keep;
         self.prune_old_runs(&path, keep);
         if keep {
-            // If a node has created the directory, it may have known neither the run nor its
-            // settings.
+            // Renew the mark by which later runs prune the directory. If a node has created the
+            // directory, that node may have known neither the run nor `PEER_KEEP_DIRS`.
             retention::mark_owner(&path, std::process::id(), (self.runner_pid)());
             return Ok(Some(path));
         }
@@ -280,6 +288,7 @@ fn create_with_parent(path: &Path, runner_pid: fn() -> u32) -> io::Result<()> {
         if is_new {
             mark_origin_as_owner(scope_dir, runner_pid);
         }
+        // This reports a failed creation, and refuses an existing directory that is not private.
         secure_dir::create_or_open(scope_dir)?;
     }
     secure_dir::create_or_open(path)
@@ -291,8 +300,9 @@ fn is_writable_only_by_root(directory: &Path) -> bool {
         .is_ok_and(|metadata| metadata.uid() == 0 && metadata.mode() & WRITABLE_BY_OTHERS == 0)
 }
 
-/// Marks a scope's directory that this node has created for its origin. Does nothing if the node
-/// cannot see the origin's process.
+/// Records the origin as the owner of a scope's directory that this node has created for it, so
+/// that a later run can prune the directory. Does nothing if the node cannot see the origin's
+/// process.
 fn mark_origin_as_owner(scope_dir: &Path, runner_pid: fn() -> u32) {
     let Some(origin) = priv_dir_name::creator_pid(scope_dir) else {
         return;

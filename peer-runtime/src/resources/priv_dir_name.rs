@@ -71,7 +71,7 @@ fn room_for_prefix(base: &Path) -> usize {
     (MAX_DIR_PATH_BYTES - SHORT_LINK_BYTES - SUFFIX_BYTES).saturating_sub(base.as_os_str().len())
 }
 
-/// Returns the process for which [`unused_path`] has returned `path`.
+/// Extracts the pid from a path that [`unused_path`] has returned, which ends in `-<ospid>-<n>`.
 pub(super) fn creator_pid(path: &Path) -> Option<u32> {
     path.file_name()?.to_str()?.rsplit('-').nth(1)?.parse().ok()
 }
@@ -100,6 +100,7 @@ fn create_short_link(directory: &Path) -> Option<PathBuf> {
         .find(|folder| folder.as_os_str().len() + SHORT_LINK_BYTES <= MAX_DIR_PATH_BYTES)?;
     let target = directory.strip_prefix(link_parent).ok()?;
 
+    // Try `.n1`, `.n2` and so on, until a name is free or already leads to `directory`.
     for number in 1_u32.. {
         let link = link_parent.join(format!(".n{number}"));
         let created = std::os::unix::fs::symlink(target, &link);

@@ -107,8 +107,9 @@ pub(super) fn belongs_to_active_run(directory: &Path) -> bool {
     runner.is_some_and(is_running)
 }
 
-/// Returns true only to the first caller in a run. Under nextest, each test would otherwise list
-/// the directory.
+/// Records on `parent` that the run of the process `runner` prunes it. Returns false if that was
+/// recorded already, or cannot be recorded. Under nextest, the process of each test would otherwise
+/// list the directory.
 pub(super) fn claim_pruning(parent: &Path, runner: u32) -> bool {
     let run = process_identity(runner);
     if read_xattr(parent, PRUNED_XATTR).as_ref() == Some(&run) {
@@ -136,6 +137,7 @@ impl RetainedDir {
         };
 
         let changed = path.metadata().ok()?.modified().ok()?;
+        // Another host name means another container or machine, whose processes cannot be seen.
         let may_run_elsewhere =
             host != name::short_host_name() && !is_older(changed, INVISIBLE_RUN_LIFETIME);
         let is_in_use = may_run_elsewhere || is_running(runner) || is_running(process);

@@ -22,8 +22,8 @@ impl ScopeSegments {
         self.clone_from(other);
     }
 
-    /// Removes the unattached segments. The keeper tries the others again when this process is
-    /// gone.
+    /// Removes the shared memory segments that no process has mapped. The keeper tries the others
+    /// again when this process is gone.
     pub(super) fn remove_unattached(&self) {
         let segments = std::mem::take(&mut *self.0.lock());
         segments::remove_unattached(&segments);

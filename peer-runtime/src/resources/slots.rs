@@ -156,7 +156,10 @@ struct SharedPool {
 
 impl SharedPool {
     fn open() -> io::Result<Self> {
-        let budget = init_budget(None, 1);
+        // Unless a budget has been set already, use the default for this machine alone.
+        let jobs = None;
+        let machines = 1;
+        let budget = init_budget(jobs, machines);
         Ok(Self {
             pool: SlotPool::open_in_user_dir(budget)?,
             canceller: LockWaitCanceller::new()?,

@@ -50,6 +50,7 @@ impl ReadyCheck {
         ready_check
     }
 
+    /// Boxes the closure, and records the caller's location, by which errors name the check.
     #[track_caller]
     pub(super) fn with_ip<L: Look + 'static>(
         check: impl AsyncFn(IpAddr) -> L + Send + Sync + 'static,
@@ -67,6 +68,7 @@ impl ReadyCheck {
         Self {
             closure,
             location: Location::caller(),
+            // The start replaces this with the address of the peer.
             ip: Ipv4Addr::LOCALHOST.into(),
             needs_ip: true,
         }

@@ -50,6 +50,8 @@ impl UrlHost {
 }
 
 impl ReadyUrl {
+    /// Parses `text`. An invalid URL is kept with its problem, which the validation of the options
+    /// reports later.
     pub(crate) fn new(text: &str) -> Self {
         let text = text.trim();
         let (scheme, rest) = match text.split_once("://") {
@@ -163,6 +165,7 @@ fn authorization_header(login: &str) -> String {
         Some((_, password)) => {
             secrets::add_password(&percent_decode_str(password).decode_utf8_lossy())
         }
+        // The header needs the colon even without a password.
         None => user_and_password.push(b':'),
     }
 

@@ -51,6 +51,8 @@ impl SymbolTable {
             .and_then(|section| section.data(NativeEndian, image))
             .unwrap_or_default();
 
+        // The executable may be loaded at any address. The address of `.init_array` is known both
+        // in the file and in memory, so it reveals the shift.
         let (_, init_array) = sections.section_by_name(NativeEndian, b".init_array")?;
         let address_in_file = init_array.sh_addr(NativeEndian) as usize;
         let address_in_memory = (&raw const __init_array_start).addr();
@@ -146,6 +148,8 @@ pub fn has_constant(text: &str) -> bool {
 }
 
 /// Whether the mangled name of one of these functions contains one of `parts`.
+///
+/// `functions` has the start addresses of the functions in memory.
 pub fn name_contains(functions: &[usize], parts: &'static [&'static str]) -> bool {
     static NAME_CACHE: Mutex<BTreeMap<usize, &'static [u8]>> = Mutex::new(BTreeMap::new());
     let Some(table) = &*SYMBOL_TABLE else {

@@ -11,6 +11,8 @@ use crate::os::procfs::ProcDir;
 
 /// Opens the standard error of the parent process. Returns `None` if it is the same file as the
 /// standard error of this process.
+///
+/// This reaches the user although a runner such as nextest captures the output of this process.
 pub fn open_parent_stderr() -> Option<File> {
     let parent = std::os::unix::process::parent_id();
     let stderr_of = |process: ProcDir| fs::metadata(process.descriptor_path(libc::STDERR_FILENO));
@@ -45,6 +47,8 @@ fn open_stderr(pid: u32, flags: OFlags) -> Option<File> {
     reopen(&path, flags).or_else(|| duplicate_stderr(pid))
 }
 
+/// Opens `path` for appending. The open itself never blocks, as it would on a pipe without a
+/// reader. Later writes block unless `flags` has `NONBLOCK`.
 fn reopen(path: &Path, flags: OFlags) -> Option<File> {
     let file = OpenOptions::new()
         .append(true)

@@ -54,6 +54,7 @@ pub fn read_limits(pids: &[u32]) -> Vec<Limits> {
             .flat_map(|(tree, _)| tree.iter().copied()),
     );
 
+    // The cache has the queues from before the wait.
     namespaces.clear();
     for (tree, limits) in trees_with_queue {
         limits.listeners = read_tree_limits(tree, &mut namespaces).listeners;
@@ -109,13 +110,14 @@ fn read_tree_limits(pids: &[u32], namespaces: &mut ListenersByNamespace) -> Limi
             .filter_map(|(kind, usage)| Some((kind, usage?)))
             .collect(),
         listeners: listeners.into_values().collect(),
+        // `read_open_ports` reads these separately.
         open_ports: None,
     }
 }
 
-/// Returns the ports of all TCP listeners and UDP sockets in the network namespace of a process. A
-/// daemon or a container's proxy may own the socket of a node. Returns `None` if the process has
-/// exited, or belongs to another user.
+/// Returns the ports of all TCP listeners and UDP sockets in the network namespace of a process.
+/// The whole namespace counts, because a daemon or a container's proxy may own the socket of a
+/// node. Returns `None` if the process has exited, or belongs to another user.
 pub fn read_open_ports(pid: u32) -> Option<Vec<u16>> {
     let process = ProcDir::Id(pid);
     let listeners = process
@@ -127,12 +129,13 @@ pub fn read_open_ports(pid: u32) -> Option<Vec<u16>> {
         .map(|row| row.local.port())
         .collect();
 
+    // An unreadable table looks empty, so check that the process can still be inspected.
     let is_readable = process.network_namespace().is_ok();
     is_readable.then_some(ports)
 }
 
 struct MeasuredProcess {
-    files: ProcDir,
+    proc_dir: ProcDir,
     status: ProcFields,
     limits: ProcFields,
     /// The open descriptors. Empty if the process has exited or belongs to another user.
@@ -141,12 +144,12 @@ struct MeasuredProcess {
 
 impl MeasuredProcess {
     fn read(pid: u32) -> Self {
-        let files = ProcDir::Id(pid);
+        let proc_dir = ProcDir::Id(pid);
         Self {
-            files,
-            status: files.status().unwrap_or_default(),
-            limits: files.limits().unwrap_or_default(),
-            descriptors: files.descriptors().collect(),
+            proc_dir,
+            status: proc_dir.status().unwrap_or_default(),
+            limits: proc_dir.limits().unwrap_or_default(),
+            descriptors: proc_dir.descriptors().collect(),
         }
     }
 
@@ -177,18 +180,18 @@ impl MeasuredProcess {
         let socket_inodes: Vec<u64> = self
             .descriptors
             .iter()
-            .filter_map(|fd| self.files.socket_inode(*fd))
+            .filter_map(|fd| self.proc_dir.socket_inode(*fd))
             .collect();
         if socket_inodes.is_empty() {
             return ListenersByInode::new();
         }
 
-        let Ok(namespace) = self.files.network_namespace() else {
+        let Ok(namespace) = self.proc_dir.network_namespace() else {
             return ListenersByInode::new();
         };
         let in_namespace = namespaces
             .entry(namespace)
-            .or_insert_with(|| read_namespace_listeners(self.files));
+            .or_insert_with(|| read_namespace_listeners(self.proc_dir));
 
         socket_inodes
             .into_iter()
@@ -266,7 +269,7 @@ mod tests {
     #[test]
     fn only_soft_limits_that_are_set_count() {
         let process = MeasuredProcess {
-            files: ProcDir::Own,
+            proc_dir: ProcDir::Own,
             status: ProcFields(
                 "Name:\tkv\nVmSize:\t    2048 kB\nVmData:\t    1024 kB\n".to_owned(),
             ),

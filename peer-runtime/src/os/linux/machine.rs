@@ -36,12 +36,14 @@ pub(crate) fn is_dumping_core(pid: u32) -> bool {
         .is_ok_and(|status| status.number("CoreDumping") == Some(1))
 }
 
-/// Whether a crash signal is pending for the process, or its main thread is in a ptrace stop that
-/// the tracer has not yet handled.
+/// Whether a crash signal may be on its way to the process: it is pending and not blocked, or a
+/// tracer may be holding it back. A traced thread stops before it receives a signal, and
+/// `ptrace_stop` says whether such a stop of the main thread counts.
 pub(crate) fn awaits_crash_signal(pid: u32, ptrace_stop: PtraceStopMeaning) -> bool {
     let status = ProcDir::Id(pid).status().unwrap_or_default();
 
-    // In these masks, bit 0 stands for signal 1.
+    // These are the signals for the main thread, and those for the whole process. Bit 0 stands for
+    // signal 1.
     let pending = status.signals("SigPnd") | status.signals("ShdPnd");
     let deliverable = pending & !status.signals("SigBlk");
     let has_crash_signal = crate::os::CRASH_SIGNALS

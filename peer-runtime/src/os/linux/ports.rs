@@ -26,6 +26,7 @@ pub(crate) fn ephemeral_ports() -> Option<RangeInclusive<u16>> {
     parse_port_range(&sysctl("net/ipv4/ip_local_port_range").ok()?)
 }
 
+/// Returns the ports that the administrator has reserved for particular services.
 pub(crate) fn reserved_ports() -> Vec<RangeInclusive<u16>> {
     parse_reserved_ports(&sysctl("net/ipv4/ip_local_reserved_ports").unwrap_or_default())
 }
@@ -69,6 +70,7 @@ fn parse_default_interface(routes: &str) -> Option<&str> {
 /// interface get the same string.
 #[cfg(hosts)]
 pub(crate) fn network_identity() -> String {
+    // The number of a namespace is unique only within one running kernel.
     let kernel = sysctl("kernel/random/boot_id").unwrap_or_else(|_| name::full_host_name());
     let namespace = ProcDir::Own.network_namespace().unwrap_or_default();
     format!("{kernel}\n{}", namespace.display())

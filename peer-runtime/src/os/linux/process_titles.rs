@@ -1,4 +1,7 @@
 //! Reads the titles and the TCP connections of process trees.
+//!
+//! A *title* is the command line as `ps` shows it. Servers such as PostgreSQL rewrite it to say
+//! what the process is doing.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;

@@ -1,4 +1,7 @@
 //! A short path to a file, for the address of a Unix socket.
+//!
+//! Such an address has room for only 107 bytes. `/proc/self/fd/N` always fits, and leads to the
+//! file while the descriptor is open.
 
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};

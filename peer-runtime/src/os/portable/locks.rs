@@ -10,6 +10,7 @@ use std::time::Duration;
 /// file was unlocked.
 pub(crate) const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
+/// Opens the file for the lock at `path`, and creates it if it is missing. It takes no lock.
 pub(crate) fn open_lock(path: &Path, access: &mut OpenOptions) -> io::Result<File> {
     // Use a different file name, because a glibc build on the same machine expects a fifo at
     // `path`.

@@ -1,4 +1,6 @@
 //! A short path to a file: a symbolic link in `/tmp`.
+//!
+//! It serves as the address of a Unix socket, which has room for only about 100 bytes.
 
 use std::path::{self, Path, PathBuf};
 use std::{fs, io};

@@ -35,6 +35,8 @@ fn current_handler(signal: c_int) -> libc::sighandler_t {
     }
 }
 
+/// The signal handler. Passes the signal's number to the reader of the socket, and lets the signal
+/// kill the process if that fails.
 #[inline(never)]
 extern "C" fn forward_signal(signal: c_int) {
     // If the user has since installed a handler that chains to this one, leave the signal to the

@@ -38,6 +38,8 @@ fn walk(
 
     match FileType::from_raw_mode(stat.st_mode) {
         FileType::Directory | FileType::RegularFile => {
+            // The user may have replaced the entry since `statat`, with a link or with a fifo,
+            // whose open would block.
             let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
             let file = File::from(rustix::fs::openat(parent, name, flags, Mode::empty())?);
             let metadata = file.metadata()?;
@@ -60,6 +62,7 @@ fn walk(
     }
 }
 
+/// Calls [`walk`] for each entry of `directory`. An error in one entry does not stop the others.
 fn walk_children(directory: &File, path: &Path, visit: &mut TreeVisitor<'_>) -> io::Result<()> {
     let mut first_error = None;
     for entry in Dir::read_from(directory)? {

@@ -46,25 +46,26 @@ impl std::os::fd::AsFd for SlotLock {
 pub(super) struct LockWaitCanceller {
     is_cancelled: AtomicBool,
     /// Readable once the waits are cancelled.
-    event: PipeReader,
-    trigger: PipeWriter,
+    cancel_reader: PipeReader,
+    cancel_writer: PipeWriter,
 }
 
 impl LockWaitCanceller {
     pub(super) fn new() -> io::Result<Self> {
-        let (event, trigger) = io::pipe()?;
+        let (cancel_reader, cancel_writer) = io::pipe()?;
         Ok(Self {
             is_cancelled: AtomicBool::new(false),
-            event,
-            trigger,
+            cancel_reader,
+            cancel_writer,
         })
     }
 
+    /// Ends all current and future waits. Nothing reads the pipe, so one byte wakes every waiter.
     pub(super) fn cancel(&self) {
         let was_cancelled = self.is_cancelled.swap(true, Ordering::SeqCst);
         if !was_cancelled {
             // This write cannot block or fail, because the pipe is empty and its read end is open.
-            let _ = rustix::io::write(&self.trigger, &[0]);
+            let _ = rustix::io::write(&self.cancel_writer, &[0]);
         }
     }
 
@@ -127,7 +128,7 @@ fn wait_for_release<'a>(
     canceller: &LockWaitCanceller,
     limit: Duration,
 ) -> io::Result<Vec<&'a Path>> {
-    let mut poll_fds = vec![PollFd::new(&canceller.event, PollFlags::IN)];
+    let mut poll_fds = vec![PollFd::new(&canceller.cancel_reader, PollFlags::IN)];
     for lock in watched.iter() {
         // No flags are needed, because `poll` always reports a hang-up.
         poll_fds.push(PollFd::new(&lock.reader, PollFlags::empty()));
@@ -153,6 +154,7 @@ fn wait_for_release<'a>(
     Ok(to_retry)
 }
 
+/// Opens a lock file. Each lock needs a descriptor, so this first makes room for more of them.
 fn open(path: &Path, access: &mut OpenOptions) -> io::Result<File> {
     os::open_files::raise_if_needed();
     os::open_lock(path, access).map_err(|error| lock_error("open", path, &error))

@@ -58,7 +58,7 @@ fn slots_of_parent(budget: u32) -> SlotPool {
     SlotPool::open(Path::new(&directory), budget).unwrap()
 }
 
-fn take(slots: &SlotPool, weight: u32) -> HeldSlots {
+fn acquire_slots(slots: &SlotPool, weight: u32) -> HeldSlots {
     slots
         .acquire(weight, &LockWaitCanceller::new().unwrap(), &mut |_| {})
         .unwrap()
@@ -68,9 +68,9 @@ fn take(slots: &SlotPool, weight: u32) -> HeldSlots {
 /// Runs `wait` on another thread, and panics if it does not return before the deadline.
 #[track_caller]
 fn within<T: Send + 'static>(description: &str, wait: impl FnOnce() -> T + Send + 'static) -> T {
-    let (done, result) = mpsc::channel();
-    thread::spawn(move || done.send(wait()));
-    result
+    let (result_tx, result_rx) = mpsc::channel();
+    thread::spawn(move || result_tx.send(wait()));
+    result_rx
         .recv_timeout(DEADLINE)
         .unwrap_or_else(|error| panic!("waited for {description}: {error}"))
 }
@@ -79,7 +79,7 @@ fn within<T: Send + 'static>(description: &str, wait: impl FnOnce() -> T + Send 
 #[ignore = "run by other tests in a process of its own: takes all slots, and its child keeps a \
             copy of one descriptor"]
 fn driven_holder() {
-    let taken = take(&slots_of_parent(2), 2);
+    let taken = acquire_slots(&slots_of_parent(2), 2);
     let copy = taken.locks[1].as_fd().try_clone_to_owned().unwrap();
     let mut child = Command::new("sleep")
         .arg("1000")
@@ -103,7 +103,7 @@ fn the_death_of_a_holder_is_a_release() {
     let sleeper_pid = sleeper_pid.expect("the holder runs");
 
     let waiting = Arc::clone(&slots);
-    let one = thread::spawn(move || take(&waiting, 1));
+    let one = thread::spawn(move || acquire_slots(&waiting, 1));
     holder.kill().unwrap();
     holder.wait().unwrap();
     let one = within("a slot of the dead process", move || one.join()).unwrap();
@@ -116,7 +116,7 @@ fn the_death_of_a_holder_is_a_release() {
     );
 
     let waiting = Arc::clone(&slots);
-    let other = thread::spawn(move || take(&waiting, 1));
+    let other = thread::spawn(move || acquire_slots(&waiting, 1));
     assert!(
         Command::new("sh")
             .args(["-c", "kill -KILL $0", &sleeper_pid])
@@ -128,7 +128,12 @@ fn the_death_of_a_holder_is_a_release() {
 
     drop(one);
     drop(other);
-    assert_eq!(within("both slots", move || take(&slots, 2)).locks.len(), 2);
+    assert_eq!(
+        within("both slots", move || acquire_slots(&slots, 2))
+            .locks
+            .len(),
+        2
+    );
 }
 
 /// A released slot must become free even if a forked child process still has the slot's descriptor
@@ -137,13 +142,13 @@ fn the_death_of_a_holder_is_a_release() {
 fn a_slot_is_free_although_its_fifo_is_open() {
     let folder = TempSlotDir::new();
     let slots = folder.slots(1);
-    let taken = take(&slots, 1);
+    let taken = acquire_slots(&slots, 1);
     let copy = taken.locks[0].as_fd().try_clone_to_owned().unwrap();
 
-    let (waits, waiting) = mpsc::channel();
+    let (waiting_tx, waiting_rx) = mpsc::channel();
     let waiter = thread::spawn(move || {
         let mut before_wait = || {
-            let _ = waits.send(());
+            let _ = waiting_tx.send(());
             Duration::MAX
         };
         lock::acquire(
@@ -156,7 +161,7 @@ fn a_slot_is_free_although_its_fifo_is_open() {
         .is_some()
     });
 
-    waiting.recv_timeout(DEADLINE).unwrap();
+    waiting_rx.recv_timeout(DEADLINE).unwrap();
     drop(taken);
     assert!(within("the slot", move || waiter.join()).unwrap());
     drop(copy);
@@ -178,7 +183,7 @@ fn an_exclusive_test_gets_its_turn_while_others_keep_coming() {
             let held = Arc::clone(&held);
             thread::spawn(move || {
                 while !should_stop.load(Ordering::SeqCst) {
-                    let _one = take(&slots, 1);
+                    let _one = acquire_slots(&slots, 1);
                     held.fetch_add(1, Ordering::SeqCst);
                     thread::yield_now();
                     held.fetch_sub(1, Ordering::SeqCst);
@@ -189,7 +194,9 @@ fn an_exclusive_test_gets_its_turn_while_others_keep_coming() {
 
     for _ in 0..20 {
         let small_pool = Arc::clone(&small_pool);
-        let all_slots = within("all slots", move || take(&small_pool, EXCLUSIVE_WEIGHT));
+        let all_slots = within("all slots", move || {
+            acquire_slots(&small_pool, EXCLUSIVE_WEIGHT)
+        });
         assert_eq!(
             (all_slots.locks.len(), held.load(Ordering::SeqCst)),
             (256, 0)
@@ -206,7 +213,7 @@ fn an_exclusive_test_gets_its_turn_while_others_keep_coming() {
 fn a_cancelled_wait_ends_and_holds_nothing() {
     let folder = TempSlotDir::new();
     let slots = Arc::new(folder.slots(3));
-    let one = take(&slots, 1);
+    let one = acquire_slots(&slots, 1);
     let cancel = Arc::new(LockWaitCanceller::new().unwrap());
 
     // One of these threads waits for slots, and the others wait for the turn lock.
@@ -228,7 +235,7 @@ fn a_cancelled_wait_ends_and_holds_nothing() {
         "later ones, too"
     );
 
-    let others = within("the other slots", move || take(&slots, 2));
+    let others = within("the other slots", move || acquire_slots(&slots, 2));
     drop((one, others));
 }
 
@@ -239,18 +246,18 @@ fn a_weight_is_at_least_one_and_at_most_the_budget() {
     let large_pool = folder.slots(4);
     for (weight, taken) in [(0, 1), (1, 1), (2, 2), (1000, 2)] {
         assert_eq!(
-            take(&small_pool, weight).locks.len(),
+            acquire_slots(&small_pool, weight).locks.len(),
             taken,
             "weight {weight}"
         );
     }
 
     // The slots of the smaller budget are a subset of the slots of the larger budget.
-    let all_slots = take(&small_pool, 2);
-    assert_eq!(take(&large_pool, 2).locks.len(), 2);
+    let all_slots = acquire_slots(&small_pool, 2);
+    assert_eq!(acquire_slots(&large_pool, 2).locks.len(), 2);
     drop(all_slots);
 
-    let alone = take(&small_pool, EXCLUSIVE_WEIGHT);
+    let alone = acquire_slots(&small_pool, EXCLUSIVE_WEIGHT);
     assert!(
         SlotLock::try_acquire(&large_pool.slot_files[3])
             .unwrap()

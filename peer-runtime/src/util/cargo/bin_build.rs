@@ -4,6 +4,9 @@
 //! Flags come from two sides. The *run* is the command of cargo or nextest that has built the
 //! tests. The *caller* is the test that asks for the binary, and may pass its own arguments for
 //! cargo. The binary gets the features of the run, unless the caller names features or a manifest.
+//!
+//! The *runner* is the process of that command. Cargo keeps intermediate files in its *build
+//! directory*, and finished programs in its *target directory*. By default, the two are the same.
 
 use std::env;
 use std::ffi::OsString;
@@ -104,8 +107,8 @@ impl<'a> BinBuild<'a> {
         }
     }
 
-    /// Returns where an earlier build has put the executable, and records that it stands in for a
-    /// build.
+    /// Returns where an earlier build has put the executable, for when cargo cannot build it now.
+    /// Also records the features that it may lack, so that its start can warn of them.
     pub(crate) fn use_prebuilt(&self) -> PathBuf {
         let program = self.output_profile_dir.path().join(self.name);
         let feature_flags = self.features_that_prebuilt_may_lack();
@@ -115,10 +118,11 @@ impl<'a> BinBuild<'a> {
         program
     }
 
-    /// Returns the run's flags for features as one string. Returns `None` if there are none, if no
-    /// runner is visible, or if the runner itself names the binary.
+    /// Returns the run's flags for features as one string, for a warning that an earlier build may
+    /// lack them. Returns `None` if there are none, if they are unknown, or if the runner names the
+    /// binary, which is then a part of the run.
     fn features_that_prebuilt_may_lack(&self) -> Option<String> {
-        if self.path_from_runner().is_some() || self.runner.arguments.is_empty() {
+        if self.path_from_runner().is_some() || !self.runner.is_visible() {
             return None;
         }
 
@@ -159,12 +163,13 @@ impl<'a> BinBuild<'a> {
         }
 
         let caller = self.caller_selection();
-        let mut selection = default_selection(&caller, &package_dir);
+        let mut selection = whole_workspace_flags(&caller, &package_dir);
         let inherits_features = caller.features.is_empty() && caller.manifest.is_none();
         // This also applies to a run without flags, because a dev-dependency may enable features.
         if inherits_features && let Some(run) = &run {
-            match self.selection_like_run(run, workspace.as_ref(), &caller) {
+            match self.flags_with_features_of_run(run, workspace.as_ref(), &caller) {
                 Some(flags) => selection = flags,
+                // The run names no features, so the default ones will do.
                 None if run.features.is_empty() => {}
                 None => return Err(self.unknown_features_error(run)),
             }
@@ -184,7 +189,7 @@ impl<'a> BinBuild<'a> {
 
     /// Returns the flags that give the binary the features of the run, or `None` if cargo does not
     /// say what these features are.
-    fn selection_like_run(
+    fn flags_with_features_of_run(
         &self,
         run: &BuildSelection,
         workspace: Option<&CargoWorkspace<'_>>,
@@ -194,6 +199,8 @@ impl<'a> BinBuild<'a> {
         let resolved = workspace?.resolve(run)?;
         let plain_flags = resolved.plain_flags(&name, &caller.packages)?;
 
+        // The plain flags give the run's features only to the members of the workspace. The reusing
+        // flags also give them to the dependencies, which cargo then need not compile again.
         if self.extra_args.is_empty()
             && let Some(reusing_flags) = resolved.reusing_flags(&name)
         {
@@ -217,25 +224,25 @@ impl<'a> BinBuild<'a> {
         BuildSelection::parse(&words)
     }
 
-    /// Returns the executable if the runner has built it for this run. Asking cargo would compile
-    /// a package again whose build script is never fresh.
+    /// Returns the executable if the runner has built it for this run. That saves running cargo,
+    /// which would compile a package again if its build script reruns every time.
     fn built_by_runner(
         &self,
         run: &BuildSelection,
         workspace: &CargoWorkspace<'_>,
     ) -> Option<PathBuf> {
-        let is_built = self.extra_args.is_empty()
+        let has_runner_built_it = self.extra_args.is_empty()
             && self.runner.includes_this_process
             && run.is_from_runner
             && workspace.builds_with_test(self.name.to_str()?);
-        if !is_built {
+        if !has_runner_built_it {
             return None;
         }
 
         let program = self.output_profile_dir.path().join(self.name);
         let program = program.canonicalize().ok()?;
-        if let Some(announced) = self.path_from_runner()
-            && announced.canonicalize().ok()? != program
+        if let Some(runner_path) = self.path_from_runner()
+            && runner_path.canonicalize().ok()? != program
         {
             return None;
         }
@@ -298,6 +305,7 @@ impl<'a> BinBuild<'a> {
         args
     }
 
+    /// Returns the profile with which the tests were built, as a value for `--profile`.
     fn profile_name(&self, run: &BuildSelection) -> &str {
         // Two profiles share each of the directories `debug` and `release`.
         match (self.build_profile_dir.name(), run.profile.as_deref()) {
@@ -319,7 +327,7 @@ fn find_cargo_executable() -> Option<PathBuf> {
 
 /// Returns the flags that select the whole workspace of `package_dir`, except for those that the
 /// caller's own arguments replace.
-fn default_selection(caller: &BuildSelection, package_dir: &Path) -> Vec<String> {
+fn whole_workspace_flags(caller: &BuildSelection, package_dir: &Path) -> Vec<String> {
     let mut flags = Vec::new();
     if caller.packages.is_empty() {
         flags.push("--workspace".to_owned());
@@ -331,8 +339,11 @@ fn default_selection(caller: &BuildSelection, package_dir: &Path) -> Vec<String>
     flags
 }
 
-/// Returns the value of `--config` that sets the build directory, or `None` if the setting cannot
-/// express the path. Cargo has no way to escape a brace in it, and ignores it before 1.91.
+/// Returns the value of `--config` that sets the build directory. Cargo ignores this setting before
+/// 1.91.
+///
+/// Returns `None` if the setting cannot express the path: a brace cannot be escaped, and a quote
+/// would end the string.
 fn build_dir_setting(build_dir: &Path) -> Option<String> {
     let build_dir = build_dir.to_str()?;
     if build_dir.contains(['{', '}', '\'']) {

@@ -86,6 +86,7 @@ fn expand_aliases(
         let index = subcommand_index(&words)?;
         let subcommand = words[index].as_str();
         if TEST_SUBCOMMANDS.contains(&subcommand) {
+            // With this flag, nextest builds nothing, so its arguments do not describe the build.
             let reuses_earlier_build = words
                 .iter()
                 .any(|word| word.starts_with("--binaries-metadata"));
@@ -123,6 +124,7 @@ fn look_up_alias(name: &str, runner: &RunnerInvocation) -> Option<Vec<String>> {
         .filter_map(|line| line.split_once(" alias: "))
         .find(|(alias, _)| alias.trim() == name)?;
 
+    // Cargo prints its version only if it accepts the value of `--config`.
     let is_valid_config = |value: &str| {
         run_cargo(&["--config", value, "version"]).is_some_and(|version| !version.is_empty())
     };

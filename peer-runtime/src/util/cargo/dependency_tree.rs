@@ -23,6 +23,8 @@ pub(super) struct BuiltMember<'a> {
 }
 
 /// Returns those `members` of the workspace that are in `tree`, once for each of their lines.
+///
+/// `binary` is the name of the binary that is to be built. It decides only `has_binary`.
 pub(super) fn parse_built_members<'a>(
     tree: &'a str,
     members: &[CargoPackage],
@@ -121,6 +123,7 @@ pub(super) fn dependency_closure<'a>(member: &str, tree: &'a str) -> Option<Pack
     let mut pending = vec![root.variant];
     while let Some(variant) = pending.pop() {
         closure.insert(variant);
+        // Removing the entry ensures that each package is expanded only once.
         if let Some(children) = dependencies.remove(&variant) {
             pending.extend(children);
         }
@@ -128,6 +131,8 @@ pub(super) fn dependency_closure<'a>(member: &str, tree: &'a str) -> Option<Pack
     Some(closure)
 }
 
+/// Maps each package to its direct dependencies. The parent of a line is the nearest earlier line
+/// with a smaller depth.
 fn direct_dependencies(tree: &str) -> BTreeMap<PackageVariant<'_>, Vec<PackageVariant<'_>>> {
     let mut dependencies = BTreeMap::<_, Vec<_>>::new();
     let mut ancestors = Vec::new();

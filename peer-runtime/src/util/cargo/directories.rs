@@ -3,6 +3,10 @@
 //! `cargo metadata` does not know the flags of the current run, and a nextest archive runs without
 //! cargo. But both runners put the profile directory of the run into the library search path. So
 //! this module does not depend on where in that directory cargo puts a test executable.
+//!
+//! The *runner* is the cargo or nextest that runs the tests. Cargo keeps test executables in its
+//! *build directory*, and finished programs in its *target directory*. The two are the same unless
+//! `build.build-dir` is set.
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -33,12 +37,12 @@ pub(crate) struct ProfileDir<'a>(pub(super) &'a Path);
 impl<'a> ProfileDir<'a> {
     /// The profile directory that contains this executable.
     pub(crate) fn own() -> Option<ProfileDir<'static>> {
-        Some(ProfileDir(&OWN_LOCATION.as_ref()?.built))
+        Some(ProfileDir(&OWN_LOCATION.as_ref()?.build_profile_dir))
     }
 
     /// The directory in which cargo puts the programs of this executable's profile.
     pub(super) fn own_output() -> Option<ProfileDir<'static>> {
-        Some(ProfileDir(&OWN_LOCATION.as_ref()?.output))
+        Some(ProfileDir(&OWN_LOCATION.as_ref()?.output_profile_dir))
     }
 
     /// The profile directory that contains `program`.
@@ -106,50 +110,51 @@ pub(super) fn is_profile_dir(folder: &Path) -> bool {
 }
 
 fn is_own_profile_dir(folder: &Path) -> bool {
-    OWN_LOCATION
-        .as_ref()
-        .is_some_and(|location| folder == location.built || folder == location.output)
+    OWN_LOCATION.as_ref().is_some_and(|location| {
+        folder == location.build_profile_dir || folder == location.output_profile_dir
+    })
 }
 
 /// The profile directories of an executable. They differ only with `build.build-dir`.
 #[derive(Debug, PartialEq)]
 struct TargetLocation {
     /// The profile directory that contains the executable.
-    built: PathBuf,
+    build_profile_dir: PathBuf,
     /// The directory of the same profile in the target directory.
-    output: PathBuf,
+    output_profile_dir: PathBuf,
 }
 
 impl TargetLocation {
-    /// `announced` has the directories that the runner names. It contains the profile directory of
-    /// the run among others, or is empty.
-    fn find(executable: &Path, announced: &[PathBuf]) -> Option<Self> {
+    /// Finds the profile directories of `executable` by matching its ancestors with `runner_dirs`,
+    /// the result of [`dirs_from_runner`]. Without a match, it relies on cargo's private layout.
+    fn find(executable: &Path, runner_dirs: &[PathBuf]) -> Option<Self> {
         for ancestor in executable.ancestors().skip(1) {
-            if let Some(output) = find_output_dir(ancestor, announced) {
+            if let Some(output_profile_dir) = find_output_dir(ancestor, runner_dirs) {
                 return Some(Self {
-                    built: ancestor.to_owned(),
-                    output,
+                    build_profile_dir: ancestor.to_owned(),
+                    output_profile_dir,
                 });
             }
         }
 
-        let built = private_layout::profile_dir_of(executable)?;
+        let build_profile_dir = private_layout::profile_dir_of(executable)?;
         Some(Self {
-            built: built.to_owned(),
-            output: built.to_owned(),
+            build_profile_dir: build_profile_dir.to_owned(),
+            output_profile_dir: build_profile_dir.to_owned(),
         })
     }
 }
 
 /// If `candidate` is the run's profile directory in the build directory, returns its counterpart in
-/// the target directory, which is one of `announced`.
-fn find_output_dir(candidate: &Path, announced: &[PathBuf]) -> Option<PathBuf> {
+/// the target directory, which is one of `runner_dirs`.
+fn find_output_dir(candidate: &Path, runner_dirs: &[PathBuf]) -> Option<PathBuf> {
+    // In the build directory, every profile has a folder `build`.
     let build_scripts_dir = candidate.join("build");
     if !build_scripts_dir.is_dir() {
         return None;
     }
 
-    announced
+    runner_dirs
         .iter()
         // A profile has the same name in the build directory and in the target directory.
         .filter(|folder| folder.file_name() == candidate.file_name())
@@ -160,7 +165,8 @@ fn find_output_dir(candidate: &Path, announced: &[PathBuf]) -> Option<PathBuf> {
 
 /// The directories that cargo or nextest names in the environment.
 fn dirs_from_runner() -> Vec<PathBuf> {
-    if path_from_env("CARGO_MANIFEST_DIR").is_none() {
+    let is_under_runner = path_from_env("CARGO_MANIFEST_DIR").is_some();
+    if !is_under_runner {
         return Vec::new();
     }
 
@@ -274,7 +280,7 @@ mod tests {
             "build",
             "lib",
         ]);
-        let announced = [
+        let runner_dirs = [
             build_script_dir,
             "cache/ci/deps",
             "target/ci",
@@ -285,18 +291,18 @@ mod tests {
 
         for layout in [OLD_LAYOUT, NEW_LAYOUT, "examples", "a/layout/of/the/future"] {
             let found =
-                TargetLocation::find(&top.join("cache/ci").join(layout).join(TEST), &announced);
+                TargetLocation::find(&top.join("cache/ci").join(layout).join(TEST), &runner_dirs);
             assert_eq!(
                 found,
                 Some(TargetLocation {
-                    built: top.join("cache/ci"),
-                    output: top.join("target/ci")
+                    build_profile_dir: top.join("cache/ci"),
+                    output_profile_dir: top.join("target/ci")
                 }),
                 "{layout}"
             );
         }
         assert_eq!(
-            TargetLocation::find(&top.join("copy").join(TEST), &announced),
+            TargetLocation::find(&top.join("copy").join(TEST), &runner_dirs),
             None
         );
         fs::remove_dir_all(top).unwrap();
@@ -309,8 +315,8 @@ mod tests {
             assert_eq!(
                 found,
                 Some(TargetLocation {
-                    built: "/none/ci".into(),
-                    output: "/none/ci".into()
+                    build_profile_dir: "/none/ci".into(),
+                    output_profile_dir: "/none/ci".into()
                 }),
                 "{layout}"
             );

@@ -8,6 +8,8 @@
 //! |---|---|---|
 //! | the compiler's output | `deps` | `build/PACKAGE/HASH/out` |
 //! | the fingerprint | `.fingerprint/PACKAGE-HASH` | `build/PACKAGE/HASH/fingerprint` |
+//!
+//! A *fingerprint* is cargo's record of the inputs with which it has compiled a target.
 
 use std::fs::{self, DirEntry};
 use std::os::unix::fs::{DirEntryExt, MetadataExt};
@@ -113,6 +115,7 @@ pub(super) fn read_fingerprint(
     profile: &Path,
     package: &str,
 ) -> Option<Vec<u8>> {
+    // Try the old layout, and then the new one.
     let mut folders = Vec::new();
     if let Some(hash) = hash_of_test(executable) {
         folders.push(profile.join(format!(".fingerprint/{package}-{hash}")));
@@ -159,6 +162,7 @@ pub(super) fn is_built_like_this_test(
             && binary.rustflags == test.rustflags
             && binary.config == test.config
             && binary.features == test.features
+            // The test has further dependencies: the dev-dependencies.
             && binary.deps.iter().all(|dep| test.deps.contains(dep)),
     )
 }

@@ -119,7 +119,8 @@ pub(crate) fn outdated_warning(command_line: &[OsString]) -> Option<String> {
     ))
 }
 
-/// Reads the sources of `program` from the dep-info file beside it.
+/// Reads the sources of `program` from its dep-info file: the `.d` file beside it, in which cargo
+/// or the compiler lists them.
 pub(super) fn read_dep_info(program: &Path) -> Option<Vec<PathBuf>> {
     let rules = fs::read_to_string(program.with_extension("d")).ok()?;
 
@@ -145,6 +146,7 @@ fn crate_sources(program: &Path) -> Option<Vec<PathBuf>> {
         .clone()
 }
 
+/// Does the work of [`crate_sources`], without the cache.
 fn read_crate_sources(program: &Path) -> Option<Vec<PathBuf>> {
     let folder = program.parent()?.canonicalize().ok()?;
     let root = workspace_root()?;

@@ -96,6 +96,7 @@ pub(super) fn capture_stdout(cargo: &mut Command, limit: Duration) -> Option<Str
         .ok()?;
     let mut stdout = cargo.stdout.take()?;
 
+    // A read from a pipe has no time limit, so another thread does it.
     let (sender, receiver) = mpsc::channel();
     // If the thread cannot start, the channel closes at once.
     let _ = threads::spawn("peer-metadata", move || {

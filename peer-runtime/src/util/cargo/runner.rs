@@ -27,6 +27,11 @@ pub(crate) struct RunnerInvocation {
 }
 
 impl RunnerInvocation {
+    /// Whether the process of cargo or nextest was found, so that its arguments are known.
+    pub(super) fn is_visible(&self) -> bool {
+        !self.arguments.is_empty()
+    }
+
     /// Returns a command for cargo with the runner's environment.
     pub(super) fn cargo_command(&self, directory: &Path) -> Command {
         let mut cargo = query::cargo_command(directory);
@@ -58,7 +63,8 @@ pub(crate) fn without_cargo_variables(
         let (_, value) = environment.iter().find(|(name, _)| name == variable)?;
         Some(value.as_os_str())
     };
-    if value_of("CARGO_MANIFEST_DIR").is_none() {
+    let is_under_cargo = value_of("CARGO_MANIFEST_DIR").is_some();
+    if !is_under_cargo {
         return environment;
     }
 

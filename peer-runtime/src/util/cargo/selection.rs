@@ -133,6 +133,8 @@ impl BuildSelection {
 
         let mut flags = Vec::new();
         if !caller_packages.is_empty() {
+            // The caller selects the packages, so add only features. The run's switches, such as
+            // `--all-features`, apply only if the run selects the binary's package.
             if selects_binary {
                 flags.extend(self.feature_switches().cloned());
             }
@@ -141,6 +143,7 @@ impl BuildSelection {
                 .filter(|member| is_chosen_by_caller(member, caller_packages));
             flags.extend(feature_flags(chosen_members));
         } else if selects_binary {
+            // The run's own flags select the binary's package, so repeat them.
             flags.extend(self.package_and_feature_flags());
             let other_selected_members = members
                 .iter()

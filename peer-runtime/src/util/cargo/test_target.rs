@@ -44,6 +44,8 @@ pub fn own_executable_kind() -> Option<&'static ExecutableKind> {
     KIND.as_ref()
 }
 
+/// Finds out whether this executable is a test target of `package`, and which flags make cargo run
+/// it again.
 fn detect_executable_kind(package: String) -> ExecutableKind {
     let executable = name::own_executable_path();
     let Some(profile) = ProfileDir::own() else {
@@ -54,9 +56,11 @@ fn detect_executable_kind(package: String) -> ExecutableKind {
     }
 
     let mut flags = match find_target_flags(&executable, &package) {
+        // The package has no target with the name of this executable.
         Some(flags) if flags.is_empty() => return ExecutableKind::OtherTarget,
         Some(flags) => flags,
-        // Without a flag, the command runs the test in all default targets of the package.
+        // The target is unknown. Without a flag, cargo runs the test in all default targets of the
+        // package.
         None => Vec::new(),
     };
     if let Some(platform) = profile.platform() {
@@ -96,8 +100,8 @@ fn target_flags(kind: &str, name: &str) -> Vec<String> {
 
 /// Whether an executable with the name `executable` can belong to the target with the name
 /// `target`.
-fn matches_target_name(executable: &str, target: &str) -> bool {
-    executable == target.replace('-', "_")
+fn matches_target_name(executable_name: &str, target_name: &str) -> bool {
+    executable_name == target_name.replace('-', "_")
 }
 
 /// Returns the flags for a binary id of nextest, such as `kv`, `kv::cluster` or `kv::bin/admin`.
@@ -129,8 +133,9 @@ pub(crate) fn flags_from_metadata(
     Some(flags)
 }
 
-/// Returns the targets of `package` that the executable can belong to. A library and a binary often
-/// have the same name, and `root_source` tells them apart.
+/// Returns the targets of `package` that an executable with this name can belong to. A library and
+/// a binary often have the same name. `root_source`, the executable's crate root such as
+/// `src/lib.rs`, tells them apart.
 pub(super) fn candidate_targets<'a>(
     packages: &'a [CargoPackage],
     package: &str,

@@ -8,6 +8,8 @@
 //! So there are two sets of flags. The *plain* flags select only the binary, and give the members
 //! of the workspace the features of the run. The *reusing* flags also select an example. They are
 //! used if the plain flags would give one of the binary's packages other features than the run.
+//!
+//! A *variant* is a package together with the features that it has in one build.
 
 use std::path::{Path, PathBuf};
 
@@ -54,6 +56,7 @@ impl<'a> CargoWorkspace<'a> {
 
         let executable = name::own_executable_path();
         let sources = programs::read_dep_info(&executable).unwrap_or_default();
+        // The compiler lists the crate root, such as `tests/cluster.rs`, first.
         let root_source = sources.first();
         let tested_package = match setting::read_text("CARGO_PKG_NAME") {
             Some(package) => package,
@@ -199,6 +202,8 @@ impl ResolvedFeatures<'_> {
         if selected.iter().any(|member| member.has_binary) {
             flags.extend(self.run.package_and_feature_flags());
         } else {
+            // The run does not select the binary's package. Add it, and check that this changes no
+            // features.
             for member in &selected {
                 flags.push(format!("--package={}", member.name));
             }
@@ -209,6 +214,7 @@ impl ResolvedFeatures<'_> {
             }
         }
 
+        // Selecting an example makes cargo enable the features that dev-dependencies ask for.
         flags.push(self.example_flag(&selected, owner));
         // A broken example must not stop the build of the binary.
         flags.push("--keep-going".to_owned());

@@ -122,6 +122,7 @@ pub(crate) fn compare_or_create(
             create_file(content, path, modes)?;
             Ok(CopyOutcome::Equal)
         }
+        // A file stands in the place of one of the parent directories.
         ErrorKind::NotADirectory => Ok(CopyOutcome::Different),
         _ => Err(error),
     }
@@ -150,6 +151,7 @@ fn create_file(content: &mut impl Read, path: &Path, modes: CreationModes) -> io
         .mode(modes.file)
         .open(path)?;
 
+    // Set the mode again, because the umask has restricted the one that `open` was given.
     let written = io::copy(content, &mut file)
         .and_then(|_| file.set_permissions(Permissions::from_mode(modes.file)));
     if written.is_err() {

@@ -4,33 +4,39 @@
 use std::path::{Component, Path, PathBuf};
 
 /// Returns the target for the copy of the link `from`, which is at `to` in the peer's directory.
-/// Returns `None` if the link leads outside of all `copied` paths.
-pub(super) fn target_of_copy(from: &Path, to: &Path, copied: &[PathBuf]) -> Option<PathBuf> {
+/// Returns `None` if the link leads outside of all `copied_paths`.
+pub(super) fn target_of_copy(from: &Path, to: &Path, copied_paths: &[PathBuf]) -> Option<PathBuf> {
     let target = from.parent()?.join(from.read_link().ok()?);
 
-    // If the target is a link itself, keep the chain, because the peer may replace that link.
+    // Prefer the direct target, even if that is another link, because the peer may replace that
+    // link.
     if let Some(direct_target) = canonicalize_parent(&target)
-        && let Some(destination) = destination_of(&direct_target, to, copied)
+        && let Some(destination) = destination_of(&direct_target, to, copied_paths)
     {
         return Some(relative_path(to.parent()?, &destination));
     }
 
+    // The direct target is not copied, but it may be a link that leads back into the copied paths.
     let final_target = canonicalize_existing(&target)?;
-    let destination = destination_of(&final_target, to, copied)?;
+    let destination = destination_of(&final_target, to, copied_paths)?;
     Some(relative_path(to.parent()?, &destination))
 }
 
 /// Returns where the copy of `original` is in the peer's directory, or `None` if it is outside of
-/// all `copied` paths.
+/// all `copied_paths`.
 ///
 /// One copied directory may contain another, so there can be several copies. The copied directory
 /// that also contains `link_destination` is preferred.
-fn destination_of(original: &Path, link_destination: &Path, copied: &[PathBuf]) -> Option<PathBuf> {
-    let preferred_roots = copied
+fn destination_of(
+    original: &Path,
+    link_destination: &Path,
+    copied_paths: &[PathBuf],
+) -> Option<PathBuf> {
+    let preferred_roots = copied_paths
         .iter()
         .filter(|root| link_destination.starts_with(root.file_name().unwrap_or_default()));
 
-    preferred_roots.chain(copied).find_map(|root| {
+    preferred_roots.chain(copied_paths).find_map(|root| {
         let below_root = original.strip_prefix(root.canonicalize().ok()?).ok()?;
         Some(Path::new(root.file_name().unwrap_or_default()).join(below_root))
     })
