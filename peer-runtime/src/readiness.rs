@@ -3,8 +3,8 @@
 //!
 //! Before the spawn, the `checker` makes sure that no earlier server satisfies the condition.
 //! Afterwards, `Ready::Line` is searched in the output as it arrives, and the other conditions are
-//! polled in numbered *attempts*, which the `schedule` begins and cancels. The `findings` keep what
-//! the attempts have seen for the error of a failed start, and are frozen once they are concluded.
+//! polled in numbered *checks*, which the `schedule` begins and cancels. The `findings` keep what
+//! the checks have seen for the error of a failed start, and are frozen once they are concluded.
 //!
 //! It may use `calls`, and the subjects before that one in `lib.rs`.
 //! `control` acts on its result.
@@ -51,26 +51,26 @@ mod tests;
 mod unix_socket;
 
 use checker::ReadinessChecker;
-use findings::{ReadinessFindings, ReadyAttemptHandle};
+use findings::{ReadinessCheckHandle, ReadinessFindings};
 use line::OutputTextSearch;
 use schedule::{MIN_ANSWER_WAIT, ReadinessStep};
 use status::{NotReadyReason, PermanentFailure, ReadyStatus};
 
-/// The number of the attempt after the program's exit, which the schedule does not know.
-const FINAL_ATTEMPT_NUMBER: u64 = u64::MAX;
+/// The number of the check after the program's exit, which the schedule does not know.
+const FINAL_CHECK_NUMBER: u64 = u64::MAX;
 
-struct FinishedAttempt {
+struct FinishedCheck {
     number: u64,
     status: ReadyStatus,
 }
 
-type OpenAttempts = PendingFutures<FinishedAttempt>;
+type OpenChecks = PendingFutures<FinishedCheck>;
 
 #[derive(Debug)]
 pub(crate) struct ReadinessMonitor {
     checker: ReadinessChecker,
     findings: Mutex<ReadinessFindings>,
-    /// When the attempts began, on the clock of deadlines.
+    /// When the checks began, on the clock of deadlines.
     started_at: OnceLock<Instant>,
     undisturbed_output: OnceLock<String>,
     /// The hint about a server of another test that had the same port when this start began.
@@ -206,7 +206,7 @@ impl ReadinessMonitor {
     /// event reports this condition.
     async fn poll_until_ready(self: Arc<Self>, context: ConnectionContext) {
         let mut process_exited = context.process_exited.clone();
-        let mut attempts = OpenAttempts::new();
+        let mut checks = OpenChecks::new();
 
         loop {
             // Once the findings are concluded, no step is due.
@@ -216,18 +216,18 @@ impl ReadinessMonitor {
             tokio::select! {
                 biased;
                 () = io_thread::wait_until_set(&mut process_exited) => {
-                    self.handle_exit(&mut attempts, &context).await;
+                    self.handle_exit(&mut checks, &context).await;
                     break;
                 }
-                Some(attempt) = io_thread::next_completed(&mut attempts) => {
-                    if let Some(event) = self.finish_attempt(attempt, &context) {
+                Some(check) = io_thread::next_completed(&mut checks) => {
+                    if let Some(event) = self.finish_check(check, &context) {
                         context.report(event);
                         break;
                     }
                 }
                 () = due.wait() => {
                     if let Some(next) = next {
-                        self.take_step(next.step, &mut attempts);
+                        self.take_step(next.step, &mut checks);
                     }
                 }
             }
@@ -235,21 +235,17 @@ impl ReadinessMonitor {
 
         self.findings.lock().schedule.cancel_all();
         // Wait until the processes of the cancelled probes are gone.
-        while io_thread::next_completed(&mut attempts).await.is_some() {}
+        while io_thread::next_completed(&mut checks).await.is_some() {}
     }
 
-    fn take_step(self: &Arc<Self>, step: ReadinessStep, attempts: &mut OpenAttempts) {
+    fn take_step(self: &Arc<Self>, step: ReadinessStep, checks: &mut OpenChecks) {
         let now = self.elapsed();
-        let begin = |number| self.begin_attempt(number, attempts);
+        let begin = |number| self.begin_check(number, checks);
         self.update_findings(|findings| findings.schedule.take_step(step, now, begin));
     }
 
     /// Gives a program that has exited successfully a last chance to count as ready.
-    async fn handle_exit(
-        self: &Arc<Self>,
-        attempts: &mut OpenAttempts,
-        context: &ConnectionContext,
-    ) {
+    async fn handle_exit(self: &Arc<Self>, checks: &mut OpenChecks, context: &ConnectionContext) {
         if self.is_concluded() {
             return;
         }
@@ -258,15 +254,15 @@ impl ReadinessMonitor {
         let exit_status = context.peer.process.exit_status();
         if exit_status.is_some_and(|status| status.success()) {
             let deadline = Deadline::after(MIN_ANSWER_WAIT);
-            io_thread::within(deadline, self.check_after_exit(attempts, context)).await;
+            io_thread::within(deadline, self.check_after_exit(checks, context)).await;
         }
     }
 
-    /// Lets the open attempts finish, and then makes a last one if the condition can outlast the
+    /// Lets the open checks finish, and then makes a last one if the condition can outlast the
     /// program.
     async fn check_after_exit(
         self: &Arc<Self>,
-        attempts: &mut OpenAttempts,
+        checks: &mut OpenChecks,
         context: &ConnectionContext,
     ) {
         let can_outlast_program = matches!(
@@ -274,11 +270,11 @@ impl ReadinessMonitor {
             ReadyCondition::File(_) | ReadyCondition::Probe(_) | ReadyCondition::Check(_)
         );
 
-        let mut is_ready = wait_for_success(attempts, context).await;
+        let mut is_ready = wait_for_success(checks, context).await;
         if !is_ready && can_outlast_program {
-            // Keep the handle, because dropping it cancels the attempt.
-            let _handle = self.begin_attempt(FINAL_ATTEMPT_NUMBER, attempts);
-            is_ready = wait_for_success(attempts, context).await;
+            // Keep the handle, because dropping it cancels the check.
+            let _handle = self.begin_check(FINAL_CHECK_NUMBER, checks);
+            is_ready = wait_for_success(checks, context).await;
         }
 
         if is_ready {
@@ -286,36 +282,32 @@ impl ReadinessMonitor {
         }
     }
 
-    /// Adds an attempt to `attempts`, and returns its handle.
-    fn begin_attempt(
-        self: &Arc<Self>,
-        number: u64,
-        attempts: &mut OpenAttempts,
-    ) -> ReadyAttemptHandle {
-        let (cancel, cancelled) = oneshot::channel();
-        let handle = ReadyAttemptHandle {
-            _cancel: cancel,
+    /// Adds a check to `checks`, and returns its handle.
+    fn begin_check(self: &Arc<Self>, number: u64, checks: &mut OpenChecks) -> ReadinessCheckHandle {
+        let (cancel_tx, cancel_rx) = oneshot::channel();
+        let handle = ReadinessCheckHandle {
+            _cancel: cancel_tx,
             probe_output: Arc::default(),
         };
 
         let monitor = Arc::clone(self);
         let probe_output = Arc::clone(&handle.probe_output);
-        attempts.push(Box::pin(async move {
+        checks.push(Box::pin(async move {
             let interrupt = pin!(async {
                 // The wait always fails, because the sender is only ever dropped.
-                let _ = cancelled.await;
+                let _ = cancel_rx.await;
             });
             let status = monitor.checker.check_once(&probe_output, interrupt).await;
-            FinishedAttempt { number, status }
+            FinishedCheck { number, status }
         }));
         handle
     }
 
-    /// Records the result of an attempt. Returns the event to report if that result ends the
+    /// Records the result of a check. Returns the event to report if that result ends the
     /// search.
-    fn finish_attempt(
+    fn finish_check(
         &self,
-        attempt: FinishedAttempt,
+        check: FinishedCheck,
         context: &ConnectionContext,
     ) -> Option<ConnectionEvent> {
         let mut findings = self.findings.lock();
@@ -325,9 +317,9 @@ impl ReadinessMonitor {
 
         let now = self.elapsed();
         let pause = self.checker.retry_delay(now);
-        let is_most_recent = findings.schedule.finish_attempt(attempt.number, now, pause);
+        let is_most_recent = findings.schedule.finish_check(check.number, now, pause);
 
-        match attempt.status {
+        match check.status {
             ReadyStatus::Ready => Some(ConnectionEvent::Ready),
             ReadyStatus::Unclear(warning) => {
                 context.peer.incidents().raise_warning(warning);
@@ -427,10 +419,10 @@ impl ReadinessMonitor {
     }
 }
 
-/// Waits until an attempt finds the program ready. Returns false if none of them does.
-async fn wait_for_success(attempts: &mut OpenAttempts, context: &ConnectionContext) -> bool {
-    while let Some(attempt) = io_thread::next_completed(attempts).await {
-        match attempt.status {
+/// Waits until a check finds the program ready. Returns false if none of them does.
+async fn wait_for_success(checks: &mut OpenChecks, context: &ConnectionContext) -> bool {
+    while let Some(check) = io_thread::next_completed(checks).await {
+        match check.status {
             ReadyStatus::Ready => return true,
             ReadyStatus::Unclear(warning) => {
                 context.peer.incidents().raise_warning(warning);

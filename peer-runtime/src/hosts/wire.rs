@@ -45,7 +45,7 @@ pub(crate) enum RelayMessage<M> {
 /// Identifies one pipe of a relayed process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct PipeId {
-    pub(crate) process: u64,
+    pub(crate) number: u64,
     pub(crate) pipe: RelayedPipe,
 }
 
@@ -53,7 +53,7 @@ impl PipeId {
     /// Returns the pipe that carries the content of the file of a [`ToRelay::WriteFile`].
     pub(crate) fn for_file(number: u64) -> Self {
         Self {
-            process: number,
+            number,
             pipe: RelayedPipe::Input,
         }
     }
@@ -73,8 +73,11 @@ pub(crate) enum ToRelay {
     /// the host, processes run there.
     SetCurrentDir(OsString),
     /// A test has ended. The relay removes the test's directory on the host, or keeps it
-    /// permanently if `keeps` is set.
-    CleanUpDirectory { directory: OsString, keeps: bool },
+    /// permanently if `keep_directory` is set.
+    CleanUpDirectory {
+        directory: OsString,
+        keep_directory: bool,
+    },
     /// Creates a file on the host, without overwriting an existing file. The content is sent like
     /// the standard input of a process, with `number` in place of the process id. Answered with
     /// `Written`.
@@ -91,14 +94,14 @@ pub(crate) enum ToRelay {
     Fetch { number: u64, directory: OsString },
     /// The last message. It tells the relay that the connection is being closed on purpose.
     Shutdown,
-    /// Spawns a process, which the origin identifies by the number `process`. Answered with
+    /// Spawns a process, which the origin identifies by `number`. Answered with
     /// `Spawned`.
     Spawn {
-        process: u64,
+        number: u64,
         spawn: RelaySpawnRequest,
     },
     Process {
-        process: u64,
+        number: u64,
         request: ProcessRequest,
     },
 }
@@ -130,11 +133,11 @@ pub(crate) enum FromRelay {
     Hello(Box<RelayHello>),
     /// The answer to `Spawn`, with the pid.
     Spawned {
-        process: u64,
+        number: u64,
         outcome: Result<u32, RelaySpawnFailure>,
     },
     Process {
-        process: u64,
+        number: u64,
         event: ProcessEvent,
     },
     /// The answer to `WriteFile`. The outcome is an error message if the file was not written
@@ -149,12 +152,12 @@ pub(crate) enum FromRelay {
     },
     /// Reports where the process crashed. Sent between its `Exited` and `Gone` events.
     Crashed {
-        process: u64,
+        number: u64,
         report: CrashReport,
     },
     /// The kernel killed the process for lack of memory. Sent before its `Exited` event.
     OutOfMemory {
-        process: u64,
+        number: u64,
     },
 }
 

@@ -51,7 +51,7 @@ impl ExitMessage {
             .filter(|line| !line.trim().is_empty())
             .collect();
         if matches!(reason, Reason::Exited(1..))
-            && let Some(error) = Self::parse_error(&lines)
+            && let Some(error) = Self::parse_multiline_error(&lines)
         {
             return Some(error);
         }
@@ -70,7 +70,7 @@ impl ExitMessage {
 
     /// Reads an error that ends with sections, such as the causes and the backtrace that `anyhow`
     /// and `eyre` print, or with the indented frames of a stack.
-    fn parse_error(lines: &[&str]) -> Option<Self> {
+    fn parse_multiline_error(lines: &[&str]) -> Option<Self> {
         let headline_index = lines.iter().rposition(|line| !is_error_detail(line))?;
         let headline = lines[headline_index].trim();
         let details = &lines[headline_index + 1..];

@@ -17,7 +17,7 @@ use peer_node::diag::error::Error;
 
 use super::file::PreexistingFile;
 use super::http_response::{HttpStatus, HttpStatusError};
-use super::schedule::{AttemptOverlap, MIN_ANSWER_WAIT, ReadinessSchedule};
+use super::schedule::{CheckOverlap, MIN_ANSWER_WAIT, ReadinessSchedule};
 use super::status::{NotReadyReason, ReadyCheckInterrupt, ReadyStatus};
 use super::{closure, http, port, probe, protocol, unix_socket};
 use crate::faults::provider;
@@ -181,7 +181,7 @@ impl ReadinessChecker {
         Error::option("ready", ready, problem).hint(hint)
     }
 
-    /// Makes one attempt, which has no time limit. A probe's output is collected in `probe_output`.
+    /// Makes one check, which has no time limit. A probe's output is collected in `probe_output`.
     pub(super) async fn check_once(
         &self,
         probe_output: &Mutex<OutputTail>,
@@ -218,7 +218,7 @@ impl ReadinessChecker {
         }
     }
 
-    /// Returns the pause before the next attempt, given that the program has been starting for
+    /// Returns the pause before the next check, given that the program has been starting for
     /// `elapsed`.
     pub(super) fn retry_delay(&self, elapsed: Duration) -> Duration {
         match self.condition {
@@ -232,8 +232,8 @@ impl ReadinessChecker {
 
     pub(super) fn new_schedule<T>(&self) -> ReadinessSchedule<T> {
         let overlap = match self.condition {
-            ReadyCondition::Check(_) => AttemptOverlap::Exclusive,
-            _ => AttemptOverlap::Concurrent,
+            ReadyCondition::Check(_) => CheckOverlap::Exclusive,
+            _ => CheckOverlap::Concurrent,
         };
         ReadinessSchedule::new(self.boot_limit(), overlap)
     }
@@ -246,7 +246,7 @@ impl ReadinessChecker {
         })
     }
 
-    /// Describes an attempt that is still open.
+    /// Describes a check that is still open.
     pub(super) fn describe_unanswered(&self) -> &'static str {
         match self.condition {
             ReadyCondition::Http(..) => "a request had no answer",

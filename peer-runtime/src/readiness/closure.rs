@@ -41,22 +41,22 @@ fn runtime() -> &'static Runtime {
 /// Calls the closure on a dedicated thread, which the closure may block. If this future is dropped,
 /// the call is cancelled at its next `await`.
 pub(super) async fn call(check: &ReadyCheck) -> ReadyStatus {
-    let (sender, result) = oneshot::channel();
+    let (status_tx, status_rx) = oneshot::channel();
     let check = check.clone();
-    let spawned = threads::spawn_for_calls(THREAD_NAME, move || call_blocking(&check, sender));
+    let spawned = threads::spawn_for_calls(THREAD_NAME, move || call_blocking(&check, status_tx));
     if let Err(error) = spawned {
         return ReadyStatus::not_yet(format!("cannot start a thread for the closure: {error}"));
     }
 
-    result.await.unwrap_or(ReadyStatus::Interrupted)
+    status_rx.await.unwrap_or(ReadyStatus::Interrupted)
 }
 
 /// Calls the closure on this thread, and sends the result. Stops if the receiver is dropped.
-fn call_blocking(check: &ReadyCheck, mut sender: oneshot::Sender<ReadyStatus>) {
+fn call_blocking(check: &ReadyCheck, mut status_tx: oneshot::Sender<ReadyStatus>) {
     let call = async {
         let result = tokio::select! {
             biased;
-            () = sender.closed() => return ReadyStatus::Interrupted,
+            () = status_tx.closed() => return ReadyStatus::Interrupted,
             result = check.call() => result,
         };
         match result {
@@ -86,5 +86,5 @@ fn call_blocking(check: &ReadyCheck, mut sender: oneshot::Sender<ReadyStatus>) {
     };
 
     // The send fails if the call was cancelled.
-    let _ = sender.send(status);
+    let _ = status_tx.send(status);
 }

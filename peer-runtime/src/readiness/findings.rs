@@ -24,12 +24,12 @@ const NO_OUTPUT_HINT: &str = "the program has printed nothing, and may buffer it
 const NO_ANSWER_HINT: &str =
     "find out why the server does not answer this request; if it is only slow, raise `wait_boot`";
 
-/// An open attempt that is younger than this says nothing about the program.
-const MIN_REPORTED_ATTEMPT_AGE: Duration = Duration::from_millis(100);
+/// An open check that is younger than this says nothing about the program.
+const MIN_REPORTED_CHECK_AGE: Duration = Duration::from_millis(100);
 
-/// The handle of an open attempt. Dropping it cancels the attempt.
+/// The handle of an open check. Dropping it cancels the check.
 #[derive(Debug)]
-pub(super) struct ReadyAttemptHandle {
+pub(super) struct ReadinessCheckHandle {
     pub(super) _cancel: oneshot::Sender<()>,
     /// The output of a probe so far.
     pub(super) probe_output: Arc<Mutex<OutputTail>>,
@@ -37,8 +37,8 @@ pub(super) struct ReadyAttemptHandle {
 
 #[derive(Debug)]
 pub(super) struct ReadinessFindings {
-    pub(super) schedule: ReadinessSchedule<ReadyAttemptHandle>,
-    /// The result of the most recent attempt that finished.
+    pub(super) schedule: ReadinessSchedule<ReadinessCheckHandle>,
+    /// The result of the most recent check that finished.
     pub(super) last_failure: Option<NotReadyReason>,
     pub(super) permanent_failure: Option<PermanentFailure>,
     pub(super) has_printed: bool,
@@ -57,7 +57,7 @@ impl ReadinessFindings {
         }
     }
 
-    /// Returns the address of the server if the last attempt suggests another protocol than HTTP/1.
+    /// Returns the address of the server if the last check suggests another protocol than HTTP/1.
     pub(super) fn wrong_protocol_suspect(&self) -> Option<SocketAddr> {
         self.last_failure.as_ref()?.wrong_protocol_suspect
     }
@@ -85,21 +85,21 @@ impl ReadinessFindings {
         }
     }
 
-    /// Stops the search at `now`. If an attempt is still unanswered, the description of the last
-    /// failure begins with that attempt.
+    /// Stops the search at `now`. If a check is still unanswered, the description of the last
+    /// failure begins with that check.
     pub(super) fn conclude(&mut self, now: Duration, checker: &ReadinessChecker) {
         self.is_concluded = true;
-        let Some((started_at, attempt)) = self.schedule.oldest_unanswered() else {
+        let Some((started_at, check)) = self.schedule.oldest_unanswered() else {
             return;
         };
 
         let age = now.saturating_sub(started_at);
-        let is_overdue = age >= MIN_REPORTED_ATTEMPT_AGE;
+        let is_overdue = age >= MIN_REPORTED_CHECK_AGE;
         let mut unanswered = NotReadyReason::new(format!(
             "{} after {}{}",
             checker.describe_unanswered(),
             format_tenths(age),
-            probe::quote_output(&attempt.probe_output)
+            probe::quote_output(&check.probe_output)
         ));
         if is_overdue && matches!(checker.condition, ReadyCondition::Http(..)) {
             unanswered.hint = Some(NO_ANSWER_HINT.to_owned());

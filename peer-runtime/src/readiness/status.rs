@@ -1,4 +1,4 @@
-//! The result of one attempt to find out whether a program is ready.
+//! The result of one check to find out whether a program is ready.
 
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -10,9 +10,9 @@ pub(super) enum ReadyStatus {
     /// The program counts as ready, with a warning.
     Unclear(WarningMessage),
     NotYet(NotReadyReason),
-    /// The check has failed permanently, so another attempt would not help.
+    /// The check has failed permanently, so another check would not help.
     Never(PermanentFailure),
-    /// The attempt was interrupted.
+    /// The check was interrupted.
     Interrupted,
 }
 
@@ -29,7 +29,7 @@ pub(super) struct PermanentFailure {
     pub(super) hint: &'static str,
 }
 
-/// What an attempt found instead of a ready program.
+/// What a check found instead of a ready program.
 #[derive(Debug)]
 pub(super) struct NotReadyReason {
     pub(super) description: String,
@@ -49,5 +49,5 @@ impl NotReadyReason {
     }
 }
 
-/// A future that completes when the result of the attempt is no longer needed.
+/// A future that completes when the result of the check is no longer needed.
 pub(super) type ReadyCheckInterrupt<'a> = Pin<&'a mut (dyn Future<Output = ()> + Send)>;

@@ -33,7 +33,7 @@ fn even_port() -> SocketAddr {
 #[test]
 fn a_tcp_probe_that_connects_to_itself_is_not_ready() {
     let address = even_port();
-    let (done, found) = std::sync::mpsc::channel();
+    let (outcome_tx, outcome_rx) = std::sync::mpsc::channel();
     io_thread::spawn(async move {
         // Make more attempts than there are source ports.
         for _ in 0..60_000 {
@@ -43,17 +43,17 @@ fn a_tcp_probe_that_connects_to_itself_is_not_ready() {
             {
                 Err(error) if !error.contains("nothing listens") => {}
                 outcome => {
-                    done.send(outcome.map(drop)).unwrap();
+                    outcome_tx.send(outcome.map(drop)).unwrap();
                     return;
                 }
             }
         }
         // The kernel never chose the target port as the source port, so no self-connection
         // happened.
-        done.send(Err(String::new())).unwrap();
+        outcome_tx.send(Err(String::new())).unwrap();
     });
     assert!(
-        found
+        outcome_rx
             .recv_timeout(Duration::from_secs(120))
             .unwrap()
             .is_err()

@@ -35,24 +35,24 @@ pub(super) fn run_args(
     host: &Host,
     image: &OsStr,
     folder: &Path,
-    name: &str,
-    peer: &str,
+    container_name: &str,
+    peer_name: &str,
 ) -> Vec<OsString> {
     let mut args: Vec<OsString> = ["run", "--interactive", "--rm", "--log-driver=none"]
         .map(Into::into)
         .into();
     args.extend([
-        format!("--label=peer={peer}").into(),
-        format!("--name={name}").into(),
+        format!("--label=peer={peer_name}").into(),
+        format!("--name={container_name}").into(),
     ]);
-    if let Some(host_name) = choose_host_name(host, name) {
+    if let Some(host_name) = choose_host_name(host, container_name) {
         args.push(format!("--hostname={host_name}").into());
     }
 
     // The user's arguments override the defaults above, because the last value of a flag wins.
     args.extend(host.args.iter().cloned());
 
-    args.push(format!("--label=peer.host={name}").into());
+    args.push(format!("--label=peer.host={container_name}").into());
     args.push(format!("--tmpfs={FALLBACK_TEMP_DIR}:exec,mode=1777").into());
     let has_selinux = Path::new("/sys/fs/selinux/enforce").exists();
     args.push(mount_flag(folder, has_selinux));

@@ -63,7 +63,7 @@ struct HostProcessEntry {
     /// The tasks that write the process's output to local pipes.
     output_tasks: Vec<JoinHandle<()>>,
     /// Dropping this sender ends the task that forwards the process's input.
-    _input: watch::Sender<bool>,
+    _stop_input_tx: watch::Sender<bool>,
 }
 
 #[derive(Debug)]
@@ -78,7 +78,7 @@ pub(crate) struct HostConnection {
     programs: CopiedPrograms,
     files: PendingFileWrites,
     pending_fetches: Mutex<HashMap<u64, oneshot::Sender<Vec<FetchedFile>>>>,
-    next_id: AtomicU64,
+    next_number: AtomicU64,
     /// The processes on the host, keyed by number. `None` once the connection is lost.
     processes: Mutex<Option<HashMap<u64, HostProcessEntry>>>,
 }
@@ -103,7 +103,7 @@ impl HostConnection {
             programs: CopiedPrograms::default(),
             files: PendingFileWrites::default(),
             pending_fetches: Mutex::default(),
-            next_id: AtomicU64::new(1),
+            next_number: AtomicU64::new(1),
             processes: Mutex::new(Some(HashMap::new())),
         });
 
@@ -263,7 +263,7 @@ impl HostConnection {
             let outgoing = read_outgoing_file(file, directory)
                 .await
                 .map_err(|error| files::error_with_path(&file.from, &error))?;
-            let number = self.next_id.fetch_add(1, Ordering::Relaxed);
+            let number = self.next_number.fetch_add(1, Ordering::Relaxed);
             transfer.send_file(number, outgoing).await?;
         }
         transfer.finish().await
@@ -271,23 +271,25 @@ impl HostConnection {
 
     /// Requests the files in a directory on the host.
     pub(super) fn fetch_files(&self, directory: &Path) -> oneshot::Receiver<Vec<FetchedFile>> {
-        let number = self.next_id.fetch_add(1, Ordering::Relaxed);
-        let (answer, files) = oneshot::channel();
-        self.pending_fetches.lock().insert(number, answer);
+        let number = self.next_number.fetch_add(1, Ordering::Relaxed);
+        let (files_tx, files_rx) = oneshot::channel();
+        self.pending_fetches.lock().insert(number, files_tx);
         self.multiplexer.send_control(ToRelay::Fetch {
             number,
             directory: directory.into(),
         });
-        files
+        files_rx
     }
 
-    /// Removes a test's directory on the host, or marks it to be kept if `keeps` is true.
+    /// Removes a test's directory on the host, or marks it to be kept if `keep_directory` is true.
     /// `local_dir` is the test's directory on this machine. Returns the path on the host.
-    pub(super) fn clean_up_directory(&self, local_dir: &Path, keeps: bool) -> PathBuf {
+    pub(super) fn clean_up_directory(&self, local_dir: &Path, keep_directory: bool) -> PathBuf {
         let directory = local_dir.file_name().unwrap_or_default().to_owned();
         let path = Path::new(&self.hello.directory).join(&directory);
-        self.multiplexer
-            .send_control(ToRelay::CleanUpDirectory { directory, keeps });
+        self.multiplexer.send_control(ToRelay::CleanUpDirectory {
+            directory,
+            keep_directory,
+        });
         path
     }
 
@@ -334,7 +336,7 @@ impl HostConnection {
         working_dir: WorkingDir,
     ) -> io::Result<SpawnedProcess> {
         // Take one number for the process, and the next one for the file of its program.
-        let number = self.next_id.fetch_add(2, Ordering::Relaxed);
+        let number = self.next_number.fetch_add(2, Ordering::Relaxed);
         let transfer = self.files.begin_transfer(&self.multiplexer);
         self.programs
             .copy_to_host(&mut request, transfer, number + 1, &self.hello)
@@ -353,9 +355,9 @@ impl HostConnection {
 
         // Set up the output pipes before sending the request, because output may arrive together
         // with the answer.
-        let (answer, spawned) = oneshot::channel();
-        let (input_guard, input_ending) = watch::channel(false);
-        self.register_process(number, answer, output_writers, input_guard)?;
+        let (spawned_tx, spawned_rx) = oneshot::channel();
+        let (stop_input_tx, stop_input_rx) = watch::channel(false);
+        self.register_process(number, spawned_tx, output_writers, stop_input_tx)?;
 
         let spawn = RelaySpawnRequest {
             name: name.map(str::to_owned),
@@ -368,25 +370,23 @@ impl HostConnection {
             has_input: request.stdin == StdinMode::Pipe,
             has_frames: frames.is_some(),
         };
-        self.multiplexer.send_control(ToRelay::Spawn {
-            process: number,
-            spawn,
-        });
+        self.multiplexer
+            .send_control(ToRelay::Spawn { number, spawn });
 
         // If the relay spawns the process after this deadline, the process is killed.
         let deadline = Deadline::after(keeper_answer_timeout());
         let process = tokio::select! {
-            spawned = spawned => spawned.map_err(|_| self.connection_lost_error())??,
+            spawned = spawned_rx => spawned.map_err(|_| self.connection_lost_error())??,
             () = deadline.wait() => return Err(self.timeout_error()),
         };
 
         // Start forwarding input only now that the relay is ready to accept it.
         let input_pipe = PipeId {
-            process: number,
+            number,
             pipe: RelayedPipe::Input,
         };
         self.multiplexer
-            .forward_from_fd(input_pipe, stdin_reader, input_ending);
+            .forward_from_fd(input_pipe, stdin_reader, stop_input_rx);
         Ok(SpawnedProcess {
             process,
             stdin,
@@ -400,9 +400,9 @@ impl HostConnection {
     fn register_process(
         &self,
         number: u64,
-        answer: oneshot::Sender<io::Result<Arc<SupervisedProcess>>>,
+        spawned_tx: oneshot::Sender<io::Result<Arc<SupervisedProcess>>>,
         output_writers: Vec<(RelayedPipe, OwnedFd)>,
-        input_guard: watch::Sender<bool>,
+        stop_input_tx: watch::Sender<bool>,
     ) -> io::Result<()> {
         let mut entries = self.processes.lock();
         let Some(entries) = entries.as_mut() else {
@@ -411,17 +411,14 @@ impl HostConnection {
 
         let mut output_tasks = Vec::new();
         for (pipe, writer) in output_writers {
-            let pipe = PipeId {
-                process: number,
-                pipe,
-            };
+            let pipe = PipeId { number, pipe };
             output_tasks.push(self.multiplexer.forward_to_fd(pipe, writer));
         }
 
         let entry = HostProcessEntry {
-            state: SpawnState::Requested(answer),
+            state: SpawnState::Requested(spawned_tx),
             output_tasks,
-            _input: input_guard,
+            _stop_input_tx: stop_input_tx,
         };
         entries.insert(number, entry);
         Ok(())
@@ -458,13 +455,13 @@ impl HostConnection {
         match message {
             // The relay sends its hello only once, and the handshake has already read it.
             FromRelay::Hello(_) => {}
-            FromRelay::Spawned { process, outcome } => match outcome {
-                Ok(pid) => self.handle_spawned(process, pid),
-                Err(failure) => self.handle_spawn_failure(process, failure),
+            FromRelay::Spawned { number, outcome } => match outcome {
+                Ok(pid) => self.handle_spawned(number, pid),
+                Err(failure) => self.handle_spawn_failure(number, failure),
             },
-            FromRelay::Process { process, event } => self.handle_process_event(process, event),
+            FromRelay::Process { number, event } => self.handle_process_event(number, event),
             FromRelay::Written { number, outcome } => {
-                self.multiplexer.close_window(PipeId::for_file(number));
+                self.multiplexer.unregister_window(PipeId::for_file(number));
                 self.files.complete(number, outcome);
             }
             FromRelay::Fetched { number, files } => {
@@ -472,13 +469,13 @@ impl HostConnection {
                     let _ = answer.send(files); // The caller may have given up.
                 }
             }
-            FromRelay::Crashed { process, report } => {
-                if let Some(process) = self.running_process(process) {
+            FromRelay::Crashed { number, report } => {
+                if let Some(process) = self.running_process(number) {
                     process.record_relayed_crash(report);
                 }
             }
-            FromRelay::OutOfMemory { process } => {
-                if let Some(process) = self.running_process(process) {
+            FromRelay::OutOfMemory { number } => {
+                if let Some(process) = self.running_process(number) {
                     process.record_relayed_oom_kill();
                 }
             }
@@ -540,11 +537,9 @@ impl HostConnection {
 }
 
 impl ProcessKeeper for HostConnection {
-    fn send_process_request(&self, tag: ProcessTag, request: ProcessRequest) {
-        self.multiplexer.send_control(ToRelay::Process {
-            process: tag,
-            request,
-        });
+    fn send_process_request(&self, number: ProcessTag, request: ProcessRequest) {
+        self.multiplexer
+            .send_control(ToRelay::Process { number, request });
     }
 
     fn timeout_error(&self) -> io::Error {

@@ -64,11 +64,11 @@ pub(super) struct FileTransfer<'a> {
 }
 
 impl FileTransfer<'_> {
-    /// Sends a file to the host. `number` is an unused id for the file.
+    /// Sends a file to the host. `number` must be unused on this connection.
     pub(super) async fn send_file(&mut self, number: u64, file: OutgoingFile) -> io::Result<()> {
-        let (sender, answer) = oneshot::channel();
-        self.files.0.lock().insert(number, sender);
-        self.answers.push(answer);
+        let (written_tx, written_rx) = oneshot::channel();
+        self.files.0.lock().insert(number, written_tx);
+        self.answers.push(written_rx);
 
         self.multiplexer.send_control(ToRelay::WriteFile {
             number,

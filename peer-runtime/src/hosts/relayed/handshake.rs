@@ -169,12 +169,13 @@ fn other_problem(error: impl ToString) -> HostProblem {
 /// Waits for the relay's hello message, and returns it together with `input`. If the host asks for
 /// the executable, sends that first.
 async fn receive_hello(
-    input: OwnedFd,
-    output: &AsyncFdReader,
+    launcher_stdin: OwnedFd,
+    launcher_stdout: &AsyncFdReader,
     stream: &mut FrameStream,
     launcher_output: &LauncherOutput,
 ) -> Result<(RelayHello, OwnedFd), HostProblem> {
-    let input = os::register_async_fd(input, Interest::WRITABLE).map_err(other_problem)?;
+    let launcher_stdin =
+        os::register_async_fd(launcher_stdin, Interest::WRITABLE).map_err(other_problem)?;
     let mut pending_text = Vec::new();
     let mut upload = ExecutableUpload::default();
 
@@ -182,16 +183,21 @@ async fn receive_hello(
         match stream.next().map_err(other_problem)? {
             Some(StreamItem::Console(text)) => {
                 pending_text.extend_from_slice(text);
-                handle_lines(&mut pending_text, &mut upload, &input, launcher_output)
-                    .await
-                    .map_err(other_problem)?;
+                handle_lines(
+                    &mut pending_text,
+                    &mut upload,
+                    &launcher_stdin,
+                    launcher_output,
+                )
+                .await
+                .map_err(other_problem)?;
                 tokio::task::yield_now().await;
             }
             Some(StreamItem::Frame(frame)) => {
                 let hello = decode_hello(frame)?;
-                return Ok((hello, input.into_inner()));
+                return Ok((hello, launcher_stdin.into_inner()));
             }
-            None => match output.read(stream.unfilled_mut()).await {
+            None => match launcher_stdout.read(stream.unfilled_mut()).await {
                 Ok(0) | Err(_) => {
                     launcher_output.append(&pending_text);
                     return Err(HostProblem::LauncherEnded(Reason::ConnectionClosed));
@@ -207,14 +213,16 @@ async fn receive_hello(
 async fn handle_lines(
     text: &mut Vec<u8>,
     upload: &mut ExecutableUpload,
-    input: &AsyncFd<OwnedFd>,
+    launcher_stdin: &AsyncFd<OwnedFd>,
     launcher_output: &LauncherOutput,
 ) -> io::Result<()> {
     while let Some(end) = text.iter().position(|byte| *byte == b'\n') {
         let line: Vec<u8> = text.drain(..=end).collect();
         if let Some(request) = line.strip_prefix(FILE_REQUEST_PREFIX.as_bytes()) {
             let request = String::from_utf8_lossy(request);
-            upload.send_next_file(request.trim_end(), input).await?;
+            upload
+                .send_next_file(request.trim_end(), launcher_stdin)
+                .await?;
         } else {
             launcher_output.append(&line);
         }

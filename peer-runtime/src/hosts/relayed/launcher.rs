@@ -41,7 +41,7 @@ pub(super) struct LauncherProcess {
     pub(super) recent_output: LauncherOutput,
     stderr_reader: JoinHandle<()>,
     /// Becomes true when the launcher's standard error has been read to the end.
-    is_stderr_drained: watch::Receiver<bool>,
+    stderr_drained_rx: watch::Receiver<bool>,
 }
 
 impl LauncherProcess {
@@ -65,16 +65,16 @@ impl LauncherProcess {
         };
 
         let recent_output = LauncherOutput::default();
-        let (drained_sender, is_stderr_drained) = watch::channel(false);
+        let (stderr_drained_tx, stderr_drained_rx) = watch::channel(false);
         let stderr_reader =
-            io_thread::spawn(recent_output.clone().read_from(stderr, drained_sender));
+            io_thread::spawn(recent_output.clone().read_from(stderr, stderr_drained_tx));
 
         let launcher = Self {
             process,
             kind,
             recent_output,
             stderr_reader,
-            is_stderr_drained,
+            stderr_drained_rx,
         };
         Ok((launcher, stdin, AsyncFdReader::new(stdout)?))
     }
@@ -101,7 +101,7 @@ impl LauncherProcess {
         self.terminate();
         let gone = async {
             self.process.gone().await;
-            io_thread::wait_until_set(&mut self.is_stderr_drained.clone()).await;
+            io_thread::wait_until_set(&mut self.stderr_drained_rx.clone()).await;
         };
         io_thread::within(Deadline::after(limit), gone).await;
         self.stop_reading_stderr();
@@ -159,9 +159,9 @@ impl LauncherOutput {
         String::from_utf8_lossy(&self.0.lock()).trim().to_owned()
     }
 
-    async fn read_from(self, stderr: OwnedFd, is_drained: watch::Sender<bool>) {
+    async fn read_from(self, stderr: OwnedFd, stderr_drained_tx: watch::Sender<bool>) {
         let Ok(reader) = AsyncFdReader::new(stderr) else {
-            is_drained.send_replace(true);
+            stderr_drained_tx.send_replace(true);
             return;
         };
 
@@ -171,6 +171,6 @@ impl LauncherOutput {
             // Yield, so that a launcher that prints continuously cannot monopolize the I/O thread.
             tokio::task::yield_now().await;
         }
-        is_drained.send_replace(true);
+        stderr_drained_tx.send_replace(true);
     }
 }

@@ -90,9 +90,9 @@ impl PipeMultiplexer {
     /// Returns a channel with the incoming data of `pipe`. The caller must acknowledge consumed
     /// bytes with [`Self::acknowledge`].
     pub(super) fn open_incoming(&self, pipe: PipeId) -> mpsc::UnboundedReceiver<Vec<u8>> {
-        let (sink, data) = mpsc::unbounded_channel();
-        self.sinks.lock().insert(pipe, sink);
-        data
+        let (data_tx, data_rx) = mpsc::unbounded_channel();
+        self.sinks.lock().insert(pipe, data_tx);
+        data_rx
     }
 
     /// Acknowledges that this side has consumed `bytes` bytes of `pipe`. The other side may then
@@ -124,35 +124,35 @@ impl PipeMultiplexer {
     }
 
     /// Starts a task that sends the data from `fd`, which must be non-blocking, to the other side.
-    /// The task stops at end of file, or when `ending` is true and no more data is available.
+    /// The task stops at end of file, or when `stop_rx` is true and no more data is available.
     pub(super) fn forward_from_fd(
         self: &Arc<Self>,
         pipe: PipeId,
         fd: OwnedFd,
-        ending: watch::Receiver<bool>,
+        stop_rx: watch::Receiver<bool>,
     ) -> JoinHandle<()> {
         let window = self.open_window(pipe);
         let multiplexer = Arc::clone(self);
         io_thread::spawn(async move {
             if let Ok(reader) = AsyncFdReader::new(fd) {
                 multiplexer
-                    .send_outgoing(pipe, &reader, &window, ending)
+                    .send_outgoing(pipe, &reader, &window, stop_rx)
                     .await;
             }
             multiplexer.send_end_of_file(pipe);
-            multiplexer.close_window(pipe);
+            multiplexer.unregister_window(pipe);
         })
     }
 
     /// Sends `bytes` as the complete content of `pipe`. Several pipes can share one flow-control
-    /// window, which stays registered until [`close_window`](Self::close_window).
+    /// window, which stays registered until [`unregister_window`](Self::unregister_window).
     pub(super) async fn send_bytes(
         &self,
         pipe: PipeId,
         bytes: &[u8],
         window: &Arc<Semaphore>,
     ) -> Result<(), ConnectionLost> {
-        self.add_window(pipe, window);
+        self.register_window(pipe, window);
         for chunk in bytes.chunks(MAX_CHUNK_BYTES) {
             self.send_chunk(pipe, window, chunk).await?;
         }
@@ -166,11 +166,11 @@ impl PipeMultiplexer {
 
     fn open_window(&self, pipe: PipeId) -> Arc<Semaphore> {
         let window = Arc::new(Semaphore::new(WINDOW_BYTES));
-        self.add_window(pipe, &window);
+        self.register_window(pipe, &window);
         window
     }
 
-    fn add_window(&self, pipe: PipeId, window: &Arc<Semaphore>) {
+    fn register_window(&self, pipe: PipeId, window: &Arc<Semaphore>) {
         match &mut *self.windows.lock() {
             Some(windows) => {
                 windows.insert(pipe, Arc::clone(window));
@@ -179,7 +179,7 @@ impl PipeMultiplexer {
         }
     }
 
-    pub(super) fn close_window(&self, pipe: PipeId) {
+    pub(super) fn unregister_window(&self, pipe: PipeId) {
         if let Some(windows) = &mut *self.windows.lock() {
             windows.remove(&pipe);
         }
@@ -209,23 +209,23 @@ impl PipeMultiplexer {
     }
 
     /// Discards any further data for a process that could not be spawned.
-    pub(super) fn discard_pipes_of(&self, process: u64) {
-        self.sinks.lock().retain(|pipe, _| pipe.process != process);
+    pub(super) fn discard_pipes_of(&self, number: u64) {
+        self.sinks.lock().retain(|pipe, _| pipe.number != number);
     }
 
-    /// Sends the data of `reader` until it ends. Once `ending` is set, sends only the data that can
+    /// Sends the data of `reader` until it ends. Once `stop_rx` is set, sends only the data that can
     /// be read without waiting.
     async fn send_outgoing(
         &self,
         pipe: PipeId,
         reader: &AsyncFdReader,
         window: &Semaphore,
-        mut ending: watch::Receiver<bool>,
+        mut stop_rx: watch::Receiver<bool>,
     ) {
         let mut buffer = vec![0; MAX_CHUNK_BYTES];
-        let mut is_ending = false;
+        let mut is_stopping = false;
         loop {
-            let bytes = if is_ending {
+            let bytes = if is_stopping {
                 match reader.try_read(&mut buffer) {
                     TryReadOutcome::Bytes(bytes) => bytes,
                     TryReadOutcome::WouldBlock | TryReadOutcome::End => return,
@@ -233,8 +233,8 @@ impl PipeMultiplexer {
             } else {
                 tokio::select! {
                     biased;
-                    () = io_thread::wait_until_set(&mut ending) => {
-                        is_ending = true;
+                    () = io_thread::wait_until_set(&mut stop_rx) => {
+                        is_stopping = true;
                         continue;
                     }
                     read = reader.read(&mut buffer) => match read {

@@ -38,7 +38,7 @@ struct CopiedProgram {
 
 impl CopiedPrograms {
     /// Copies the executable of `request` into the relay's directory, unless it was copied before.
-    /// Then changes `request` to run the copy. `number` is an unused id for the file transfer.
+    /// Then changes `request` to run the copy. `number` must be unused on this connection.
     pub(super) async fn copy_to_host(
         &self,
         request: &mut SpawnRequest,

@@ -228,12 +228,16 @@ impl HostLease {
         }
     }
 
-    /// Removes the test's directory from the host. If `keeps` is true, keeps it instead and returns
+    /// Removes the test's directory from the host. If `keep_directory` is true, keeps it instead and returns
     /// its location, such as `ssh:db1:/tmp/...`. `local_dir` is the test's directory on this
     /// machine.
-    pub(crate) fn clean_up_directory(&self, local_dir: &Path, keeps: bool) -> Option<PathBuf> {
-        let path = existing_connection(&self.key)?.clean_up_directory(local_dir, keeps);
-        if !keeps {
+    pub(crate) fn clean_up_directory(
+        &self,
+        local_dir: &Path,
+        keep_directory: bool,
+    ) -> Option<PathBuf> {
+        let path = existing_connection(&self.key)?.clean_up_directory(local_dir, keep_directory);
+        if !keep_directory {
             return None;
         }
         Some(format!("{}:{}", self.key.host, path.display()).into())

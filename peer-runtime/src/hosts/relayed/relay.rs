@@ -122,13 +122,13 @@ async fn run() -> io::Result<()> {
 
 /// Starts the thread that writes incoming files, so that a slow disk cannot block the I/O thread.
 fn spawn_file_writer(multiplexer: Arc<PipeMultiplexer>) -> io::Result<mpsc::Sender<IncomingFile>> {
-    let (sender, files) = mpsc::channel::<IncomingFile>();
+    let (files_tx, files_rx) = mpsc::channel::<IncomingFile>();
     threads::spawn("peer-files", move || {
-        for file in files {
+        for file in files_rx {
             file.write(&multiplexer);
         }
     })?;
-    Ok(sender)
+    Ok(files_tx)
 }
 
 /// Moves the connection from standard input and output to new descriptors, and redirects both
@@ -195,8 +195,11 @@ impl Relay {
                     content,
                 });
             }
-            ToRelay::CleanUpDirectory { directory, keeps } => {
-                if keeps {
+            ToRelay::CleanUpDirectory {
+                directory,
+                keep_directory,
+            } => {
+                if keep_directory {
                     self.keep_subdirectory(directory);
                 } else {
                     self.remove_subdirectory(&directory);
@@ -214,10 +217,10 @@ impl Relay {
                     directory.mark_clean_shutdown();
                 }
             }
-            ToRelay::Spawn { process, spawn } => {
-                io_thread::spawn(Arc::clone(self).spawn_and_supervise(process, spawn));
+            ToRelay::Spawn { number, spawn } => {
+                io_thread::spawn(Arc::clone(self).spawn_and_supervise(number, spawn));
             }
-            ToRelay::Process { process, request } => self.handle_process_request(process, request),
+            ToRelay::Process { number, request } => self.handle_process_request(number, request),
         }
     }
 
@@ -237,8 +240,8 @@ impl Relay {
         tokio::task::spawn_blocking(move || resources::remove(&path));
     }
 
-    fn handle_process_request(self: &Arc<Self>, id: u64, request: ProcessRequest) {
-        let Some(process) = self.processes.lock().get(&id).cloned() else {
+    fn handle_process_request(self: &Arc<Self>, number: u64, request: ProcessRequest) {
+        let Some(process) = self.processes.lock().get(&number).cloned() else {
             return;
         };
 
@@ -251,15 +254,15 @@ impl Relay {
                     condition: process.condition(examination),
                     tracing_remark: process.tracing_note(),
                 };
-                self.report_event(id, event);
+                self.report_event(number, event);
             }
             ProcessRequest::Kill => process.kill(),
             ProcessRequest::Signal { pid, signal } => process.signal(pid, signal),
             ProcessRequest::Pause { turn } => {
-                self.pause_or_resume(id, turn, async move { process.pause().await });
+                self.pause_or_resume(number, turn, async move { process.pause().await });
             }
             ProcessRequest::Resume { turn } => {
-                self.pause_or_resume(id, turn, async move { process.resume().await });
+                self.pause_or_resume(number, turn, async move { process.resume().await });
             }
         }
     }
@@ -267,7 +270,7 @@ impl Relay {
     /// Runs `change` in a task, and reports its outcome as the answer to the request `turn`.
     fn pause_or_resume(
         self: &Arc<Self>,
-        process: u64,
+        number: u64,
         turn: u32,
         change: impl Future<Output = io::Result<()>> + Send + 'static,
     ) {
@@ -279,79 +282,79 @@ impl Relay {
                 .await
                 .err()
                 .map(|error| error.raw_os_error().unwrap_or_default());
-            relay.report_event(process, ProcessEvent::Paused { turn, errno });
+            relay.report_event(number, ProcessEvent::Paused { turn, errno });
         });
     }
 
-    fn report_event(&self, process: u64, event: ProcessEvent) {
+    fn report_event(&self, number: u64, event: ProcessEvent) {
         self.multiplexer
-            .send_control(FromRelay::Process { process, event });
+            .send_control(FromRelay::Process { number, event });
     }
 
     /// Spawns a process, and reports its events to the origin until the process and all its
     /// descendants have exited.
-    async fn spawn_and_supervise(self: Arc<Self>, id: u64, spawn: RelaySpawnRequest) {
+    async fn spawn_and_supervise(self: Arc<Self>, number: u64, spawn: RelaySpawnRequest) {
         match spawn_process(spawn).await {
-            Ok(spawned) => self.supervise(id, spawned).await,
+            Ok(spawned) => self.supervise(number, spawned).await,
             Err(error) => self.multiplexer.send_control(FromRelay::Spawned {
-                process: id,
+                number,
                 outcome: Err(to_spawn_failure(&error)),
             }),
         }
     }
 
     /// Forwards the pipes of a new process, and reports its events from `Spawned` to `Gone`.
-    async fn supervise(&self, id: u64, spawned: SpawnedProcess) {
+    async fn supervise(&self, number: u64, spawned: SpawnedProcess) {
         let SpawnedProcess {
             process,
             stdin,
             frames,
             console,
         } = spawned;
-        let pipe_id = |pipe| PipeId { process: id, pipe };
+        let pipe_id = |pipe| PipeId { number, pipe };
 
-        self.processes.lock().insert(id, Arc::clone(&process));
+        self.processes.lock().insert(number, Arc::clone(&process));
         let input_task = self
             .multiplexer
             .forward_to_fd(pipe_id(RelayedPipe::Input), stdin);
         self.multiplexer.send_control(FromRelay::Spawned {
-            process: id,
+            number,
             outcome: Ok(process.pid),
         });
 
-        let (ending_sender, ending) = watch::channel(false);
+        let (stop_output_tx, stop_output_rx) = watch::channel(false);
         let mut output_tasks = Vec::new();
         for (pipe, fd) in [
             (RelayedPipe::Frames, frames),
             (RelayedPipe::Console, console),
         ] {
             if let Some(fd) = fd {
-                let task = self
-                    .multiplexer
-                    .forward_from_fd(pipe_id(pipe), fd, ending.clone());
+                let task =
+                    self.multiplexer
+                        .forward_from_fd(pipe_id(pipe), fd, stop_output_rx.clone());
                 output_tasks.push(task);
             }
         }
 
-        self.report_exit(id, &process).await;
+        self.report_exit(number, &process).await;
         let leaked = process.gone().await;
         for child in process.crashed_children() {
-            self.report_event(id, ProcessEvent::ChildCrashed(child));
+            self.report_event(number, ProcessEvent::ChildCrashed(child));
         }
-        self.processes.lock().remove(&id);
+        self.processes.lock().remove(&number);
 
         // Tell the forwarding tasks to send the remaining output, which must precede the `Gone`
         // event. This send fails if those tasks have already finished.
-        let _ = ending_sender.send(true);
+        let _ = stop_output_tx.send(true);
         for task in output_tasks {
             let _ = task.await; // A task that panicked has nothing more to send.
         }
         io_thread::abort(&input_task.abort_handle());
-        self.report_event(id, ProcessEvent::Gone { leaked });
+        self.report_event(number, ProcessEvent::Gone { leaked });
     }
 
     /// Waits until the process has exited, and tells the origin how it ended.
-    async fn report_exit(&self, id: u64, process: &SupervisedProcess) {
+    async fn report_exit(&self, number: u64, process: &SupervisedProcess) {
         let exit = match process.ended().await {
             Reason::Exited(status) => ChildExit::Status(status),
             Reason::Killed(signal) => ChildExit::Signal(signal),
@@ -360,21 +363,19 @@ impl Relay {
         };
         if exit == ChildExit::Signal(Signal::KILL.as_raw()) && process.ran_out_of_memory() {
             self.multiplexer
-                .send_control(FromRelay::OutOfMemory { process: id });
+                .send_control(FromRelay::OutOfMemory { number });
         }
 
         let event = match process.keeper_error() {
             Some(error) => ProcessEvent::KeeperFailed(error.to_owned()),
             None => ProcessEvent::Exited(exit),
         };
-        self.report_event(id, event);
+        self.report_event(number, event);
 
         let reason = process.ended().await;
         if let Some(report) = process.crash_report(&reason).await {
-            self.multiplexer.send_control(FromRelay::Crashed {
-                process: id,
-                report,
-            });
+            self.multiplexer
+                .send_control(FromRelay::Crashed { number, report });
         }
     }
 }

@@ -41,7 +41,7 @@ impl ExecutableUpload {
     pub(super) async fn send_next_file(
         &mut self,
         request: &str,
-        input: &AsyncFd<OwnedFd>,
+        launcher_stdin: &AsyncFd<OwnedFd>,
     ) -> io::Result<()> {
         let mut words = request.splitn(3, ' ');
         let architecture = words.next().unwrap_or_default();
@@ -65,7 +65,7 @@ impl ExecutableUpload {
                 "the uploaded copy in `{folder}` has disappeared from the host"
             )));
         };
-        match send_file(&name, &content, unpacker, input).await {
+        match send_file(&name, &content, unpacker, launcher_stdin).await {
             // The launcher has exited. Ignore the broken pipe, because the launcher's exit status
             // is more informative.
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
@@ -99,7 +99,7 @@ async fn send_file(
     name: &OsStr,
     content: &[u8],
     offered_unpacker: &str,
-    input: &AsyncFd<OwnedFd>,
+    launcher_stdin: &AsyncFd<OwnedFd>,
 ) -> io::Result<()> {
     let compressed = if offered_unpacker == "zstd" {
         compress(content).await
@@ -115,8 +115,8 @@ async fn send_file(
         content.len(),
         name.display()
     );
-    multiplexer::write_all(input, header.as_bytes()).await?;
-    multiplexer::write_all(input, data).await
+    multiplexer::write_all(launcher_stdin, header.as_bytes()).await?;
+    multiplexer::write_all(launcher_stdin, data).await
 }
 
 /// Compresses `content` with the `zstd` program, or returns `None` if this machine lacks it. The

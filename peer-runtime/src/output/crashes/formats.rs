@@ -203,8 +203,8 @@ pub(super) const CRASH_FORMATS: &[CrashFormat] = &[
     CrashFormat {
         markers: &["Traceback (most recent call last):"],
         parse: |line| {
-            let is_first = matches!(line.before, "" | "  + Exception Group ");
-            is_first.then(|| ReportStart {
+            let is_outermost_traceback = matches!(line.before, "" | "  + Exception Group ");
+            is_outermost_traceback.then(|| ReportStart {
                 report: PrintedCrashReport::new(Exception, Survives, ""),
                 continuation: CrashContinuation::Traceback,
             })
@@ -227,12 +227,12 @@ pub(super) const CRASH_FORMATS: &[CrashFormat] = &[
     CrashFormat {
         markers: &["Error: ", "Error ["],
         parse: |line| {
-            let is_class = line
+            let starts_with_class_name = line
                 .before
                 .trim_start_matches('[')
                 .chars()
                 .all(|c| c.is_ascii_alphanumeric());
-            is_class.then(|| node_js_exception(line.whole))
+            starts_with_class_name.then(|| node_js_exception(line.whole))
         },
     },
     CrashFormat {

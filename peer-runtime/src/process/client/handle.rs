@@ -91,7 +91,7 @@ pub struct SupervisedProcess {
     segments: Mutex<ScopeSegments>,
     /// The sequence number of the latest pause or resume request. The lock allows only one request
     /// at a time. The number is used to ignore late answers to earlier requests.
-    pause_sequence: tokio::sync::Mutex<u32>,
+    last_pause_turn: tokio::sync::Mutex<u32>,
     pending_pause: Mutex<Option<PendingPause>>,
     /// For a process on another host: the callers waiting for the relay to report its condition,
     /// oldest first.
@@ -124,7 +124,7 @@ impl SupervisedProcess {
             crashed_children: Mutex::default(),
             spawned_at: os::true_time(),
             segments: Mutex::default(),
-            pause_sequence: tokio::sync::Mutex::new(0),
+            last_pause_turn: tokio::sync::Mutex::new(0),
             pending_pause: Mutex::default(),
             condition_waiters: Mutex::default(),
         }
@@ -219,12 +219,12 @@ impl SupervisedProcess {
             return self.condition(depth);
         }
 
-        let (sender, answer) = oneshot::channel();
-        self.condition_waiters.lock().push_back(sender);
+        let (condition_tx, condition_rx) = oneshot::channel();
+        self.condition_waiters.lock().push_back(condition_tx);
         self.keeper
             .send_process_request(self.tag, ProcessRequest::Examine(depth));
 
-        match io_thread::within(Deadline::after(EXAMINE_TIMEOUT), answer).await {
+        match io_thread::within(Deadline::after(EXAMINE_TIMEOUT), condition_rx).await {
             Some(Ok(condition)) => condition,
             Some(Err(_)) | None => Condition::Unknown,
         }
@@ -361,32 +361,29 @@ impl SupervisedProcess {
 
     /// Stops the process and all its descendants, and waits until all are stopped.
     pub(crate) async fn pause(&self) -> io::Result<()> {
-        self.stop_or_continue(|turn| ProcessRequest::Pause { turn })
+        self.pause_or_resume(|turn| ProcessRequest::Pause { turn })
             .await
     }
 
     /// Resumes the processes that [`pause`](Self::pause) stopped.
     pub(crate) async fn resume(&self) -> io::Result<()> {
-        self.stop_or_continue(|turn| ProcessRequest::Resume { turn })
+        self.pause_or_resume(|turn| ProcessRequest::Resume { turn })
             .await
     }
 
-    async fn stop_or_continue(
-        &self,
-        request: impl FnOnce(u32) -> ProcessRequest,
-    ) -> io::Result<()> {
-        let mut turn = self.pause_sequence.lock().await;
+    async fn pause_or_resume(&self, request: impl FnOnce(u32) -> ProcessRequest) -> io::Result<()> {
+        let mut turn = self.last_pause_turn.lock().await;
         *turn = turn.wrapping_add(1);
-        let (sender, answer) = oneshot::channel();
+        let (errno_tx, errno_rx) = oneshot::channel();
         *self.pending_pause.lock() = Some(PendingPause {
             turn: *turn,
-            answer: sender,
+            answer: errno_tx,
         });
         self.keeper.send_process_request(self.tag, request(*turn));
 
         let deadline = Deadline::after(keeper_answer_timeout());
         tokio::select! {
-            answer = answer => match answer {
+            answer = errno_rx => match answer {
                 Ok(Some(errno)) => Err(io::Error::from_raw_os_error(errno)),
                 _ => Ok(()),
             },

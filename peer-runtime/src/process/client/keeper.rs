@@ -190,13 +190,13 @@ impl KeeperClient {
         spawn: SpawnMessage,
         descriptors: [OwnedFd; SPAWN_DESCRIPTOR_COUNT],
     ) -> io::Result<Arc<SupervisedProcess>> {
-        let (answer, spawned) = oneshot::channel();
+        let (spawned_tx, spawned_rx) = oneshot::channel();
         let tag = spawn.tag;
         let outgoing =
             OutgoingKeeperFrame::new(Some(tag), &ToKeeper::Spawn(spawn), descriptors.into())?;
 
         match &mut *self.entries.lock() {
-            Some(entries) => entries.insert(tag, SpawnState::Requested(answer)),
+            Some(entries) => entries.insert(tag, SpawnState::Requested(spawned_tx)),
             None => return Err(self.lost_error()),
         };
         if let Err(error) = self.socket.send(outgoing) {
@@ -204,7 +204,7 @@ impl KeeperClient {
             return Err(error);
         }
 
-        spawned.await.map_err(|_| self.lost_error())?
+        spawned_rx.await.map_err(|_| self.lost_error())?
     }
 
     async fn receive(&self) {
