@@ -2,7 +2,7 @@
 //! host. The relay is a copy of this executable, with its own keeper. A single connection carries
 //! the I/O of all processes on that host. This requires the feature `hosts`.
 //!
-//! In the origin, local pipes represent a process on another host. So the control task and the
+//! In the origin, local pipes represent a process on another host. So the control process and the
 //! reader of the connection treat it like a local process.
 //!
 //! It may use `resources`, `options`, `process` and `link`. It cannot see the `state` of a peer.

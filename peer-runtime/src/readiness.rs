@@ -72,6 +72,7 @@ pub(crate) struct ReadinessMonitor {
     findings: Mutex<ReadinessFindings>,
     /// When the checks began, on the clock of deadlines.
     started_at: OnceLock<Instant>,
+    /// The program's last lines before `identify_protocol` could make it print errors.
     undisturbed_output: OnceLock<String>,
     /// The hint about a server of another test that had the same port when this start began.
     port_holder_hint: Option<String>,
@@ -123,6 +124,7 @@ impl ReadinessMonitor {
         console: Option<OwnedFd>,
         tasks: &mut Vec<JoinHandle<()>>,
     ) -> io::Result<()> {
+        // A program has no control connection, so its outbox carries what the test writes to it.
         if context.peer.identity.options.given.input == Input::Fed {
             context.peer.link.outbox.open(stdin)?;
         } else {
@@ -157,6 +159,7 @@ impl ReadinessMonitor {
 
         match &self.checker.condition {
             ReadyCondition::Spawned => context.report(ConnectionEvent::Ready),
+            // `forward_output` searches for the line.
             ReadyCondition::Line(_) => {}
             _ => tasks.push(io_thread::spawn(Arc::clone(self).poll_until_ready(context))),
         }
@@ -195,7 +198,8 @@ impl ReadinessMonitor {
             on_output,
         )
         .await;
-        if search.is_some() {
+        let is_text_still_awaited = search.is_some();
+        if is_text_still_awaited {
             self.update_findings(|findings| {
                 findings.last_failure = Some(NotReadyReason::new("it has closed its output"))
             });
@@ -238,6 +242,7 @@ impl ReadinessMonitor {
         while io_thread::next_completed(&mut checks).await.is_some() {}
     }
 
+    /// Begins the check that is due. The schedule numbers it, and keeps its handle.
     fn take_step(self: &Arc<Self>, step: ReadinessStep, checks: &mut OpenChecks) {
         let now = self.elapsed();
         let begin = |number| self.begin_check(number, checks);
@@ -250,7 +255,8 @@ impl ReadinessMonitor {
             return;
         }
 
-        // After a failure, a file or an answer may be left over, or come from another server.
+        // A failed program gets no such chance, because a file may be left over, and an answer may
+        // come from another server.
         let exit_status = context.peer.process.exit_status();
         if exit_status.is_some_and(|status| status.success()) {
             let deadline = Deadline::after(MIN_ANSWER_WAIT);
@@ -409,6 +415,7 @@ impl ReadinessMonitor {
         self.findings.lock().boot_phase(&self.checker)
     }
 
+    /// Returns the time from which the schedule counts. The first call sets it.
     fn started_at(&self) -> Instant {
         *self.started_at.get_or_init(timeouts::now)
     }

@@ -31,6 +31,7 @@ const MAX_LISTED_ITEMS: usize = 5;
 /// The state of a peer at one moment, for example when a test failed.
 #[derive(Clone)]
 pub struct PeerSnapshot {
+    /// The peer's process at that moment. Each restart makes a new `Incarnation`.
     peer: Arc<Incarnation>,
     state: PeerState,
     taken_at: Instant,

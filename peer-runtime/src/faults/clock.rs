@@ -27,6 +27,7 @@ pub trait ClockDevice: Any + Send + Sync {
     /// Adds a fault. Errors name the `operation`.
     fn inject(&self, operation: &str, fault: ClockFault) -> Result<(), Error>;
 
+    /// Fails if this clock would refuse `skip`. Does not let any time pass.
     fn check_skip(&self, skip: ClockSkip) -> Result<(), Error>;
 
     /// Lets time pass on all `clocks` at once. This clock is one of them.

@@ -30,6 +30,7 @@ pub trait DiskDevice: Any + Send + Sync {
     /// Like [`Self::before_stop`], but also ends all other faults.
     fn before_final_stop(&self);
 
+    /// Tells the disk that the peer's process has ended, and waits until it has handled that.
     fn after_end(&self) -> FaultFuture<'_, ()>;
 
     /// A flag that is set while the disk holds back or delays syncs.

@@ -1,4 +1,7 @@
 //! The network of a scope, if it has one.
+//!
+//! A *session* is one scope's use of a network, and an *endpoint* is the address of one member. The
+//! *switch* is the process that forwards the packets between the members.
 
 use std::sync::Arc;
 
@@ -40,6 +43,7 @@ impl ScopeNetwork {
     pub async fn create(&self, on_lost: OnSwitchLost) -> Result<(), Error> {
         let session = start_network(on_lost, None).await?;
 
+        // Check only after the start, because the lock cannot be held across its `await`.
         let mut current = self.0.lock();
         let redirected = match *current {
             None => session.redirect_thread(),
@@ -79,6 +83,7 @@ impl ScopeNetwork {
     }
 
     /// Reserves a network endpoint for a new peer, unless its option `network` is already set.
+    /// Fails if its other options do not suit a network. Gives the endpoint the peer's `label`.
     pub(crate) fn assign_endpoint(
         &self,
         options: &mut StartOptions,

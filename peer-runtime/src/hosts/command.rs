@@ -1,7 +1,9 @@
 //! The command lines that start a relay on another host.
 //!
 //! The origin runs the installed command line clients, such as `ssh` and `docker`, and does not use
-//! their APIs. So the user's configuration, ssh agents and contexts apply as usual.
+//! their APIs. So the user's configuration, ssh agents and contexts apply as usual. Such a client
+//! is the *launcher* of its host. A *guard* is a shell script around a launcher that creates a
+//! container, pod or job; the guard removes that host at the end.
 
 use std::ffi::{OsStr, OsString};
 use std::path::Path;

@@ -1,4 +1,5 @@
-//! Why the origin cannot start nodes on another host.
+//! Why the origin cannot start nodes on another host. The *launcher* is the local command that
+//! connects to the host, such as `ssh`. Known messages in its output select a hint.
 
 use std::path::Path;
 use std::time::Duration;
@@ -283,6 +284,7 @@ impl HostFailure {
         };
 
         let error = KNOWN_LAUNCHER_ERRORS.iter().find(|error| applies(error))?;
+        // A missing proxy command looks like a dropped connection, but no retry would help.
         if error.is_dropped_connection()
             && applies(&MISSING_PROXY_ERROR)
             && output.lines().any(is_missing_program)
@@ -308,7 +310,8 @@ impl HostFailure {
         }
     }
 
-    /// Whether the failure may be transient, so that retrying the start could succeed.
+    /// Whether the machines or the network are to blame, and not the test or its configuration.
+    /// Such a failure may be transient, so that retrying the start could succeed.
     pub(crate) fn is_infrastructure(&self) -> bool {
         if let HostProblem::Spawn { kind, .. } | HostProblem::Copy { kind, .. } = self.problem {
             return matches!(kind, io::ErrorKind::NotConnected | io::ErrorKind::TimedOut);
@@ -407,6 +410,7 @@ impl fmt::Display for HostFailure {
             HostProblem::Other(error) => write!(f, "cannot reach host {host}: {error}")?,
         }
 
+        // Begin each line of the launcher's output with its name, unless it already has it.
         let prefix = format!("{launcher}: ");
         for line in launcher_output.trim().lines() {
             let message = line.strip_prefix(&prefix).unwrap_or(line);

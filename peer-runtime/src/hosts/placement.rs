@@ -30,6 +30,7 @@ fn read_placement_hosts() -> Result<Vec<Host>, String> {
     let hosts = parse_host_list(&list).map_err(|error| error.to_string())?;
     let hosts = expand_slurm_allocation(hosts);
 
+    // The parser's error says what the variable should have contained.
     let args = setting::parse_variable(PLACEMENT_ARGS_VARIABLE, |text| {
         shlex::split(text).ok_or("words with closed quotes")
     })

@@ -1,5 +1,8 @@
 //! The messages between an origin and its relay on another host. A single stream carries the
 //! requests, events and pipe data of all processes on that host.
+//!
+//! The origin gives each process, file and fetch a `number` that is unique on the connection. All
+//! messages about it carry that number.
 
 use std::ffi::OsString;
 use std::net::IpAddr;
@@ -79,8 +82,7 @@ pub(crate) enum ToRelay {
         keep_directory: bool,
     },
     /// Creates a file on the host, without overwriting an existing file. The content is sent like
-    /// the standard input of a process, with `number` in place of the process id. Answered with
-    /// `Written`.
+    /// the standard input of a process with this `number`. Answered with `Written`.
     WriteFile {
         number: u64,
         path: OsString,

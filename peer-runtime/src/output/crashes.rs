@@ -20,6 +20,7 @@ pub(crate) fn begins_report(line: &str) -> bool {
     let mut has_begun = false;
     let mut scanner = CrashScanner::default();
     scanner.scan(format!("{line}\n").as_bytes(), &mut |event| {
+        // Every other event is about a report. An indicator only hints at a coming exit.
         if !matches!(event, CrashScanEvent::Indicator(_)) {
             has_begun = true;
         }
@@ -27,7 +28,7 @@ pub(crate) fn begins_report(line: &str) -> bool {
     has_begun
 }
 
-/// Returns false if no line of `text` begins a report.
+/// A quick filter for [`begins_report`]: if this returns false, no line of `text` begins a report.
 pub(crate) fn may_have_report(text: &str) -> bool {
     !scanner::markers_in(text.as_bytes()).is_empty()
 }

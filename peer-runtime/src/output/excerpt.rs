@@ -1,4 +1,5 @@
-//! A reference to the output of one read in the journal of its peer.
+//! A reference to the output of one read in the *journal*, which stores all output of a peer. A
+//! journal loses output if it cannot write its file.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -39,6 +40,7 @@ impl JournalExcerpt {
         let is_within_line = locked.is_within_line(source);
         let loss = locked.push(source, time, bytes);
 
+        // After a loss, the journal keeps new output only briefly, so the excerpt needs a copy.
         let storage = if locked.is_intact() {
             ExcerptStorage::Journal(Arc::clone(journal), start..locked.end_position())
         } else {

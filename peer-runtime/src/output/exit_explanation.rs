@@ -169,7 +169,8 @@ fn error_location(details: &[&str]) -> Option<Location> {
     }
 
     let backtrace = section(details, BACKTRACE_HEADING).join("\n");
-    user_location(&backtrace, "")
+    let unknown_source_root = "";
+    user_location(&backtrace, unknown_source_root)
 }
 
 /// Formats the explanation as one line.

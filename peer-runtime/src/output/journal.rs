@@ -138,11 +138,12 @@ impl Journal {
         self.memory_start + (older.records.len() + newer.records.len()) as u64
     }
 
-    /// Returns the position at which the output of a new process begins, and the number of that
-    /// process.
+    /// Records a start or restart of the peer. Returns the position at which the output of the new
+    /// process begins, and the number of that process, counted from 1.
     pub(crate) fn begin_process(&mut self) -> (u64, u64) {
         let end = self.end_position();
         self.is_within_line = [false; 2];
+        // A previous process that printed nothing has the same position.
         if self.process_starts.last() != Some(&end) {
             self.process_starts.push(end);
         }
@@ -197,7 +198,8 @@ impl Journal {
         if was_intact { self.loss.clone() } else { None }
     }
 
-    /// Moves the older segment to the file, and reuses its memory for a new segment.
+    /// Moves the older segment to the file, and reuses its memory for a new segment. Once a write
+    /// has failed, the older segment is discarded instead.
     fn rotate(&mut self) {
         if self.is_intact() && !self.segments[OLDER].records.is_empty() {
             let written = self.write_older_segment();
@@ -277,6 +279,7 @@ impl Journal {
             self.read_from_file(range.start, max_bytes)?
         };
 
+        // A batch has room for the longest record, so it must begin with a whole one.
         if batch.iter().next().is_none() {
             return Err(OutputLoss("the output file is damaged".into()));
         }

@@ -1,4 +1,5 @@
-//! Reads the journal of a peer line by line.
+//! Reads the journal of a peer line by line. The *journal* stores the peer's output as records, and
+//! a *position* is a byte offset in it.
 
 use std::collections::VecDeque;
 
@@ -87,6 +88,7 @@ impl LineReader {
                 self.skip_lost_output(journal);
                 return LineReaderStep::Lost(loss);
             }
+            // Read only one batch in each call. Its lines stay queued for the next calls.
             if self.position < end {
                 return LineReaderStep::More;
             }
@@ -100,6 +102,7 @@ impl LineReader {
             .map_or(LineReaderStep::End, LineReaderStep::Line)
     }
 
+    /// Continues after the lost part. The rest of a line that began in that part is skipped too.
     fn skip_lost_output(&mut self, journal: &Mutex<Journal>) {
         let (position, is_within_line) = journal.lock().position_after_loss();
         let mut splitter = LineSplitter::default();

@@ -69,6 +69,7 @@ struct TranscriptState {
 struct TranscriptEntry {
     at: Duration,
     node: String,
+    /// Whether the lines were displayed live.
     is_shown: bool,
     content: TranscriptContent,
     /// The number of lines that `content` completes.
@@ -145,6 +146,7 @@ impl NodeLineSplitters {
 }
 
 impl Transcript {
+    /// Creates the transcript for peers that are started outside a test, which prints each line.
     pub(crate) fn for_program() -> Self {
         Self {
             destination: TranscriptDestination::Stderr,
@@ -221,6 +223,7 @@ impl Transcript {
         self.add_entry(&mut self.state.lock(), node, TranscriptContent::End, &[]);
     }
 
+    /// Shows the unfinished lines of all nodes. The entry belongs to no node, so its name is empty.
     pub(crate) fn flush(&self) {
         self.add_entry(&mut self.state.lock(), "", TranscriptContent::EndOfAll, &[]);
     }
@@ -279,6 +282,7 @@ impl Transcript {
             TranscriptDestination::Log => {}
         }
 
+        // The log's limit counts the memory that the entry will need as lines of a report.
         let (line_count, text_bytes) = match &content {
             TranscriptContent::OriginLine(_, text) => (1, text.len()),
             _ => (line_splitter::count_line_breaks(bytes), bytes.len()),
@@ -354,6 +358,8 @@ impl Transcript {
             replay.add_entry(entry);
         }
 
+        // One note stands for all missing lines. It goes where the last gap ends, which is the
+        // present if no entry follows that gap.
         let mut lines = replay.lines;
         let gap_end = replay.gap_end.unwrap_or(self.started_at.elapsed());
         if replay.has_gap && gap_end >= since {
@@ -445,6 +451,8 @@ impl LogReplay {
             .push(&entry.node, &entry.content, &bytes, &mut add_line);
     }
 
+    /// Opens a gap, which the next readable entry ends. The node's unfinished lines are dropped, so
+    /// that they are not joined with text from after the gap.
     fn record_lost_output(&mut self, node: String, source: OutputSource) {
         self.splitters.by_node.remove(&node);
         self.continuous_streams.remove(&(node, source));
@@ -473,6 +481,7 @@ fn first_needed_entry(log: &[TranscriptEntry], min_lines: usize) -> usize {
     for (index, entry) in log.iter().enumerate().rev() {
         line_count += entry.line_count;
         if line_count > min_lines {
+            // A line that ends after this entry may have begun in a much earlier one.
             return oldest_unfinished(&log[..=index]).unwrap_or(index);
         }
     }

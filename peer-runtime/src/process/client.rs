@@ -78,6 +78,7 @@ async fn spawn_as(
     name: Option<&str>,
     role: SpawnRole,
 ) -> io::Result<SpawnedProcess> {
+    // Servers are often installed in an `sbin` directory, which a user's `PATH` may lack.
     if let Some(path) = sbin::find_program(&request) {
         request.program = path;
     }
@@ -111,6 +112,8 @@ async fn spawn_with_keeper(
     role: SpawnRole,
 ) -> io::Result<SpawnedProcess> {
     let (child_descriptors, pipes) = descriptors::create(request)?;
+    // Only peers are watched for crashes. If a peer is traced with ptrace from its start, the
+    // keeper holds it stopped until `watch_and_release` has begun the tracing.
     let is_peer = name.is_some();
     let tracing = is_peer.then(|| tracing::choose_mode(request, role));
     let message = SpawnMessage {

@@ -1,5 +1,8 @@
 //! Builds a command line from start options. The command can run this executable, another
 //! executable, an executable behind a wrapper command, or a program that is not a node.
+//!
+//! The option `exec` names another executable that becomes a node, and the option `program` one
+//! that does not. With neither, the node runs this executable.
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
@@ -79,7 +82,8 @@ fn check_processed_args(args: &[OsString], options: &ResolvedOptions) -> Result<
 }
 
 fn stdin_mode(options: &ResolvedOptions) -> StdinMode {
-    if options.given.program.is_none() {
+    let is_node = options.given.program.is_none();
+    if is_node {
         // A node reads its boot specification from this pipe, and then replaces its standard input
         // itself.
         return StdinMode::Pipe;
@@ -129,6 +133,7 @@ pub(crate) fn command_line(request: &SpawnRequest) -> Vec<OsString> {
 /// The path of the program. A relative path is relative to the origin's directory, not to the
 /// peer's.
 pub(crate) fn program_path(exec: &Exec, options: &ResolvedOptions) -> PathBuf {
+    // Nextest can run an archived build, in which the paths from build time are out of date.
     if let Some(moved) = cargo::relocated_path(&exec.program) {
         return moved;
     }

@@ -56,7 +56,7 @@ fn build_request(release: &str, program: &OsStr) -> SpawnRequest {
     let args = vec![
         "-c".into(),
         BUILD_SCRIPT.into(),
-        "sh".into(),
+        "sh".into(), // The script's `$0`.
         release.into(),
         program.into(),
         cache.into(),

@@ -39,7 +39,9 @@ impl RunIdentity {
     pub fn whole_invocation() -> &'static Self {
         let current = Self::current();
         WHOLE_RUN.get_or_init(|| {
-            if current.outlives_this_process() {
+            // A run of nextest already spans all executables.
+            let is_led_by_nextest = current.outlives_this_process();
+            if is_led_by_nextest {
                 return current.clone();
             }
             Self::from_cargo().unwrap_or_else(|| current.clone())
@@ -87,6 +89,7 @@ impl RunIdentity {
         }
         Some(Self {
             leader_pid: pid,
+            // Cargo gives its run no id. The start time tells apart two cargos with the same pid.
             id: format!("{pid} {:?}", processes::start_time(pid)),
         })
     }
@@ -116,7 +119,8 @@ fn leader_pid_in(file_name: &OsStr, prefix: &str) -> Option<u32> {
     pid.parse().ok()
 }
 
-/// Whether the process `pid` runs doctests, or has `executable` among its arguments.
+/// Whether the process `pid` only starts `executable` on behalf of cargo: it runs doctests, or has
+/// `executable` among its arguments.
 fn is_wrapper_of(pid: u32, executable: &[u8]) -> bool {
     // `rust_out`, the executable of merged doctests, starts itself for each of them.
     if runs_program(pid, "rustdoc") || processes::name(pid) == "rust_out" {
@@ -161,7 +165,8 @@ pub(crate) fn runs_program(pid: u32, name: &str) -> bool {
     unwrapped_name == Some(name)
 }
 
-/// Whether the process `pid` is cargo. Under any other file name, it puts its path into `CARGO`.
+/// Whether the process `pid` is cargo. A renamed cargo is recognized by the variable `CARGO`, in
+/// which cargo passes its own path to the tests.
 fn is_cargo(pid: u32) -> bool {
     if runs_program(pid, "cargo") {
         return true;
@@ -176,8 +181,8 @@ fn is_cargo(pid: u32) -> bool {
     false
 }
 
-/// Whether the process `pid` is nextest. Under any file name, its first argument is that of a cargo
-/// subcommand.
+/// Whether the process `pid` is nextest. A renamed nextest is recognized by its first argument,
+/// because a cargo subcommand gets its own name there.
 pub fn is_nextest(pid: u32) -> bool {
     runs_program(pid, "cargo-nextest")
         || processes::arguments(pid)

@@ -45,11 +45,12 @@ impl SpawnProblem {
         }
     }
 
-    /// Whether the failure may be transient, so that retrying the spawn could succeed.
+    /// Whether the state of the machine or of the keeper is to blame, and not the peer's options.
+    /// Such a failure may be transient, so that retrying the spawn could succeed.
     pub(crate) fn is_infrastructure(&self) -> bool {
         use io::ErrorKind::{BrokenPipe, ExecutableFileBusy, NetworkDown, NotConnected, TimedOut};
         let Self::Execute { kind, errno, .. } = self else {
-            return true;
+            return true; // `Listen` is a shortage of descriptors.
         };
 
         errno.and_then(shortage_hint).is_some()
@@ -68,13 +69,14 @@ impl SpawnProblem {
             ..
         } = self
         else {
-            return shortage_hint(Errno::MFILE);
+            return shortage_hint(Errno::MFILE); // `Listen` is a shortage of descriptors.
         };
 
-        if matches!(
+        let is_keeper_unavailable = matches!(
             kind,
             io::ErrorKind::NotConnected | io::ErrorKind::BrokenPipe
-        ) {
+        );
+        if is_keeper_unavailable {
             return no_keeper_hint();
         }
         match errno {
@@ -104,7 +106,7 @@ fn errno_hint(errno: Errno, option: &str, program: &str) -> Option<String> {
 }
 
 /// Returns the hint for an error without an errno, which comes from a step before the program is
-/// executed.
+/// executed. The keeper's client gives each such step an error kind of its own.
 fn preparation_hint(kind: io::ErrorKind) -> Option<&'static str> {
     match kind {
         io::ErrorKind::ResourceBusy => Some(
@@ -161,9 +163,9 @@ fn find_program_file(program: &str) -> Option<PathBuf> {
 }
 
 fn not_found_hint(option: &str, program: &str) -> String {
-    let is_missing =
+    let may_mean_workspace_binary =
         option != "erlang" && find_program_file(program).is_none() && !Path::new(program).is_file();
-    if is_missing && let Some(name) = cargo::workspace_binary_name(program) {
+    if may_mean_workspace_binary && let Some(name) = cargo::workspace_binary_name(program) {
         return format!(
             "`{name}` is a binary of this workspace: write `{option}: peer::cargo_bin(\"{name}\")?`"
         );

@@ -1,5 +1,8 @@
 //! Polls the `ready` conditions that cannot be awaited as an event, such as an open port. The
 //! condition is also checked once before the peer is spawned, to detect a leftover server.
+//!
+//! A *probe* is the command of `Ready::Probe`. A peer has an *endpoint* if it is in a test network.
+//! The checks then connect from that endpoint.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::unix::fs::FileTypeExt;
@@ -115,6 +118,7 @@ impl ReadinessChecker {
                 }
                 self.preexisting_file = PreexistingFile::inspect(&self.resolve_path(path)).await;
             }
+            // An old file is no error. It is recorded, so that only a change to it counts.
             ReadyCondition::File(path) => {
                 self.preexisting_file = PreexistingFile::inspect(&self.resolve_path(path)).await;
             }
@@ -188,6 +192,7 @@ impl ReadinessChecker {
         interrupt: ReadyCheckInterrupt<'_>,
     ) -> ReadyStatus {
         match &self.condition {
+            // These conditions are never polled, so there is no result.
             ReadyCondition::Spawned | ReadyCondition::Line(_) => ReadyStatus::Interrupted,
             ReadyCondition::Tcp(address) => {
                 unless_interrupted(interrupt, self.check_port(*address)).await
@@ -224,6 +229,7 @@ impl ReadinessChecker {
         match self.condition {
             ReadyCondition::Probe(_) => LONG_PAUSE,
             ReadyCondition::Http(..) | ReadyCondition::Check(_) => {
+                // Notice a quick start early, but do not fill the log of a slow one.
                 (elapsed / 4).clamp(SHORT_PAUSE, LONG_PAUSE)
             }
             _ => SHORT_PAUSE,
@@ -232,6 +238,7 @@ impl ReadinessChecker {
 
     pub(super) fn new_schedule<T>(&self) -> ReadinessSchedule<T> {
         let overlap = match self.condition {
+            // Calls of the test's closure often share a client or a lock.
             ReadyCondition::Check(_) => CheckOverlap::Exclusive,
             _ => CheckOverlap::Concurrent,
         };
@@ -289,6 +296,7 @@ impl ReadinessChecker {
                 )),
                 ..NotReadyReason::new(format!("the last request: {bad_reply}"))
             },
+            // Many servers of TLS or HTTP/2 just close the connection at an HTTP/1 request.
             Err(error) => NotReadyReason {
                 wrong_protocol_suspect: Some(address),
                 ..NotReadyReason::new(format!("the last request: {error}"))
@@ -328,7 +336,8 @@ impl ReadinessChecker {
 
         let endpoint = self.options.endpoint();
         let port = address.port();
-        let (other_ip, hint) = if endpoint.is_some() {
+        let is_in_network = endpoint.is_some();
+        let (other_ip, hint) = if is_in_network {
             let hint = format!(
                 "the program listens on its own 127.0.0.1:{port} only: make it listen on \
                  0.0.0.0:{port}"

@@ -13,7 +13,8 @@ use tokio::net::TcpStream;
 use crate::faults::provider;
 use crate::options::Endpoint;
 
-/// Connects to the listener at `address`. The error describes why connecting failed.
+/// Connects to the listener at `address`. `from` is the member of a test network to connect from,
+/// or `None` for this machine. The error describes why connecting failed.
 pub(super) async fn connect(from: Option<Endpoint>, address: SocketAddr) -> io::Result<TcpStream> {
     let connecting = async {
         if from.is_some() {
@@ -56,6 +57,7 @@ async fn connect_directly(address: SocketAddr) -> io::Result<TcpStream> {
     socket.set_nonblocking(true)?;
 
     let started = socket.connect(&address.into());
+    // Even if `connect` says "in progress", a local refusal may already be stored in the socket.
     let early_error = socket.take_error()?;
     if let Err(error) = started
         && Errno::from_io_error(&error) != Some(Errno::INPROGRESS)

@@ -29,7 +29,8 @@ static PORT_HOLDERS: Mutex<Vec<PortHolder>> = Mutex::new(Vec::new());
 
 /// Records a process that has just been spawned, if it is a server that ends with its test.
 pub(crate) fn register(launch_spec: &LaunchSpec, peer: &Arc<Incarnation>) {
-    if launch_spec.linked
+    let ends_with_test = launch_spec.linked;
+    if ends_with_test
         && let Some(test) = launch_spec.owner.test_name()
         && let Some(ports) = likely_ports(launch_spec)
     {
@@ -60,6 +61,7 @@ pub(super) fn port_in_use_hint(launch_spec: &LaunchSpec) -> Option<String> {
         let has_same_command = peer.identity.command_line == launch_spec.command_line;
         let conflict = match wanted_ports.iter().find(|port| ports.contains(port)) {
             Some(port) => format!("port {port}"),
+            // No port is known, but the same command probably uses the same one.
             None if wanted_ports.is_empty() && has_same_command => {
                 "the same command line".to_owned()
             }
@@ -80,7 +82,9 @@ pub(super) fn port_in_use_hint(launch_spec: &LaunchSpec) -> Option<String> {
 fn likely_ports(launch_spec: &LaunchSpec) -> Option<Vec<u16>> {
     let options = &launch_spec.options;
     let condition = &options.given.ready.as_ref()?.0;
-    if options.on.is_some() || options.endpoint().is_some() {
+    let is_on_other_host = options.on.is_some();
+    let is_in_test_network = options.endpoint().is_some();
+    if is_on_other_host || is_in_test_network {
         return None;
     }
 

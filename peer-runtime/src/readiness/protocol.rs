@@ -48,6 +48,8 @@ pub(super) fn wrong_protocol_hint(
     address: SocketAddr,
     options: &ResolvedOptions,
 ) -> String {
+    // `Ready::Tcp` connects to the peer's own address. That is 127.0.0.1, unless the peer is on
+    // another host or in a test network.
     let is_peer_address =
         address.ip() == Ipv4Addr::LOCALHOST || options.on.is_some() || options.endpoint().is_some();
     let tcp_option = if is_peer_address {

@@ -1,4 +1,4 @@
-//! Decides, without I/O, when the checks to find out whether a program is ready begin and when
+//! Decides, without I/O, when the checks of whether a program is ready begin and when
 //! they are cancelled.
 //!
 //! A check without an answer may be slow, or may hang for ever. So it stays open, and another
@@ -112,6 +112,7 @@ impl<T> ReadinessSchedule<T> {
 
         let doublings = self.open.len().saturating_sub(CHECKS_WITHOUT_BACKOFF);
         let backoff = doubled_wait(u32::try_from(doublings).unwrap_or(u32::MAX));
+        // A server whose last answer was slow gets twice that time.
         let wait = backoff.max(self.last_duration.saturating_mul(2));
 
         match self.boot_timeout.checked_sub(started_at) {
@@ -143,7 +144,8 @@ impl<T> ReadinessSchedule<T> {
     }
 
     /// Records the end of a check. Returns whether its result is the most recent one: it was not
-    /// cancelled, and no later check has finished.
+    /// cancelled, and no later check has finished. If it was the newest check, the next one is due
+    /// after `pause`.
     pub(super) fn finish_check(&mut self, number: u64, now: Duration, pause: Duration) -> bool {
         let Some(index) = self.open.iter().position(|check| check.number == number) else {
             return false;

@@ -1,4 +1,4 @@
-//! The result of one check to find out whether a program is ready.
+//! The result of one check of whether a program is ready.
 
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -10,9 +10,9 @@ pub(super) enum ReadyStatus {
     /// The program counts as ready, with a warning.
     Unclear(WarningMessage),
     NotYet(NotReadyReason),
-    /// The check has failed permanently, so another check would not help.
+    /// The check has failed permanently, so repeating it would not help.
     Never(PermanentFailure),
-    /// The check was interrupted.
+    /// The check has no result, usually because it was cancelled.
     Interrupted,
 }
 

@@ -1,4 +1,6 @@
 //! The part of a peer's snapshot from which a report finds facts about the nodes.
+//!
+//! A *tool* is a peer that is no node and has no option `ready`, such as a command-line tool.
 
 use std::time::{Duration, Instant};
 

@@ -25,6 +25,7 @@ impl PeerSnapshot {
     /// Asks the peer where its running async functions are waiting. Returns the name and the source
     /// location of each function.
     pub fn query_await_locations(&self, deadline: Deadline) -> Vec<(String, String)> {
+        // A cast has no reply, so its function may still run although no call is in flight.
         let may_run_functions =
             !self.calls.is_empty() || self.peer.activities.has_cast.load(Ordering::Relaxed);
         if !may_run_functions || self.state() != PeerState::Running {
@@ -65,8 +66,10 @@ impl PeerSnapshot {
     pub fn inspectable_process(&self) -> Option<InspectableProcess> {
         let is_local = self.peer.process.is_local();
         let can_read_stacks = if is_local {
+            // This fails behind a command such as `ssh`. The name only goes into the unused error.
             address::check_process_accessible(&self.peer, "look").is_ok()
         } else {
+            // The node sends a copy of its stacks, which the origin reads with its own executable.
             self.peer.link.is_same_build()
         };
         if !can_read_stacks || self.paused || self.state() != PeerState::Running {

@@ -2,6 +2,9 @@
 //!
 //! By default, containers stay in the engine's default network and reach each other by IP address,
 //! so no network is created that could leak.
+//!
+//! Each container mounts the *portable copy*, a folder with this executable, its dynamic loader and
+//! its libraries. The mount point is `PORTABLE_SUFFIX`.
 
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
@@ -58,7 +61,8 @@ pub(super) fn run_args(
     args.push(mount_flag(folder, has_selinux));
 
     let executable = format!("{PORTABLE_SUFFIX}/{EXECUTABLE}");
-    if os::loaded_libraries().is_empty() {
+    let is_statically_linked = os::loaded_libraries().is_empty();
+    if is_statically_linked {
         args.extend([format!("--entrypoint={executable}").into(), image.into()]);
     } else {
         // Pass the library path to the loader as an argument, because `--env` would overwrite the

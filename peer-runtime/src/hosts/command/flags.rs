@@ -1,4 +1,4 @@
-//! Finds flags in the user's arguments for a launcher.
+//! Finds flags in the user's arguments for a launcher, such as `docker` or `srun`.
 
 use peer_node::diag::error::Error;
 
@@ -22,6 +22,7 @@ fn value_at<'a>(host: &'a Host, index: usize, name: &str) -> Option<&'a str> {
         return Some(value);
     }
 
+    // `-nV` has its value attached, but `--network` is another flag than `--net`.
     let is_short_flag = !name.starts_with("--");
     is_short_flag.then_some(rest)
 }

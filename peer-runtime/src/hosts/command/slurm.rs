@@ -19,6 +19,7 @@ pub(super) const VARIABLES_TO_UNSET: [&str; 4] = [
 pub(super) fn check_args(host: &Host) -> Result<(), Error> {
     for names in [["--ntasks", "-n"], ["--nodes", "-N"]] {
         let counts = flags::values(host, &names);
+        // A count may also be a range, `MIN-MAX`.
         if counts.iter().any(|count| !matches!(*count, "1" | "1-1")) {
             flags::refuse(
                 host,

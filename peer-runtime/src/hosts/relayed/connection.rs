@@ -1,4 +1,5 @@
-//! The origin's end of a connection to a host.
+//! The origin's end of a connection to a host. The connection runs through the *launcher*, which is
+//! a local process such as `ssh`, to the relay on the host.
 //!
 //! Each request for a process, a file or a directory's content gets a number, which the relay
 //! repeats in its answers. A process is `Requested` until the relay has spawned it, and then
@@ -62,7 +63,7 @@ struct HostProcessEntry {
     state: SpawnState,
     /// The tasks that write the process's output to local pipes.
     output_tasks: Vec<JoinHandle<()>>,
-    /// Dropping this sender ends the task that forwards the process's input.
+    /// Nothing is sent here. Dropping the sender ends the task that forwards the process's input.
     _stop_input_tx: watch::Sender<bool>,
 }
 
@@ -110,6 +111,7 @@ impl HostConnection {
         if connection.multiplexer.outbox.open(input).is_err() {
             connection.multiplexer.close(); // The relay exits when its input closes.
         }
+        // Like local processes, those on the host start in the origin's directory by default.
         if !command::sets_directory(host)
             && let Ok(directory) = std::env::current_dir()
         {
@@ -137,6 +139,7 @@ impl HostConnection {
         self.pending_fetches.lock().clear();
         io_thread::abort(&sender_task.abort_handle());
 
+        // The launcher's exit may explain a closed connection, so wait for it before the kill.
         let launcher_exit = match end {
             MultiplexerEnd::HeartbeatTimeout => None,
             MultiplexerEnd::Closed => self.launcher.ended_within(self.launcher_grace()).await,
@@ -155,7 +158,8 @@ impl HostConnection {
     /// How long the launcher may take to exit by itself after the connection has closed.
     fn launcher_grace(&self) -> Duration {
         if self.host.is_per_peer() {
-            // The launcher is a guard process, which exits only after it has removed the host.
+            // This launcher exits only after it has removed its container, pod or job. That is too
+            // slow to wait for, so the grace is short.
             DESCENDANT_GRACE
         } else {
             SIGKILL_TIMEOUT
@@ -322,6 +326,7 @@ impl HostConnection {
     pub(super) async fn shut_down(&self) {
         self.begin_shutdown();
         self.launcher.ended_within(SIGKILL_TIMEOUT).await;
+        // Without a reader of its pipe, the launcher prints on this process's standard error.
         self.launcher.stop_reading_stderr();
         self.launcher.terminate();
         self.launcher.ended_within(DESCENDANTS_EXIT_TIMEOUT).await;
@@ -356,6 +361,7 @@ impl HostConnection {
         // Set up the output pipes before sending the request, because output may arrive together
         // with the answer.
         let (spawned_tx, spawned_rx) = oneshot::channel();
+        // The process's entry owns this sender, so its removal stops the forwarding of input.
         let (stop_input_tx, stop_input_rx) = watch::channel(false);
         self.register_process(number, spawned_tx, output_writers, stop_input_tx)?;
 
@@ -483,6 +489,7 @@ impl HostConnection {
     }
 
     fn handle_spawned(self: &Arc<Self>, number: u64, pid: u32) {
+        // This connection stands in for the keeper on the host, and the number for the tag.
         let keeper = Arc::clone(self);
         let process = Arc::new(SupervisedProcess::new(number, pid, keeper));
 
@@ -600,6 +607,7 @@ fn is_forwarded_variable(name: &OsStr) -> bool {
         .any(|prefix| name.as_encoded_bytes().starts_with(prefix.as_bytes()))
 }
 
+/// Restores the error that the spawn had on the host. `NotConnected` marks it as transient.
 fn to_io_error(failure: RelaySpawnFailure) -> io::Error {
     match failure {
         RelaySpawnFailure::Os(errno) => io::Error::from_raw_os_error(errno),

@@ -51,6 +51,7 @@ impl RelayDirectory {
 
         let mut directory = match Self::create_in(&temp_dir) {
             Ok(directory) => directory,
+            // A directory that the user has chosen gets no fallback.
             Err(error) if std::env::var_os("TMPDIR").is_some() => return Err(error),
             Err(error) => Self::create_in(Path::new(FALLBACK_TEMP_DIR)).map_err(|_| error)?,
         };
@@ -63,6 +64,7 @@ impl RelayDirectory {
         Ok(directory)
     }
 
+    /// Creates and locks a new directory in `parent`, and removes those of dead relays there.
     fn create_in(parent: &Path) -> io::Result<Self> {
         remove_abandoned(parent);
 
@@ -130,6 +132,7 @@ impl RelayDirectory {
                 continue;
             }
             if name == LOCK_FILE {
+                // Without a lock file, no later relay takes the directory for abandoned.
                 fs::remove_file(entry.path())?;
             } else {
                 resources::remove(&entry.path())?;

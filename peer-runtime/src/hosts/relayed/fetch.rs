@@ -8,9 +8,10 @@ use std::path::{Path, PathBuf};
 
 use crate::util::files::{FetchedFile, is_log};
 
-/// The size limits for one file and for a whole directory. All files travel in a single message,
-/// which blocks other messages while it is sent.
+/// The size limit for one file.
 const MAX_FILE_BYTES: u64 = 1 << 20;
+/// The size limit for a whole directory. All files travel in a single message, which blocks other
+/// messages while it is sent.
 const MAX_TOTAL_BYTES: u64 = 4 << 20;
 /// The maximum number of directory entries to list.
 const MAX_ENTRIES: usize = 1_000;

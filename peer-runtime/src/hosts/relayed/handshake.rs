@@ -1,5 +1,7 @@
 //! Starts a relay on a host, and copies this executable there if the host does not have it.
 //!
+//! The *launcher* is the local process, such as `ssh`, whose standard streams lead to the host.
+//!
 //! The launcher's standard output begins as text. A line with `FILE_REQUEST_PREFIX` is a request of
 //! the host's start script for a file, which the origin writes to the launcher's standard input.
 //! Any other line is kept for error messages. Once the relay runs, the output consists of frames,
@@ -36,9 +38,10 @@ use crate::os;
 /// limit is below a test's default time limit, so that the report can include the launcher's
 /// output.
 const DEFAULT_HOST_TIMEOUT: Duration = Duration::from_secs(50);
-/// The initial and the maximum delay before `ssh` tries to connect again. Each actual delay varies
-/// randomly around the current value.
+/// The delay before `ssh` first tries to connect again. It doubles after each try, and each actual
+/// delay varies randomly around the current value.
 const INITIAL_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// The value at which the delay stops doubling.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(3);
 
 /// A connection to a relay that has sent its hello message.
@@ -46,8 +49,11 @@ pub(super) struct StartedRelay {
     /// The program that connects to the host, such as `ssh`.
     pub(super) launcher: LauncherProcess,
     pub(super) hello: RelayHello,
+    /// The launcher's standard input, which leads to the relay.
     pub(super) input: OwnedFd,
+    /// The launcher's standard output, which comes from the relay.
     pub(super) output: AsyncFdReader,
+    /// What has already been read from `output` after the hello message.
     pub(super) stream: FrameStream,
 }
 
@@ -108,6 +114,7 @@ async fn start_relay_once(
             })
         }
         Err(mut problem) => {
+            // If only the end of the launcher's output was seen, its exit status says more.
             if problem == HostProblem::LauncherEnded(Reason::ConnectionClosed)
                 && let Some(reason) = launcher.ended_within(SIGKILL_TIMEOUT).await
             {
@@ -125,6 +132,7 @@ async fn spawn_launcher(
     peer: &str,
 ) -> Result<(LauncherProcess, OwnedFd, AsyncFdReader), HostProblem> {
     let portable_folder = if host.is_container() {
+        // A container mounts a folder with this executable and its libraries.
         // Copy the executable off the I/O thread, because it may be large.
         let copying = tokio::task::spawn_blocking(portable_copy::create_or_reuse);
         let copied = copying.await.map_err(other_problem)?;
@@ -166,8 +174,8 @@ fn other_problem(error: impl ToString) -> HostProblem {
     HostProblem::Other(error.to_string())
 }
 
-/// Waits for the relay's hello message, and returns it together with `input`. If the host asks for
-/// the executable, sends that first.
+/// Waits for the relay's hello message, and returns it together with `launcher_stdin`. If the host
+/// asks for the executable, sends that first.
 async fn receive_hello(
     launcher_stdin: OwnedFd,
     launcher_stdout: &AsyncFdReader,
@@ -191,6 +199,7 @@ async fn receive_hello(
                 )
                 .await
                 .map_err(other_problem)?;
+                // Yield, so that endless text cannot monopolize the I/O thread.
                 tokio::task::yield_now().await;
             }
             Some(StreamItem::Frame(frame)) => {

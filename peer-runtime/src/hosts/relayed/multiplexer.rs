@@ -124,7 +124,8 @@ impl PipeMultiplexer {
     }
 
     /// Starts a task that sends the data from `fd`, which must be non-blocking, to the other side.
-    /// The task stops at end of file, or when `stop_rx` is true and no more data is available.
+    /// The task stops at end of file. Once `stop_rx` is true or its sender is dropped, the task
+    /// also stops when no more data is available.
     pub(super) fn forward_from_fd(
         self: &Arc<Self>,
         pipe: PipeId,
@@ -158,6 +159,7 @@ impl PipeMultiplexer {
         }
         self.send_end_of_file(pipe);
 
+        // Empty content takes no permits, so the loop above may not have noticed a loss.
         if window.is_closed() {
             return Err(ConnectionLost);
         }
@@ -170,6 +172,8 @@ impl PipeMultiplexer {
         window
     }
 
+    /// Lets the acknowledgements for `pipe` refill `window`. If the connection is already lost,
+    /// closes the window instead, so that its sender fails and does not wait for ever.
     fn register_window(&self, pipe: PipeId, window: &Arc<Semaphore>) {
         match &mut *self.windows.lock() {
             Some(windows) => {
@@ -213,8 +217,8 @@ impl PipeMultiplexer {
         self.sinks.lock().retain(|pipe, _| pipe.number != number);
     }
 
-    /// Sends the data of `reader` until it ends. Once `stop_rx` is set, sends only the data that can
-    /// be read without waiting.
+    /// Sends the data of `reader` until it ends. Once `stop_rx` is set, sends only the data that
+    /// can be read without waiting.
     async fn send_outgoing(
         &self,
         pipe: PipeId,

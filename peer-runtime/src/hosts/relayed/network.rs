@@ -58,6 +58,7 @@ fn external_ip(interfaces: &[(String, IpAddr)], default: Option<&str>) -> IpAddr
         .map_or_else(ip::own, |(_, ip)| *ip)
 }
 
+/// Chooses the address in the origin, from the `network` that the host's relay has described.
 pub(super) fn choose_host_address(host: &Host, network: &HostNetworkInfo) -> HostAddress {
     let has_own_loopback = network.namespace != os::network_identity();
     let detected_ip = match (&host.launcher, network.ssh_server_ip) {
@@ -68,6 +69,7 @@ pub(super) fn choose_host_address(host: &Host, network: &HostNetworkInfo) -> Hos
         // machine.
         (Launcher::Srun, _) => network.external_ip,
         _ if has_own_loopback => network.external_ip,
+        // The host shares the network namespace of this process.
         _ => ip::own(),
     };
 

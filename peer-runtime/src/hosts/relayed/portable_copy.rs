@@ -45,11 +45,13 @@ pub(super) fn create_or_reuse() -> io::Result<PathBuf> {
 
     let folder = base.join(format!("{:032x}", os::build_id()));
     if let Ok(existing) = File::open(&folder) {
+        // Mark the copy as used, so that `remove_old` keeps it.
         existing.set_modified(SystemTime::now())?;
         return Ok(folder);
     }
 
     remove_old(&base);
+    // Write under another name and then rename, so that no process sees half a copy.
     let unfinished = base.join(name::random_name("new"));
     fs::create_dir(&unfinished)?;
     let created = write_files(&unfinished).and_then(|()| fs::rename(&unfinished, &folder));
@@ -91,7 +93,7 @@ fn write_files(folder: &Path) -> io::Result<()> {
 }
 
 /// Returns the name and content of each file in a portable copy that will run from `folder`. The
-/// executable comes last.
+/// executable comes last, because a host stops asking for files once it has the executable.
 pub(super) fn read_files(folder: &str) -> io::Result<Vec<(OsString, Vec<u8>)>> {
     let mut executable = fs::read(processes::own_executable())?;
     let mut files = Vec::new();

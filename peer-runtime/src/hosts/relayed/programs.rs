@@ -1,5 +1,8 @@
 //! Copies the programs that cargo built on this machine to a host, and remembers which were already
 //! copied.
+//!
+//! A relay may run from a *portable copy*: a folder with the dynamic loader and the libraries of
+//! this machine. The copied programs then use those too, instead of the host's.
 
 use std::collections::HashMap;
 use std::ffi::OsString;
@@ -48,11 +51,11 @@ impl CopiedPrograms {
     ) -> io::Result<()> {
         // Copy only programs that were built on this machine, since the host cannot have them. Any
         // other program must already be installed on the host.
-        let is_release = request
+        let is_built_from_other_release = request
             .program
             .iter()
             .any(|folder| folder == RELEASES_FOLDER);
-        if !cargo::is_cargo_artifact(&request.program) && !is_release {
+        if !cargo::is_cargo_artifact(&request.program) && !is_built_from_other_release {
             return Ok(());
         }
 
@@ -127,7 +130,8 @@ async fn send_program(
 fn use_own_loader(request: &mut SpawnRequest, folder: &str, host_library_path: Option<OsString>) {
     let previous_path = request.effective_variable(LIBRARY_PATH, host_library_path);
     let path = loader::library_path(folder, previous_path);
-    if request.args.iter().any(|arg| arg == NODE_WITH_MAIN_ARG) {
+    let is_node = request.args.iter().any(|arg| arg == NODE_WITH_MAIN_ARG);
+    if is_node {
         request.env.push((LIBRARY_PATH.into(), path.into()));
         return;
     }

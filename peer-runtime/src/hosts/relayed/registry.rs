@@ -1,5 +1,5 @@
 //! This process's connections to other hosts. Peers on the same host share a connection, unless the
-//! launcher creates a separate host for each peer.
+//! *launcher* (the local command, such as `ssh` or `docker`) creates a separate host for each peer.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -228,9 +228,9 @@ impl HostLease {
         }
     }
 
-    /// Removes the test's directory from the host. If `keep_directory` is true, keeps it instead and returns
-    /// its location, such as `ssh:db1:/tmp/...`. `local_dir` is the test's directory on this
-    /// machine.
+    /// Removes the test's directory from the host. If `keep_directory` is true, keeps it instead
+    /// and returns its location, such as `ssh:db1:/tmp/...`. `local_dir` is the test's directory on
+    /// this machine.
     pub(crate) fn clean_up_directory(
         &self,
         local_dir: &Path,

@@ -3,6 +3,8 @@
 //! processes that the relay spawned.
 //!
 //! The relay exits when its standard input closes, or when the origin's heartbeats stop.
+//!
+//! The origin identifies each process by a `number` that it chooses, which is not the pid.
 
 use std::collections::HashMap;
 use std::ffi::{OsStr, OsString};
@@ -61,6 +63,7 @@ pub(crate) fn run_relay_if_asked(args: &[OsString]) {
                 .block_on(io_thread::run(run()))
                 .unwrap_or(Ok(()))
         }
+        // The first process of a container executes itself again, with its libraries in the path.
         [executable, flag] if flag == PORTABLE_RELAY_FLAG => {
             let path = loader::library_path(PORTABLE_SUFFIX, std::env::var_os(LIBRARY_PATH));
             Err(client::replace_process(
@@ -69,6 +72,7 @@ pub(crate) fn run_relay_if_asked(args: &[OsString]) {
                 &[(LIBRARY_PATH, &path)],
             ))
         }
+        // The host's start script only wants to know whether this executable can be loaded.
         [_, flag] if flag == PROBE_FLAG => Ok(()),
         _ => return,
     };
@@ -88,6 +92,7 @@ async fn run() -> io::Result<()> {
 
     let multiplexer = Arc::new(PipeMultiplexer::new());
     multiplexer.outbox.open(output)?;
+    // The origin reads everything before these bytes as text, such as that of a login shell.
     multiplexer.outbox.send(MAGIC);
     multiplexer.send_control(FromRelay::Hello(Box::new(RelayHello {
         protocol: PROTOCOL_VERSION,
@@ -267,7 +272,8 @@ impl Relay {
         }
     }
 
-    /// Runs `change` in a task, and reports its outcome as the answer to the request `turn`.
+    /// Runs `change` in a task, and reports its outcome in a `Paused` event, which answers both
+    /// kinds of request. `turn` is the sequence number of the origin's request.
     fn pause_or_resume(
         self: &Arc<Self>,
         number: u64,
@@ -276,8 +282,8 @@ impl Relay {
     ) {
         let relay = Arc::clone(self);
         io_thread::spawn(async move {
-            // An error without an errno means that the keeper did not answer. In that case the
-            // origin times out too.
+            // An error without an errno is the time-out of the relay's keeper, and is sent as 0.
+            // The origin began its own wait earlier, so it has normally timed out by then.
             let errno = change
                 .await
                 .err()
@@ -355,7 +361,8 @@ impl Relay {
 
     /// Waits until the process has exited, and tells the origin how it ended.
     async fn report_exit(&self, number: u64, process: &SupervisedProcess) {
-        let exit = match process.ended().await {
+        let reason = process.ended().await;
+        let exit = match reason {
             Reason::Exited(status) => ChildExit::Status(status),
             Reason::Killed(signal) => ChildExit::Signal(signal),
             // The relay's keeper was lost, so the kernel has killed the process.
@@ -372,7 +379,6 @@ impl Relay {
         };
         self.report_event(number, event);
 
-        let reason = process.ended().await;
         if let Some(report) = process.crash_report(&reason).await {
             self.multiplexer
                 .send_control(FromRelay::Crashed { number, report });
@@ -420,6 +426,7 @@ async fn spawn_process(spawn: RelaySpawnRequest) -> io::Result<SpawnedProcess> {
     client::spawn_relayed(request, spawn.name.as_deref()).await
 }
 
+/// Creates a node's directory, and that of its scope above it, as private directories.
 fn create_with_parent(directory: &Path) -> io::Result<()> {
     if let Some(parent) = directory.parent() {
         secure_dir::create_or_open(parent)?;

@@ -52,6 +52,8 @@ impl ExecutableUpload {
         if self.permit.is_none() {
             self.permit = UPLOAD_PERMITS.acquire().await.ok();
         }
+        // The host first asks for the plain executable. If that does not run, the host names
+        // another folder, for a portable copy with the loader and the libraries.
         if folder != self.folder {
             folder.clone_into(&mut self.folder);
             // Read the files off the I/O thread, because they are large.

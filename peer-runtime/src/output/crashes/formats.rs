@@ -1,4 +1,7 @@
 //! The table of the lines with which runtimes and programs begin the report of a crash.
+//!
+//! Each format has *markers*, fixed texts that the scanner searches for. The format's parser gets a
+//! line that is split at a marker, and returns `None` if that line is ordinary output after all.
 
 use peer_base::diag::reason::Reason;
 use peer_report::foreign::{logged_panic, printed_panic};
@@ -38,7 +41,7 @@ pub(crate) enum ExitIndicator {
 }
 
 /// The messages of PostgreSQL's main process.
-pub(super) const POSTGRES_RESET_MESSAGES: [(&str, ExitIndicator); 2] = [
+const POSTGRES_RESET_MESSAGES: [(&str, ExitIndicator); 2] = [
     (
         "terminating any other active server processes",
         ExitIndicator::ResetBegins,
@@ -50,6 +53,13 @@ pub(super) const POSTGRES_RESET_MESSAGES: [(&str, ExitIndicator); 2] = [
 ];
 
 impl ExitIndicator {
+    /// The texts that the scanner must search for to see all indicators. `Error: ` is left out,
+    /// because it is already a marker in [`CRASH_FORMATS`].
+    pub(super) const MARKERS: [&str; POSTGRES_RESET_MESSAGES.len()] = {
+        let [(reset_begins, _), (reset_ends, _)] = POSTGRES_RESET_MESSAGES;
+        [reset_begins, reset_ends]
+    };
+
     pub(super) fn from_line(line: &str) -> Option<Self> {
         if line.starts_with("Error: ") {
             return Some(Self::Error);
@@ -356,6 +366,7 @@ fn parse_sanitizer_header(line: MarkedLine<'_>) -> Option<ReportStart> {
         // A process checks for leaks when it is exiting anyway.
         (Ok(_), "ERROR") if line.before.ends_with("Leak") => Survives,
         (Ok(pid), "ERROR" | "WARNING") => Ends(pid),
+        // ThreadSanitizer prints no pid prefix, and lets the process go on after a race.
         (Err(_), "WARNING") if line.before.ends_with(": Thread") => Survives,
         _ => return None,
     };

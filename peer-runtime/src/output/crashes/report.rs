@@ -10,8 +10,9 @@ use peer_node::diag::panic::ABORT_MESSAGES;
 const MAX_MESSAGE_BYTES: usize = 300;
 /// The source file that the standard library's own follow-up panics report as their location.
 const STD_PANICKING_FILE: &str = "core/src/panicking.rs";
-/// What a JVM with `-XX:+ExitOnOutOfMemoryError` prints before it exits, and its exit status.
+/// What a JVM with `-XX:+ExitOnOutOfMemoryError` prints before it exits.
 pub(super) const JVM_OUT_OF_MEMORY: &str = "Terminating due to java.lang.OutOfMemoryError";
+/// The exit status of such a JVM.
 const JVM_OUT_OF_MEMORY_STATUS: i32 = 3;
 /// The exit status of a Rust program whose main thread has panicked.
 const RUST_PANIC_STATUS: i32 = 101;
@@ -71,6 +72,7 @@ impl PrintedCrashReport {
         let Some(location) = &self.location else {
             return false;
         };
+        // The message is still empty if only the first line of the panic has arrived.
         let message = self.message.as_str();
         location.contains(STD_PANICKING_FILE)
             && (message.is_empty() || ABORT_MESSAGES.contains(&message))

@@ -7,12 +7,14 @@
 //!
 //! Most reports are announced at their first line, and revised as more lines arrive. A report that
 //! still needs a confirmation or its location is announced only when that line has arrived.
+//!
+//! An *exit indicator* is a line that is no report, but tells whether the process is about to end,
+//! such as the `Error: ` that Rust prints when `main` fails. It is found by a marker too.
 
 use std::borrow::Cow;
 
 use super::formats::{
-    CRASH_FORMATS, CrashContinuation, ExitIndicator, GO_STACK_PREFIX, MarkedLine,
-    POSTGRES_RESET_MESSAGES, ReportStart,
+    CRASH_FORMATS, CrashContinuation, ExitIndicator, GO_STACK_PREFIX, MarkedLine, ReportStart,
 };
 use super::report::{CrashFatality, PrintedCrashKind, PrintedCrashReport};
 use crate::os;
@@ -121,7 +123,7 @@ impl CrashScanner {
             && let Some(rest_of_line) = line_splitter::split_lines(lines).next()
         {
             self.buffer_partial_line(rest_of_line);
-            self.finish(emit);
+            self.scan_buffered_line(emit);
             lines = &lines[rest_of_line.len()..];
         }
 
@@ -144,8 +146,12 @@ impl CrashScanner {
         }
     }
 
-    /// Reads the incomplete last line.
+    /// Scans the last line if it has no line break. Call it when the output has ended.
     pub(crate) fn finish(&mut self, emit: &mut dyn FnMut(CrashScanEvent)) {
+        self.scan_buffered_line(emit);
+    }
+
+    fn scan_buffered_line(&mut self, emit: &mut dyn FnMut(CrashScanEvent)) {
         let line = std::mem::take(&mut self.partial_line);
         if !line.is_empty() {
             self.scan_line(&line, &markers_in(&line), emit);
@@ -178,6 +184,7 @@ impl CrashScanner {
             return;
         };
 
+        // Two panic hooks may each print the same panic, which must give only one report.
         if let Some(panic) = SeenPanic::from_first_line(&start.report, text) {
             let previous = self.last_panic.take();
             if previous.is_some_and(|previous| panic.repeats(&previous)) {
@@ -292,6 +299,7 @@ impl OpenReport {
     /// Whether this report stays open, although a line looks like the start of another one.
     fn suppresses(&self, other: &ReportStart) -> bool {
         let is_unconfirmed = matches!(other.continuation, CrashContinuation::ConfirmedBy(_));
+        // Node.js begins a report with `^^^` below a source line, and prints the message later.
         let is_underline = is_unconfirmed && other.report.message.is_empty();
 
         match self.stage {
@@ -334,6 +342,7 @@ impl OpenReport {
 
     fn add_panic_message(&mut self, line: &str) -> LineEffect {
         self.report.set_message(line);
+        // The standard library follows up on a panic that cannot unwind, and then aborts.
         if self.report.is_follow_up() {
             self.report.fatality = CrashFatality::MayEnd;
         }
@@ -341,6 +350,7 @@ impl OpenReport {
         LineEffect::Revised
     }
 
+    /// Reads the two lines that color-eyre prints after a panic. The location is the last one.
     fn add_message_or_location(&mut self, line: &str) -> LineEffect {
         if let Some(location) = line.strip_prefix("Location:") {
             self.report.location = Some(location.trim().to_owned());
@@ -353,6 +363,8 @@ impl OpenReport {
         LineEffect::Consumed
     }
 
+    /// A line with `prefix` proves that the report is a crash, and no ordinary log message. Until
+    /// then, any line may begin another report, even the one that is taken as the message.
     fn look_for_confirmation(&mut self, line: &str, prefix: &str) -> LineEffect {
         if line.starts_with(prefix) {
             self.close();
@@ -365,6 +377,8 @@ impl OpenReport {
         LineEffect::NotConsumed
     }
 
+    /// Reads the line after Python's `Traceback`. Frames are indented, and the outermost comes
+    /// first. The first line that is not indented is the exception.
     fn add_first_frame(&mut self, line: &str) -> LineEffect {
         if !line.starts_with(' ') {
             return self.end_traceback(line);
@@ -388,6 +402,7 @@ impl OpenReport {
             return LineEffect::Consumed;
         }
 
+        // The frames are over. `KeyboardInterrupt` is how Python obeys SIGINT, and is no crash.
         let exception_class = line.split(':').next();
         if exception_class == Some("KeyboardInterrupt") {
             self.close();
@@ -408,6 +423,8 @@ impl OpenReport {
         };
         self.report.set_message(summary);
 
+        // A sanitizer that is built to recover goes on after its summary. So the end of the process
+        // is certain again only if `==ABORTING` follows.
         if let CrashFatality::Ends(pid) = self.report.fatality {
             self.report.fatality = CrashFatality::MayEnd;
             self.enter(CrashParseStage::AfterSummary(pid));
@@ -483,9 +500,9 @@ pub(super) fn markers_in(bytes: &[u8]) -> Vec<&'static str> {
             }
         }
     }
-    for (message, _) in POSTGRES_RESET_MESSAGES {
-        if os::contains_text(bytes, message) {
-            markers.push(message);
+    for marker in ExitIndicator::MARKERS {
+        if os::contains_text(bytes, marker) {
+            markers.push(marker);
         }
     }
     markers

@@ -1,4 +1,8 @@
 //! The handle to a process that the keeper spawned.
+//!
+//! A process has *ended* when it has exited itself, and is *gone* when all its descendants have
+//! exited too. Its *tag* is the number that identifies it in requests to the keeper. Descendants of
+//! a local process inherit the tag.
 
 use std::collections::VecDeque;
 use std::os::unix::process::ExitStatusExt;
@@ -169,6 +173,7 @@ impl SupervisedProcess {
             return Condition::Ending;
         }
         if !self.is_local() {
+            // Only `query_condition` can find a sign of a crash on another host.
             return Condition::Healthy;
         }
         if !processes::can_inspect(self.pid) {
@@ -179,6 +184,7 @@ impl SupervisedProcess {
             };
         }
 
+        // A crash signal first stops a traced thread for its tracer.
         let ptrace_stop = if self.is_traced() {
             PtraceStopMeaning::PossibleCrash
         } else {
@@ -257,7 +263,9 @@ impl SupervisedProcess {
 
     /// Whether the process `pid` has the tag of this process, and so descends from it.
     pub(super) fn shares_tag_with(&self, pid: u32) -> bool {
-        self.tag > os::process_tag::UNIQUE_TAG_THRESHOLD && os::has_tag(pid, &[self.tag].into())
+        // A small tag proves nothing, because an unrelated process may have it too.
+        let is_tag_unique = self.tag > os::process_tag::UNIQUE_TAG_THRESHOLD;
+        is_tag_unique && os::has_tag(pid, &[self.tag].into())
     }
 
     /// Whether the kernel has killed any process for lack of memory since this process was spawned.
@@ -371,6 +379,8 @@ impl SupervisedProcess {
             .await
     }
 
+    /// Sends a request and waits for its answer. `request` gets the *turn*, a sequence number that
+    /// the keeper repeats, so that a late answer to an earlier request is ignored.
     async fn pause_or_resume(&self, request: impl FnOnce(u32) -> ProcessRequest) -> io::Result<()> {
         let mut turn = self.last_pause_turn.lock().await;
         *turn = turn.wrapping_add(1);
@@ -424,6 +434,7 @@ impl SupervisedProcess {
                     let _ = waiter.send(condition);
                 }
             }
+            // This event answers both a pause and a resume.
             ProcessEvent::Paused { turn, errno } => {
                 let mut pending = self.pending_pause.lock();
                 if let Some(request) = pending.take_if(|request| request.turn == turn) {
@@ -435,7 +446,7 @@ impl SupervisedProcess {
     }
 
     /// Records that the process's keeper was lost for `reason`. The keeper will report no further
-    /// events for the process.
+    /// events for the process, so `reason` counts as its exit unless it has already ended.
     pub(crate) fn record_keeper_loss(&self, reason: Reason) {
         self.exit.send_if_modified(|exit| {
             if exit.is_some() {

@@ -1,5 +1,8 @@
 //! The origin's handle to its keeper. It sends requests, dispatches events, and handles the loss of
 //! the keeper. The keeper is started together with the first peer.
+//!
+//! A *tag* is a random number that identifies a process in these messages. The process and its
+//! descendants carry the tag, so they can be found without the keeper.
 
 use std::collections::HashMap;
 use std::io;
@@ -285,6 +288,7 @@ impl KeeperClient {
         self.lost.send_replace(true);
 
         // Search by tag, because the keeper may have spawned processes that it never reported.
+        // Leave out small tags, which an unrelated process may have too.
         let unique_tags = entries
             .keys()
             .copied()

@@ -1,4 +1,6 @@
 //! Ends the processes that a lost keeper has left behind, and finds their shared memory segments.
+//!
+//! They are found by their *tags*: numbers that each spawned process passes on to its descendants.
 
 use std::process::Child;
 use std::sync::Arc;
@@ -20,7 +22,8 @@ pub(super) fn clean_up(keeper: Child, supervised: Vec<Arc<SupervisedProcess>>, t
         .filter(|process| !process.has_ended())
         .map(|process| process.pid)
         .collect();
-    // Only Linux ends the peers with their keeper. Elsewhere, they may have lost their tags.
+    // Only Linux ends the peers with their keeper. Elsewhere they survive, and must also be found
+    // by pid, because a server that overwrites its environment loses its tag.
     let survivors = if os::IS_LINUX_BACKEND {
         Vec::new()
     } else {
@@ -64,12 +67,15 @@ impl OrphanSweep {
         let _ = self.keeper.wait();
 
         let search = SubtreeSearch::default();
+        // Search and kill repeatedly. With `None`, the killed processes are not reported as leaks.
         SubtreeKill::new(None).finish(|| {
             let mut remaining = search.find_subtrees(&self.tags);
             remaining.extend(search.find_subtrees(&SearchRoots::Pids(self.survivor_pids())));
+            // This must precede the kill, because it reads the tag of each segment's creator.
             self.claim_segments();
             remaining
         });
+        // Where the kernel does not end the orphans, kill what is left of their process groups.
         for pid in self.orphan_pids {
             os::kill_after_keeper_loss(pid);
         }

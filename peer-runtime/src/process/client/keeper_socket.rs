@@ -152,6 +152,7 @@ impl KeeperSocket {
             ) {
                 Ok(written) => {
                     outgoing.sent_bytes += written;
+                    // The descriptors have gone with the first byte, and must not be sent again.
                     outgoing.descriptors.clear();
                 }
                 Err(Errno::INTR) => {}

@@ -15,9 +15,10 @@ use crate::options::EnvValue;
 use crate::os::process_tag::ProcessTag;
 use crate::os::{self, loader, processes, valgrind};
 
-/// The initial and the maximum delay before retrying to execute a file that is open for writing.
-/// The delay doubles after each attempt.
+/// The first delay before retrying to execute a file that is open for writing. It doubles after
+/// each try.
 const INITIAL_BUSY_DELAY: Duration = Duration::from_millis(1);
+/// The delay before the last try.
 const MAX_BUSY_DELAY: Duration = Duration::from_millis(512);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -67,6 +68,7 @@ pub struct SpawnRequest {
     pub output: OutputPipes,
     /// The paths of the namespaces that the process joins.
     pub namespaces: Vec<String>,
+    /// For a peer with a disk or a clock: the encoded request to intercept its system calls.
     pub intercept: Option<Vec<u8>>,
     /// The user of the process, if it is not that of this process.
     pub user: Option<os::UserCredentials>,
@@ -159,6 +161,7 @@ impl SpawnRequest {
             }
         }
 
+        // Some systems need a variable to tell a node which terminal its origin reads from.
         if self.output == OutputPipes::Inherited {
             env.extend(os::terminal_variable());
         }
@@ -203,7 +206,7 @@ pub(super) async fn retry_while_busy<T, F: Future<Output = io::Result<T>>>(
 }
 
 /// Converts the keeper's spawn failure into an I/O error. The message names the step if setting up
-/// the directory, network or disk failed.
+/// the directory, network or disk failed. `SpawnProblem` recognizes these steps by the error kind.
 pub(super) fn spawn_error(SpawnFailure { step, errno }: SpawnFailure) -> io::Error {
     let error = io::Error::from_raw_os_error(errno);
     match step {

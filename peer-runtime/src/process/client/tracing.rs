@@ -35,6 +35,7 @@ pub(super) fn choose_mode(request: &SpawnRequest, role: SpawnRole) -> Tracing {
     }
 }
 
+/// Whether `LD_PRELOAD` names a library such as `libasan.so` or `liblsan.so`.
 fn preloads_sanitizer(request: &SpawnRequest) -> bool {
     variable(request, "LD_PRELOAD").is_some_and(|libraries| libraries.contains("san"))
 }
