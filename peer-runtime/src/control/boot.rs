@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 
 use super::peer::Peer;
 use super::resolve;
-use super::spawn::{self, BootResultReceiver};
+use super::spawn::{self, BootResultReceiver, SpawnedIncarnation};
 use super::task::{StartKind, io_thread_ended_error};
 use crate::hosts::HostLease;
 use crate::options::StartOptions;
@@ -85,6 +85,7 @@ impl Drop for AbandonOnDrop {
             .lifecycle
             .request_stop(LifecycleRequest::Abandon(Reason::Stopped));
 
+        // Once the process is gone, remove the container, pod or job that was created for it.
         if let Some(lease) = current.identity.host_lease() {
             io_thread::spawn(async move {
                 current.lifecycle.wait_gone().await;
@@ -94,6 +95,8 @@ impl Drop for AbandonOnDrop {
     }
 }
 
+/// Returns the future that starts a peer in the scope `owner`. `given` holds the options as the
+/// user wrote them.
 pub(crate) fn start(
     given: StartOptions,
     owner: Arc<dyn OwningScope>,
@@ -114,13 +117,21 @@ pub(crate) fn start(
 }
 
 async fn spawn_and_wait_for_boot(launch_spec: LaunchSpec) -> Result<Peer, Error> {
-    let (sender, receiver) = oneshot::channel();
+    let (spawned_tx, spawned_rx) = oneshot::channel();
+    // A scope that ends meanwhile waits for this guard, so that it cannot miss the new peer.
     let start_guard = launch_spec.owner.track_start();
     io_thread::spawn(async move {
-        let result = spawn_and_register(launch_spec).await;
+        let result = match spawn::spawn_incarnation(&launch_spec, StartKind::First).await {
+            Ok(spawned) => register(launch_spec, spawned).await,
+            Err(error) => {
+                launch_spec.owner.incidents().record_failed_start(&error);
+                release_host(&launch_spec).await;
+                Err(error)
+            }
+        };
         // The send fails if the `Start` future was dropped. `result` is then dropped too, which
         // kills the peer.
-        let _ = sender.send(result);
+        let _ = spawned_tx.send(result);
         drop(start_guard);
     });
 
@@ -128,11 +139,12 @@ async fn spawn_and_wait_for_boot(launch_spec: LaunchSpec) -> Result<Peer, Error>
     let BootingPeer {
         mut guard,
         boot_result,
-    } = receiver.await.map_err(|_| thread_ended())??;
+    } = spawned_rx.await.map_err(|_| thread_ended())??;
     if let Some(boot_result) = boot_result {
         boot_result.await.map_err(|_| thread_ended())??;
     }
 
+    // The guard still holds the peer, because nothing else disarms it.
     guard.disarm().ok_or_else(thread_ended)
 }
 
@@ -143,21 +155,16 @@ struct BootingPeer {
     boot_result: Option<BootResultReceiver>,
 }
 
-/// Spawns the peer, and registers it with its scope. If that scope has ended meanwhile, kills the
-/// peer and fails. Runs on the I/O thread.
-async fn spawn_and_register(launch_spec: LaunchSpec) -> Result<BootingPeer, Error> {
-    let spawned = match spawn::spawn_incarnation(&launch_spec, StartKind::First).await {
-        Ok(spawned) => spawned,
-        Err(error) => {
-            launch_spec.owner.incidents().record_failed_start(&error);
-            release_host(&launch_spec).await;
-            return Err(error);
-        }
-    };
-
+/// Registers the peer with its scope. If that scope has ended during the spawn, kills the peer and
+/// fails. Runs on the I/O thread.
+async fn register(
+    launch_spec: LaunchSpec,
+    spawned: SpawnedIncarnation,
+) -> Result<BootingPeer, Error> {
     let handle = PeerHandle::new(launch_spec, spawned.incarnation);
     let guard = AbandonOnDrop::new(Peer::from_handle(Arc::clone(&handle)));
     if let Err(error) = handle.register_with_owner() {
+        // Dropping the guard kills the peer.
         drop(guard);
         handle.current().lifecycle.wait_gone().await;
         release_host(handle.launch_spec()).await;
