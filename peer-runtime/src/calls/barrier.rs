@@ -19,6 +19,8 @@ use crate::state::incarnation::Incarnation;
 /// text.
 const RESERVED_FRAME_BYTES: usize = 2_048;
 
+/// Registers the node's wait number `id` at the barrier `name`. The node gets its answer later,
+/// when that wait has an outcome.
 pub(super) fn arrive(
     peer: &Arc<Incarnation>,
     id: u64,
@@ -51,8 +53,9 @@ pub(super) fn arrive(
     Ok(())
 }
 
-pub(super) fn withdraw(peer: &Incarnation, id: u64) {
-    peer.owner.withdraw(&participant(peer), id);
+/// Cancels a wait that the node has given up.
+pub(super) fn withdraw(peer: &Incarnation, wait_id: u64) {
+    peer.owner.withdraw(&participant(peer), wait_id);
 }
 
 fn participant(peer: &Incarnation) -> BarrierParticipant {
@@ -90,13 +93,13 @@ mod tests {
     #[test]
     fn a_long_explanation_is_truncated_to_the_frame_limit() {
         let reason = Reason::Protocol("no magic".repeat(100));
-        let broken_barrier = |text: usize, output: usize| {
+        let broken_barrier = |text_chars: usize, output_chars: usize| {
             BarrierOutcome::Broken(BrokenBarrier {
                 node: Some("n".repeat(128)),
-                output: "\u{20ac}".repeat(output),
+                output: "\u{20ac}".repeat(output_chars),
                 ..BrokenBarrier::new(
                     BarrierBreakCause::Down(reason.clone()),
-                    "\u{20ac}".repeat(text),
+                    "\u{20ac}".repeat(text_chars),
                 )
                 .with_hint("h".repeat(100))
             })

@@ -85,6 +85,7 @@ struct UntypedCall {
     name: CallName,
     timeout: Duration,
     state: CallState,
+    /// The spawned task that has created the call, if any.
     created_in: Option<TokioTaskId>,
     /// Who receives the result. The first poll sets this field.
     caller: CallerKind,
@@ -97,7 +98,8 @@ pub(super) struct CallCompletion<R> {
     pub(super) at: Instant,
     /// Describes the result if it is an `Err` that the function has returned as its value.
     pub(super) returned_err: Option<String>,
-    /// Whether the result is `false`, `None` or such an `Err`.
+    /// Whether the result is `false`, `None` or such an `Err`, which may mean "not yet" to
+    /// `eventually`.
     pub(super) is_negative: bool,
 }
 
@@ -152,7 +154,9 @@ impl<R> Call<R> {
         &self.call.peer
     }
 
-    pub(super) fn poll_outcome(&mut self, cx: &mut Context<'_>) -> Poll<CallCompletion<R>> {
+    /// Polls the call, and decodes its reply. The caller must pass the completion to
+    /// [`Self::deliver_result`], or else deal with a failure in it.
+    pub(super) fn poll_completion(&mut self, cx: &mut Context<'_>) -> Poll<CallCompletion<R>> {
         let encoded = ready!(self.call.poll(cx));
         Poll::Ready(CallCompletion {
             result: encoded
@@ -178,19 +182,20 @@ impl<R> Call<R> {
         Ok(result)
     }
 
-    /// Returns the failure that the test misses if it never gets this outcome.
-    pub(super) fn error_if_lost(&self, outcome: &CallCompletion<R>) -> Option<LostError> {
-        let failure = match &outcome.result {
+    /// Returns the record of the failure in `completion`, for the case that the test never receives
+    /// it. Returns `None` if the call has succeeded, or if the test need not receive its failure.
+    pub(super) fn error_if_lost(&self, completion: &CallCompletion<R>) -> Option<LostError> {
+        let failure = match &completion.result {
             Ok(_) => {
-                let returned_err = outcome.returned_err.as_ref()?;
-                lost_errors::from_call_failure(&self.call.name, returned_err, outcome.at)
+                let returned_err = completion.returned_err.as_ref()?;
+                lost_errors::from_call_failure(&self.call.name, returned_err, completion.at)
             }
-            Err(error) => lost_errors::from_call_error(error, outcome.at)?,
+            Err(error) => lost_errors::from_call_error(error, completion.at)?,
         };
 
         match self.call.caller {
             CallerKind::Test => Some(failure),
-            // An attempt of `eventually` may fail, so only its panic matters.
+            // The condition of `eventually` may fail and be tried again, so only its panic matters.
             CallerKind::Attempt if failure.kind == LostErrorKind::Panic => Some(failure),
             CallerKind::Attempt | CallerKind::Library => None,
         }
@@ -205,18 +210,18 @@ impl<R> Call<R> {
     /// `created_in` is the task that created the future which the caller awaits.
     pub(super) fn deliver_result(
         &self,
-        mut outcome: CallCompletion<R>,
+        mut completion: CallCompletion<R>,
         created_in: Option<TokioTaskId>,
     ) -> Result<R, Error> {
-        if let Some(failure) = self.error_if_lost(&outcome) {
+        if let Some(failure) = self.error_if_lost(&completion) {
             spawned_tasks::track_failure(
                 self.peer(),
                 failure,
-                outcome.result.as_mut().err(),
+                completion.result.as_mut().err(),
                 created_in,
             );
         }
-        outcome.result
+        completion.result
     }
 }
 
@@ -229,6 +234,7 @@ impl UntypedCall {
         self.peer.error(kind, self.operation(), message)
     }
 
+    /// Remembers this function as the last one that has returned an `Err`, for reports.
     fn record_returned_err(&self) {
         self.peer
             .link
@@ -249,6 +255,8 @@ impl UntypedCall {
             return Err(error);
         }
 
+        // Find out who receives the result: this library, as for a history or a cleanup; the
+        // condition of `eventually`; or else the test itself.
         if !self.peer.owner.errors_reach_test() {
             self.caller = CallerKind::Library;
         } else if poll_result::is_in_attempt() {
@@ -271,9 +279,11 @@ impl UntypedCall {
 
     /// Returns the encoded result.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<CallCompletion<Vec<u8>>> {
-        let completion = match ready!(self.poll_arrival(cx)) {
-            Ok(arrival) => self.complete(arrival),
+        let completion = match ready!(self.poll_answer(cx)) {
+            Ok(received) => self.complete(received),
             Err(error) => {
+                // The call was not sent. If the node is going down, date the failure as `complete`
+                // does.
                 let end_began_at = self.peer.lifecycle.end_began_at();
                 CallCompletion {
                     result: Err(error),
@@ -286,23 +296,23 @@ impl UntypedCall {
         Poll::Ready(completion)
     }
 
-    fn complete(&self, arrival: ReceivedAnswer) -> CallCompletion<Vec<u8>> {
-        let completed_at = match arrival.answer {
+    fn complete(&self, received: ReceivedAnswer) -> CallCompletion<Vec<u8>> {
+        let completed_at = match received.answer {
             // A crash is reported late, and the errors that it causes in other nodes may overtake
             // it. So use the time at which the node began to go down.
-            CallAnswer::Down(_) => self.peer.lifecycle.end_began_at().unwrap_or(arrival.at),
-            _ => arrival.at,
+            CallAnswer::Down(_) => self.peer.lifecycle.end_began_at().unwrap_or(received.at),
+            _ => received.at,
         };
 
         let mut returned_err = None;
         let mut is_negative = false;
-        if let CallAnswer::Reply(payload) = &arrival.answer {
-            returned_err = arrival.answer.describe_failure();
+        if let CallAnswer::Reply(payload) = &received.answer {
+            returned_err = received.answer.describe_failure();
             is_negative = value::is_negative(payload);
         }
 
         CallCompletion {
-            result: self.answer_to_result(arrival.answer),
+            result: self.answer_to_result(received.answer),
             at: completed_at,
             returned_err,
             is_negative,
@@ -310,10 +320,10 @@ impl UntypedCall {
     }
 
     /// Sends the call at the first poll, and then waits for its answer.
-    fn poll_arrival(&mut self, cx: &mut Context<'_>) -> Poll<Result<ReceivedAnswer, Error>> {
+    fn poll_answer(&mut self, cx: &mut Context<'_>) -> Poll<Result<ReceivedAnswer, Error>> {
         self.send_if_unsent()?;
 
-        let arrival = match &mut self.state {
+        let received = match &mut self.state {
             CallState::Failed(error) => {
                 let error = error.take().unwrap_or_else(|| {
                     let message = "the future was polled again after it had failed";
@@ -331,7 +341,7 @@ impl UntypedCall {
             }
         };
         self.state = CallState::Done;
-        Poll::Ready(Ok(arrival))
+        Poll::Ready(Ok(received))
     }
 
     fn answer_to_result(&self, answer: CallAnswer) -> Result<Vec<u8>, Error> {
@@ -419,8 +429,8 @@ impl<R: DeserializeOwned> Future for Call<R> {
     type Output = Result<R, Error>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let outcome = ready!(self.poll_outcome(cx));
-        Poll::Ready(self.deliver_result(outcome, self.call.created_in))
+        let completion = ready!(self.poll_completion(cx));
+        Poll::Ready(self.deliver_result(completion, self.call.created_in))
     }
 }
 
@@ -433,8 +443,9 @@ impl Drop for UntypedCall {
         // Close the channel first, so that the I/O thread handles an answer that arrives later.
         answer.close();
         match answer.try_recv() {
-            Ok(arrival) if self.caller == CallerKind::Test => {
-                lost_errors::record_abandoned_answer(&self.peer, &self.name, &arrival)
+            // The answer has arrived, but the test will never see a failure in it.
+            Ok(received) if self.caller == CallerKind::Test => {
+                lost_errors::record_abandoned_answer(&self.peer, &self.name, &received)
             }
             _ => self.peer.link.calls.stop_waiting(*seq),
         }

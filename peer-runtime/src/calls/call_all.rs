@@ -53,7 +53,8 @@ impl<R> Future for CallAll<R> {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let mut calls = ready!(self.0.poll(cx));
-        if calls.iter().any(|call| call.outcome.result.is_err()) {
+        if calls.iter().any(|call| call.completion.result.is_err()) {
+            // Deliver only the first failure, whose error lists the others.
             calls = vec![first_failure(calls)];
         }
         Poll::Ready(self.0.deliver_results(calls))
@@ -87,7 +88,7 @@ impl<R> Unpin for CallBatch<R> {}
 
 struct SentCall<R> {
     call: Call<R>,
-    outcome: Option<CallCompletion<R>>,
+    completion: Option<CallCompletion<R>>,
 }
 
 impl<R: serde::Serialize + serde::de::DeserializeOwned> CallBatch<R> {
@@ -121,31 +122,38 @@ impl<R> CallBatch<R> {
 
     /// Waits until every call has ended, and returns them in the order of the peers.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Vec<EndedCall<R>>> {
+        // Only the first poll finds any peers here.
         for handle in std::mem::take(&mut self.peers) {
             self.sent.push(SentCall {
                 call: self.call_to(&handle),
-                outcome: None,
+                completion: None,
             });
         }
 
-        for sent in self.sent.iter_mut().filter(|sent| sent.outcome.is_none()) {
-            if let Poll::Ready(outcome) = sent.call.poll_outcome(cx) {
-                sent.outcome = Some(outcome);
+        for sent in self
+            .sent
+            .iter_mut()
+            .filter(|sent| sent.completion.is_none())
+        {
+            if let Poll::Ready(completion) = sent.call.poll_completion(cx) {
+                sent.completion = Some(completion);
             }
         }
-        if self.sent.iter().any(|sent| sent.outcome.is_none()) {
+        if self.sent.iter().any(|sent| sent.completion.is_none()) {
             return Poll::Pending;
         }
 
         let calls = self.take_ended();
+        // If this is the condition of `eventually`, tell it how many answers may mean "not yet".
         let negative_count = calls
             .iter()
-            .filter(|ended| ended.outcome.is_negative)
+            .filter(|ended| ended.completion.is_negative)
             .count();
         poll_result::record_negative_answers::<R>(negative_count, calls.len());
         Poll::Ready(calls)
     }
 
+    /// Creates the call to the current process of a peer, with a copy of the encoded arguments.
     fn call_to(&self, handle: &PeerHandle) -> Call<R> {
         let peer = handle.current();
         let encoded = send::encode_typed_call(&peer, self.function, &|out| {
@@ -162,17 +170,18 @@ impl<R> CallBatch<R> {
             .drain(..)
             .filter_map(|sent| {
                 Some(EndedCall {
-                    outcome: sent.outcome?,
+                    completion: sent.completion?,
                     call: sent.call,
                 })
             })
             .collect()
     }
 
+    /// Collects the results for the caller, and tracks whether their failures reach the test.
     fn deliver_results<C: FromIterator<Result<R, Error>>>(&self, calls: Vec<EndedCall<R>>) -> C {
         calls
             .into_iter()
-            .map(|ended| ended.call.deliver_result(ended.outcome, self.created_in))
+            .map(|ended| ended.call.deliver_result(ended.completion, self.created_in))
             .collect()
     }
 
@@ -187,8 +196,8 @@ impl<R> CallBatch<R> {
 /// The failures so far are lost if the caller does not wait for the other nodes.
 impl<R> Drop for CallBatch<R> {
     fn drop(&mut self) {
-        for EndedCall { call, outcome } in self.take_ended() {
-            if let Some(failure) = call.error_if_lost(&outcome) {
+        for EndedCall { call, completion } in self.take_ended() {
+            if let Some(failure) = call.error_if_lost(&completion) {
                 lost_errors::record(call.peer(), failure);
             }
         }

@@ -48,7 +48,9 @@ const CONSOLE_BUFFER_BYTES: usize = 8 << 10;
 
 #[derive(Debug)]
 pub(crate) enum ConnectionEvent {
+    /// The first frame of the node has arrived.
     Hello,
+    /// The node reports that it has finished its own boot.
     Started,
     /// The `ready` condition of the peer is met.
     Ready,
@@ -63,11 +65,13 @@ pub(crate) enum ConnectionEvent {
 #[derive(Clone)]
 pub(crate) struct ConnectionContext {
     pub(crate) peer: Arc<Incarnation>,
+    /// The secret that the node's hello must contain.
     pub(crate) token: [u8; 32],
     pub(crate) events: mpsc::UnboundedSender<ConnectionEvent>,
     /// Set whenever data arrives from the peer.
     pub(crate) has_received_data: Arc<AtomicBool>,
-    /// Becomes `true` when the process has exited.
+    /// Becomes `true` when the process has exited. The readers then read what has arrived, and
+    /// stop. Dropping the sender has the same effect.
     pub(crate) process_exited: watch::Receiver<bool>,
     /// A hook that handles messages first. It is set only for a peer that is not a Rust node.
     pub(crate) intercept: Option<MessageInterceptor>,
@@ -116,25 +120,26 @@ impl ConnectionContext {
         Ok(())
     }
 
-    /// Starts relaying the console output, if the console has its own pipe.
+    /// Starts reading the console output, if the console has its own pipe.
     pub(crate) fn spawn_console_reader(
         &self,
         console: Option<OwnedFd>,
         tasks: &mut Vec<JoinHandle<()>>,
     ) -> io::Result<()> {
         if let Some(console) = console {
-            let relay = read_console(
+            let reader = read_console(
                 Arc::clone(&self.peer),
                 OutputSource::Console,
                 AsyncFdReader::new(console)?,
                 self.process_exited.clone(),
                 |_| {},
             );
-            tasks.push(io_thread::spawn(relay));
+            tasks.push(io_thread::spawn(reader));
         }
         Ok(())
     }
 
+    /// Waits until the node connects to `listener`, and then reads that connection to its end.
     async fn accept_and_read(self, listener: ControlListener) {
         let mut process_exited = self.process_exited.clone();
         let accepted = tokio::select! {
@@ -168,8 +173,9 @@ impl ConnectionContext {
         frame_reader.run().await;
     }
 
+    /// Passes `event` to the control task.
     pub(crate) fn report(&self, event: ConnectionEvent) {
-        // The send fails if the control process has already finished.
+        // The send fails if the control task has already finished.
         let _ = self.events.send(event);
     }
 
@@ -213,7 +219,7 @@ impl FrameReader {
         let mut has_filled_buffer = false;
         loop {
             let next = self.handle_buffered()?;
-            if next == NextRead::ControlTask {
+            if next == ReaderStep::YieldToControlTask {
                 tokio::task::yield_now().await;
                 continue;
             }
@@ -256,7 +262,7 @@ impl FrameReader {
             // The process has exited, so go on without yielding to the control task.
             loop {
                 let next = self.handle_buffered()?;
-                if next != NextRead::ControlTask {
+                if next != ReaderStep::YieldToControlTask {
                     break;
                 }
             }
@@ -265,7 +271,7 @@ impl FrameReader {
     }
 
     /// Handles the buffered data until more is needed, or until the control task must run.
-    fn handle_buffered(&mut self) -> Result<NextRead, Reason> {
+    fn handle_buffered(&mut self) -> Result<ReaderStep, Reason> {
         let context = &self.context;
         context.has_received_data.store(true, Ordering::Relaxed);
         context.peer.link.outbox.on_data_received();
@@ -273,7 +279,7 @@ impl FrameReader {
         loop {
             let item = self.stream.next().map_err(protocol_error)?;
             match item {
-                None => return Ok(NextRead::Frames),
+                None => return Ok(ReaderStep::ReadOn),
                 Some(StreamItem::Console(text)) => {
                     forward_output(&context.peer, OutputSource::Console, text)
                 }
@@ -283,9 +289,9 @@ impl FrameReader {
                     context.handle_hello(hello);
                 }
                 Some(StreamItem::Frame(frame)) => match handle_frame(context, frame)? {
-                    NextRead::Frames => {}
-                    NextRead::ControlTask => return Ok(NextRead::ControlTask),
-                    NextRead::Text => self.stream.end_frames(),
+                    ReaderStep::ReadOn => {}
+                    ReaderStep::YieldToControlTask => return Ok(ReaderStep::YieldToControlTask),
+                    ReaderStep::SwitchToText => self.stream.end_frames(),
                 },
             }
         }
@@ -294,27 +300,29 @@ impl FrameReader {
 
 /// What the reader must do after handling a message.
 #[derive(PartialEq, Eq)]
-enum NextRead {
-    Frames,
+enum ReaderStep {
+    ReadOn,
     /// Let the control task run before reading the next message. The control task must first learn
     /// that the node has started, because the test may react to the next message by calling the
     /// node.
-    ControlTask,
+    YieldToControlTask,
     /// That was the last message. The rest of the stream is console text.
-    Text,
+    SwitchToText,
 }
 
-/// The ids that the nodes of this process have had in their mailbox addresses. An address may
-/// outlive its node.
+/// The *home* of a mailbox address is the id of the process that has the mailbox. These are the
+/// homes of all nodes of this origin. None is removed, because an address may outlive its node.
 static KNOWN_MAILBOX_HOMES: Mutex<BTreeSet<u128>> = Mutex::new(BTreeSet::new());
 
 pub(crate) fn is_known_mailbox_home(home: u128) -> bool {
     KNOWN_MAILBOX_HOMES.lock().contains(&home)
 }
 
+/// Stores what the node has said about itself in its first frame.
 pub(crate) fn record_hello(peer: &Incarnation, hello: NodeHello) {
     KNOWN_MAILBOX_HOMES.lock().insert(hello.home);
     peer.identity.os_pid.store(hello.os_pid, Ordering::Relaxed);
+    // If the node is a descendant of the spawned process, that process is only a prefix.
     if peer.process.has_descendant(hello.os_pid) {
         *peer.link.pid_behind_prefix.lock() = Some(hello.os_pid);
     }
@@ -336,6 +344,7 @@ pub(crate) fn complete_call(peer: &Incarnation, seq: u64, answer: CallAnswer) {
     // Record the call before its caller wakes, because the timeline ends when that caller fails its
     // test.
     let error = answer.describe_failure().map(|text| one_line(&text));
+    // `should_record` limits the rate of calls in the timeline. A failed call is always recorded.
     if should_record || error.is_some() {
         peer.activities.add_with_error(
             ActivityKind::Call,
@@ -345,6 +354,7 @@ pub(crate) fn complete_call(peer: &Incarnation, seq: u64, answer: CallAnswer) {
         );
     }
 
+    // The answer comes back if the test has stopped waiting for it.
     if let Some(abandoned) = call.send_answer(answer) {
         lost_errors::record_abandoned_answer(peer, &call.name, &abandoned);
     }
@@ -374,20 +384,22 @@ fn protocol_error(problem: impl ToString) -> Reason {
     Reason::Protocol(problem.to_string())
 }
 
-fn handle_frame(context: &ConnectionContext, frame: &[u8]) -> Result<NextRead, Reason> {
+/// Decodes and handles a frame after the hello. Fails if it violates the protocol.
+fn handle_frame(context: &ConnectionContext, frame: &[u8]) -> Result<ReaderStep, Reason> {
     let peer = &context.peer;
+    // A server that was built with an old release of this library encodes its panics differently.
     if peer.link.is_legacy_protocol
         && let Some((seq, panic)) = legacy_protocol::decode_panic(frame)
     {
         complete_call(peer, seq, CallAnswer::Panic(panic));
-        return Ok(NextRead::Frames);
+        return Ok(ReaderStep::ReadOn);
     }
 
     let (message, payload) = message::decode::<ToOrigin<'_>>(frame).map_err(protocol_error)?;
     if let Some(intercept) = context.intercept {
         let is_handled = intercept(context, &message, payload);
         if is_handled {
-            return Ok(NextRead::Frames);
+            return Ok(ReaderStep::ReadOn);
         }
     }
 
@@ -398,7 +410,7 @@ fn handle_message(
     context: &ConnectionContext,
     message: ToOrigin<'_>,
     payload: &[u8],
-) -> Result<NextRead, Reason> {
+) -> Result<ReaderStep, Reason> {
     let peer = &context.peer;
     match message {
         ToOrigin::Reply { seq } => {
@@ -429,17 +441,18 @@ fn handle_message(
         ToOrigin::Started { node } => {
             node.clone_into(&mut peer.identity.node.lock());
             context.report(ConnectionEvent::Started);
-            return Ok(NextRead::ControlTask);
+            return Ok(ReaderStep::YieldToControlTask);
         }
         ToOrigin::Note { text } => peer.console.note(text),
         ToOrigin::Lost { text } => lost_errors::record_from_node(peer, text),
         ToOrigin::Pong => peer.link.probe.lock().on_pong(),
         ToOrigin::Hello { .. } => return Err(Reason::Protocol("a second hello".to_owned())),
         ToOrigin::Bye => {
+            // The node has begun to exit, and will answer no more pings.
             peer.link.has_halted.store(true, Ordering::Release);
             peer.console.announcements.lock().record_halt();
             peer.link.probe.lock().on_connection_ended();
-            return Ok(NextRead::Text);
+            return Ok(ReaderStep::SwitchToText);
         }
         ToOrigin::Arrive {
             id,
@@ -456,7 +469,7 @@ fn handle_message(
             ));
         }
     }
-    Ok(NextRead::Frames)
+    Ok(ReaderStep::ReadOn)
 }
 
 /// Records the list of unnoticed crashes among the peers that this node has started.
@@ -474,7 +487,7 @@ fn record_nested_crashes(peer: &Incarnation, payload: &[u8]) -> Result<(), Reaso
     Ok(())
 }
 
-/// Relays a peer's console output until the pipe closes, or until the process has exited and the
+/// Forwards a peer's console output until the pipe closes, or until the process has exited and the
 /// remaining output is read. `on_output` is called with the bytes of each read.
 pub(crate) async fn read_console(
     peer: Arc<Incarnation>,
@@ -496,6 +509,8 @@ pub(crate) async fn read_console(
         let length = match read {
             Ok(0) | Err(_) => {
                 peer.console.print(source, joiner.rest());
+                // The node may be closing all its descriptors. Only a ping shows whether its TCP
+                // connection is still open.
                 peer.link.probe.lock().on_console_closed();
                 exit_detection::probe_link(&peer);
                 return;

@@ -1,4 +1,7 @@
 //! Makes one error of the failures of several calls.
+//!
+//! An error tells its *watchers* when it is read, because that shows that the test has received it.
+//! So this module reads errors only with the `unwatched_` methods.
 
 use std::sync::Arc;
 
@@ -10,12 +13,12 @@ use crate::verdicts::lost_error::{ErrorReceipt, LostError, LostErrorKind, one_li
 
 pub(super) struct EndedCall<R> {
     pub(super) call: Call<R>,
-    pub(super) outcome: CallCompletion<R>,
+    pub(super) completion: CallCompletion<R>,
 }
 
 impl<R> EndedCall<R> {
     fn error_kind(&self) -> Option<&ErrorKind> {
-        self.outcome
+        self.completion
             .result
             .as_ref()
             .err()
@@ -23,7 +26,7 @@ impl<R> EndedCall<R> {
     }
 
     /// Whether the call has failed in another way than by a time-out.
-    fn has_definite_error(&self) -> bool {
+    fn has_non_timeout_error(&self) -> bool {
         !matches!(self.error_kind(), None | Some(ErrorKind::Timeout))
     }
 
@@ -39,8 +42,8 @@ impl<R> EndedCall<R> {
     }
 
     fn failure_text(&self) -> Option<String> {
-        match &self.outcome.result {
-            Ok(_) => self.outcome.returned_err.clone(),
+        match &self.completion.result {
+            Ok(_) => self.completion.returned_err.clone(),
             Err(error) => Some(error.unwatched_text()),
         }
     }
@@ -49,12 +52,12 @@ impl<R> EndedCall<R> {
 /// Returns the call that failed first, with the other failures added to its error. At least one
 /// call must have failed.
 pub(super) fn first_failure<R>(mut calls: Vec<EndedCall<R>>) -> EndedCall<R> {
-    // An `Err` that a function returns as its value may be only data, but it can explain why the
-    // other nodes hang.
-    if !calls.iter().any(EndedCall::has_definite_error) {
-        for EndedCall { call, outcome } in &mut calls {
-            if let Some(text) = &outcome.returned_err {
-                outcome.result = Err(call.returned_error(text));
+    // An `Err` that a remote function returns as its value may be only data. But if all real errors
+    // are time-outs, it can explain why those nodes hang, so it then counts as a failure.
+    if !calls.iter().any(EndedCall::has_non_timeout_error) {
+        for EndedCall { call, completion } in &mut calls {
+            if let Some(text) = &completion.returned_err {
+                completion.result = Err(call.returned_error(text));
             }
         }
     }
@@ -62,42 +65,43 @@ pub(super) fn first_failure<R>(mut calls: Vec<EndedCall<R>>) -> EndedCall<R> {
     let position = calls
         .iter()
         .enumerate()
-        .filter(|(_, ended)| ended.outcome.result.is_err())
-        .min_by_key(|(_, ended)| ended.outcome.at)
+        .filter(|(_, ended)| ended.completion.result.is_err())
+        .min_by_key(|(_, ended)| ended.completion.at)
         .map_or(0, |(position, _)| position);
-    let leading_panics = record_panics(&calls, &calls[position]);
+    let panics_at_first_location = record_panics(&calls, &calls[position]);
     let mut first = calls.remove(position);
 
-    if let Err(mut error) = first.outcome.result {
+    if let Err(mut error) = first.completion.result {
         for other in &calls {
             if let Some(text) = other.failure_text() {
                 let node = other.call.peer().identity.node();
                 error = error.note(&format!("also on node `{node}`: {}", one_line(&text)));
             }
         }
-        error.add_watcher(Arc::new(leading_panics));
-        first.outcome.result = Err(error);
+        error.add_watcher(Arc::new(panics_at_first_location));
+        first.completion.result = Err(error);
     }
     first
 }
 
 /// Makes incidents of the panics, unless a panic at one source location is all that went wrong. A
-/// test that expects the error of one node would otherwise miss the panic of another.
-fn record_panics<R>(calls: &[EndedCall<R>], first: &EndedCall<R>) -> LeadingPanics {
+/// test that expects the error of one node would otherwise miss the panic of another. Returns those
+/// of the new incidents that have the same location as `first`.
+fn record_panics<R>(calls: &[EndedCall<R>], first: &EndedCall<R>) -> PanicsAtFirstLocation {
     let is_one_panic = calls
         .iter()
-        .filter(|ended| ended.has_definite_error())
+        .filter(|ended| ended.has_non_timeout_error())
         .all(|ended| ended.has_same_panic(first));
     if is_one_panic {
-        return LeadingPanics(Vec::new());
+        return PanicsAtFirstLocation(Vec::new());
     }
 
-    let mut leading = Vec::new();
+    let mut at_first_location = Vec::new();
     for ended in calls
         .iter()
         .filter(|ended| ended.panic_location().is_some())
     {
-        let Some(mut failure) = ended.call.error_if_lost(&ended.outcome) else {
+        let Some(mut failure) = ended.call.error_if_lost(&ended.completion) else {
             continue;
         };
         failure.kind = LostErrorKind::ListedPanic;
@@ -106,17 +110,17 @@ fn record_panics<R>(calls: &[EndedCall<R>], first: &EndedCall<R>) -> LeadingPani
         if let Some(panic) = recorded
             && ended.has_same_panic(first)
         {
-            leading.push(panic);
+            at_first_location.push(panic);
         }
     }
-    LeadingPanics(leading)
+    PanicsAtFirstLocation(at_first_location)
 }
 
 /// The panics at the source location of the first failure. All of them count as received once the
 /// test asks the combined error for its panic.
-struct LeadingPanics(Vec<Arc<LostError>>);
+struct PanicsAtFirstLocation(Vec<Arc<LostError>>);
 
-impl ErrorWatcher for LeadingPanics {
+impl ErrorWatcher for PanicsAtFirstLocation {
     fn on_panic_read(&self) {
         for panic in &self.0 {
             *panic.receipt.lock() = ErrorReceipt::Received;

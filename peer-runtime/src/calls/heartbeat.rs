@@ -25,7 +25,8 @@ pub(crate) async fn send_heartbeats(
     let mut missed = 0;
     loop {
         interval.tick().await;
-        if peer.link.hello.get().is_none() {
+        let has_connected = peer.link.hello.get().is_some();
+        if !has_connected {
             continue;
         }
 
@@ -37,7 +38,7 @@ pub(crate) async fn send_heartbeats(
             missed += 1;
         }
         if missed >= MAX_MISSED_HEARTBEATS {
-            // The send fails if the control process has already finished.
+            // The send fails if the control task has already finished.
             let _ = events.send(ConnectionEvent::HeartbeatsMissed);
             return;
         }

@@ -1,4 +1,7 @@
 //! Records the errors of a peer's calls and messages that no caller receives.
+//!
+//! Each becomes an incident, which can cause a warning. Errors are read with their `unwatched_`
+//! methods here, because another read would count as their receipt by the test.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -19,7 +22,8 @@ pub(super) fn record_from_node(peer: &Incarnation, text: &str) {
     peer.console.note(text);
 }
 
-/// Records that a cast or a message could not be sent to the peer.
+/// Records that a cast or a message could not be sent to the peer. If the peer is down because the
+/// test or a fault has ended it, the loss is expected, and only the console notes it.
 pub(crate) fn record_unsent(peer: &Incarnation, error: &Error) {
     let status = peer.lifecycle.status();
     let is_down = error.is_noconnection() && status.state != PeerState::Booting;
@@ -53,18 +57,19 @@ pub(super) fn record_undelivered(peer: &Incarnation, problem: &DeliveryProblem) 
 pub(super) fn record_abandoned_answer(
     peer: &Incarnation,
     name: &CallName,
-    arrival: &ReceivedAnswer,
+    received: &ReceivedAnswer,
 ) {
     // The node has printed its panic, which is an incident already.
-    if matches!(arrival.answer, CallAnswer::Panic(_)) {
+    if matches!(received.answer, CallAnswer::Panic(_)) {
         return;
     }
 
-    if let Some(failure) = arrival.answer.describe_failure() {
-        record(peer, from_call_failure(name, &failure, arrival.at));
+    if let Some(failure) = received.answer.describe_failure() {
+        record(peer, from_call_failure(name, &failure, received.at));
     }
 }
 
+/// Builds the record of a call whose answer, which arrived `at` that time, describes `failure`.
 pub(super) fn from_call_failure(name: &CallName, failure: &str, at: Instant) -> LostError {
     LostError {
         at,
@@ -75,8 +80,9 @@ pub(super) fn from_call_failure(name: &CallName, failure: &str, at: Instant) -> 
     }
 }
 
-/// Returns `None` if the error of a call may be dropped. After a time-out, the function runs on and
-/// can still report its own error. The end of a node is judged by itself.
+/// Builds the record of a failed call. Returns `None` for the errors that the test need not
+/// receive: after a time-out, the remote function runs on and can still report its own error, and
+/// the exit of a node gets its own verdict.
 pub(super) fn from_call_error(error: &Error, at: Instant) -> Option<LostError> {
     let kind = match error.unwatched_kind() {
         ErrorKind::Timeout | ErrorKind::NoConnection(_) | ErrorKind::NoProcess(_) => return None,
@@ -106,6 +112,7 @@ pub(super) fn record(peer: &Incarnation, lost: LostError) -> Option<Arc<LostErro
     });
     peer.incidents().add(Incident::Lost(Arc::clone(&lost)));
 
+    // Tell the scope only of an ordinary error that is already certain to be lost.
     if lost.kind == LostErrorKind::Error && lost.receipt() == ErrorReceipt::Lost {
         peer.notify_owner(PeerEvent::Lost(&lost));
     }

@@ -26,6 +26,7 @@ pub fn attach_lazy_backtrace(peer: &Arc<Incarnation>, panic: &mut RemotePanic) {
         None => String::new(),
     });
 
+    // Keep a weak reference for `fetch_pending_backtraces`, and forget the dropped panics.
     let mut backtraces = peer.link.backtraces.lock();
     backtraces.retain(|backtrace| backtrace.strong_count() > 0);
     backtraces.extend(backtrace);
@@ -57,12 +58,13 @@ pub(crate) fn fetch_stacks(peer: &Incarnation, deadline: Deadline) -> Option<Pro
 /// Asks the peer whether its own code has caught the most recent panic at this source location.
 pub(crate) fn is_panic_caught(peer: &Incarnation, location: &str, deadline: Deadline) -> bool {
     let reply = query_node(peer, deadline, &|seq| ToPeer::IsCaught { seq, location });
+    // An empty reply means "no", or that the node has not answered.
     !reply.is_empty()
 }
 
 /// Sends a query to the peer and returns the reply. The result is empty if the peer does not answer
 /// or is not a Rust node. The wait does not use tokio, because this function may block a runtime
-/// thread.
+/// thread. `build_query` receives the sequence number for the query.
 fn query_node<'a>(
     peer: &Incarnation,
     deadline: Deadline,
@@ -108,15 +110,16 @@ pub(crate) async fn fetch_pending_backtraces(peer: &Incarnation) {
         return;
     }
 
-    let (done, fetched) = oneshot::channel::<()>();
+    // Fetching blocks, so it needs its own thread. The drop of the sender signals its end.
+    let (fetched_tx, fetched_rx) = oneshot::channel::<()>();
     let fetch = move || {
         for backtrace in &backtraces {
             LazyLock::force(backtrace);
         }
-        drop(done);
+        drop(fetched_tx);
     };
 
-    // If no thread can start, the backtraces are lost. `done` is dropped in any case.
+    // If no thread can start, the backtraces are lost. `fetched_tx` is dropped in any case.
     let _ = threads::spawn("peer-backtraces", fetch);
-    let _ = io_thread::within(Deadline::after(BACKTRACE_TIMEOUT), fetched).await;
+    let _ = io_thread::within(Deadline::after(BACKTRACE_TIMEOUT), fetched_rx).await;
 }

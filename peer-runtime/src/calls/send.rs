@@ -63,6 +63,7 @@ pub(crate) fn encode_named_call<A: Serialize>(
         Encoding::Value => Ok(value::append(args, out)?),
         _ => codec::to_message_pack(args, out),
     };
+    // `Apply` tells the node that the arguments have this library's own encoding.
     let header = match encoding {
         Encoding::Value => ToPeer::Apply { seq, function },
         _ => ToPeer::Call { seq, function },
@@ -71,6 +72,7 @@ pub(crate) fn encode_named_call<A: Serialize>(
     Ok(EncodedCall { seq, frame })
 }
 
+/// Calls a function of an Erlang node by module and name, without a reply.
 #[cfg(feature = "erlang")]
 pub(crate) fn cast_named<A: Serialize>(
     peer: &Incarnation,
@@ -111,6 +113,7 @@ pub(crate) fn named_call_encoding(peer: &Incarnation) -> Encoding {
     match peer.identity.kind {
         PeerKind::Erlang => Encoding::Term,
         PeerKind::Node => Encoding::Value,
+        // Another executable may have been built with a release that knows only MessagePack.
         _ => match peer.link.hello.get() {
             Some(hello) if os::knows_value_encoding(hello.build) => Encoding::Value,
             _ => Encoding::MessagePack,
@@ -118,6 +121,7 @@ pub(crate) fn named_call_encoding(peer: &Incarnation) -> Encoding {
     }
 }
 
+/// Calls the function with the type name `name`, without a reply.
 pub(crate) fn cast(
     peer: &Incarnation,
     name: &str,
@@ -133,6 +137,7 @@ pub(crate) fn cast(
     Ok(())
 }
 
+/// Encodes `message`, and sends it through the peer to the mailbox `to`.
 pub(crate) fn message<M: Serialize>(
     peer: &Incarnation,
     to: Recipient,
@@ -140,11 +145,14 @@ pub(crate) fn message<M: Serialize>(
 ) -> Result<(), Error> {
     let Destination { target: to, build } = to.0;
     let operation = format!("message to mailbox `{}`", to.name());
+    // The build id is unknown until the node's hello has arrived.
     let peer_build = peer.link.hello.get().map_or(0, |hello| hello.build);
 
     let encoded = if peer.identity.kind == PeerKind::Erlang {
         peer.erlang.encode_message(to, message)
     } else {
+        // The mailbox of an address may be in another process, to which the peer forwards the
+        // message. The builds of both must know the encoding.
         let recipient_build = build.unwrap_or(peer_build);
         let encoding = Encoding::for_message(recipient_build, peer_build);
         MailboxMessage::new(to, encoding, message)
@@ -160,6 +168,7 @@ pub(crate) fn message<M: Serialize>(
     encoded_message(peer, &message)
 }
 
+/// Sends a message that is already encoded.
 pub(crate) fn encoded_message(peer: &Incarnation, message: &MailboxMessage) -> Result<(), Error> {
     let operation = || format!("message to mailbox `{}`", message.to.name());
     check_is_node(peer, operation)?;
@@ -206,6 +215,7 @@ pub(crate) fn close_input(peer: &Incarnation) -> Result<(), Error> {
         }
         None => {
             peer.check_running(operation)?;
+            // For a program, the outbox writes directly to its standard input.
             peer.link.outbox.finish();
             Ok(())
         }
@@ -213,7 +223,7 @@ pub(crate) fn close_input(peer: &Incarnation) -> Result<(), Error> {
 }
 
 fn check_is_node(peer: &Incarnation, operation: impl FnOnce() -> String) -> Result<(), Error> {
-    if peer.identity.kind.dialect().is_some() {
+    if peer.identity.is_node() {
         return Ok(());
     }
 
@@ -252,7 +262,8 @@ fn resolve_typed_function<'a>(
             .hint("put `#[remote]` on the function")
     })?;
 
-    if peer.link.hello.get().is_some() && !peer.link.is_same_build() {
+    let is_build_known = peer.link.hello.get().is_some();
+    if is_build_known && !peer.link.is_same_build() {
         let problem =
             "the node and its origin run different executables, so `call` cannot check the types";
         let error = peer.error(ErrorKind::Undef, operation(), problem);
@@ -317,9 +328,10 @@ fn send_frame(
         return Ok(());
     }
 
-    let problem = match peer.identity.kind.dialect() {
-        Some(_) => "the control connection is closed",
-        None => "its standard input is closed",
+    let problem = if peer.identity.is_node() {
+        "the control connection is closed"
+    } else {
+        "its standard input is closed"
     };
     Err(peer.error(ErrorKind::NoConnection(None), operation(), problem))
 }

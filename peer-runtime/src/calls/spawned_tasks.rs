@@ -1,10 +1,14 @@
 //! Finds out whether the error of a call in a spawned task reaches the code of the test.
 //!
-//! After `tokio::spawn(node.call(..))`, the error is the output of the task. If nothing takes it
-//! from the `JoinHandle`, tokio drops it under the id of that task. An error that was taken is
-//! dropped elsewhere.
+//! Such an error is recorded at once, as a [`LostError`]. The *receipt* of that record says whether
+//! the test has received the error. It begins as `Unknown`, and only `Lost` causes a warning. A
+//! watcher inside the error sets the receipt when the error is read or dropped.
 //!
-//! The code of a task can also drop an error under that id, after it has asked `is_err`. So an
+//! After `tokio::spawn(node.call(..))`, the error is the output of the task. While tokio drops an
+//! output that nothing took from the `JoinHandle`, it reports that task as the current one. So if
+//! that task is not current during the drop, other code has received the error.
+//!
+//! The task is also current if its own code drops the error, after it has asked `is_err`. So an
 //! unread error counts as lost only if it is a panic, if its call was handed to the task, or if the
 //! body of the test drops it with the `JoinHandle`.
 
@@ -31,6 +35,7 @@ impl TokioTaskId {
         reason = "the import shadows the local function, if tokio has one of that name"
     )]
     pub(super) fn current() -> Option<Self> {
+        // This fallback is used unless the glob import below brings in tokio's own `try_id`.
         fn try_id() -> Option<u64> {
             None
         }
@@ -45,27 +50,31 @@ impl TokioTaskId {
     }
 }
 
-/// Follows a failure that a call is about to return, if a spawned task polls that call.
-/// `created_in` is the task that has created the call. There is no `error` to follow if the
-/// function has returned an `Err` as its value.
+/// Tracks whether the test receives the failure of a call. Does nothing outside a spawned task.
+///
+/// `record` describes the failure, and `created_in` is the task that has created the call.
+/// `call_error` is the error that the call is about to return. It is `None` if the call returns
+/// `Ok(Err(..))`. That inner error cannot carry a watcher, so its receipt stays `Unknown`.
 pub(super) fn track_failure(
     peer: &Incarnation,
-    failure: LostError,
-    error: Option<&mut Error>,
+    record: LostError,
+    call_error: Option<&mut Error>,
     created_in: Option<TokioTaskId>,
 ) {
     let Some(task) = TokioTaskId::current() else {
         return;
     };
-    *failure.receipt.lock() = ErrorReceipt::Unknown;
-    let Some(lost) = lost_errors::record(peer, failure) else {
+
+    *record.receipt.lock() = ErrorReceipt::Unknown;
+    let Some(record) = lost_errors::record(peer, record) else {
+        // The test had already begun to end the peer, so the failure is no incident.
         return;
     };
 
-    if let Some(error) = error {
+    if let Some(error) = call_error {
         let was_handed_over = created_in != Some(task);
         error.add_watcher(Arc::new(TaskOutputWatcher {
-            lost,
+            record,
             task,
             was_handed_over,
             poller: PollingCode::current(),
@@ -75,7 +84,7 @@ pub(super) fn track_failure(
 
 /// Travels inside an error, and decides from its reads and its drop whether the test received it.
 struct TaskOutputWatcher {
-    lost: Arc<LostError>,
+    record: Arc<LostError>,
     /// The task that polled the call.
     task: TokioTaskId,
     /// Whether the call was created outside that task, as in `tokio::spawn(node.call(..))`.
@@ -87,7 +96,7 @@ struct TaskOutputWatcher {
 
 impl ErrorWatcher for TaskOutputWatcher {
     fn on_read(&self) {
-        *self.lost.receipt.lock() = ErrorReceipt::Received;
+        *self.record.receipt.lock() = ErrorReceipt::Received;
     }
 }
 
@@ -97,10 +106,11 @@ impl Drop for TaskOutputWatcher {
             PollingCode::current() == PollingCode::Body && self.poller != PollingCode::Body;
         let must_be_read = self.was_handed_over
             || is_dropped_with_handle
-            || self.lost.kind == LostErrorKind::Panic;
+            || self.record.kind == LostErrorKind::Panic;
 
-        let mut receipt = self.lost.receipt.lock();
-        if TokioTaskId::current() != Some(self.task) {
+        let mut receipt = self.record.receipt.lock();
+        let has_left_task = TokioTaskId::current() != Some(self.task);
+        if has_left_task {
             *receipt = ErrorReceipt::Received;
         } else if *receipt == ErrorReceipt::Unknown && must_be_read {
             *receipt = ErrorReceipt::Lost;

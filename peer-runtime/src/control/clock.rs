@@ -161,6 +161,7 @@ impl Clock {
             .map_err(|error| error.on(self.0.node()))
     }
 
+    /// Returns the simulated clock, or an error for `operation` if the peer has none.
     #[doc(hidden)]
     pub fn device(&self, operation: &str) -> Result<&Arc<dyn ClockDevice>, Error> {
         self.0.handle.launch_spec().clock.as_ref().ok_or_else(|| {

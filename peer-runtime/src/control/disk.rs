@@ -183,6 +183,8 @@ impl Disk {
             .await
     }
 
+    /// Awaits `held` with a time limit. That future gives the path of a held sync, or `None` if the
+    /// disk does not hold syncs.
     async fn wait_for_held(
         &self,
         operation: &str,
@@ -328,11 +330,12 @@ impl Disk {
     #[doc(hidden)]
     pub async fn power_off(self, tear: Option<u64>) -> Result<PowerLoss, Error> {
         // Run on the I/O thread, so that the power loss continues if this future is dropped.
-        let loss = io_thread::run(async move { self.kill_and_restore(tear).await }).await;
+        let loss = io_thread::run(async move { self.kill_and_roll_back(tear).await }).await;
         loss.ok_or_else(|| io_thread_ended_error(POWER_OFF))?
     }
 
-    async fn kill_and_restore(&self, tear: Option<u64>) -> Result<PowerLoss, Error> {
+    /// Kills the peer, and undoes the changes that it has not synced.
+    async fn kill_and_roll_back(&self, tear_seed: Option<u64>) -> Result<PowerLoss, Error> {
         let device = self.device(POWER_OFF)?;
         let handle = &self.0.handle;
         let refusal = |kind, message| Error::new(kind, POWER_OFF, message).on(self.0.node());
@@ -351,8 +354,10 @@ impl Disk {
             .map_err(|_| refusal(ErrorKind::NoScope, "its test or group has ended"))?;
 
         let current = self.0.current();
+        // From here on, no sync completes. A torn power loss waits for one to begin, so that there
+        // are unsynced changes to tear.
         device.cut_power();
-        if tear.is_some() {
+        if tear_seed.is_some() {
             io_thread::within(
                 Deadline::after(NEXT_SYNC_TIMEOUT),
                 device.wait_for_held_sync(),
@@ -361,6 +366,8 @@ impl Disk {
         }
         current.kill(POWER_OFF).await;
 
+        // The rollback requires that no process can write any more. `kill` has already waited for
+        // the descendants, so only read the result.
         let leaked =
             io_thread::within(Deadline::after(Duration::ZERO), current.process.gone()).await;
         let has_survivor = leaked.is_none_or(|leaked| leaked.iter().any(|process| process.alive));
@@ -371,6 +378,8 @@ impl Disk {
             ));
         }
 
+        // The exit has released the peer's name. Hold it, so that no peer starts in this directory
+        // during the rollback.
         let _reservation =
             NameReservation::take(&handle.launch_spec().reserved_name()).map_err(|_| {
                 refusal(
@@ -379,7 +388,7 @@ impl Disk {
                 )
             })?;
         let loss = device
-            .lose_power(tear)
+            .lose_power(tear_seed)
             .await
             .map_err(self.io_error_mapper(POWER_OFF))?;
         current.console.note(&loss.to_string());
@@ -393,6 +402,7 @@ impl Disk {
             .map_err(self.io_error_mapper(operation))
     }
 
+    /// Returns the simulated disk, or an error for `operation` if the peer has none.
     #[doc(hidden)]
     pub fn device(&self, operation: &str) -> Result<&dyn DiskDevice, Error> {
         self.0.handle.launch_spec().disk.as_deref().ok_or_else(|| {
@@ -417,7 +427,8 @@ impl PeerHandle {
     /// Returns the working directory that the options give the peer on this machine.
     pub fn working_dir(&self) -> Option<&Path> {
         let options = &self.launch_spec().options;
-        if options.on.is_some() {
+        let is_on_other_host = options.on.is_some();
+        if is_on_other_host {
             return None;
         }
         options.current_dir.as_deref()
@@ -442,6 +453,7 @@ impl PeerHandle {
         // An ending scope waits for this guard to be dropped before it removes the directory.
         let start_guard = self.launch_spec().owner.track_start();
         let guards = (restart_guard, start_guard);
+        // This fails if the scope has ended.
         self.register_with_owner().ok()?;
 
         let directory = self.own_dir()?.to_owned();

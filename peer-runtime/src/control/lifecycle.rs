@@ -40,6 +40,7 @@ impl Peer {
     pub fn stop(&self) -> Stop {
         let current = self.prepare_to_end();
         Stop(Box::pin(async move {
+            // The verdict must know of this attempt, even if it comes too late.
             current.observe(Observation::EndAttempt);
             let stopped = current
                 .lifecycle
@@ -69,6 +70,7 @@ impl Peer {
         let current = self.current();
         async move {
             let reason = current.lifecycle.wait_gone().await;
+            // The test receives the reason, which can excuse a crash.
             current.observe(Observation::Reason);
             reason
         }
@@ -280,7 +282,8 @@ impl Peer {
         set_paused(self.current(), PauseChange::Resume)
     }
 
-    /// Returns the current process, after its scope has learned that the caller will end it.
+    /// Returns the current process, after its scope has learned that the caller will end it. The
+    /// scope uses that to recognize the guards that a test drops as it returns.
     fn prepare_to_end(&self) -> Arc<Incarnation> {
         let current = self.current();
         self.handle.launch_spec().owner.before_end_request(&current);
@@ -404,9 +407,9 @@ async fn signal_pause_change(peer: &Incarnation, change: PauseChange) -> Option<
         biased;
         reason = peer.process.ended() => {
             // Only SIGKILL ends a paused process. Any other end shows that it has resumed.
-            let has_run = matches!(reason, Reason::Exited(_) | Reason::Killed(_))
+            let has_resumed = matches!(reason, Reason::Exited(_) | Reason::Killed(_))
                 && reason != KILLED_BY_SIGKILL;
-            if ends_pause && has_run { Some(Ok(())) } else { None }
+            if ends_pause && has_resumed { Some(Ok(())) } else { None }
         }
         _ = peer.lifecycle.wait_gone() => None,
         result = signal => Some(result),
@@ -417,6 +420,7 @@ impl PeerHandle {
     /// Pauses the process for `time`, without a note in its output. Does nothing if it is paused
     /// already or is going down. A `pause` or a stop waits until that time is over.
     pub async fn pause_silently_for(&self, time: Duration) -> Result<(), Error> {
+        // Errors name the fault that consists of such pauses.
         const OPERATION: &str = "slow";
         let current = self.current();
 
@@ -428,7 +432,7 @@ impl PeerHandle {
             }
             address::check_process_accessible(&current, OPERATION)?;
 
-            let cycle = async {
+            let pause_and_resume = async {
                 current.pause.suspend(&current.process).await?;
                 io_thread::sleep(time).await;
                 current.pause.resume(&current.process).await
@@ -436,7 +440,9 @@ impl PeerHandle {
             tokio::select! {
                 biased;
                 _ = current.process.ended() => Ok(()),
-                result = cycle => result.map_err(|error| pause_error(&current, OPERATION, &error)),
+                result = pause_and_resume => {
+                    result.map_err(|error| pause_error(&current, OPERATION, &error))
+                }
             }
         });
         task.await.ok_or_else(|| io_thread_ended_error(OPERATION))?

@@ -59,13 +59,14 @@ struct StreamTails {
 }
 
 impl LinePattern {
+    /// Whether `line` matches. A very long line arrives in several *pieces*, each as a `Line`.
     fn accepts(&mut self, line: &Line) -> bool {
-        self.accepts_alone(line) || self.spans_pieces(line)
+        self.accepts_alone(line) || self.match_across_pieces(line)
     }
 
     /// Whether a match begins in the previous piece of a very long line and ends in the piece
     /// `line`. Also remembers the tail of `line`, if another piece follows it.
-    fn spans_pieces(&mut self, line: &Line) -> bool {
+    fn match_across_pieces(&mut self, line: &Line) -> bool {
         let bytes = line.bytes();
         let tail = if line.is_stderr() {
             &mut self.previous_tails.stderr
@@ -131,6 +132,7 @@ impl<F: FnMut(&str) -> bool + Send + 'static> From<F> for LinePattern {
         Self {
             matches: Box::new(matches),
             description: "a line that the closure accepts".to_owned(),
+            // A closure that captures nothing has no size.
             is_stateless: size_of::<F>() == 0,
             text_length: 0,
             previous_tails: Default::default(),
@@ -395,6 +397,8 @@ impl PeerHandle {
             let replaced = self.next_process();
             let printed = process.console.output_arrived.notified();
 
+            // Look for a restart before reading. If there was one, this read gets the last lines of
+            // the old process.
             let newest_process = self.current();
             let end = process.console.end_position();
             loop {

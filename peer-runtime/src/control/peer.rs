@@ -434,6 +434,7 @@ impl Peer {
     /// The same as [`input`](Self::input).
     pub fn end_input(&self) -> Result<(), Error> {
         let current = self.current();
+        // For the verdict on the exit status of a tool, this counts like reading its output.
         current.observe(Observation::Output);
         send::close_input(&current)
     }

@@ -36,6 +36,8 @@ pub async fn move_to_scope_temp_dir(
         .map_err(|error| directory_error("user", temp_dir.planned_path(), &error))
 }
 
+/// Creates a temporary directory for one peer, inside that of its scope. The keeper removes the
+/// scope's directory when the origin exits.
 pub(super) async fn create_own_tmp(resources: Arc<ScopeResources>) -> Result<PathBuf, Error> {
     let temp_dir = &resources.priv_dir.temp_dir;
     client::remove_at_exit(temp_dir.planned_path().to_owned()).await;
@@ -48,7 +50,8 @@ pub(super) async fn create_own_tmp(resources: Arc<ScopeResources>) -> Result<Pat
 /// reserved.
 pub(super) async fn chown_to_peer_user(launch_spec: &LaunchSpec) -> Result<(), Error> {
     let LaunchSpec { options, owner, .. } = launch_spec;
-    if options.given.own_tmp || options.account.is_some() {
+    let uses_scope_temp_dir = options.given.own_tmp || options.account.is_some();
+    if uses_scope_temp_dir {
         // Register the directory again, because the keeper of the first start may have been
         // replaced.
         let resources = owner.owned_resources();
@@ -83,7 +86,7 @@ fn directory_error(option: &str, directory: &Path, error: &io::Error) -> Error {
     Error::new(ErrorKind::Io, FailedOperation::Start, message)
 }
 
-/// Says which directory above the program its user cannot enter, if any.
+/// Names a directory above the program that the peer's user cannot enter, if there is one.
 pub(super) fn describe_inaccessible_ancestor(request: &SpawnRequest) -> Option<String> {
     let user = request.user.as_ref()?;
     if user.uid == ROOT_UID || request.program == processes::own_executable() {

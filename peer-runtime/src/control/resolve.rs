@@ -42,7 +42,7 @@ pub(crate) async fn for_first_start(
     placement::assign_host(&mut options)?;
     let has_disk = options.disk;
     let has_clock = options.clock;
-    let (name, mut options) = validate_options(given, options, linked).await?;
+    let (name, mut options) = validate_and_resolve(given, options, linked).await?;
     options.serial = NEXT_SERIAL.fetch_add(1, Ordering::Relaxed);
 
     let location = HostLocation::from_options(&options);
@@ -96,7 +96,8 @@ async fn prepare_directories(
     id: &NodeId,
     location: Option<&HostLocation>,
 ) -> Result<(), Error> {
-    if options.account.is_some() {
+    let runs_as_other_user = options.account.is_some();
+    if runs_as_other_user {
         // The directory must not move while another peer runs in it.
         let reserved_name = handle::reserved_name(name, location);
         let _reservation =
@@ -110,7 +111,8 @@ async fn prepare_directories(
         None
     };
 
-    if options.own_dir && options.on.is_none() {
+    let is_on_this_machine = options.on.is_none();
+    if options.own_dir && is_on_this_machine {
         options.current_dir = Some(owner.make_dir(&id.name)?);
     }
     Ok(())
@@ -137,6 +139,7 @@ pub(crate) async fn for_restart(
     let given = restart::inherit_options(given, &old.options)?;
     check_same_prefix_host(&given, &old.options.given)?;
 
+    // The peer keeps the name, the host and the endpoint that its first start has assigned.
     let mut options = StartOptions {
         name: Some(old.name.to_string()),
         on: old.options.on.clone(),
@@ -144,11 +147,12 @@ pub(crate) async fn for_restart(
         ..given.clone()
     };
     options.enable_implied_options();
-    if options.endpoint().is_some() {
+    let is_in_network = options.endpoint().is_some();
+    if is_in_network {
         old.owner.assign_endpoint(&mut options, None)?;
     }
 
-    let (_, mut options) = validate_options(given, options, old.linked).await?;
+    let (_, mut options) = validate_and_resolve(given, options, old.linked).await?;
     options.serial = old.options.serial;
     options.current_dir.clone_from(&old.options.current_dir);
     options.tmp_dir.clone_from(&old.options.tmp_dir);
@@ -163,8 +167,10 @@ pub(crate) async fn for_restart(
     })
 }
 
-/// Rejects invalid options. Returns the peer's name and its resolved options.
-async fn validate_options(
+/// Rejects invalid options. Returns the peer's name and its resolved options. `given` holds the
+/// options as the user wrote them, and `options` also has what was assigned to the peer. If the
+/// option `release` is set, this builds that release.
+async fn validate_and_resolve(
     given: StartOptions,
     options: StartOptions,
     linked: bool,
@@ -184,6 +190,7 @@ async fn validate_options(
 
     let name = match (&options.name, &options.host) {
         (Some(name), _) => name.clone(),
+        // A peer that has only the option `host` takes the name of its origin.
         (None, Some(_)) => name::own_short_name(),
         (None, None) => name::random_name(None),
     };
@@ -191,6 +198,7 @@ async fn validate_options(
 
     release::build(&mut options).await?;
     erlang::verify(&name, &options)?;
+    // List the files only to reject an invalid option `files` before anything is started.
     own_files::list(&options)?;
     Ok((name, options))
 }

@@ -167,6 +167,8 @@ pub async fn run_after_restart(peer: &Peer) -> Result<(), Error> {
     })
 }
 
+/// Stops the current process, spawns the next one, and waits for its boot. `new_spec` is `None` if
+/// the options stay the same.
 async fn replace_process(peer: &Peer, new_spec: Option<LaunchSpec>) -> Result<(), Error> {
     let handle = &peer.handle;
     // Register this restart with the scope. If the scope ends meanwhile, it waits for the restart
@@ -206,6 +208,7 @@ async fn replace_process(peer: &Peer, new_spec: Option<LaunchSpec>) -> Result<()
         abandon_current_process(peer).await;
         return Err(error);
     }
+    // The scope can stop the new process from here on, so it need not wait for the boot.
     drop(start_guard);
 
     match spawned.boot_result {

@@ -63,7 +63,7 @@ pub(super) struct SpawnedIncarnation {
     pub(super) boot_result: Option<BootResultReceiver>,
 }
 
-/// Spawns the process and starts its control process. Runs on the I/O thread.
+/// Spawns the process and starts its control task. Runs on the I/O thread.
 pub(super) async fn spawn_incarnation(
     launch_spec: &LaunchSpec,
     start_kind: StartKind,
@@ -75,6 +75,7 @@ pub(super) async fn spawn_incarnation(
     };
     let boot_began_at = Instant::now();
     if is_debugged(launch_spec) {
+        // Record that the variable has selected a peer.
         variables::mark_used("PEER_DEBUG");
     }
 
@@ -104,8 +105,8 @@ pub(super) async fn spawn_incarnation(
     let erlang = erlang::prepare(launch_spec, listener.as_ref(), &mut request)
         .await
         .map_err(on_node)?;
-    let spec = build_boot_spec(launch_spec, listener.as_ref(), directory);
-    let mut spec = erlang.complete_boot_spec(spec);
+    let boot_spec = build_boot_spec(launch_spec, listener.as_ref(), directory);
+    let mut boot_spec = erlang.complete_boot_spec(boot_spec);
     // `erlang::prepare` has added flags to the request of an Erlang node, so rebuild the command
     // line.
     let command_line = if launch_spec.kind == PeerKind::Erlang {
@@ -120,12 +121,15 @@ pub(super) async fn spawn_incarnation(
     let readiness = ReadinessMonitor::before_spawn(launch_spec, host, &request).await?;
     let disk = launch_spec.disk.as_deref();
     let clock = launch_spec.clock.as_deref();
+    // A simulated disk or clock intercepts system calls of the process. After the spawn, this
+    // future says whether that has been set up.
     let interception_attached = provider::intercept(disk, clock, &mut request).await?;
 
     let access_problem = peer_dirs::describe_inaccessible_ancestor(&request);
     let access_problem = access_problem.as_deref();
     let spawned = spawn_process(request, launch_spec, &node, host, access_problem).await?;
     let process = &spawned.process;
+    // The System V shared memory of the process belongs to its scope.
     process.transfer_segments_to(&launch_spec.owner.owned_resources().segments);
     if let Some(attached) = interception_attached
         && let Err(error) = attached.await
@@ -134,18 +138,26 @@ pub(super) async fn spawn_incarnation(
         io_thread::within(Deadline::after(SIGKILL_TIMEOUT), process.gone()).await;
         return Err(error.on(node));
     }
-    if spec.announces_crashes && process.is_traced() {
-        spec.announces_crashes = false;
+    // The tracer sees the crash of a traced process without an announcement.
+    if boot_spec.announces_crashes && process.is_traced() {
+        boot_spec.announces_crashes = false;
     }
 
-    let identity = build_identity(launch_spec, &spec, process, node, command_line);
+    let identity = build_identity(launch_spec, &boot_spec, process, node, command_line);
     let (lifecycle, requests) = LifecycleState::new();
-    let peer = build_incarnation(launch_spec, &spec, process, identity, lifecycle, erlang);
+    let peer = build_incarnation(
+        launch_spec,
+        &boot_spec,
+        process,
+        identity,
+        lifecycle,
+        erlang,
+    );
     port_holders::register(launch_spec, &peer);
     report_setup_problems(&peer, start_kind, access_problem, skipped_files);
 
     let (boot_waiter, boot_result) = boot_result_channel(&options.given.wait_boot);
-    let boot_frame = encode_boot_frame(&peer, &spec);
+    let boot_frame = encode_boot_frame(&peer, &boot_spec);
     let control_task = ControlTask {
         peer: Arc::clone(&peer),
         launch_spec: launch_spec.clone(),
@@ -159,7 +171,7 @@ pub(super) async fn spawn_incarnation(
     io_thread::spawn(control_task.run(ConnectionSetup {
         spawned,
         listener,
-        spec,
+        spec: boot_spec,
         boot_frame,
     }));
 
@@ -224,7 +236,7 @@ async fn prepare_files(
 
 fn build_identity(
     launch_spec: &LaunchSpec,
-    spec: &BootSpec,
+    boot_spec: &BootSpec,
     process: &SupervisedProcess,
     node: String,
     command_line: Arc<[OsString]>,
@@ -237,7 +249,7 @@ fn build_identity(
         options: Arc::clone(&launch_spec.options),
         loan: launch_spec.loan.clone(),
         command_line,
-        directory: spec.directory.clone(),
+        directory: boot_spec.directory.clone(),
         node: Mutex::new(node),
         os_pid: process.pid.into(),
     }
@@ -245,7 +257,7 @@ fn build_identity(
 
 fn build_incarnation(
     launch_spec: &LaunchSpec,
-    spec: &BootSpec,
+    boot_spec: &BootSpec,
     process: &Arc<SupervisedProcess>,
     identity: PeerIdentity,
     lifecycle: LifecycleState,
@@ -253,7 +265,7 @@ fn build_incarnation(
 ) -> Arc<Incarnation> {
     let options = &launch_spec.options;
     let link = ControlLink {
-        frame_limit: spec.frame_limit as usize,
+        frame_limit: boot_spec.frame_limit as usize,
         is_legacy_protocol: options
             .exec
             .as_ref()
@@ -285,7 +297,8 @@ fn build_incarnation(
     })
 }
 
-/// Reports the problems with the peer's program and files that have not prevented the spawn.
+/// Reports the problems with the peer's program and files that have not prevented the spawn. The
+/// problems with the program are reported only at the first start.
 fn report_setup_problems(
     peer: &Incarnation,
     start_kind: StartKind,
@@ -350,11 +363,11 @@ fn boot_result_channel(wait_boot: &WaitBoot) -> (Option<BootWaiter>, Option<Boot
     }
 }
 
-fn encode_boot_frame(peer: &Incarnation, spec: &BootSpec) -> Vec<u8> {
+fn encode_boot_frame(peer: &Incarnation, boot_spec: &BootSpec) -> Vec<u8> {
     if peer.link.is_legacy_protocol {
-        legacy_protocol::boot_frame(spec)
+        legacy_protocol::boot_frame(boot_spec)
     } else {
-        message::to_frame(&ToPeer::Boot(spec.clone()))
+        message::to_frame(&ToPeer::Boot(boot_spec.clone()))
     }
 }
 
@@ -408,6 +421,7 @@ async fn spawn_process(
     };
 
     spawned.map_err(|error| {
+        // This is how the keeper reports that the name is taken.
         if error.kind() == io::ErrorKind::AddrInUse {
             name_in_use_error(name)
         } else if let Some(host) = host {
@@ -476,6 +490,7 @@ fn provisional_node_name(options: &ResolvedOptions, name: &str) -> String {
     format!("{name}@{host}")
 }
 
+/// Builds the boot specification, which is the first message to a node.
 fn build_boot_spec(
     launch_spec: &LaunchSpec,
     listener: Option<&ControlListener>,
@@ -492,6 +507,13 @@ fn build_boot_spec(
     let keeps_terminal =
         !options.given.relays_console() && options.connection != Connection::StandardIo;
 
+    // A node announces a crash on its console, so that the origin can inspect it. For that, the
+    // origin must read the console, and the process must be on this machine.
+    let is_on_this_machine =
+        options.on.is_none() && options.exec.as_ref().and_then(Exec::launcher).is_none();
+    let announces_crashes = peer_inspect::CAN_INSPECT && !keeps_terminal && is_on_this_machine;
+
+    // The node repeats this secret in its hello, which proves that it is the spawned process.
     let mut token = [0; 32];
     // `fill_bytes` needs one system call, whereas `random` would make one for each byte.
     UnwrapErr(SysRng).fill_bytes(&mut token);
@@ -510,10 +532,7 @@ fn build_boot_spec(
             .unwrap_or(u32::MAX),
         terminal_pid: keeps_terminal.then(std::process::id),
         has_input: options.given.input == Input::Fed,
-        announces_crashes: peer_inspect::CAN_INSPECT
-            && !keeps_terminal
-            && options.on.is_none()
-            && options.exec.as_ref().and_then(Exec::launcher).is_none(),
+        announces_crashes,
         debug: task::is_boot_debug_enabled(),
         directory: directory.map(PathBuf::into_os_string),
     }

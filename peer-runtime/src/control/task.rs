@@ -102,11 +102,11 @@ struct ControlWaits {
     /// The check of [`LifecycleAction::Examine`].
     examination: Option<EventFuture>,
     /// The stop request that is being sent, or the running timer.
-    step: Option<EventFuture>,
+    stop_request_or_timer: Option<EventFuture>,
     /// The callers of [`LifecycleRequest::Confirm`], oldest first.
     confirmations: VecDeque<oneshot::Sender<()>>,
     /// The caller that has requested the stop.
-    stop: Option<oneshot::Sender<()>>,
+    stop_waiter: Option<oneshot::Sender<()>>,
     link_lost_at: Option<Instant>,
 }
 
@@ -116,8 +116,8 @@ impl ControlWaits {
         if let Some(done) = queued.done {
             if queued.request == LifecycleRequest::Confirm {
                 self.confirmations.push_back(done);
-            } else if self.stop.is_none() {
-                self.stop = Some(done);
+            } else if self.stop_waiter.is_none() {
+                self.stop_waiter = Some(done);
             }
         }
         LifecycleEvent::Requested(queued.request)
@@ -146,6 +146,7 @@ impl ControlTask {
         let (mut ending, manner) = self
             .run_until_exit(&mut machine, &mut link_tasks.events, &mut waits)
             .await;
+        // A fault can allow the exit of any process of the peer, or of this process alone.
         ending.requests.is_exit_allowed = self.launch_spec.allowances.exits.is_allowed()
             || peer.lifecycle.exit_allowance.is_allowed();
 
@@ -153,21 +154,23 @@ impl ControlTask {
         // scope that is ending, and the scope's end time must be later than the exit.
         let exit_began_at = self.first_sign_of_exit(&waits).unwrap_or_else(Instant::now);
         peer.lifecycle.close_requests(&mut self.requests);
-        let stop_waiter = waits.stop.take();
+        let stop_waiter = waits.stop_waiter.take();
         drop(waits);
 
-        let has_leaked = leaks::reap_descendants(&peer, manner).await;
+        let has_leaked = leaks::wait_and_report_leaks(&peer, manner).await;
         link_tasks.drain_readers().await;
-        // A leaked process may have been the real server, which has just been killed.
+        // A leaked process may have been the real server, which met the `ready` condition and has
+        // just been killed. The boot must then fail.
         if !has_leaked {
-            self.complete_boot(&mut machine, &mut link_tasks.events, &ending);
+            self.complete_boot_after_exit(&mut machine, &mut link_tasks.events, &ending);
         }
 
+        // Only now have the node's last message and all its output been read.
         if let Some(stop) = &mut ending.requests.stop {
             stop.has_halted = peer.link.has_halted.load(Ordering::Acquire);
         }
         peer.console.finish();
-        self.add_announcement(&mut ending);
+        self.apply_announcements(&mut ending);
         post_mortem::diagnose_exit(&peer, &ending, crash_handler).await;
 
         link_tasks.stop_maintenance();
@@ -198,6 +201,7 @@ impl ControlTask {
         let reason = ending.reason().clone();
         let linkage = self.scope_linkage(&ending);
         self.log_boot_step(&format!("down: {reason}"));
+        // Release the name first, because whoever learns of the exit may start the peer again.
         drop(self.reservation);
 
         exit_report::publish(peer, ending, exit_began_at, linkage);
@@ -237,7 +241,7 @@ impl ControlTask {
 
     /// Reports the start of a process that met its `ready` condition just before it exited by
     /// itself.
-    fn complete_boot(
+    fn complete_boot_after_exit(
         &mut self,
         machine: &mut StateMachine,
         events: &mut mpsc::UnboundedReceiver<ConnectionEvent>,
@@ -264,15 +268,18 @@ impl ControlTask {
         }
     }
 
-    /// Completes `ending` with what the process did before the origin asked it to end.
-    fn add_announcement(&self, ending: &mut ProcessEnding) {
-        let is_server = self.peer.identity.kind != PeerKind::Tool
+    /// Completes `ending` with whether the process had *announced* its end, for example by printing
+    /// a panic, before the origin asked it to end. No request excuses such an end. Also marks the
+    /// printed report of which the process has died.
+    fn apply_announcements(&self, ending: &mut ProcessEnding) {
+        let is_started_server = self.peer.identity.kind != PeerKind::Tool
             && self.peer.lifecycle.state() == PeerState::Running;
         let announcements = self.peer.console.announcements.lock();
         ending.is_announced = announcements.was_announced(&ending.exit)
-            || (is_server && announcements.has_failed_unasked(&ending.exit));
+            || (is_started_server && announcements.has_failed_unasked(&ending.exit));
 
-        // A stop may still have been waiting for the process to become idle.
+        // A stop that was still waiting for the process to become idle has not reached it, and
+        // cannot explain a crash.
         if !announcements.is_end_requested() {
             ending.withdraw_stop();
         }
@@ -290,7 +297,7 @@ impl ControlTask {
 
         // A node reports that it has started, and the monitor reports that the peer is ready.
         let mut boot_reports = 0;
-        if identity.kind.dialect().is_some() {
+        if identity.is_node() {
             boot_reports += 1;
         }
         if self.readiness.is_some() {
@@ -304,7 +311,7 @@ impl ControlTask {
             // prefix. That status does not show whether the node stopped gracefully.
             is_graceful: matches!(options.given.shutdown, Shutdown::Graceful(_))
                 && identity.launcher().is_none(),
-            has_shutdown: options.given.has_shutdown,
+            has_shutdown_option: options.given.has_shutdown,
             usual_stop_exits: stopping::usual_exits(identity),
             exit_after_disconnect: if options.exec.is_some() {
                 SERVER_EXIT_TIMEOUT
@@ -333,9 +340,10 @@ impl ControlTask {
             .boot_waiter
             .as_ref()
             .map_or(UNLIMITED, BootWaiter::timeout);
+        // The limit starts again after each fault that may have delayed the boot.
         let mut boot_overdue = pin!(self.launch_spec.allowances.unhindered_for(boot_limit));
         let mut exited = pin!(peer.process.ended());
-        let mut no_node = pin!(detect_non_node(&peer));
+        let mut not_a_node = pin!(detect_non_node(&peer));
         // Only the first failure counts, and its future must not be polled again.
         let mut has_failed = false;
 
@@ -348,9 +356,9 @@ impl ControlTask {
                 },
                 reason = &mut exited => LifecycleEvent::Exited(reason),
                 event = wait_for_job(&mut waits.examination) => event,
-                event = wait_for_job(&mut waits.step) => event,
+                event = wait_for_job(&mut waits.stop_request_or_timer) => event,
                 Some(queued) = self.requests.recv() => waits.accept_request(queued),
-                () = &mut no_node, if !has_failed => LifecycleEvent::Failed(Reason::NoNode),
+                () = &mut not_a_node, if !has_failed => LifecycleEvent::Failed(Reason::NoNode),
                 () = &mut boot_overdue, if !has_failed && self.boot_waiter.is_some() => {
                     self.diagnose_boot_timeout().await;
                     LifecycleEvent::Failed(Reason::BootTimeout)
@@ -361,6 +369,7 @@ impl ControlTask {
             }
 
             for action in machine.handle(event) {
+                // The next action kills the process, so record now where it hangs.
                 if let LifecycleAction::ReportEscalation(StopEscalation::Overdue(_)) = action {
                     post_mortem::record_hung_stop(&peer).await;
                 }
@@ -373,6 +382,7 @@ impl ControlTask {
 
     /// Collects the evidence for the error of a boot that has timed out, while the process lives.
     async fn diagnose_boot_timeout(&self) {
+        // End the readiness checks first, because the steps below disturb the process.
         if let Some(readiness) = &self.readiness {
             readiness.conclude();
         }
@@ -436,7 +446,8 @@ impl ControlTask {
                 }
             }
             LifecycleAction::Signal(signal) => {
-                if !matches!(signal, Signal::Hup | Signal::Usr1 | Signal::Usr2) {
+                let asks_to_end = !matches!(signal, Signal::Hup | Signal::Usr1 | Signal::Usr2);
+                if asks_to_end {
                     peer.record_end_request();
                 }
                 peer.process.signal(peer.identity.os_pid(), signal.number());
@@ -444,7 +455,7 @@ impl ControlTask {
             LifecycleAction::AskToStop(reason) => self.begin_stop(reason, waits),
             LifecycleAction::Wait(time) => {
                 let deadline = Deadline::after(time);
-                waits.step = Some(Box::pin(async move {
+                waits.stop_request_or_timer = Some(Box::pin(async move {
                     deadline.wait().await;
                     LifecycleEvent::Waited(ProcessSigns {
                         is_suspended: peer.process.is_stopped(),
@@ -453,6 +464,7 @@ impl ControlTask {
                 }));
             }
             LifecycleAction::Kill => {
+                // End the readiness checks, so that they do not report the effects of the kill.
                 if let Some(readiness) = &self.readiness {
                     readiness.conclude();
                 }
@@ -479,11 +491,13 @@ impl ControlTask {
     fn begin_stop(&self, reason: Reason, waits: &mut ControlWaits) {
         // With `Shutdown::Close`, `stop` returns without waiting for the exit.
         if self.peer.identity.options.given.shutdown == Shutdown::Close
-            && let Some(waiter) = waits.stop.take()
+            && let Some(waiter) = waits.stop_waiter.take()
         {
             let _ = waiter.send(());
         }
 
+        // Release the held syncs, which would block the stop. At the end of the scope, end the
+        // other faults of the disk, too.
         if let Some(disk) = &self.launch_spec.disk {
             if reason == Reason::ScopeEnded {
                 disk.before_final_stop();
@@ -493,7 +507,7 @@ impl ControlTask {
         }
 
         let peer = Arc::clone(&self.peer);
-        waits.step = Some(Box::pin(async move {
+        waits.stop_request_or_timer = Some(Box::pin(async move {
             let is_sent = stopping::send_stop_request(&peer, &reason).await;
             LifecycleEvent::StopSent(is_sent)
         }));

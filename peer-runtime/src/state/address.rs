@@ -21,7 +21,7 @@ pub(crate) fn ip(peer: &Incarnation) -> IpAddr {
     }
 }
 
-/// Returns the address that the peer's options choose, if any.
+/// Returns the address that the peer's options choose with `PEER_IP` or a `network`, if any.
 fn chosen_ip(options: &ResolvedOptions) -> Option<IpAddr> {
     // The error can be ignored here, because an invalid address has already made the start of the
     // peer fail.
@@ -32,7 +32,8 @@ fn chosen_ip(options: &ResolvedOptions) -> Option<IpAddr> {
 pub(crate) fn remote_host_name(peer: &Incarnation) -> Option<&str> {
     // A peer in a `network` has its own host name, so a different name does not mean a different
     // machine.
-    if peer.identity.options.endpoint().is_some() {
+    let is_in_network = peer.identity.options.endpoint().is_some();
+    if is_in_network {
         return None;
     }
 
@@ -44,14 +45,8 @@ pub(crate) fn remote_host_name(peer: &Incarnation) -> Option<&str> {
 /// Fails with an error for `operation` if the origin cannot access the peer's process, for example
 /// because it runs behind `ssh`.
 pub(crate) fn check_process_accessible(peer: &Incarnation, operation: &str) -> Result<(), Error> {
-    if peer.identity.options.on.is_some() {
-        return Ok(()); // The relay on that host can reach the process.
-    }
-
-    let place = match (peer.identity.launcher(), remote_host_name(peer)) {
-        (Some(launcher), _) => format!("behind `{launcher}`"),
-        (None, Some(host)) => format!("on host `{host}`"),
-        (None, None) => return Ok(()),
+    let Some(place) = inaccessible_place(peer) else {
+        return Ok(());
     };
     let message =
         format!("the node runs {place}, where this process cannot access the node's process");
@@ -60,9 +55,23 @@ pub(crate) fn check_process_accessible(peer: &Incarnation, operation: &str) -> R
         .hint("do this in a `#[remote]` function"))
 }
 
+/// Says where the peer runs, if the origin cannot access its process there.
+fn inaccessible_place(peer: &Incarnation) -> Option<String> {
+    // On the host of the option `on`, a relay accesses the process for the origin.
+    if peer.identity.options.on.is_some() {
+        return None;
+    }
+
+    match (peer.identity.launcher(), remote_host_name(peer)) {
+        (Some(launcher), _) => Some(format!("behind `{launcher}`")),
+        (None, Some(host)) => Some(format!("on host `{host}`")),
+        (None, None) => None,
+    }
+}
+
 /// Returns the process id of the peer, if the peer runs on this machine.
 pub(crate) fn local_pid(peer: &Incarnation) -> Option<u32> {
-    let is_accessible = peer.process.is_local() && check_process_accessible(peer, "").is_ok();
+    let is_accessible = peer.process.is_local() && inaccessible_place(peer).is_none();
     is_accessible.then(|| peer.identity.os_pid())
 }
 

@@ -31,6 +31,7 @@ pub(crate) struct DownInBoot {
     pub(crate) explanation: Option<ExitExplanation>,
     /// Whether [`Peer::kill`](crate::Peer::kill) ended the process.
     pub(crate) by_kill: bool,
+    /// The time limit of the boot.
     pub(crate) timeout: Duration,
     pub(crate) command_line: String,
     /// A note, if the executable is older than its sources.
@@ -47,6 +48,7 @@ pub(crate) enum BootPhase {
     NodeFlagRejected,
     /// The node had sent its `Hello` message, but not its `Started` message.
     AwaitingStarted { has_exec: bool },
+    /// The `ready` condition, which `waited_for` describes, was not met yet.
     AwaitingReady {
         waited_for: String,
         /// The result of the last readiness check.
@@ -88,7 +90,8 @@ impl BootFailure {
         }
     }
 
-    /// Whether the failure may be transient, so that retrying the start could succeed.
+    /// Whether the cause may lie in the machine or the network, and not in the test or its program.
+    /// Another start could then succeed.
     pub(crate) fn is_infrastructure(&self) -> bool {
         match self {
             Self::Spawn(problem) => problem.is_infrastructure(),
@@ -112,11 +115,13 @@ impl DownInBoot {
             // An executable that sent no hello did not call `enter`, and will not call it on a
             // retry either.
             Reason::BootTimeout => self.phase != BootPhase::AwaitingHello { has_exec: true },
+            // `Unheard` means that the origin could not read from the peer.
             Reason::KeeperLost | Reason::Unheard(_) => true,
             _ => false,
         }
     }
 
+    /// Returns advice on what to change, if the phase and the reason suggest any.
     fn hint(&self) -> Option<String> {
         // No hint is needed if the test itself ended the boot.
         if self.by_kill || self.reason == Reason::ScopeEnded {
@@ -131,6 +136,8 @@ impl DownInBoot {
         }
 
         let hint = match (&self.phase, &self.reason) {
+            // The test has stopped the peer. This comes after the check above, because the origin
+            // also stops a program whose readiness check cannot run.
             (_, Reason::Stopped) => return None,
             (BootPhase::AwaitingReady { .. }, Reason::Exited(0)) => {
                 "if the program turns itself into a daemon, configure it to stay in the foreground"

@@ -1,5 +1,9 @@
 //! The console of one process. It writes the process's output to the peer's journal, wakes waiting
 //! readers, and forwards the text to the peer's owner.
+//!
+//! The *journal* stores the output of all processes of the peer, up to a limit beyond which output
+//! is lost. The *tail* is the newest output, which errors and reports show. A *note* is a line that
+//! the origin adds among the output.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -35,6 +39,7 @@ pub(crate) struct ProcessConsole {
     /// How many processes of the peer have begun, including this one.
     process_number: u64,
     end: Mutex<OutputEnd>,
+    /// What the output says about a crash of this process.
     pub(crate) announcements: Mutex<CrashAnnouncements>,
     has_printed_crash: AtomicBool,
     /// Notified when more output arrives, and when the peer is down.
@@ -56,8 +61,8 @@ struct OutputEnd {
     /// a tail's length before the end, or at the start.
     tail_start: u64,
     /// The position that becomes `tail_start` once a tail's length of output follows it.
-    mark: u64,
-    bytes_since_mark: usize,
+    next_tail_start: u64,
+    bytes_since_next_tail_start: usize,
 }
 
 /// Whether the tail of the output has the origin's notes.
@@ -71,12 +76,12 @@ impl OutputEnd {
     /// Moves the end to `position`, after `length` bytes of output were appended.
     fn advance(&mut self, position: u64, length: usize) {
         self.position = position;
-        self.bytes_since_mark += length;
+        self.bytes_since_next_tail_start += length;
 
-        if self.bytes_since_mark >= tail::DEFAULT_TAIL_BYTES {
-            self.tail_start = self.mark;
-            self.mark = position;
-            self.bytes_since_mark = 0;
+        if self.bytes_since_next_tail_start >= tail::DEFAULT_TAIL_BYTES {
+            self.tail_start = self.next_tail_start;
+            self.next_tail_start = position;
+            self.bytes_since_next_tail_start = 0;
         }
     }
 }
@@ -95,8 +100,8 @@ impl ProcessConsole {
             undelivered_from: None,
             splitter: LineSplitter::default(),
             tail_start: start,
-            mark: start,
-            bytes_since_mark: 0,
+            next_tail_start: start,
+            bytes_since_next_tail_start: 0,
         };
         let next_line_reader = LineReader::starting_at(start, LineSplitter::default());
 
@@ -115,6 +120,8 @@ impl ProcessConsole {
         }
     }
 
+    /// Stores output of the process, passes it to the owner, and scans it for crashes. Only then
+    /// can readers see it.
     pub(crate) fn print(&self, source: OutputSource, bytes: &[u8]) {
         if bytes.is_empty() {
             return;
@@ -133,8 +140,9 @@ impl ProcessConsole {
     /// Handles the incomplete last lines. Call it when the output has ended.
     pub(crate) fn finish(&self) {
         self.owner.on_event(&self.name, PeerEvent::ConsoleEnd);
-        self.scan_for_crashes(OutputSource::Console, &[]);
-        self.scan_for_crashes(OutputSource::Stderr, &[]);
+        let end_of_stream = &[];
+        self.scan_for_crashes(OutputSource::Console, end_of_stream);
+        self.scan_for_crashes(OutputSource::Stderr, end_of_stream);
     }
 
     /// Makes incidents of the crash reports in `bytes`. Empty `bytes` mean the end of the stream.
@@ -178,6 +186,8 @@ impl ProcessConsole {
         let (stored, loss) =
             JournalExcerpt::append(&self.journal, &mut journal, source, time, bytes);
         end.advance(journal.end_position(), bytes.len());
+        // Line readers skip notes. For other output, track the incomplete line, and hide the new
+        // bytes from readers until `print` has delivered them.
         if source != OutputSource::Note {
             end.splitter.skip(source, time, bytes);
             end.undelivered_from = Some(start);
@@ -290,7 +300,7 @@ impl ProcessConsole {
     }
 
     /// Finds a one-line explanation in the output of a process that went down for `reason`.
-    pub(super) fn last_words(&self, reason: &Reason) -> Option<ExitMessage> {
+    pub(super) fn exit_message(&self, reason: &Reason) -> Option<ExitMessage> {
         let report = self.announcements.lock().report_explaining(reason);
         match report {
             Some(report) => Some(ExitMessage::from_printed_crash(report)),

@@ -31,6 +31,7 @@ pub(crate) struct CrashSite {
 enum CrashSiteState {
     #[default]
     Unknown,
+    /// A thread is looking up the source lines of the copied stack.
     Resolving(oneshot::Receiver<CrashReport>),
     Known(CrashReport),
     /// There is no source location, and this text is shown instead.
@@ -96,6 +97,7 @@ impl CrashSite {
         *self.site.lock() = resolved;
     }
 
+    /// Whether there is a crash report, or a text that replaces it.
     pub(crate) fn is_known(&self) -> bool {
         matches!(
             *self.site.lock(),

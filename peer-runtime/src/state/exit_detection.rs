@@ -55,7 +55,8 @@ pub(crate) async fn wait_until_idle(peers: &[&Incarnation]) {
     let exit_deadline = Deadline::after(IDLE_WAIT_TIMEOUT + CRASH_INSPECTION_TIMEOUT);
     let reset_deadline = Deadline::after(IDLE_WAIT_TIMEOUT + SERVER_RESET_TIMEOUT);
 
-    // A node without `main` has no code whose return could end it.
+    // Skip a node without `main`, which has no code whose return could end it. Read the CPU times
+    // of all other peers first, so that their limits run concurrently.
     let cpu_times: Vec<_> = peers
         .iter()
         .filter(|peer| peer.identity.kind != PeerKind::Node)
@@ -66,9 +67,12 @@ pub(crate) async fn wait_until_idle(peers: &[&Incarnation]) {
         if let Some(cpu_time) = cpu_time_before {
             wait_while_busy(peer, cpu_time + IDLE_WAIT_CPU_LIMIT, idle_deadline).await;
         }
+        // Read what the process has printed meanwhile, which may announce its end.
         io_thread::run(io_thread::read_pending_input()).await;
 
         let may_end = || !has_passed(exit_deadline) && has_announced_end(peer);
+        // In a *reset*, a server such as PostgreSQL has lost a child, and has yet to show whether
+        // it survives that.
         let is_in_reset =
             || !has_passed(reset_deadline) && peer.console.announcements.lock().is_in_reset();
         while !peer.process.has_ended() && (may_end() || is_in_reset()) {
@@ -91,29 +95,33 @@ fn has_passed(deadline: Deadline) -> bool {
     deadline.remaining().is_zero()
 }
 
-/// Gives the casts and the abandoned calls of these nodes a moment to fail. Otherwise, the error of
-/// a cast in the last line of a test would race with the stop of its node.
+/// Gives the *detached* calls of these nodes a moment to fail: the casts, and the calls whose
+/// callers have stopped waiting. Otherwise, the error of a cast in the last line of a test would
+/// race with the stop of its node.
 pub(crate) async fn wait_for_detached_calls(peers: &[&Incarnation]) {
     let deadline = Deadline::after(IDLE_WAIT_TIMEOUT);
+    // Read all CPU times first, so that the limits of the nodes run concurrently.
     let cpu_times: Vec<_> = peers
         .iter()
-        .filter(|peer| may_run_function(peer))
+        .filter(|peer| may_have_detached_call(peer))
         .map(|peer| (peer, peer.process.cpu_time_if_busy()))
         .collect();
 
     for (peer, cpu_time_before) in cpu_times {
-        wait_while_functions_run(peer, cpu_time_before, deadline).await;
+        wait_while_calls_run(peer, cpu_time_before, deadline).await;
+        // Read the errors that the node has sent meanwhile.
         io_thread::run(io_thread::read_pending_input()).await;
     }
 }
 
-fn may_run_function(peer: &Incarnation) -> bool {
+/// A cast has no reply, so any cast that the node has ever received may still be running.
+fn may_have_detached_call(peer: &Incarnation) -> bool {
     peer.activities.has_cast.load(Ordering::Relaxed) || !peer.link.calls.in_flight().is_empty()
 }
 
 /// Waits until the node is idle, or has used [`DETACHED_CALL_CPU_LIMIT`] since it was first seen to
 /// be busy. `first_cpu_time` is its CPU time then, if the caller has already found it busy.
-async fn wait_while_functions_run(
+async fn wait_while_calls_run(
     peer: &Incarnation,
     mut first_cpu_time: Option<Duration>,
     deadline: Deadline,
@@ -216,7 +224,8 @@ pub(crate) fn probe_link(peer: &Incarnation) {
         peer.identity.options.connection,
         Connection::Tcp(_) | Connection::TcpAt(..)
     );
-    if !is_tcp || peer.identity.kind == PeerKind::Erlang || link.hello.get().is_none() {
+    let answers_pings = peer.identity.kind != PeerKind::Erlang && link.hello.get().is_some();
+    if !is_tcp || !answers_pings {
         return;
     }
 
@@ -280,7 +289,7 @@ fn is_writing_dump(peer: &Incarnation) -> bool {
 }
 
 /// Whether the kernel shows that a node behind a command prefix is crashing or exiting.
-fn is_ending(pid: u32) -> bool {
+fn is_crashing_or_exiting(pid: u32) -> bool {
     os::awaits_crash_signal(pid, PtraceStopMeaning::Nothing)
         || os::is_dumping_core(pid)
         || os::processes::is_exiting(pid)
@@ -293,8 +302,13 @@ fn shows_crash_signs(peer: &Incarnation) -> bool {
         .announced_within(CRASH_INSPECTION_TIMEOUT)
         .is_some()
         || peer.erlang.existing_crash_dump().is_some()
+        // The console has closed, and the node has not answered the ping that followed.
         || peer.link.probe.lock().is_awaiting_reply()
-        || peer.link.pid_behind_prefix.lock().is_some_and(is_ending)
+        || peer
+            .link
+            .pid_behind_prefix
+            .lock()
+            .is_some_and(is_crashing_or_exiting)
         || has_announced_end(peer)
 }
 

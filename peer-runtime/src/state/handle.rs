@@ -57,6 +57,7 @@ pub trait OwningScope: PeerOwner {
     /// directory. Returns `None` if the scope has ended.
     fn planned_dir(&self, name: &str) -> Option<PathBuf>;
 
+    /// Creates the directory for the peer with this scoped name, and returns its path.
     fn make_dir(&self, name: &str) -> Result<PathBuf, Error>;
 
     /// Like [`make_dir`](Self::make_dir), but returns a path that is short enough to hold a Unix
@@ -103,6 +104,7 @@ pub(crate) struct LaunchSpec {
     pub(crate) clock: Option<Arc<dyn ClockDevice>>,
     pub(crate) copied_files: Arc<Mutex<CopyRecord>>,
     pub(crate) journal: Arc<Mutex<Journal>>,
+    /// What the faults in effect excuse: an exit, or a slow boot.
     pub(crate) allowances: FaultAllowances,
 }
 
@@ -116,7 +118,8 @@ impl LaunchSpec {
     /// origin has since changed directory.
     pub(crate) fn restart_request(&self) -> SpawnRequest {
         let mut request = SpawnRequest::clone(&self.request);
-        if request.current_dir.is_none() && self.options.on.is_none() {
+        let is_on_this_machine = self.options.on.is_none();
+        if request.current_dir.is_none() && is_on_this_machine {
             request.current_dir = self.origin_dir.as_deref().map(Path::to_owned);
         }
         request
@@ -252,6 +255,7 @@ impl PeerHandle {
 
     /// Replaces the launch specification. Call it only while holding [`RestartGuard`].
     pub(crate) fn set_launch_spec(&self, launch_spec: LaunchSpec) {
+        // The guard excludes other writers, so `next` of the newest entry is still empty.
         self.first_revision.newest().next.get_or_init(|| {
             Box::new(LaunchSpecRevision {
                 launch_spec,
@@ -260,11 +264,12 @@ impl PeerHandle {
         });
     }
 
+    /// Returns the newest process of the peer, which may be down.
     pub fn current(&self) -> Arc<Incarnation> {
         Arc::clone(&self.current.lock())
     }
 
-    /// Makes `new` the current process, and gives it the history of the earlier ones.
+    /// Makes `new` the current process, and gives it the timeline of the earlier ones.
     pub(crate) fn replace_incarnation(&self, new: Arc<Incarnation>) {
         let old = self.current();
         let old_lifetime = old.identity.spawned_at..new.identity.spawned_at;

@@ -28,6 +28,7 @@ pub struct PeerIdentity {
     pub(crate) label: Option<Arc<str>>,
     pub(crate) kind: PeerKind,
     pub(crate) options: Arc<ResolvedOptions>,
+    /// Set if the thread that started the peer may have been working for another test.
     pub(crate) loan: Option<ThreadLoan>,
     pub(crate) command_line: Arc<[OsString]>,
     /// The path of the peer's own directory on the peer's host.
@@ -42,6 +43,11 @@ pub struct PeerIdentity {
 }
 
 impl PeerIdentity {
+    /// Whether the peer is a Rust or an Erlang node, and not a program.
+    pub(crate) fn is_node(&self) -> bool {
+        self.kind.dialect().is_some()
+    }
+
     pub(crate) fn is_tool(&self) -> bool {
         self.kind == PeerKind::Tool
     }
@@ -53,6 +59,7 @@ impl PeerIdentity {
         }
     }
 
+    /// What reports call the peer if it has no label.
     pub(crate) fn nickname(&self) -> String {
         nickname::for_peer(&self.name, &self.options.given)
     }

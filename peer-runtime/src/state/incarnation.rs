@@ -74,7 +74,8 @@ impl Incarnation {
     }
 
     /// Records that a public function has told its caller something about the peer.
-    /// `Observation::Error` is recorded only if the peer is down and the error reaches the test.
+    /// `Observation::Error` is recorded only if the peer is down and the error reaches the test. An
+    /// observation can excuse a crash, so the scope learns of those that follow an unexpected exit.
     pub(crate) fn observe(&self, observation: Observation) {
         if observation == Observation::Error {
             let reveals_exit = self.lifecycle.is_down() && self.owner.errors_reach_test();
@@ -148,7 +149,7 @@ impl Incarnation {
             return Some(ExitExplanation::without_location(slogan));
         }
 
-        self.crash_site.explain(self.console.last_words(reason))
+        self.crash_site.explain(self.console.exit_message(reason))
     }
 
     /// The reason as text, with its explanation.

@@ -144,6 +144,7 @@ impl LifecycleState {
         let _ = self.requests.send(QueuedRequest { request, done });
     }
 
+    /// Sends `request` to the control task, without waiting for its effect.
     pub(crate) fn request(&self, request: LifecycleRequest) {
         let _status = self.status.lock();
         self.enqueue(request, None);
@@ -157,34 +158,35 @@ impl LifecycleState {
         request: LifecycleRequest,
     ) -> Result<oneshot::Receiver<()>, LifecycleStatus> {
         let mut status = self.status.lock();
-        let (done, stopped) = oneshot::channel();
+        let (stopped_tx, stopped_rx) = oneshot::channel();
 
         if status.accepts_stop_when_down {
             status.accepts_stop_when_down = false;
-            // The send cannot fail, because the receiver `stopped` is still alive.
-            let _ = done.send(());
-            return Ok(stopped);
+            // The send cannot fail, because the receiver `stopped_rx` is still alive.
+            let _ = stopped_tx.send(());
+            return Ok(stopped_rx);
         }
         if status.is_stopping || matches!(status.state, PeerState::Down(_)) {
             return Err(status.clone());
         }
 
         status.is_stopping = true;
-        self.enqueue(request, Some(done));
-        Ok(stopped)
+        self.enqueue(request, Some(stopped_tx));
+        Ok(stopped_rx)
     }
 
     /// Waits until all earlier requests are delivered. If the process has begun to crash, also
     /// waits for it to exit. Returns whether the process is still running.
     pub(crate) fn confirm_running(&self) -> impl Future<Output = bool> + Send + use<> {
         let _status = self.status.lock();
-        let (done, confirmed) = oneshot::channel();
-        self.enqueue(LifecycleRequest::Confirm, Some(done));
-        async { confirmed.await.is_ok() }
+        let (confirmed_tx, confirmed_rx) = oneshot::channel();
+        self.enqueue(LifecycleRequest::Confirm, Some(confirmed_tx));
+        async { confirmed_rx.await.is_ok() }
     }
 
     /// Waits until the process has ended and its name and ports are free. Returns why it went down.
     pub async fn wait_gone(&self) -> Reason {
+        // The control task sets `ending` before `gone`, so the fallback below is never needed.
         io_thread::wait_until_set(&mut self.gone.subscribe()).await;
         self.ending
             .get()

@@ -17,8 +17,12 @@
 //! | `Up` | `Killing` | A stop is delivered during the boot, or the origin gives up on the process. |
 //! | `Up`, `Stopping` | `Killing` | A kill is delivered, or a crashed process does not exit. |
 //! | `Stopping` | `Killing` | The stop request cannot be sent, or the exit is overdue. |
+//! | `Stopping` | `Killing` | The process is suspended during its final stop. |
 //! | `Disconnected` | `Killing` | The exit is overdue. |
+//! | `Up`, `Stopping`, `Disconnected` | `Killing` | The process is abandoned. |
 //! | `Killing` | `Ended` | The process survives SIGKILL. |
+//!
+//! The *final stop* is the stop at the end of the peer's scope.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -47,7 +51,7 @@ pub(crate) struct LifecycleConfig {
     /// within `grace_period`.
     pub(crate) is_graceful: bool,
     /// Whether the test has chosen how the process stops.
-    pub(crate) has_shutdown: bool,
+    pub(crate) has_shutdown_option: bool,
     /// The exits of a healthy process after a stop, besides status 0 and SIGTERM.
     pub(crate) usual_stop_exits: Vec<Reason>,
     /// How long to wait, after the control connection is lost, for the exit status that explains
@@ -226,13 +230,13 @@ impl StateMachine {
     }
 
     fn on_booted(&mut self) -> Vec<LifecycleAction> {
-        let counts = match self.phase {
+        let is_report_accepted = match self.phase {
             LifecyclePhase::Up => true,
             // The signs of an exit can overtake a report that came before them.
             LifecyclePhase::Disconnected { .. } | LifecyclePhase::Ended => true,
             LifecyclePhase::Stopping { .. } | LifecyclePhase::Killing { .. } => false,
         };
-        if !counts || self.has_booted() {
+        if !is_report_accepted || self.has_booted() {
             return Vec::new();
         }
 
@@ -367,6 +371,7 @@ impl StateMachine {
         vec![LifecycleAction::AskToStop(reason)]
     }
 
+    /// Gives up on an orderly stop, reports why, and kills the process.
     fn escalate(&mut self, escalation: StopEscalation) -> Vec<LifecycleAction> {
         if let StopEscalation::Overdue(limit) = escalation
             && let Some(stop) = &mut self.delivered.stop
@@ -399,6 +404,8 @@ impl StateMachine {
         ]
     }
 
+    /// Handles a timer that has expired before the process exited. After the first wait of a phase,
+    /// the process may get a second one. After the second, the machine takes the next harder step.
     fn on_waited(&mut self, signs: ProcessSigns) -> Vec<LifecycleAction> {
         let is_final_stop = self.delivered.has_final_stop();
         match &mut self.phase {
@@ -445,7 +452,7 @@ impl StateMachine {
     }
 
     fn on_stop_overdue(&mut self) -> Vec<LifecycleAction> {
-        let request = if self.delivered.has_final_stop() && !self.config.has_shutdown {
+        let request = if self.delivered.has_final_stop() && !self.config.has_shutdown_option {
             // The test has asked only that nothing survives it, so this kill is a part of its
             // request.
             LifecycleRequest::Abandon(Reason::ScopeEnded)
@@ -455,6 +462,7 @@ impl StateMachine {
         self.enqueue(request)
     }
 
+    /// Gives up on a process that SIGKILL has not ended, and acts as if it had exited.
     fn on_kill_overdue(&mut self) -> Vec<LifecycleAction> {
         let mut actions = vec![LifecycleAction::ReportSurvivor];
         actions.extend(self.on_exited(self.config.fallback_exit.clone()));
@@ -482,6 +490,7 @@ impl StateMachine {
         let ending = ProcessEnding {
             exit,
             requests: std::mem::take(&mut self.delivered),
+            // The control task sets this once it has read the remaining output.
             is_announced: false,
         };
         vec![LifecycleAction::End { ending, manner }]

@@ -25,6 +25,7 @@ pub(crate) fn program_name(options: &StartOptions) -> Option<String> {
         (None, _) => return None,
     };
     let file_name = command.program.file_name()?.to_string_lossy();
+    // Reports show the name on one line, between backticks.
     Some(file_name.replace(|c: char| c == '`' || c.is_control(), "?"))
 }
 

@@ -53,6 +53,7 @@ impl CopyRecord {
 
         let mut listing = list(options)?;
         for file in &mut listing.files {
+            // A file that was copied before is missing only if the peer has deleted it.
             file.creates_if_missing = !self.paths.contains_key(&file.to);
         }
         Ok(Some(listing))
@@ -74,6 +75,7 @@ impl CopyRecord {
             let has_new_source = self.paths.get(&file.to) != Some(&source);
             self.paths.insert(file.to.clone(), source);
 
+            // `Equal` means that the peer's directory has the same content as the source now.
             if outdated.is_none() && has_new_source && *outcome != CopyOutcome::Equal {
                 outdated = Some(file.to.clone());
             }
@@ -120,6 +122,7 @@ pub(crate) struct SkippedFiles {
     pub(crate) outdated: Option<PathBuf>,
 }
 
+/// Lists the files that the option `files` selects.
 pub(crate) fn list(options: &ResolvedOptions) -> Result<CopyListing, Error> {
     files::list(&options.given.files).map_err(|error| files_option_error(options, &error))
 }

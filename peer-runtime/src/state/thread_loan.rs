@@ -58,6 +58,8 @@ async fn wait_for_all(lifetimes: &[LifetimeWatch]) {
 pub(crate) struct ThreadLoans {
     /// One loan for each thread.
     pub(crate) open: Mutex<Vec<ThreadLoan>>,
+    /// Whether the scope has begun to end its loans. The test's threads then no longer belong to
+    /// it.
     pub(crate) is_closing: AtomicBool,
     /// Whether the directory and the ports must last until the process exits.
     pub(crate) outlast_test: AtomicBool,

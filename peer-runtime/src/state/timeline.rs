@@ -1,5 +1,5 @@
-//! The history of a peer's activities, such as calls and barriers. Only the report of a failed test
-//! shows the history, so a passing test formats none of it.
+//! The timeline of a peer's activities, such as calls and barriers. Only the report of a failed
+//! test shows the timeline, so a passing test formats none of it.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -53,6 +53,7 @@ impl ActivityLog {
         began_at: Instant,
         error: Option<String>,
     ) {
+        // Reports do not show the origin's own queries, such as those for backtraces.
         if &*name == INTERNAL_QUERY {
             return;
         }
@@ -89,7 +90,7 @@ impl ActivityLog {
         self.stop_times.lock().push(Instant::now());
     }
 
-    /// Prepends `old`, the history of the process that a restart has replaced. If that process has
+    /// Prepends `old`, the timeline of the process that a restart has replaced. If that process has
     /// crashed, `crashed_lifetime` is the time span during which it ran.
     pub(crate) fn inherit(&self, old: &Self, crashed_lifetime: Option<Range<Instant>>) {
         let mut old_records = old.all();

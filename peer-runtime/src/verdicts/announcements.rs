@@ -4,6 +4,11 @@
 //! A report is no proof that the process ends, so it only delays a request such as a stop. If the
 //! process then dies in the way that fits the report, its death counts as announced before the
 //! request, and the request does not excuse it.
+//!
+//! The *site* of a report is its source location, or else its message. A *follow-up* is the
+//! standard library's notice that the previous panic cannot unwind. A report is *received* if the
+//! test got that panic as the error of a call. In a *reset*, a server such as PostgreSQL has lost a
+//! child, and ends its other children in order to start again.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -36,9 +41,9 @@ pub(crate) struct CrashAnnouncements {
     /// Whether the origin has requested the end of the process.
     is_end_requested: bool,
     /// The first report, if it came before that request.
-    first: Option<Arc<PrintedCrash>>,
+    first_report: Option<Arc<PrintedCrash>>,
     /// The newest report that is not just the follow-up of another.
-    newest: Option<NewestReport>,
+    newest_report: Option<NewestReport>,
     /// Whether the node began to halt before the origin requested its end.
     has_halted: bool,
     /// The sites of the earlier reports. The process has survived those, so they announce nothing.
@@ -73,8 +78,8 @@ impl CrashAnnouncements {
             crashes,
             streams: Default::default(),
             is_end_requested: false,
-            first: None,
-            newest: None,
+            first_report: None,
+            newest_report: None,
             has_halted: false,
             survived_sites: HashSet::new(),
             panic: None,
@@ -131,6 +136,7 @@ impl CrashAnnouncements {
         &mut self.streams[source as usize]
     }
 
+    /// Records a line that is no crash report, but can explain an exit that follows it.
     fn record_indicator(&mut self, indicator: ExitIndicator) {
         match indicator {
             ExitIndicator::Error => self.error_line_at = Some(Instant::now()),
@@ -139,6 +145,7 @@ impl CrashAnnouncements {
         }
     }
 
+    /// Records a report whose first line has arrived. Later lines can revise the returned value.
     fn begin_report(&mut self, report: PrintedCrashReport) -> Arc<PrintedCrash> {
         let printed = Arc::new(PrintedCrash::new(
             Arc::clone(&self.node),
@@ -146,8 +153,8 @@ impl CrashAnnouncements {
             report.clone(),
         ));
 
-        if !self.is_end_requested && self.first.is_none() {
-            self.first = Some(Arc::clone(&printed));
+        if !self.is_end_requested && self.first_report.is_none() {
+            self.first_report = Some(Arc::clone(&printed));
         }
         if !report.is_follow_up() {
             self.replace_newest(Arc::clone(&printed));
@@ -159,14 +166,14 @@ impl CrashAnnouncements {
 
     fn replace_newest(&mut self, printed: Arc<PrintedCrash>) {
         // The process has lived to print another report, so it has survived the previous one.
-        if let Some(previous) = &self.newest
+        if let Some(previous) = &self.newest_report
             && let Some(report) = previous.printed.report()
             && self.survived_sites.len() < MAX_SURVIVED_SITES
         {
             self.survived_sites.insert(report.dedup_key());
         }
 
-        self.newest = Some(NewestReport {
+        self.newest_report = Some(NewestReport {
             printed,
             precedes_end_request: !self.is_end_requested,
         });
@@ -224,14 +231,16 @@ impl CrashAnnouncements {
     /// Whether the first report was a panic or an exception outside of a call, which the process
     /// has survived.
     pub(crate) fn has_survived_first_error(&self) -> bool {
-        let Some(first) = &self.first else {
+        let Some(first_report) = &self.first_report else {
             return false;
         };
-        if first.is_received.load(Ordering::Acquire) || first.is_fatal.load(Ordering::Acquire) {
+        if first_report.is_received.load(Ordering::Acquire)
+            || first_report.is_fatal.load(Ordering::Acquire)
+        {
             return false;
         }
 
-        first.report().is_some_and(|report| {
+        first_report.report().is_some_and(|report| {
             matches!(
                 report.kind,
                 PrintedCrashKind::Panic | PrintedCrashKind::Exception
@@ -245,7 +254,7 @@ impl CrashAnnouncements {
 
     /// Returns the newest report, if a process that dies of it ends with `exit`.
     pub(crate) fn report_explaining(&self, exit: &Reason) -> Option<PrintedCrashReport> {
-        let printed = &self.newest.as_ref()?.printed;
+        let printed = &self.newest_report.as_ref()?.printed;
         if printed.is_received.load(Ordering::Acquire) {
             return None;
         }
@@ -257,7 +266,7 @@ impl CrashAnnouncements {
 
     /// Returns the report of the crash of which the process has just died with `exit`.
     pub(crate) fn fatal_report(&self, exit: &Reason) -> Option<&Arc<PrintedCrash>> {
-        let printed = &self.newest.as_ref()?.printed;
+        let printed = &self.newest_report.as_ref()?.printed;
         let report = self.report_explaining(exit)?;
 
         // The process may have survived a report that is not recent.
@@ -268,9 +277,9 @@ impl CrashAnnouncements {
     /// Whether the process announced the end with `exit` before the origin requested one.
     pub(crate) fn was_announced(&self, exit: &Reason) -> bool {
         let is_before_request = self
-            .newest
+            .newest_report
             .as_ref()
-            .is_some_and(|newest| newest.precedes_end_request);
+            .is_some_and(|newest_report| newest_report.precedes_end_request);
         self.has_halted || (is_before_request && self.fatal_report(exit).is_some())
     }
 
@@ -302,7 +311,7 @@ mod tests {
     const PANICKED: Reason = Reason::Exited(101);
     const MAIN: &str = "thread 'main' panicked at src/kv.rs:3:4:\nno quorum\n";
 
-    fn after(text: &str) -> CrashAnnouncements {
+    fn after_output(text: &str) -> CrashAnnouncements {
         let mut announcements = CrashAnnouncements::new("kv".into(), 7, None);
         announcements.scan_output(OutputSource::Console, text.as_bytes());
         announcements
@@ -310,11 +319,11 @@ mod tests {
 
     #[test]
     fn only_a_report_before_the_request_announces_the_end() {
-        let mut early = after(MAIN);
+        let mut early = after_output(MAIN);
         early.record_end_request();
         assert!(early.was_announced(&PANICKED) && !early.was_announced(&Reason::Killed(15)));
 
-        let mut late = after("");
+        let mut late = after_output("");
         late.record_end_request();
         late.scan_output(OutputSource::Stderr, MAIN.as_bytes());
         late.record_halt();
@@ -323,7 +332,7 @@ mod tests {
 
     #[test]
     fn an_error_in_the_log_does_not_announce_a_failure_of_the_stop() {
-        let mut announcements = after("Error: bad request\n");
+        let mut announcements = after_output("Error: bad request\n");
         assert!(announcements.has_failed_unasked(&Reason::Exited(1)));
         announcements.record_end_request();
         assert!(!announcements.has_failed_unasked(&Reason::Exited(1)));
@@ -331,7 +340,7 @@ mod tests {
 
     #[test]
     fn a_crash_signal_before_the_request_is_a_failure_also_as_the_status_of_a_shell() {
-        let has_failed = |exit| after("").has_failed_unasked(&exit);
+        let has_failed = |exit| after_output("").has_failed_unasked(&exit);
         assert!(
             has_failed(Reason::Killed(6))
                 && has_failed(Reason::Exited(134))
@@ -341,7 +350,7 @@ mod tests {
 
     #[test]
     fn a_certain_death_is_announced_whatever_ends_the_process() {
-        let killed = |text| after(text).was_announced(&Reason::Killed(9));
+        let killed = |text| after_output(text).was_announced(&Reason::Killed(9));
         assert!(killed("==7==ERROR: AddressSanitizer: SEGV\n"));
         assert!(
             !killed("==8==ERROR: AddressSanitizer: SEGV\n"),
@@ -351,8 +360,8 @@ mod tests {
 
     #[test]
     fn a_site_that_the_process_has_survived_delays_no_request() {
-        let mut announcements = after(MAIN);
-        assert!(announcements.may_end() && !after(&MAIN.replace("main", "kv")).may_end());
+        let mut announcements = after_output(MAIN);
+        assert!(announcements.may_end() && !after_output(&MAIN.replace("main", "kv")).may_end());
 
         announcements.end_announced_at = None;
         announcements.panic = None;
@@ -368,7 +377,7 @@ mod tests {
 
     #[test]
     fn a_reset_is_no_incident_and_lasts_until_the_server_starts_again() {
-        let mut announcements = after("");
+        let mut announcements = after_output("");
         let begun = announcements.scan_output(
             OutputSource::Console,
             b"[7] LOG:  terminating any other active server processes\n",
@@ -389,7 +398,7 @@ mod tests {
     fn the_notice_of_an_abort_leaves_the_panic_as_the_cause() {
         let notice = "thread 'kv' panicked at library/core/src/panicking.rs:1:1:\n\
                       panic in a function that cannot unwind\n";
-        let announcements = after(&(MAIN.replace("main", "kv") + notice));
+        let announcements = after_output(&(MAIN.replace("main", "kv") + notice));
         assert!(announcements.may_end());
         assert_eq!(
             announcements

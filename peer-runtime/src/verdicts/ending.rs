@@ -108,13 +108,14 @@ pub(crate) enum ExitCause {
 }
 
 impl ProcessEnding {
+    /// Classifies the exit. The first matching rule wins.
     pub(crate) fn cause(&self) -> ExitCause {
         // The exit is `Stopped` if the origin itself stopped the process, because the command that
         // checks its readiness could not run.
         if self.exit == Reason::Stopped || self.is_allowed_by_fault() {
             return ExitCause::Requested;
         }
-        if self.overtook_requests() {
+        if self.failed_before_requests() {
             return ExitCause::Crash;
         }
         if self.is_by_kill() || self.is_by_signal() {
@@ -128,7 +129,8 @@ impl ProcessEnding {
         }
     }
 
-    /// The reason to report in the peer's `Down` state.
+    /// The reason to report in the peer's `Down` state. After a stop, that is the reason for the
+    /// stop, unless a kill or a crash came first.
     pub(crate) fn reason(&self) -> &Reason {
         match &self.requests.stop {
             Some(stop) if !self.is_by_kill() && self.cause() != ExitCause::Crash => &stop.reason,
@@ -136,8 +138,8 @@ impl ProcessEnding {
         }
     }
 
-    /// Forgets a stop of the test that never reached the process, if the process has crashed
-    /// meanwhile.
+    /// Forgets the test's stop if the process has crashed, so that the stop does not excuse the
+    /// crash. Call it only if that stop has never reached the process.
     pub(crate) fn withdraw_stop(&mut self) {
         // SIGKILL is no sign of a crash, because it may have come from the stop itself.
         let may_be_crash = matches!(self.exit, Reason::Exited(_) | Reason::Killed(_))
@@ -167,12 +169,13 @@ impl ProcessEnding {
         self.requests.is_exit_allowed && !self.exit.shows_crash_signal()
     }
 
+    /// Whether the test's kill or power loss has ended the process.
     pub(crate) fn is_by_kill(&self) -> bool {
         self.requests.kill && self.exit == KILLED_BY_SIGKILL
     }
 
     /// Whether the process has died of a failure that it had announced before any request.
-    fn overtook_requests(&self) -> bool {
+    fn failed_before_requests(&self) -> bool {
         self.is_announced && self.exit != Reason::Exited(0)
     }
 

@@ -7,7 +7,8 @@ use std::time::Instant;
 use peer_base::util::mutex::Mutex;
 use peer_report::facts::timeline::BandSpan;
 
-/// Describes what does not follow a clock. The list can grow after a fault has begun.
+/// Describes the *escapes* of a simulated clock: whatever keeps the true time in spite of its
+/// fault. The list can grow after the fault has begun.
 pub type ClockEscapeList = Arc<Mutex<Vec<String>>>;
 
 /// The period from the injection of a fault to its end. Clones refer to the same fault.
@@ -17,16 +18,16 @@ pub struct FaultBand(Arc<BandRecord>);
 #[derive(Debug)]
 struct BandRecord {
     text: String,
-    remark: OnceLock<String>,
+    detail: OnceLock<String>,
     nodes: Vec<String>,
     clocks: Vec<ClockEscapeList>,
-    begun: Instant,
-    ended: OnceLock<Instant>,
+    began_at: Instant,
+    ended_at: OnceLock<Instant>,
 }
 
 impl FaultBand {
     pub(crate) fn began_at(&self) -> Instant {
-        self.0.begun
+        self.0.began_at
     }
 
     pub(crate) fn is_same_band(&self, other: &Self) -> bool {
@@ -41,13 +42,13 @@ impl FaultBand {
     /// `since`.
     pub(crate) fn span(&self, since: Instant) -> Option<BandSpan> {
         let band = &*self.0;
-        let start = since.max(band.begun);
-        let ended_at = band.ended.get().copied();
+        let start = since.max(band.began_at);
+        let ended_at = band.ended_at.get().copied();
         let end = ended_at.unwrap_or_else(Instant::now);
         let took = end.checked_duration_since(start)?;
 
-        let text = match band.remark.get() {
-            Some(remark) => format!("{} ({remark})", band.text),
+        let text = match band.detail.get() {
+            Some(detail) => format!("{} ({detail})", band.text),
             None => band.text.clone(),
         };
         Some(BandSpan {
@@ -85,23 +86,23 @@ impl FaultBand {
     ) -> Self {
         Self(Arc::new(BandRecord {
             text: text.into(),
-            remark: OnceLock::new(),
+            detail: OnceLock::new(),
             nodes,
             clocks,
-            begun: Instant::now(),
-            ended: OnceLock::new(),
+            began_at: Instant::now(),
+            ended_at: OnceLock::new(),
         }))
     }
 
     /// Adds the circumstances of the fault, such as the role of its node, unless `detail` is empty.
     pub fn set_detail(&self, detail: &str) {
         if !detail.is_empty() {
-            self.0.remark.get_or_init(|| detail.to_owned());
+            self.0.detail.get_or_init(|| detail.to_owned());
         }
     }
 
     /// Ends the fault. Only the first call counts.
     pub fn end(&self) {
-        self.0.ended.get_or_init(Instant::now);
+        self.0.ended_at.get_or_init(Instant::now);
     }
 }

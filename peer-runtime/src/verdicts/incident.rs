@@ -115,7 +115,8 @@ pub(crate) struct PrecedingEndSteps {
     pub(super) scope_end: bool,
     /// A guard had ended another server as the test returned.
     pub(super) teardown: bool,
-    /// The incident is the node's first since the end of the scope failed its wait at a barrier.
+    /// The incident is a printed report or a lost error, and was matched with a wait at a barrier
+    /// that the end of the scope had failed. Each such wait is matched at most once.
     pub(super) broken_wait: bool,
 }
 
@@ -155,7 +156,8 @@ impl PrintedCrash {
         self.report.lock().clone()
     }
 
-    /// Returns `None` if the report was withdrawn, or is only the follow-up of another.
+    /// Returns the facts for the verdict. Returns `None` if later lines have shown that this is no
+    /// crash, or if it only says that the previous panic cannot unwind.
     fn facts(&self, follows: PrecedingEndSteps) -> Option<PrintedCrashFacts> {
         let kind = match &*self.report.lock() {
             Some(report) if !report.is_follow_up() => report.kind,
@@ -237,13 +239,14 @@ impl Incident {
     }
 }
 
-/// An incident that is not silent.
+/// An incident that causes a warning or a failure.
 #[derive(Clone, Debug)]
 pub struct JudgedIncident {
     pub incident: Incident,
     pub verdict: IncidentJudgement,
     /// Whether it happened in a check of an exploration.
     pub(crate) is_in_check: bool,
+    /// For a peer that tests share, the test whose policy has decided the verdict.
     pub(crate) decided_by: Option<DecidingTest>,
     pub preceding_drop: Option<PrecedingDrop>,
 }
@@ -328,6 +331,7 @@ impl fmt::Display for JudgedIncident {
         }
 
         match (&self.preceding_drop, self.verdict.warning_reason()) {
+            // The name of the dropped server says more than the general reason for the warning.
             (Some(dropped @ PrecedingDrop::Server(_)), _) => write!(f, "; {dropped}"),
             (_, Some(reason)) => f.write_str(reason_suffix(reason)),
             (_, None) => Ok(()),

@@ -13,6 +13,7 @@ use crate::options::Crashes;
 /// How many bytes of an error's text are kept.
 const MAX_TEXT_BYTES: usize = 2_000;
 
+/// The record of an error that the test may miss. Its `receipt` says whether it has.
 #[derive(Debug)]
 pub struct LostError {
     /// `None` if the test itself has lost a message.
@@ -48,6 +49,7 @@ pub enum ErrorReceipt {
 }
 
 impl LostError {
+    /// Creates a record that counts as lost, and that belongs to no peer yet.
     pub(crate) fn new(kind: LostErrorKind, text: &str) -> Self {
         let receipt = Mutex::new(ErrorReceipt::Lost);
         Self {

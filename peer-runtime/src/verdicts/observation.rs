@@ -85,10 +85,10 @@ thread_local! {
 /// are the history operations and the cleanups of one scope.
 #[derive(Debug, Default)]
 pub struct ErrorConsumers {
-    all: AtomicUsize,
+    total_count: AtomicUsize,
     /// The number of operations in progress that the test body began directly, with
     /// `Client::invoke`.
-    of_body: AtomicUsize,
+    body_count: AtomicUsize,
 }
 
 /// Whether the test's own code will see an error that is returned to the current caller. Returns
@@ -96,8 +96,8 @@ pub struct ErrorConsumers {
 pub(crate) fn error_reaches_test(consumers: &ErrorConsumers) -> bool {
     match POLLING_CODE.get() {
         PollingCode::Library => false,
-        PollingCode::Body => consumers.of_body.load(Ordering::Acquire) == 0,
-        PollingCode::Unknown => consumers.all.load(Ordering::Acquire) == 0,
+        PollingCode::Body => consumers.body_count.load(Ordering::Acquire) == 0,
+        PollingCode::Unknown => consumers.total_count.load(Ordering::Acquire) == 0,
     }
 }
 

@@ -403,8 +403,8 @@ impl PendingWarning {
         Self::unless(message, || false)
     }
 
-    /// Creates a warning for an effect that causes no event. It counts as withdrawn while
-    /// `is_refuted` returns true.
+    /// Creates a warning that counts as withdrawn while `is_refuted` returns true. Use it if the
+    /// origin gets no event at which it could call [`withdraw`](Self::withdraw).
     pub fn unless(
         message: WarningMessage,
         is_refuted: impl Fn() -> bool + Send + Sync + RefUnwindSafe + 'static,

@@ -17,7 +17,8 @@ pub(crate) const MAX_TEARDOWN_GAP: Duration = Duration::from_secs(1);
 /// How long a series waits for a dropped peer to go down. The peer may have ignored a signal.
 const DROPPED_PEER_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The harness's record of the peers before a drop.
+/// A *view*: the harness's record of the peers before a drop. A report needs it, because the guards
+/// of a failing test end its peers before that report is made.
 pub type PreDropView = Arc<dyn Any + Send + Sync>;
 
 /// The first drop of a series that ended a server.
@@ -39,6 +40,7 @@ impl ServerDrop {
 /// Drops of guards that follow each other closely, and may turn out to be the teardown.
 #[derive(Clone, Default)]
 pub(crate) struct DropSeries {
+    /// The first of these drops that has ended a server.
     pub(crate) server: Option<ServerDrop>,
     pub(crate) view: Option<PreDropView>,
 }
@@ -79,7 +81,8 @@ impl TeardownTracker {
         }
     }
 
-    /// Records a drop. `running_peer` is the name of its peer, if that is still running.
+    /// Records a drop. `series` is the current series, updated with that drop. `running_peer` is
+    /// the name of the dropped peer, if that is still running.
     pub(crate) fn record_drop(&self, series: DropSeries, running_peer: Option<&str>, now: Instant) {
         let mut state = self.0.lock();
         state.series = series;
@@ -89,6 +92,8 @@ impl TeardownTracker {
         }
     }
 
+    /// If the series was waiting for this peer, the pause until the next drop is measured from
+    /// `now`.
     pub(crate) fn record_peer_down(&self, name: &str, now: Instant) {
         let mut state = self.0.lock();
         if state.stopping_peers.iter().any(|peer| peer == name) {

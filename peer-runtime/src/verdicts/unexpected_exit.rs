@@ -57,7 +57,12 @@ impl UnexpectedExit {
 
     /// Whether this is a crash of which the test knows nothing.
     pub fn is_unobserved_crash(&self) -> bool {
-        self.default_verdict_at(Instant::now()) == IncidentJudgement::Fails(None)
+        self.was_unobserved_crash_at(Instant::now())
+    }
+
+    fn was_unobserved_crash_at(&self, time: Instant) -> bool {
+        // By default, a crash fails the test only until the test has observed it.
+        self.default_verdict_at(time) == IncidentJudgement::Fails(None)
     }
 
     /// Whether this is the exit of a tool that has simply finished, or whose output the test reads.
@@ -85,6 +90,7 @@ impl UnexpectedExit {
         self.peer.crashes == Some(Crashes::Ignore)
     }
 
+    /// Whether the process ended during a stop, but not in the way that the stop intends.
     pub fn was_stopping(&self) -> bool {
         matches!(
             self.ending.cause(),
@@ -117,7 +123,7 @@ impl UnexpectedExit {
             return false;
         }
         if self.is_crash() {
-            return self.default_verdict_at(time) == IncidentJudgement::Fails(None);
+            return self.was_unobserved_crash_at(time);
         }
 
         // These observations do not tell the test that the process has finished.

@@ -10,6 +10,12 @@
 //!
 //! [`judge`] works in two steps. The rules for the kind of incident say whether it is expected,
 //! warns or fails. For a warning, the policy then decides whether it is allowed or forbidden.
+//!
+//! A test has *read* an exit if it has received its status or its reason. An exit is *announced* if
+//! the process showed its failure, such as a panic, before any request to end it. A *trap* is a
+//! processor fault such as SIGSEGV; the *crash signals* also include SIGABRT. The *final stop* is
+//! the stop of all peers at the end of their scope. The *users* of a shared peer are the tests that
+//! could use it at the time of an incident.
 
 use std::sync::Arc;
 
@@ -209,21 +215,22 @@ pub(crate) fn is_incident(ending: &ProcessEnding) -> bool {
 }
 
 /// Combines the verdicts of all `users` on one incident. Nothing shows which of them has caused it,
-/// so it is silent only if the `owner` or every user expects it.
+/// so it is silent only if the owner or every user expects it. `judge` gives the verdict under one
+/// policy. Also returns the user that the report should name, if any.
 pub(crate) fn judge_for_sharing_tests(
     judge: impl Fn(IncidentPolicy) -> IncidentJudgement,
-    owner: IncidentPolicy,
+    owner_policy: IncidentPolicy,
     users: &[SharingTest],
 ) -> (IncidentJudgement, Option<DecidingTest>) {
     if users.is_empty() {
-        return (judge(owner), None);
+        return (judge(owner_policy), None);
     }
 
     let mut first_excusing = None;
     let mut first_warning = None;
     let mut first_failure = None;
     for user in users {
-        let verdict = judge(owner.merge(user.policy));
+        let verdict = judge(owner_policy.merge(user.policy));
         match verdict {
             IncidentJudgement::Expected => {
                 first_excusing.get_or_insert(user);
@@ -264,7 +271,8 @@ pub(crate) fn judge(
 ) -> IncidentJudgement {
     let verdict = match facts {
         IncidentFacts::Exit(mut exit) => {
-            // A teardown is guessed from symbols and pauses, on which no strict verdict may depend.
+            // Only a heuristic says that a guard was dropped as the test returned. A strict verdict
+            // must not depend on that guess.
             if policy.is_strict {
                 exit.follows_teardown = false;
             }
@@ -283,6 +291,7 @@ pub(crate) fn judge(
             crashes,
             follows_broken_barrier: false,
         } => judge_lost_error(kind, crashes.unwrap_or(policy.crashes)),
+        // The test may have received the error, or has caused it by ending before a barrier.
         IncidentFacts::Lost { .. } => IncidentJudgement::Expected,
         IncidentFacts::Other(reason) => IncidentJudgement::Warns(reason),
     };
@@ -321,6 +330,7 @@ fn judge_exit(
     crashes: Crashes,
 ) -> IncidentJudgement {
     let is_crash = facts.ending.cause() == ExitCause::Crash;
+    // Neither a reading nor the option `crashes` excuses these.
     if (context == VerdictContext::Nemesis && is_crash) || facts.takes_scope_down() {
         return FAILS;
     }
@@ -341,7 +351,7 @@ fn judge_exit(
     }
     match reading {
         Some(ExitReading::Expected) => IncidentJudgement::Expected,
-        Some(ExitReading::AfterOwnAttempt) => {
+        Some(ExitReading::AfterEndAttempt) => {
             IncidentJudgement::Warns(WarningReason::NotAsRequested)
         }
         None if verdict_if_unread == FAILS => judge_unread_failure(facts, crashes),
@@ -408,6 +418,7 @@ fn judge_printed_crash(
     if printed.is_rust_panic && printed.follows_broken_barrier {
         return IncidentJudgement::Expected;
     }
+    // A panic in the check of a crash state fails that check, even if the check has received it.
     if printed.is_rust_panic && context == VerdictContext::Recovery {
         return FAILS;
     }
@@ -421,6 +432,8 @@ fn judge_printed_crash(
     }
 }
 
+/// Judges an error that the test has certainly missed. `Crashes::Ignore` excuses only the errors
+/// that come from a panic or an exit.
 fn judge_lost_error(kind: LostErrorKind, crashes: Crashes) -> IncidentJudgement {
     match kind {
         LostErrorKind::Panic | LostErrorKind::ListedPanic | LostErrorKind::NodeDown
@@ -443,17 +456,18 @@ enum ExitReading {
     Expected,
     /// The test had tried to end the process, so it expected the effect of that attempt, and not a
     /// crash.
-    AfterOwnAttempt,
+    AfterEndAttempt,
 }
 
 impl ExitFacts<'_> {
     /// The verdict if the test has not read the end, and has set no policy. The first matching rule
     /// wins.
     fn verdict_if_unread(&self) -> IncidentJudgement {
-        let may_finish = self.peer.is_tool || self.follows_scope_end || self.follows_teardown;
+        let is_finishing_normal =
+            self.peer.is_tool || self.follows_scope_end || self.follows_teardown;
         match self.ending.cause() {
             ExitCause::Requested => IncidentJudgement::Expected,
-            ExitCause::Finished if may_finish => IncidentJudgement::Expected,
+            ExitCause::Finished if is_finishing_normal => IncidentJudgement::Expected,
             _ if self.peer.linkage == ScopeLinkage::Starting => self.verdict_in_first_boot(),
             ExitCause::Finished => IncidentJudgement::Warns(WarningReason::UnreadExit),
             ExitCause::UnusualStop => IncidentJudgement::Warns(WarningReason::UnusualStop),
@@ -505,9 +519,11 @@ impl ExitFacts<'_> {
         }
 
         let is_crash = self.ending.cause() == ExitCause::Crash;
-        if is_crash && self.has_observed(Observation::EndAttempt) && !self.was_read_before_attempt()
+        if is_crash
+            && self.has_observed(Observation::EndAttempt)
+            && !self.was_read_before_end_attempt()
         {
-            Some(ExitReading::AfterOwnAttempt)
+            Some(ExitReading::AfterEndAttempt)
         } else {
             Some(ExitReading::Expected)
         }
@@ -518,13 +534,13 @@ impl ExitFacts<'_> {
         match observation {
             Observation::ExitStatus => true,
             // After a stop, the reason says only that the peer was stopped.
-            Observation::Reason | Observation::State => self.is_unasked(),
+            Observation::Reason | Observation::State => self.has_ended_by_itself(),
             Observation::Output | Observation::Error | Observation::EndAttempt => false,
         }
     }
 
     /// Whether the test had read the end before it tried to end the process itself.
-    fn was_read_before_attempt(&self) -> bool {
+    fn was_read_before_end_attempt(&self) -> bool {
         self.observed
             .iter()
             .take_while(|observation| **observation != Observation::EndAttempt)
@@ -537,7 +553,7 @@ impl ExitFacts<'_> {
     }
 
     /// Whether the process has ended by itself, and not in response to a request.
-    fn is_unasked(&self) -> bool {
+    fn has_ended_by_itself(&self) -> bool {
         matches!(self.ending.cause(), ExitCause::Crash | ExitCause::Finished)
     }
 
@@ -559,9 +575,10 @@ impl ExitFacts<'_> {
             && !self.ending.is_announced
     }
 
+    /// Whether this exit fails the test at once, as `PeerDown::Crash` demands.
     pub(crate) fn takes_scope_down(&self) -> bool {
         self.peer.linkage == ScopeLinkage::Fatal
-            && self.is_unasked()
+            && self.has_ended_by_itself()
             && !self.may_follow_final_stop()
     }
 }

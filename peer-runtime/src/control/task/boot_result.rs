@@ -29,6 +29,7 @@ pub(crate) enum BootWaiter {
 }
 
 impl BootWaiter {
+    /// The time limit of the boot, as extended by the settings of the run.
     pub(crate) fn timeout(&self) -> Duration {
         setting::extend_limit(match self {
             Self::Start { timeout, .. } => *timeout,
@@ -61,6 +62,8 @@ impl BootWaiter {
             outdated: cargo::outdated_warning(&peer.identity.command_line),
         });
 
+        // After a time-out, the origin may have sent requests to find out the server's protocol.
+        // Prefer the output from before those.
         let output = readiness
             .and_then(ReadinessMonitor::undisturbed_output)
             .unwrap_or_else(|| peer.console.last_lines());
@@ -96,7 +99,7 @@ fn reached_phase(peer: &Incarnation, readiness: Option<&ReadinessMonitor>) -> Bo
 
     let kind = peer.identity.kind;
     let has_hello = peer.link.hello.get().is_some();
-    let is_program = kind.dialect().is_none();
+    let is_program = !peer.identity.is_node();
     if let Some(readiness) = readiness
         && (has_hello || is_program)
     {
@@ -111,6 +114,7 @@ fn reached_phase(peer: &Incarnation, readiness: Option<&ReadinessMonitor>) -> Bo
     } else if has_hello {
         BootPhase::AwaitingStarted { has_exec }
     } else if has_exec && output.contains(launch::NODE_FLAG_NAME) {
+        // An executable that prints this flag is complaining about an unknown argument.
         BootPhase::NodeFlagRejected
     } else {
         BootPhase::AwaitingHello { has_exec }

@@ -53,6 +53,7 @@ pub(crate) fn publish(
 
     let peer_down = peer.identity.options.given.peer_down;
     peer.lifecycle.publish_down(reason.clone(), peer_down);
+    // Wake the waits for a line, so that they see that the peer is down.
     peer.console.output_arrived.notify_waiters();
 
     // Report the crash before failing the calls in flight. The test then fails with the linked
@@ -112,6 +113,8 @@ fn record_unexpected_exit(
         observations: Arc::clone(&peer.lifecycle.observations),
     });
 
+    // An unusual status after a stop may be just the program's habit. It is an incident, but the
+    // peer's own state treats it as a normal stop.
     if ending.cause() != ExitCause::UnusualStop {
         peer.lifecycle.unexpected.get_or_init(|| Arc::clone(&exit));
     }
@@ -119,6 +122,7 @@ fn record_unexpected_exit(
     Some(exit)
 }
 
+/// Returns the text that follows the exit status in reports, if more than the status is known.
 fn explain_exit(
     peer: &Incarnation,
     ending: &ProcessEnding,

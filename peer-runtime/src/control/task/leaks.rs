@@ -24,11 +24,13 @@ const MAX_COMMAND_BYTES: usize = 300;
 
 /// Waits until all descendants of the process have exited, and reports the leaked ones. Returns
 /// whether it named any.
-pub(super) async fn reap_descendants(peer: &Incarnation, manner: ExitManner) -> bool {
+pub(super) async fn wait_and_report_leaks(peer: &Incarnation, manner: ExitManner) -> bool {
+    // The origin has given up on a process that did not exit after SIGKILL.
     if !peer.process.has_ended() {
         return false;
     }
 
+    // The wait for another host is longer, so an interrupt such as Ctrl-C must shorten it.
     let descendants = if peer.process.is_local() {
         let deadline = Deadline::after(DESCENDANTS_EXIT_TIMEOUT);
         io_thread::within(deadline, peer.process.gone()).await
@@ -73,7 +75,8 @@ fn is_leak(descendant: &LeakedProcess, kind: PeerKind, manner: ExitManner) -> bo
         return false;
     }
 
-    // A process that survived SIGKILL is reported however its peer has ended.
+    // A descendant that has survived SIGKILL always counts. So does every descendant of a peer that
+    // had the time to stop its children.
     if descendant.alive || manner == ExitManner::Orderly {
         return true;
     }
@@ -133,6 +136,7 @@ pub(crate) async fn remove_host(peer: Arc<Incarnation>) {
     }
 }
 
+/// Records a leak, with any Erlang cookie removed from the command lines in `text`.
 pub(crate) fn report(peer: &Incarnation, text: String) {
     let text = sanitize::without_cookies(&text);
     peer.console.note(&text);

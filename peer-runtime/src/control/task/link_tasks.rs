@@ -32,6 +32,7 @@ pub(super) struct LinkTasks {
     pub(super) events: mpsc::UnboundedReceiver<ConnectionEvent>,
     process_exited: watch::Sender<bool>,
     readers: Vec<JoinHandle<()>>,
+    /// The task that sends queued frames and heartbeats, and times out calls.
     maintenance: JoinHandle<()>,
 }
 
@@ -102,6 +103,7 @@ fn spawn_readers(
             // A program has no control connection, so the monitor gets all of its pipes.
             return readiness.attach(context, stdin, frames, console, tasks);
         }
+        // The monitor takes over the console of a node, in which it may have to find a line.
         readiness.start_monitoring(context.clone(), None, console.take(), tasks)?;
     }
 
@@ -109,6 +111,8 @@ fn spawn_readers(
     if dialect == Some(Dialect::Erlang) {
         erlang::attach(context, stdin, frames, console, setup.listener, tasks)
     } else if matches!(setup.spec.transport, ControlTransport::Distribution { .. }) {
+        // The frames of this Rust node travel through Erlang distribution, so it needs neither a
+        // pipe for frames nor a listener.
         erlang::attach_tunnel(context.clone(), tasks)?;
         context.attach(stdin, None, console, None, boot_frame, tasks)
     } else {

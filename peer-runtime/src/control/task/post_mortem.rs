@@ -53,9 +53,13 @@ pub(super) async fn diagnose_exit(
 
     // The exit status of a command-line tool is a normal result, so do not spend time reading debug
     // information for it.
-    let is_result = peer.identity.is_tool() && ending.exit.is_own_status();
-    let is_overdue = ending.exceeded_stop_limit().is_some();
-    if site.is_known() || is_result || is_overdue || ending.cause() == ExitCause::Requested {
+    let is_tool_result = peer.identity.is_tool() && ending.exit.is_own_status();
+    let is_stop_overdue = ending.exceeded_stop_limit().is_some();
+    if site.is_known()
+        || is_tool_result
+        || is_stop_overdue
+        || ending.cause() == ExitCause::Requested
+    {
         return;
     }
 
@@ -100,9 +104,8 @@ fn note_readiness_probe(peer: &Incarnation) {
         _ => return,
     };
 
-    if peer.lifecycle.ready_at.get().is_some()
-        && peer.console.announcements.lock().has_survived_first_error()
-    {
+    let has_probe_connected = peer.lifecycle.ready_at.get().is_some();
+    if has_probe_connected && peer.console.announcements.lock().has_survived_first_error() {
         peer.console.note(&format!(
             "at the start, `{probe}` connected and sent nothing; if that caused the first error, \
              write `Ready::Line`"
@@ -130,6 +133,7 @@ pub(super) async fn record_hung_boot(peer: &Incarnation) {
 /// Records the threads and tasks of a Rust process whose stop has timed out. Call this just before
 /// it is killed.
 pub(super) async fn record_hung_stop(peer: &Incarnation) {
+    // This library traces Rust programs, too, which need not be nodes.
     let is_rust = peer.identity.kind.dialect() == Some(Dialect::Rust) || peer.process.is_traced();
     if !peer_inspect::CAN_INSPECT || !is_rust {
         return;
@@ -153,13 +157,22 @@ pub(super) async fn record_hung_stop(peer: &Incarnation) {
 
 /// Samples the threads of the process, and reads its tasks. This blocks the calling thread.
 fn read_stacks(id: NodeId, pid: u32) -> Option<NodeStacks> {
-    let stacks = Stacks::of(vec![(id, Some(pid))], |_| None);
+    // The process is paused, so it cannot be asked for a copy of its own stacks.
+    let ask_node = |_name: &str| None;
+    let stacks = Stacks::of(vec![(id, Some(pid))], ask_node);
 
     let no_functions = RemoteFunctionPaths {
         remote: Vec::new(),
         in_flight: Vec::new(),
     };
-    stacks.inspect(None, Instant::now(), InspectionBudget::Short, &no_functions);
+    let unanswered_since = None;
+    let failed_at = Instant::now();
+    stacks.inspect(
+        unanswered_since,
+        failed_at,
+        InspectionBudget::Short,
+        &no_functions,
+    );
 
     stacks.nodes().pop()
 }

@@ -31,7 +31,7 @@ pub(super) fn usual_exits(identity: &PeerIdentity) -> Vec<Reason> {
     match identity.options.given.shutdown {
         Shutdown::Signal(signal, _) => exits.extend(exits_for_signal(signal)),
         // A node that loses its origin exits with status 1, or kills its whole process group.
-        Shutdown::Close if identity.kind.dialect().is_some() => {
+        Shutdown::Close if identity.is_node() => {
             exits.extend([Reason::Exited(1), KILLED_BY_SIGKILL])
         }
         _ => {}
@@ -51,6 +51,7 @@ fn names_program(text: &str, program: &str) -> bool {
 pub(crate) async fn send_stop_request(peer: &Incarnation, reason: &Reason) -> bool {
     // Resume the node first, because a paused node cannot act on the request.
     peer.resume_if_paused().await;
+    // Backtraces of panics are fetched on demand, which is impossible after the stop.
     node_queries::fetch_pending_backtraces(peer).await;
 
     // Let the process finish its work, so that the stop hides no error. An ending scope has
@@ -63,7 +64,7 @@ pub(crate) async fn send_stop_request(peer: &Incarnation, reason: &Reason) -> bo
 
     peer.record_end_request();
     let outbox = &peer.link.outbox;
-    let is_node = peer.identity.kind.dialect().is_some();
+    let is_node = peer.identity.is_node();
     match peer.identity.options.given.shutdown {
         Shutdown::Halt | Shutdown::HaltWithin(_) if is_node => {
             return outbox.send(&message::to_frame(&ToPeer::Halt));

@@ -1,4 +1,6 @@
 //! Without the feature `erlang`, the origin keeps no Erlang state.
+//!
+//! These stand-ins have the signatures of the real methods, so that their callers need no `cfg`.
 
 use peer_node::api::codec::{CodecError, Encoding};
 use peer_node::api::mailbox::{MailboxMessage, MessageTarget};

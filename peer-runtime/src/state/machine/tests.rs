@@ -28,7 +28,7 @@ fn booting(boot_reports: u8) -> StateMachine {
         boot_reports,
         grace_period: GRACE,
         is_graceful: true,
-        has_shutdown: true,
+        has_shutdown_option: true,
         usual_stop_exits: Vec::new(),
         exit_after_disconnect: Duration::from_secs(1),
         is_exit_slow: false,
@@ -42,15 +42,16 @@ fn running() -> StateMachine {
 
 impl StateMachine {
     /// Sends a request to the machine, and answers the resulting examination with `Healthy`.
-    fn grant(&mut self, request: LifecycleRequest) -> Vec<LifecycleAction> {
+    fn request_while_healthy(&mut self, request: LifecycleRequest) -> Vec<LifecycleAction> {
         assert_eq!(self.handle(LifecycleEvent::Requested(request)), [EXAMINE]);
         self.handle(HEALTHY)
     }
 
+    /// Returns a machine that has sent its stop request, and is in its first wait.
     fn stopping(why: Reason) -> Self {
         let mut machine = running();
         assert_eq!(
-            machine.grant(LifecycleRequest::Stop(why.clone())),
+            machine.request_while_healthy(LifecycleRequest::Stop(why.clone())),
             [LifecycleAction::AskToStop(why)]
         );
         assert_eq!(
@@ -60,6 +61,7 @@ impl StateMachine {
         machine
     }
 
+    /// Lets the process exit, and returns what the machine has recorded.
     fn end(&mut self, exit: Reason) -> ProcessEnding {
         match self.handle(LifecycleEvent::Exited(exit)).pop() {
             Some(LifecycleAction::End { ending, .. }) => ending,
@@ -80,7 +82,10 @@ fn the_boot_ends_with_its_last_report() {
 #[test]
 fn a_stop_during_the_boot_kills_at_once() {
     let mut machine = booting(1);
-    assert_eq!(machine.grant(LifecycleRequest::Stop(Reason::Stopped)), KILL);
+    assert_eq!(
+        machine.request_while_healthy(LifecycleRequest::Stop(Reason::Stopped)),
+        KILL
+    );
     assert_eq!(machine.end(SIGKILL).cause(), ExitCause::Requested);
 }
 
@@ -239,7 +244,7 @@ fn a_stop_that_its_scope_cuts_short_escalates() {
 #[test]
 fn a_kill_overtakes_a_stop() {
     let mut machine = StateMachine::stopping(Reason::Stopped);
-    assert_eq!(machine.grant(LifecycleRequest::Kill), KILL);
+    assert_eq!(machine.request_while_healthy(LifecycleRequest::Kill), KILL);
     let ending = machine.end(SIGKILL);
     assert_eq!(
         (ending.reason(), ending.cause()),

@@ -56,6 +56,7 @@ struct PerformedActions {
 }
 
 impl PerformedActions {
+    /// Whether a healthy process could end with `exit` after these actions.
     fn explains(&self, exit: &Reason) -> bool {
         let was_told_to_end = self.may_have_sent(SIGINT) || self.may_have_sent(SIGTERM);
         match *exit {
@@ -69,6 +70,7 @@ impl PerformedActions {
         }
     }
 
+    /// Whether the process may have got `signal`. A request to end it may take the form of SIGTERM.
     fn may_have_sent(&self, signal: i32) -> bool {
         let has_requested_end = self.has_asked_to_stop || self.has_killed;
         self.signals.contains(&signal) || (signal == SIGTERM && has_requested_end)
@@ -118,7 +120,7 @@ fn run_random_lifecycle(random: &mut Xoshiro256PlusPlus) -> (ProcessEnding, Perf
         boot_reports: random.random_range(0..2),
         grace_period: Duration::ZERO,
         is_graceful: random.random(),
-        has_shutdown: true,
+        has_shutdown_option: true,
         usual_stop_exits: Vec::new(),
         exit_after_disconnect: Duration::ZERO,
         is_exit_slow: false,

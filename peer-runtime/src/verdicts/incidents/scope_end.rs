@@ -5,6 +5,8 @@
 //! when each step happened, and says whether it may have caused an incident.
 //!
 //! Peers that outlive their test are handed over to the executable, whose policy then judges them.
+//!
+//! The drops of the first step are the *teardown*. A wait that the second step fails is *broken*.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -74,8 +76,8 @@ impl OwnerHandover {
 /// A wait at a barrier that has failed because the scope has ended.
 struct BrokenWait {
     at: Instant,
-    /// How many of the node's broken waits have not been followed by a report, or by a wait for
-    /// another test.
+    /// How many of the node's broken waits have not been matched with an incident yet. Each can
+    /// explain one printed report or lost error, as when the node unwraps the error of its wait.
     unmatched_count: usize,
 }
 
@@ -97,8 +99,8 @@ impl ScopeEndSteps {
         }
     }
 
-    /// Records a printed report or a lost error of `node`. Returns whether it is the first event
-    /// after a broken wait.
+    /// Matches a new printed report or lost error of `node` with one of its broken waits, which is
+    /// thereby used up. Returns `false` if none is left.
     pub(super) fn take_broken_wait(&mut self, node: &str) -> bool {
         match self.broken_waits.get_mut(node) {
             Some(wait) if wait.unmatched_count > 0 => {
@@ -128,6 +130,7 @@ impl ScopeEndSteps {
         }
     }
 
+    /// Records that `node` outlives the scope, so that no teardown so far excuses its crash.
     pub(super) fn exempt_from_teardown(&mut self, node: &Arc<str>) {
         for teardown in &mut self.teardowns {
             teardown.first_drop.exempt.push(Arc::clone(node));
@@ -179,6 +182,7 @@ impl ScopeEndSteps {
         let Incident::Exit(exit) = incident else {
             return None;
         };
+        // No drop excuses a processor trap, such as a segmentation fault.
         if exit.ending.exit.is_trap() {
             return None;
         }
@@ -207,6 +211,7 @@ impl ScopeEndSteps {
         let Some(wait) = incident.node().and_then(|node| self.broken_waits.get(node)) else {
             return false;
         };
+        // After the handover, the node works for other tests, whose incidents must not be excused.
         let precedes_handover = self
             .handover
             .as_ref()

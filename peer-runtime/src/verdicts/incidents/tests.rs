@@ -15,9 +15,10 @@ fn add_panic(incidents: &Incidents, line: usize) {
 }
 
 /// Settles the incidents, and returns the line of each one that is not silent.
-fn lines(incidents: &Incidents) -> Vec<String> {
+fn settled_lines(incidents: &Incidents) -> Vec<String> {
+    let must_wait = |_: &JudgedIncident| false;
     incidents
-        .settle(VerdictContext::Test, |_| false)
+        .settle(VerdictContext::Test, must_wait)
         .iter()
         .map(ToString::to_string)
         .collect()
@@ -33,10 +34,13 @@ fn each_receipt_excuses_one_panic_in_either_order() {
     incidents.record_panic_received("kv", "src/kv.rs:2:1");
 
     assert_eq!(
-        lines(&incidents),
+        settled_lines(&incidents),
         ["`kv` panicked at src/kv.rs:1:1: no quorum"]
     );
-    assert!(lines(&incidents).is_empty(), "an incident is reported once");
+    assert!(
+        settled_lines(&incidents).is_empty(),
+        "an incident is reported once"
+    );
 }
 
 #[test]
@@ -49,7 +53,7 @@ fn a_flood_of_received_panics_neither_fills_the_memory_nor_hides_another_panic()
 
     assert!(incidents.list.lock().entries.len() <= 8 * RETENTION_LIMIT);
     assert_eq!(
-        lines(&incidents),
+        settled_lines(&incidents),
         ["`kv` panicked at src/kv.rs:2:1: no quorum"]
     );
 }
@@ -71,7 +75,10 @@ fn a_shared_policy_applies_only_to_the_time_of_its_test() {
         })
     });
 
-    assert_eq!(lines(&group), ["`kv` panicked at src/kv.rs:1:1: no quorum"]);
+    assert_eq!(
+        settled_lines(&group),
+        ["`kv` panicked at src/kv.rs:1:1: no quorum"]
+    );
 }
 
 #[test]
@@ -90,7 +97,7 @@ fn a_broken_wait_excuses_no_other_panic_of_a_peer_after_its_test_has_ended() {
     while Instant::now() == ended {}
     add_panic(&incidents, 2);
     assert_eq!(
-        lines(&incidents),
+        settled_lines(&incidents),
         ["`kv` panicked at src/kv.rs:2:1: no quorum"]
     );
 }

@@ -37,31 +37,32 @@ impl PollingCode {
 #[derive(Debug)]
 pub struct ErrorConsumerGuard {
     consumers: Arc<ErrorConsumers>,
-    /// What the operation has added to the count of the operations that the test body began.
-    of_body: usize,
+    /// Whether the body of the test has begun the operation directly.
+    is_begun_by_body: bool,
 }
 
 impl ErrorConsumers {
+    /// Counts an operation that receives errors in place of the test, such as a cleanup, until the
+    /// guard is dropped.
     pub fn begin(self: &Arc<Self>) -> ErrorConsumerGuard {
-        let of_body = match POLLING_CODE.get() {
-            PollingCode::Body => 1,
-            PollingCode::Library | PollingCode::Unknown => 0,
-        };
+        let is_begun_by_body = PollingCode::current() == PollingCode::Body;
+        self.total_count.fetch_add(1, Ordering::AcqRel);
+        if is_begun_by_body {
+            self.body_count.fetch_add(1, Ordering::AcqRel);
+        }
 
-        self.all.fetch_add(1, Ordering::AcqRel);
-        self.of_body.fetch_add(of_body, Ordering::AcqRel);
         ErrorConsumerGuard {
             consumers: Arc::clone(self),
-            of_body,
+            is_begun_by_body,
         }
     }
 }
 
 impl Drop for ErrorConsumerGuard {
     fn drop(&mut self) {
-        self.consumers.all.fetch_sub(1, Ordering::AcqRel);
-        self.consumers
-            .of_body
-            .fetch_sub(self.of_body, Ordering::AcqRel);
+        self.consumers.total_count.fetch_sub(1, Ordering::AcqRel);
+        if self.is_begun_by_body {
+            self.consumers.body_count.fetch_sub(1, Ordering::AcqRel);
+        }
     }
 }

@@ -19,6 +19,7 @@ fn requested(requests: DeliveredRequests, exit: Reason) -> ProcessEnding {
     }
 }
 
+/// The end of a process that has received no request.
 fn unasked(exit: Reason) -> ProcessEnding {
     requested(DeliveredRequests::default(), exit)
 }
@@ -84,6 +85,7 @@ fn allowed_by_fault(exit: Reason) -> ProcessEnding {
     ending
 }
 
+/// Adds that the process had printed its failure before any request.
 fn announced(ending: ProcessEnding) -> ProcessEnding {
     ProcessEnding {
         is_announced: true,
