@@ -8,7 +8,8 @@
 //! Each arrival becomes a waiter in the [`BarrierTable`], with a timer for its own time limit. All
 //! waiters of a barrier get the same outcome. They pass when the last participant arrives. The
 //! barrier breaks when any timer expires, when a node that it needs goes down, or when the scope
-//! ends. The outcomes are decided under the table's lock, and delivered after its release.
+//! ends. A barrier is removed under the table's lock, and its outcome is delivered after the
+//! release.
 
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -73,8 +74,9 @@ pub(super) struct ArrivalSource {
     pub(super) participant: BarrierParticipant,
     /// Set if a thread of another scope arrives.
     pub(super) caller: Option<BarrierCaller>,
-    /// Whether the test's own code receives errors at present, and no history or cleanup does.
-    pub(super) errors_reach_test: bool,
+    /// Whether errors go to the test's own code at present. They may not while an operation of a
+    /// history or a cleanup runs, which could consume them.
+    pub(super) test_receives_errors: bool,
 }
 
 impl ScopeBarriers {
@@ -126,6 +128,8 @@ impl ScopeBarriers {
         deliver_outcomes(replies);
     }
 
+    /// Returns the outcomes that the caller must deliver after it has released the table. There are
+    /// none if the arrival has to wait.
     fn record_arrival(
         self: &Arc<Self>,
         table: &mut BarrierTable,
@@ -144,6 +148,7 @@ impl ScopeBarriers {
         let is_origin_alone = source.participant == BarrierParticipant::Origin
             && members == BarrierMembers::All
             && nodes.is_empty();
+        // After the end of the scope, the table refuses the arrival with that reason instead.
         if is_origin_alone && table.close_reason.is_none() {
             let broken = self.no_nodes_error();
             return vec![(arrival.on_outcome, BarrierOutcome::Broken(broken))];
@@ -185,7 +190,7 @@ impl ScopeBarriers {
         let is_called = |node: &Arc<Incarnation>| {
             participant.is_node(&node.identity.name) && node.link.has_waiting_caller()
         };
-        let error_reaches_test = source.errors_reach_test
+        let error_reaches_test = source.test_receives_errors
             && (participant == BarrierParticipant::Origin || nodes.iter().any(is_called));
 
         BarrierWaiter {
@@ -256,7 +261,7 @@ impl ScopeBarriers {
         let Some(barrier) = table.take_if_waiting(name, id) else {
             return;
         };
-        let other_waits = table.waits(|_| true);
+        let other_waits = table.all_waits();
         drop(table);
 
         let nodes: Vec<PeerSnapshot> = self
@@ -298,20 +303,20 @@ impl ScopeBarriers {
         });
     }
 
+    /// Removes the arrival with this `number`, because its participant has stopped waiting.
     pub(super) fn withdraw(&self, participant: &BarrierParticipant, number: u64) {
         self.table.lock().withdraw(participant, number);
     }
 
     /// Breaks the barriers that wait for a node that went down. If one of the resulting errors will
-    /// reach the test, first calls `observe`, which records that the test has observed the node's
-    /// exit.
+    /// reach the test, the test learns of the exit, so this first calls `record_exit_observed`.
     pub(super) fn on_node_down(
         &self,
         name: &str,
         full_name: &str,
         reason: &Reason,
         output: &str,
-        observe: impl FnOnce(),
+        record_exit_observed: impl FnOnce(),
     ) {
         let barriers = self.table.lock().take_dependent_on(name);
         let broken = BrokenBarrier {
@@ -325,7 +330,7 @@ impl ScopeBarriers {
 
         let mut waiters = barriers.iter().flat_map(|barrier| &barrier.waiters);
         if waiters.any(|waiter| waiter.error_reaches_test) {
-            observe();
+            record_exit_observed();
         }
         break_all(barriers, &broken);
     }

@@ -103,7 +103,8 @@ pub fn cargo_bin(name: impl Into<Exec>) -> Result<PathBuf, Error> {
     result.clone()
 }
 
-/// Builds the program. Where no build is possible, finds the executable of an earlier build.
+/// Builds the program. Where no build is possible, finds the executable of an earlier build. `key`
+/// identifies the name and the arguments.
 fn build_or_find(name: &Path, args: &[OsString], key: &str) -> Result<PathBuf, Error> {
     let runner = describe_runner();
     let Some(plan) = BinBuild::new(name, args, &runner) else {
@@ -158,6 +159,7 @@ fn build_error(name: &Path, text: String) -> Error {
 /// Describes the cargo or nextest that runs the tests. A wrapper script or rustdoc may stand in
 /// between.
 fn describe_runner() -> RunnerInvocation {
+    // The leader is the process whose lifetime is that of the run.
     let leader_pid = RunIdentity::whole_invocation().leader_pid;
     let runner_pid = pid_and_ancestors(leader_pid).find(|pid| is_runner(*pid));
     let rustdoc_pid = pid_and_ancestors(RunIdentity::current().leader_pid)
@@ -183,6 +185,7 @@ fn describe_runner() -> RunnerInvocation {
     }
 }
 
+/// Returns the arguments of a process, without the name of its program.
 fn process_arguments(pid: u32) -> Vec<String> {
     processes::arguments(pid)
         .iter()
@@ -304,6 +307,8 @@ fn store_executable(built: &Path, folder: &Path) -> Result<PathBuf, String> {
         // The temporary file may be left from an earlier call: a rename leaves both names in place
         // if they are links to the same file.
         let _ = fs::remove_file(&temporary);
+        // Go through a rename, so that a running test never finds the executable missing or
+        // partial.
         link_or_copy(built, &temporary)?;
         fs::rename(&temporary, &stored)
     };

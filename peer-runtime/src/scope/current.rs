@@ -98,7 +98,8 @@ pub fn require_open(operation: &str) -> Result<Scope, Error> {
     Ok(scope)
 }
 
-/// Like [`require_open`], for an operation that uses the directory or the ports of the scope.
+/// Like [`require_open`], for an operation that uses the directory or the ports of the scope. If
+/// the thread may be working for another test, a [loan](current_loan) keeps those alive for it.
 fn require_open_and_add_loan(operation: &str) -> Result<Scope, Error> {
     let scope = require_open(operation)?;
     scope.0.loans.add(current_loan());
@@ -229,6 +230,7 @@ pub fn start_link(options: impl Into<StartOptions>) -> Start {
     start_labelled(options.into(), None)
 }
 
+/// Like [`start_link`]. `label` is the name that the test's source code uses for the peer.
 pub(super) fn start_labelled(options: StartOptions, label: Option<Arc<str>>) -> Start {
     scope().start_linked(options, label, current_loan())
 }

@@ -97,6 +97,7 @@ impl PeerOwner for Scope {
         self.has_ended()
     }
 
+    /// Whether an error that a peer causes at this moment would go to the test's own code.
     fn errors_reach_test(&self) -> bool {
         // A running history operation or cleanup may receive the error instead of the test. Check
         // for those in the enclosing groups too, because a test may use a group's peers and
@@ -130,7 +131,7 @@ impl BarrierGate for Scope {
         let source = ArrivalSource {
             participant,
             caller,
-            errors_reach_test: self.errors_reach_test(),
+            test_receives_errors: self.errors_reach_test(),
         };
         self.barriers().arrive(source, arrival);
     }
@@ -182,6 +183,8 @@ impl OwningScope for Scope {
             .map(crate::resources::shorten_for_sockets)
     }
 
+    /// Runs before `peer` is asked to end. If a guard asks in its `Drop`, the test may be returning
+    /// an error. So this records the peers, and flushes their output, while they are still intact.
     fn before_end_request(&self, peer: &Arc<Incarnation>) {
         if !self.is_test() || self.has_ended() {
             return;
@@ -196,6 +199,8 @@ impl OwningScope for Scope {
         }
     }
 
+    /// Makes a starting or restarting peer a member of this scope. Fails if the scope has ended,
+    /// unless the peer has outlived it.
     fn adopt(&self, handle: &Arc<PeerHandle>, linked: bool) -> Result<(), Error> {
         let peer = Peer::from_handle(Arc::clone(handle));
         self.0
@@ -208,7 +213,8 @@ impl OwningScope for Scope {
         // The test goes on, so the guards that it has just dropped were not its teardown.
         self.0.teardown.take_series(Instant::now());
 
-        if !linked || !self.is_test() {
+        let may_outlive_tests = !linked || !self.is_test();
+        if may_outlive_tests {
             super::end::survivors::register(self);
         }
         Ok(())

@@ -1,4 +1,6 @@
 //! Repeats a check until it succeeds or a deadline passes, for conditions that no event reports.
+//!
+//! In this module, an *attempt* is one call of the check, and not a run of a test.
 
 use std::future::Future;
 use std::panic::Location;
@@ -108,6 +110,7 @@ where
         let started_at = Instant::now();
         let failure = match io_thread::within(deadline, run_attempt(look())).await {
             Some(Ok(PollSuccess { found, ambiguity })) => {
+                // The answer ends the wait, but may have meant "not yet", as `Ok(None)` may.
                 if let Some(answer) = ambiguity {
                     let warning = WarningMessage::UnclearAnswer {
                         wait: wait.describe(),
@@ -120,6 +123,8 @@ where
             }
             Some(Err(failure)) => failure,
             None => {
+                // The deadline has interrupted this attempt. If it had only just begun, and the
+                // previous one was quick, then no peer has blocked the wait.
                 wait.record_attempt(started_at, Some(UNFINISHED_TEXT));
                 if was_quick && started_at.elapsed() < QUICK_ATTEMPT_LIMIT {
                     record_polling_timeout();
@@ -130,6 +135,7 @@ where
         wait.record_attempt(started_at, Some(&failure));
         was_quick = started_at.elapsed() < QUICK_ATTEMPT_LIMIT;
 
+        // Give up at once if the next attempt would begin after the deadline.
         if deadline.remaining() <= pause {
             if was_quick && !client_errors::mentions_timeout(&failure) {
                 record_polling_timeout();
@@ -171,7 +177,8 @@ impl<'a> PollingWait<'a> {
         format!("`{}` at {}", self.name, self.location)
     }
 
-    /// Adds the attempt that has just ended to the timeline of the calling test.
+    /// Adds the attempt that has just ended to the timeline of the calling test. `failure` is
+    /// `None` if it has succeeded.
     fn record_attempt(&self, started_at: Instant, failure: Option<&str>) {
         let Some(test) = current::test_scope() else {
             return;

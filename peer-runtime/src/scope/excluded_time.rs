@@ -58,10 +58,11 @@ impl ExcludedTime {
 
     /// The time so far, including that of current activities and of all builds in this process.
     pub fn total(&self) -> Duration {
-        self.total_without_builds() + BUILD_TIME.total_without_builds()
+        self.own_total() + BUILD_TIME.own_total()
     }
 
-    fn total_without_builds(&self) -> Duration {
+    /// The time of the finished and the current activities of this counter alone.
+    fn own_total(&self) -> Duration {
         let state = self.0.lock();
         let in_progress: Duration = state
             .in_progress

@@ -81,14 +81,18 @@ impl Scope {
         // With no owner name given, the directory is named after the executable.
         let resources = ScopeResources::new(None, run_leader_pid);
 
+        let crash_listener = None;
+        let groups = Vec::new();
         let scope = Self::new(
             "this program".to_owned(),
             mailboxes,
             transcript,
-            None,
+            crash_listener,
             resources,
-            Vec::new(),
+            groups,
         );
+
+        // Every test may use the peers of the root scope.
         scope.incidents().open_to_tests();
         scope
     }
@@ -122,7 +126,9 @@ impl Scope {
         groups: Vec<Self>,
     ) -> Self {
         let peers = Arc::<ScopePeers>::default();
-        let barriers = ScopeBarriers::new(mailboxes.id(), listener.is_some(), Arc::clone(&peers));
+        let scope_id = mailboxes.id();
+        let is_test = listener.is_some();
+        let barriers = ScopeBarriers::new(scope_id, is_test, Arc::clone(&peers));
         let policy = match groups.last() {
             Some(group) => group.incidents().policy().inherited(),
             None => IncidentPolicy::from_environment(),
@@ -182,6 +188,8 @@ impl Scope {
         self.0.crash_listener.is_some()
     }
 
+    /// Returns the start of a peer in this scope. It records when the start runs, because the peers
+    /// stop in the reverse order.
     pub fn start(&self, options: StartOptions, membership: ScopeMembership) -> Start {
         if let Err(error) = self.ensure_open(FailedOperation::Start) {
             return Start::failed(error);
@@ -249,8 +257,9 @@ impl Scope {
         &self.0.incidents
     }
 
-    /// Returns the record of the scope's nemesis and histories. The first call creates it with
-    /// `new`.
+    /// Returns the scope's *trial*: the record of its injected faults and of its clients'
+    /// operations. The first call creates it with `new`. The type is erased, because it belongs to
+    /// `peer-faults`, which depends on this crate.
     pub fn get_or_init_trial<T: Send + Sync + 'static>(
         &self,
         new: impl FnOnce() -> Arc<T>,
@@ -268,6 +277,7 @@ impl Scope {
 
     /// The directory and the ports of the scope.
     pub(super) fn resources(&self) -> &Arc<ScopeResources> {
+        // No test cleans up after the root scope, so its directory needs an exit handler.
         if !self.is_test() {
             root_cleanup::prepare_resources(&self.0.resources, &self.0.transcript);
         }

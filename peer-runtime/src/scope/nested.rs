@@ -1,5 +1,7 @@
 //! A short-lived scope inside a test. A test can use thousands of them without keeping their peers,
 //! output and files.
+//!
+//! An exploration of crash points runs each of its *checks* in such a scope.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -20,13 +22,15 @@ use crate::state::handle::OwningScope;
 pub struct NestedScope {
     scope: Scope,
     /// Dropping this sender tells the `cleanup` task to end the scope.
-    in_use: oneshot::Sender<()>,
+    end_tx: oneshot::Sender<()>,
     cleanup: JoinHandle<()>,
 }
 
 impl NestedScope {
+    /// Creates a scope that may use the peers of `parent`, with a directory inside that of
+    /// `parent`.
     pub fn new(parent: &Scope) -> Result<Self, Error> {
-        // An ending parent waits for this guard.
+        // This scope counts as a pending start, so that an ending parent waits for its cleanup.
         let parent_guard = parent.track_start();
         parent.ensure_open("starting a check")?;
         let directory = parent.make_dir(&random_name("check"))?;
@@ -36,15 +40,16 @@ impl NestedScope {
         // The owner reads the crashes from the scope's incidents, so the listener has nothing to
         // do.
         let listener = Arc::new(|_report| {});
-        let scope = Scope::for_test(parent.name().to_owned(), None, listener, enclosing);
+        let live_output = None;
+        let scope = Scope::for_test(parent.name().to_owned(), live_output, listener, enclosing);
         scope.resources().priv_dir.assign_path(&directory);
 
-        let (in_use, released) = oneshot::channel();
+        let (end_tx, end_rx) = oneshot::channel();
         let parent_ended = parent.until_ended();
         let scope_to_end = scope.clone();
         let cleanup = io_thread::spawn(async move {
             tokio::select! {
-                _ = released => {}
+                _ = end_rx => {}
                 () = parent_ended => {}
             }
             end_and_remove(scope_to_end, directory).await;
@@ -53,7 +58,7 @@ impl NestedScope {
 
         Ok(Self {
             scope,
-            in_use,
+            end_tx,
             cleanup,
         })
     }
@@ -64,7 +69,7 @@ impl NestedScope {
 
     /// Ends the scope, and waits until its peers and files are gone.
     pub async fn end(self) {
-        drop(self.in_use);
+        drop(self.end_tx);
         let _ = self.cleanup.await; // If the task panicked, there is nothing left to wait for.
     }
 }

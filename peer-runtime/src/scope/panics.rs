@@ -45,6 +45,7 @@ pub struct TestPanics {
 }
 
 struct PanicLog {
+    /// How many panics were ever recorded, which is also the number of the newest.
     count: usize,
     entries: BoundedLog<TestThreadPanic>,
     /// Set when the report is written. Later panics are printed.
@@ -72,6 +73,7 @@ impl TestPanics {
     pub(super) fn add(&self, record: &PanicRecord, is_printed: bool) -> bool {
         let thread = std::thread::current();
         let mut entry = TestThreadPanic {
+            // The number is assigned below, under the lock.
             number: 0,
             at: self.started_at.elapsed(),
             thread: thread.id(),
@@ -184,6 +186,7 @@ impl TestPanics {
 }
 
 impl TestThreadPanic {
+    /// Formats the panic as lines of the test's output, which belong to no node.
     fn lines(&self) -> Vec<Line> {
         let Self {
             thread_name,

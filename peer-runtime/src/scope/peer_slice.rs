@@ -130,6 +130,7 @@ mod sealed {
     }
 }
 
+/// Prepares a call of the remote function `F` on each peer. Its type alone identifies the function.
 fn prepare_calls<F: RemoteFn<A, M>, A, M>(peers: &[Peer], args: &A) -> CallBatch<F::Output> {
     CallBatch::new::<F, A, M>(
         peers.iter().map(|peer| Arc::clone(&peer.handle)).collect(),

@@ -82,8 +82,9 @@ impl Default for ScopePeers {
     fn default() -> Self {
         Self {
             entries: Mutex::default(),
-            pending_starts: watch::Sender::new(0),
-            has_ended: watch::Sender::new(false),
+            // `watch::Sender::new` needs tokio 1.33.
+            pending_starts: watch::channel(0).0,
+            has_ended: watch::channel(false).0,
         }
     }
 }
@@ -135,6 +136,7 @@ impl ScopePeers {
         Ok(())
     }
 
+    /// Records when the first start of `peer` ran, which decides its place in the order of stops.
     pub(super) fn record_start(&self, peer: &Peer, interval: StartInterval) {
         let mut entries = self.entries.lock();
         let entry = entries
@@ -172,14 +174,15 @@ impl ScopePeers {
 
     /// The nodes that can be called and are not down.
     pub(super) fn running_nodes(&self) -> Vec<Arc<Incarnation>> {
-        let is_up = |peer: &Arc<Incarnation>| {
-            peer.identity.kind.dialect().is_some() && !peer.lifecycle.is_down()
+        let is_running_node = |peer: &Arc<Incarnation>| {
+            let is_node = peer.identity.kind.dialect().is_some();
+            is_node && !peer.lifecycle.is_down()
         };
         self.entries
             .lock()
             .iter()
             .map(|entry| entry.peer.current())
-            .filter(is_up)
+            .filter(is_running_node)
             .collect()
     }
 }
@@ -221,8 +224,9 @@ impl ScopePeers {
         held
     }
 
-    /// Lets each linked peer that a thread has started on loan outlive the scope, if that thread or
-    /// a handle to the peer still exists. Returns those peers.
+    /// Lets each linked peer that is *on loan* outlive the scope, and returns those peers. A peer
+    /// is on loan if a thread may have started it for another test, and that thread or a handle to
+    /// the peer still exists.
     pub(super) fn keep_loaned_peers_alive(&self) -> Vec<LoanedPeer> {
         let mut entries = self.entries.lock();
         let mut loaned = Vec::new();
@@ -265,10 +269,11 @@ impl ScopePeers {
             .collect()
     }
 
-    /// Ends the scope by calling `close`. No peer can be added meanwhile.
-    pub(super) fn close(&self, close: impl FnOnce()) {
+    /// Calls `mark_ended` under the lock that [`Self::add`] takes, so that no peer is added
+    /// meanwhile. Then wakes the futures of [`Self::until_ended`].
+    pub(super) fn close(&self, mark_ended: impl FnOnce()) {
         let _entries = self.entries.lock();
-        close();
+        mark_ended();
         self.has_ended.send_replace(true);
     }
 
@@ -281,11 +286,11 @@ impl ScopePeers {
             .collect()
     }
 
-    /// Drops the peers, except the survivors for which `keeps` returns true.
-    pub(crate) fn retain_survivors(&self, keeps: impl Fn(&ScopedProcess) -> bool) {
+    /// Drops the peers, except the survivors for which `should_keep` returns true.
+    pub(crate) fn retain_survivors(&self, should_keep: impl Fn(&ScopedProcess) -> bool) {
         self.entries
             .lock()
-            .retain(|entry| entry.survives && keeps(&entry.to_scoped_process()));
+            .retain(|entry| entry.survives && should_keep(&entry.to_scoped_process()));
     }
 
     /// Returns a snapshot of each peer: first the test's nodes by rank, then the other peers in

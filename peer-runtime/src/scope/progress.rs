@@ -26,6 +26,7 @@ struct CurrentProgress {
 }
 
 impl OperationProgress {
+    /// Prints the lines with `printer`, for as long as the caller keeps it alive.
     pub fn set_printer(&self, printer: &Arc<ProgressPrinter>) {
         self.printer.get_or_init(|| Arc::downgrade(printer));
     }

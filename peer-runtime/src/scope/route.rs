@@ -35,13 +35,15 @@ pub(crate) fn send_to_peer(
         .collect();
 
     let Some(peer) = peers.iter().find(|peer| peer.link.home_id() == Some(home)) else {
-        if !connection::is_known_mailbox_home(home) {
+        let was_once_a_peer = connection::is_known_mailbox_home(home);
+        if !was_once_a_peer {
             return None;
         }
         let mailbox = message.to.name().to_owned();
         return Some(Err(DeliveryProblem::NodeEnded(mailbox)));
     };
 
+    // A failed send is recorded with the peer, so the caller has nothing to report.
     if let Err(error) = send::encoded_message(peer, message) {
         lost_errors::record_unsent(peer, &error);
     }

@@ -89,6 +89,8 @@ impl PendingBarrier {
         self.waiters.iter().any(|waiter| waiter.is_node(node))
     }
 
+    /// Whether everyone for whom the barrier waits has arrived. `nodes` are the participating
+    /// nodes.
     fn is_complete(&self, nodes: &[&str]) -> bool {
         match self.members {
             BarrierMembers::Count(parties) => self.waiters.len() >= parties as usize,
@@ -193,6 +195,7 @@ impl BarrierTable {
         None
     }
 
+    /// Stores `timer` in the waiter `id`, so that the timer is cancelled when the wait ends.
     pub(super) fn set_timer(&mut self, name: &str, id: &ArrivalId, timer: Option<AbortOnDrop>) {
         let Ok(index) = self.find(name) else { return };
         let waiters = &mut self.pending[index].waiters;
@@ -224,6 +227,8 @@ impl BarrierTable {
     pub(super) fn take_dependent_on(&mut self, node: &str) -> Vec<PendingBarrier> {
         let needs_node = |barrier: &mut PendingBarrier| match barrier.members {
             BarrierMembers::All | BarrierMembers::Nodes => true,
+            // Any participant can fill the count, so only a node that has arrived is known to be
+            // needed.
             BarrierMembers::Count(_) => barrier.has_node(node),
         };
         self.pending.extract_if(.., needs_node).collect()
@@ -236,6 +241,10 @@ impl BarrierTable {
     /// Whether the node waits at the barrier `name`.
     pub(super) fn has_arrived(&self, node: &str, name: &str) -> bool {
         self.get(name).is_some_and(|barrier| barrier.has_node(node))
+    }
+
+    pub(super) fn all_waits(&self) -> Vec<BarrierWaitSummary> {
+        self.waits(|_| true)
     }
 
     /// Summarizes the waits of the selected waiters, at all barriers.

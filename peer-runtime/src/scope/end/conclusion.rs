@@ -1,5 +1,8 @@
 //! The one function that ends a scope, whoever owns it, and the result that the owner of a test or
 //! a group reports.
+//!
+//! A *survivor* is a peer that outlives its scope. A peer is *on loan* if a thread of the scope may
+//! have started it for another test, as in a pool. It survives until those tests have ended.
 
 use std::sync::Arc;
 
@@ -32,6 +35,7 @@ pub enum ScopeEndReason<'a> {
 }
 
 impl<'a> ScopeEndReason<'a> {
+    /// Returns [`Self::OwnerEnded`] for an owner that sets no time limit of its own for the stop.
     pub fn without_deadline(why: &'a str) -> Self {
         Self::OwnerEnded {
             why,
@@ -99,6 +103,8 @@ impl Scope {
             for group in scope.enclosing_scopes() {
                 run_until_deadline(&mut too_late, group.wait_until_peers_idle()).await;
             }
+            // Record that the scope could use these peers, so that its policy counts for their
+            // incidents.
             scope.record_sharing_at_end(&loaned_peers).await;
         }
         loaned_peers
@@ -111,6 +117,7 @@ impl Scope {
         reason: ScopeEndReason<'_>,
         context: VerdictContext,
     ) -> ScopeConclusion {
+        // The owner has returned, so the guards that it has just dropped were its teardown.
         self.end_teardown();
         let lost_network = self.raise_network_warnings().err();
         let loaned_peers = io_thread::handle().block_on(Self::end(&[self], reason));
@@ -120,7 +127,8 @@ impl Scope {
             .iter()
             .flat_map(|group| {
                 let incidents = group.incidents();
-                incidents.judge_since(self.started_at(), context, IncidentPolicy::default())
+                let extra_policy = IncidentPolicy::default();
+                incidents.judge_since(self.started_at(), context, extra_policy)
             })
             .collect();
 

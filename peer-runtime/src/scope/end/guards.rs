@@ -43,7 +43,9 @@ impl Scope {
         let mut series = teardown.current_series(Instant::now());
         let is_running = !peer.lifecycle.is_down();
 
-        if series.server.is_none() && is_running {
+        // Once the series has ended a server, a new view could show the consequences of that.
+        let has_ended_server = series.server.is_some();
+        if !has_ended_server && is_running {
             let is_failing = std::thread::panicking() || teardown.is_failing(Instant::now());
             let scope = self.clone();
             let peer = Arc::clone(peer);
@@ -75,6 +77,7 @@ impl Scope {
         earlier: DropSeries,
         is_failing: bool,
     ) -> DropSeries {
+        // Every peer but a tool counts as a server.
         let is_first_server = !dropped.identity.is_tool();
         let view = BEFORE_DROP_HOOK.get().and_then(|hook| {
             hook(GuardDropContext {
@@ -101,10 +104,10 @@ impl Scope {
 
         // The drop explains neither the exits that have already begun, nor a crash of the dropped
         // server itself.
-        let exiting = linked
+        let unaffected = linked
             .iter()
             .filter(|peer| exit_detection::check_for_exit(peer) || Arc::ptr_eq(peer, dropped));
-        let exempt = exiting
+        let exempt = unaffected
             .map(|peer| Arc::clone(&peer.identity.name))
             .collect();
 
@@ -127,8 +130,8 @@ impl Scope {
         self.incidents().record_test_return(server_drop);
     }
 
-    /// Records that the init hook of a group has passed. Its last drops were no teardown, because
-    /// the other peers are still to be used.
+    /// Records that the init hook of a group has passed, so that tests may use its peers. The
+    /// hook's last drops were therefore no teardown, and their series is discarded.
     pub fn skip_teardown(&self) {
         self.incidents().open_to_tests();
         self.0.teardown.take_series(Instant::now());

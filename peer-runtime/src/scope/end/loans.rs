@@ -2,6 +2,9 @@
 //! See [`ThreadLoan`].
 //!
 //! If the thread outlives its test, the loan lasts until the tests that were running have ended.
+//!
+//! A *loan* records that a thread of one test has taken a peer, a port or the directory while other
+//! tests were running. The thread may have been working for any of them.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -31,7 +34,7 @@ impl Scope {
         !self.has_ended() && !self.0.loans.is_closing.load(Ordering::SeqCst)
     }
 
-    /// Starts a linked peer.
+    /// Starts a linked peer. With a `loan`, the peer may outlive this scope.
     pub(crate) fn start_linked(
         &self,
         options: StartOptions,
@@ -63,12 +66,14 @@ impl Scope {
     pub(crate) async fn keep_loaned_peers_alive(&self) -> Vec<Arc<str>> {
         let has_open_loans = self.close_loans().await;
         if has_open_loans {
+            // Keep the directory and the ports, and let the starts for other tests finish.
             self.0.loans.outlast_test.store(true, Ordering::SeqCst);
             let deadline = Deadline::after(PENDING_STARTS_TIMEOUT);
             io_thread::within(deadline, self.0.peers.wait_for_pending_starts()).await;
         }
 
         let loaned_peers = self.0.peers.keep_loaned_peers_alive();
+        // The reports of other tests and the exit handler find the scope through this list.
         if has_open_loans || !loaned_peers.is_empty() {
             survivors::register(self);
         }

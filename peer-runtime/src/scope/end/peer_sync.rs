@@ -5,6 +5,8 @@
 //! what the peers have printed, and asks the kernel which peers are exiting. This happens before
 //! the test drops anything. A later event may be a consequence of the failure, such as a server
 //! that panics because the test has closed its connection.
+//!
+//! A test may also depend on *survivors*: peers that outlive the scope that has started them.
 
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
@@ -88,7 +90,7 @@ fn drain_output_and_wait_for_exits(peers: impl Iterator<Item = Arc<Incarnation>>
 
     // The task sends a message after each of its two steps. A send fails if the receiver has timed
     // out.
-    let (step_sender, finished_steps) = mpsc::channel();
+    let (step_sender, step_receiver) = mpsc::channel();
     io_thread::spawn(async move {
         io_thread::read_pending_input().await;
         let _ = step_sender.send(());
@@ -100,14 +102,15 @@ fn drain_output_and_wait_for_exits(peers: impl Iterator<Item = Arc<Incarnation>>
     });
 
     // If a wait times out, the report shows whatever is known by then.
-    let _ = finished_steps.recv_timeout(PENDING_INPUT_TIMEOUT);
-    let _ = finished_steps.recv_timeout(limit);
+    let _ = step_receiver.recv_timeout(PENDING_INPUT_TIMEOUT);
+    let _ = step_receiver.recv_timeout(limit);
 }
 
 /// Calls [`sync_with_peers`] for the test that the calling thread belongs to, if there is one.
 pub fn sync_failing_test() {
     if let Some(test) = current::test_scope() {
         sync_with_peers(&test);
+        // A guard that is dropped right after this then knows that its test is failing.
         test.0.teardown.record_test_failure(Instant::now());
     }
 }
@@ -134,7 +137,8 @@ pub fn first_unobserved_crash() -> Option<Arc<UnexpectedExit>> {
 /// print the panic. That is the case if the thread belongs to no test, or if the report is already
 /// written.
 pub fn capture_panic(record: &PanicRecord) -> bool {
-    capture_panic_unless(record, |_| false)
+    let prints_panics = |_: &Scope| false;
+    capture_panic_unless(record, prints_panics)
 }
 
 /// Like [`capture_panic`], but also returns false if the test displays its output live.
@@ -142,6 +146,8 @@ pub fn capture_panic_unless_live(record: &PanicRecord) -> bool {
     capture_panic_unless(record, |test| test.0.transcript.is_live())
 }
 
+/// Implements [`capture_panic`]. If the test `prints_panics`, the panic is recorded all the same,
+/// but the result is false, so that the caller prints it.
 fn capture_panic_unless(record: &PanicRecord, prints_panics: fn(&Scope) -> bool) -> bool {
     let Some(test) = current::test_scope() else {
         return false;

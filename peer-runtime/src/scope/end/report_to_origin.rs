@@ -26,12 +26,13 @@ pub(crate) fn send_crashes(scope: &Scope) {
         return;
     }
 
+    let is_crash = |verdict| verdict == IncidentJudgement::Fails(None);
     let mut sent = SENT.lock();
     let crashes: Vec<_> = scope
         .incidents()
         .unsettled()
         .iter()
-        .filter(|judged| judged.verdict == IncidentJudgement::Fails(None))
+        .filter(|judged| is_crash(judged.verdict))
         .take(MAX_REPORTED_CRASHES)
         .filter_map(NestedPeerCrash::from_failure)
         .collect();

@@ -75,8 +75,8 @@ pub(crate) fn may_exit_after_crash() -> bool {
     true
 }
 
-/// Prepares the program's resources; called before each use of them. If the program is a node, its
-/// origin chooses and removes the directory.
+/// Arranges that the program's directory is removed at the exit. It is called before each use of
+/// the resources. If the program is a node, its origin chooses and removes the directory.
 pub(crate) fn prepare_resources(resources: &Arc<ScopeResources>, transcript: &Arc<Transcript>) {
     if let Some(given) = node::directory() {
         resources.priv_dir.assign_path(given);

@@ -3,6 +3,10 @@
 //! A test can reach the peers of its groups, and the survivors of other scopes. When it ends, it is
 //! added as a *user*, with its policy, to each incident that these peers have had since it began.
 //! `verdict::judge_for_sharing_tests` later combines the policies of an incident's users.
+//!
+//! A *survivor* is a peer that outlives its scope. A peer is *on loan* if a thread of its scope may
+//! have started it for another test. A *policy* says which warnings a test allows, and whether the
+//! others fail it (*strict*).
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -58,13 +62,16 @@ impl Scope {
     /// Records that `test` has used the peers of this group from `since` until now.
     pub fn add_user(&self, test: &str, since: Instant, policy: IncidentPolicy) {
         self.incidents()
-            .add_sharing_test(since, |_, _| Some(user_of_group_peers(test, policy)));
+            .add_sharing_test(since, |_node, _earlier_users| {
+                Some(user_of_group_peers(test, policy))
+            });
     }
 
     /// Records this ending scope as a user of all peers that it could reach, and hands its own
     /// survivors over to the executable. The `loaned_peers` may have been started for another test.
     pub(super) async fn record_sharing_at_end(&self, loaned_peers: &[Arc<str>]) {
         let user = user_of_group_peers(self.name(), self.incidents().policy());
+        // Only a group opens its peers to tests, once its init hook has passed.
         let kind = if self.incidents().is_open_to_tests() {
             UserKind::Group
         } else {
@@ -72,19 +79,21 @@ impl Scope {
         };
         self.add_user_to_other_scopes(&user, kind).await;
 
-        let shared = [&self.needed_survivor_names(), loaned_peers].concat();
+        let shared_peers = [&self.needed_survivor_names(), loaned_peers].concat();
         if kind == UserKind::Test {
+            // It is chance which test starts a peer that tests share. So this test counts as one
+            // more user of such a peer, and its strictness does not apply.
             let mut owner = user;
             owner.policy.is_strict = false;
-            self.add_user_of_own_peers(&shared, || owner.clone());
-            // The test that has borrowed the thread is unknown.
+            self.add_user_of_own_peers(&shared_peers, || owner.clone());
+            // A peer on loan may serve an unknown test, which gets the default policy.
             self.add_user_of_own_peers(loaned_peers, SharingTest::default);
         }
 
         self.incidents().record_handover(OwnerHandover {
             at: Instant::now(),
             policy: root().incidents().policy(),
-            shared,
+            shared: shared_peers,
         });
     }
 
@@ -156,7 +165,8 @@ impl Scope {
     }
 }
 
-/// A test as a user of the peers of its groups.
+/// Describes a test as a user of the peers of its groups. It brings its strictness and its allowed
+/// warnings. Of its option `crashes`, only `Ignore` applies to peers that it does not own.
 fn user_of_group_peers(test: &str, policy: IncidentPolicy) -> SharingTest {
     let crashes = if policy.crashes == Crashes::Ignore {
         Crashes::Ignore
@@ -172,6 +182,7 @@ fn user_of_group_peers(test: &str, policy: IncidentPolicy) -> SharingTest {
     }
 }
 
+/// Whether the `node` of an incident has one of these `names`. An incident may have no node.
 pub(super) fn is_among(node: Option<&str>, names: &[Arc<str>]) -> bool {
     names.iter().any(|name| Some(&**name) == node)
 }

@@ -2,6 +2,8 @@
 //!
 //! A survivor stays in its original scope, which keeps the console, the directory and the ports for
 //! it. Any test may use a survivor, so the report of every test also reads these scopes.
+//!
+//! A peer is *held* while code outside its scope has a handle to it, and so could restart it.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -177,6 +179,8 @@ impl Scope {
         peer.is_held || (peer.is_still_relevant() && exit.at >= self.started_at())
     }
 
+    /// Whether this test or one of its groups has a peer with the same short name in reports as
+    /// `other`.
     fn has_started_same_program(&self, other: &ScopedProcess) -> bool {
         let nickname = other.incarnation.identity.nickname();
         self.self_and_enclosing()
@@ -252,6 +256,7 @@ impl Scope {
     /// Drops the peers, except survivors that are still needed. This breaks the reference cycle
     /// between the scope and its peers.
     pub fn forget_peers(&self) {
+        // The snapshot and the transcript refer to the peers and their output files, too.
         drop(self.take_snapshot_before_teardown());
         self.0
             .peers
@@ -262,6 +267,7 @@ impl Scope {
         // report still needs the packet capture.
         self.network().end();
 
+        // The scope stays registered while the exit handler has anything to stop, report or remove.
         if self.0.peers.survivors().is_empty()
             && self.incidents().unsettled().is_empty()
             && !self.are_resources_needed()

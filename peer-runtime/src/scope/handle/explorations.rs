@@ -1,4 +1,6 @@
 //! What the explorations of a test tell the harness.
+//!
+//! An *exploration* is a search of `peer-faults`, which tries many crash points within one test.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 

@@ -143,6 +143,7 @@ impl Scope {
         &self.0.records.panics
     }
 
+    /// The private directory of the scope, if it has been created.
     pub fn directory(&self) -> Option<PathBuf> {
         self.0.resources.priv_dir.created_path()
     }
@@ -188,6 +189,7 @@ impl Scope {
         comments
     }
 
+    /// Adds the interval of a fault to the timeline.
     pub fn add_fault_band(&self, band: &FaultBand) {
         let mut bands = self.0.records.fault_bands.lock();
         // A fault of several peers arrives once from each.
@@ -243,6 +245,13 @@ impl Scope {
         self.0.records.attachments.lock().clone()
     }
 
+    /// Returns a copy of the output of this scope's peers, with the panics of its threads that no
+    /// earlier collection has returned.
+    pub fn output_so_far(&self) -> Vec<Line> {
+        let other_scopes = [];
+        self.collect_output(&other_scopes, OutputCollection::Interim)
+    }
+
     /// Returns the output of the peers of this scope and of the scopes in `others`, merged by time
     /// with the panics of this scope's threads.
     pub fn collect_output(&self, others: &[Self], collection: OutputCollection) -> Vec<Line> {
@@ -287,6 +296,7 @@ pub struct SharedServers {
 }
 
 impl SharedServers {
+    /// Adds the servers of `other`. A server that is known already keeps its entry.
     pub(crate) fn extend(&mut self, other: Self) {
         self.directories.extend(other.directories);
         for (name, process) in other.processes {

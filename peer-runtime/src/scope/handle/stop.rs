@@ -8,6 +8,8 @@
 //! 4. Their hosts and ports are released.
 //!
 //! The directory is cleaned up later, when the verdict is known.
+//!
+//! A *survivor* is a peer that outlives its scope. It stops only when the run ends.
 
 use std::io;
 use std::path::PathBuf;
@@ -87,7 +89,8 @@ impl Scope {
         !self.0.peers.host_leases().is_empty()
     }
 
-    /// Like [`Self::clean_up_unless_needed`], but does not keep the directory for surviving peers.
+    /// Runs the cleanups, releases the ports, and removes the directories after a pass, even if a
+    /// survivor needs them. Returns the path of a directory that is kept.
     pub fn clean_up(&self, verdict: CleanupVerdict) -> io::Result<Option<PathBuf>> {
         let has_passed = verdict == CleanupVerdict::Passed;
         let cleanups_result = self.0.cleanups.run(has_passed);
@@ -189,6 +192,7 @@ impl Scope {
             .iter()
             .flat_map(|scope| scope.0.peers.with_start_intervals(survivors))
             .collect();
+        // End the faults of the simulated disks, which could keep a peer from stopping.
         for (peer, _) in &peers {
             peer.handle.before_final_stop();
         }
@@ -225,6 +229,8 @@ impl Scope {
         });
         self.0.mailboxes.close(&self.ended_message());
 
+        // A node may panic or fail because its wait at a barrier breaks. Record each such wait
+        // first, so that this consequence is attributed to the end of the scope.
         let barriers = &self.0.barriers;
         for node in self.0.peers.running_nodes() {
             let name = &node.identity.name;
@@ -246,13 +252,13 @@ impl Scope {
     ) {
         // First ask which peers are exiting, and only then read the clock. The query skips peers
         // that are already down. If the clock were read first, a peer could go down between the two
-        // steps. The query would miss it although it exited after `since`, so its crash would be
-        // blamed on the end of the scope.
+        // steps. The query would miss it although it exited after `stop_began_at`, so its crash
+        // would be blamed on the end of the scope.
         let queries: Vec<_> = scopes
             .iter()
             .map(|scope| scope.0.peers.find_exiting(survivors))
             .collect();
-        let since = Instant::now();
+        let stop_began_at = Instant::now();
 
         for (scope, query) in scopes.iter().zip(queries) {
             // The end of the scope did not cause the crashes of the peers that were already
@@ -270,7 +276,9 @@ impl Scope {
             let names = unaffected
                 .iter()
                 .map(|peer| Arc::clone(&peer.identity.name));
-            scope.incidents().record_stop(since, names.collect());
+            scope
+                .incidents()
+                .record_stop(stop_began_at, names.collect());
         }
     }
 
@@ -324,8 +332,8 @@ async fn stop_together(peers: &[Peer], too_late: &mut StopDeadlineFuture<'_>) {
     }
 }
 
-/// Runs `work`, unless `too_late` completes first. In that case `too_late` is replaced, so that it
-/// can be polled again.
+/// Runs `work`, and returns `None` if `too_late` completes first. A finished future must not be
+/// polled again, so `too_late` is then replaced with one that is ready at once.
 pub(in crate::scope) async fn run_until_deadline<T>(
     too_late: &mut StopDeadlineFuture<'_>,
     work: impl Future<Output = T>,
