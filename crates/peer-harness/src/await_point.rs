@@ -39,6 +39,8 @@ pub(crate) async fn run_with_await_queries<T>(
             () = query.notified() => {}
         }
 
+        // A query has arrived. Poll the future once more, with a waker that captures the stack
+        // whenever it is cloned. A future clones its waker at the place where it waits.
         let poll_once = |cx: &mut Context<'_>| {
             let captured = poll_capturing_stacks(cx.waker(), |cx| future.as_mut().poll(cx));
             Poll::Ready(captured)

@@ -40,7 +40,8 @@ pub(crate) async fn wait_for_all(
     error_order: BootErrorOrder,
 ) -> Result<Vec<Peer>, Error> {
     poll_fn(|cx| {
-        // A node of another release is spawned only when its start is polled again after the build.
+        // Poll every start before looking at any result, because a start may need a poll to go on.
+        // For example, a node of another release is spawned by the poll that follows its build.
         for boot in &mut boots {
             boot.advance(cx);
         }

@@ -2,6 +2,9 @@
 //!
 //! It ends the scopes that are left: those of open groups, of peers that have outlived their tests,
 //! and of the program. It also reports the results of plain tests.
+//!
+//! The tests run either under libtest or under `peer::main!()`, which is this library's own runner.
+//! An exit is *early* if it happens before they have finished.
 
 use std::ffi::{c_int, c_void};
 use std::sync::OnceLock;
@@ -29,9 +32,12 @@ use crate::event::running;
 /// The exit status of a failed run. Libtest uses the same.
 pub(super) const FAILURE_STATUS: u8 = 101;
 
+/// The test name of a note that is about the whole run.
+const NO_TEST: &str = "";
+
 /// The event sink of the run under `peer::main!()`, and whether that run has failed.
-static MAIN_SINK: OnceLock<EventSink> = OnceLock::new();
-static MAIN_HAS_FAILED: OnceLock<bool> = OnceLock::new();
+static PEER_MAIN_SINK: OnceLock<EventSink> = OnceLock::new();
+static PEER_MAIN_HAS_FAILED: OnceLock<bool> = OnceLock::new();
 
 /// Closes the groups that are still open under libtest.
 static CLOSE_GROUPS: OnceLock<fn()> = OnceLock::new();
@@ -66,6 +72,7 @@ pub(super) fn install_for_program() {
         return;
     }
 
+    // The parent may be cargo or nextest. If so, the keeper kills this process when that one ends.
     if cargo::has_test_executable_name() {
         client::record_runner(std::os::unix::process::parent_id());
     }
@@ -75,14 +82,15 @@ pub(super) fn install_for_program() {
 
 #[cfg(feature = "harness")]
 pub(super) fn record_main_start(sink: EventSink) {
-    MAIN_SINK.get_or_init(|| sink);
+    PEER_MAIN_SINK.get_or_init(|| sink);
 }
 
 #[cfg(feature = "harness")]
 pub(super) fn record_main_result(has_failed: bool) {
-    MAIN_HAS_FAILED.get_or_init(|| has_failed);
+    PEER_MAIN_HAS_FAILED.get_or_init(|| has_failed);
 }
 
+/// Sets the function with which the exit handler closes the groups that are still open.
 pub(super) fn close_groups_with(close: fn()) {
     CLOSE_GROUPS.get_or_init(|| close);
 }
@@ -113,34 +121,37 @@ pub(super) fn unregister_plain_test(scope: &Scope) {
         .retain(|running| running.id() != scope.id());
 }
 
+/// Runs inside `exit(requested_status)`. Cleans up, and then replaces the status if it would
+/// misstate the result of the run.
 extern "C" fn on_exit(requested_status: c_int, _: *mut c_void) {
     if INSTALLER_PID.load(Ordering::SeqCst) != std::process::id() {
         return;
     }
 
     let running_tests = running::names();
-    let sink = MAIN_SINK.get();
+    let sink = PEER_MAIN_SINK.get();
     let has_peer_main = sink.is_some();
-    let is_early_exit =
-        MAIN_HAS_FAILED.get().is_none() && (has_peer_main || !running_tests.is_empty());
+    let has_peer_main_finished = PEER_MAIN_HAS_FAILED.get().is_some();
+    let is_early_exit = !has_peer_main_finished && (has_peer_main || !running_tests.is_empty());
 
     // Under `peer::main!()`, neither a test nor an abandoned thread can choose the status by
     // calling `exit`.
     let mut status = if !has_peer_main {
         requested_status
-    } else if MAIN_HAS_FAILED.get() == Some(&false) {
+    } else if PEER_MAIN_HAS_FAILED.get() == Some(&false) {
         0
     } else {
         FAILURE_STATUS.into()
     };
 
-    // The cleanup is left out while the scheduler of `peer::main!()` could start further tests.
-    // The keeper then still kills all peers.
+    // The cleanup is left out while the scheduler of `peer::main!()` could start further tests. The
+    // keeper then still kills all peers. A crash is *late* if it happens during the cleanup.
     let has_late_crash = if is_early_exit && has_peer_main {
         false
     } else {
         scope::run_harness_cleanup(|| {
-            // The exiting thread has already lost its thread-locals.
+            // The exiting thread has already lost its thread-locals, so clean up on a new one. If
+            // that fails, the keeper still kills all peers.
             threads::run_on_new_thread("peer-exit", move || finish_run(status));
         })
     };
@@ -170,6 +181,7 @@ fn finish_run(status: c_int) {
     }
     let has_failed = is_failure(status);
 
+    // A plain test is still running only if some thread has called `exit`.
     let unfinished_tests = std::mem::take(&mut *RUNNING_PLAIN_TESTS.lock());
     for test in &unfinished_tests {
         scope::wait_for_exiting_peers(test);
@@ -190,6 +202,8 @@ fn finish_run(status: c_int) {
     remaining.retain(Scope::is_test);
     remaining.push(scope::root().clone());
 
+    // `RunEnded` stops the peers in order. `ProcessExit` only waits for the crashes in progress,
+    // and leaves the peers to the keeper.
     end_scopes(&unfinished_tests, ScopeEndReason::ProcessExit);
     if runs_tests {
         end_scopes(&remaining, ScopeEndReason::RunEnded);
@@ -223,7 +237,10 @@ fn finish_run(status: c_int) {
         used_fixtures::keep_all_directories();
     }
     for scope in remaining.iter().chain(&unfinished_tests) {
-        report::print_cleanup_result("", scope.clean_up(CleanupVerdict::passed_if(has_passed)));
+        report::print_cleanup_result(
+            NO_TEST,
+            scope.clean_up(CleanupVerdict::passed_if(has_passed)),
+        );
     }
 }
 
@@ -244,18 +261,21 @@ fn end_scopes(scopes: &[Scope], reason: ScopeEndReason<'_>) {
     io_thread::handle().block_on(Scope::end(&scopes, reason));
 }
 
-/// Whether this process is a test executable. It may have its own `main`, and it may be stripped
-/// and renamed.
+/// Whether this process is a test executable. No single sign is enough: it may have its own `main`,
+/// and it may be stripped and renamed. It is searched for libtest only if it `has_peers` left.
 fn runs_tests(has_peers: bool) -> bool {
     HAS_HARNESS.load(Ordering::SeqCst)
         || cargo::has_test_executable_name()
         || (has_peers && runner::has_libtest())
 }
 
+/// Prints the incidents of `scope` that no test has reported, and fails the run if they demand it.
 fn report_scope_incidents(scope: &Scope, body_status: BodyStatus) {
+    // The process is exiting, so no incident can be left for later.
+    let must_wait = |_: &_| false;
     let incidents = scope
         .incidents()
-        .settle(body_status.verdict_context(), |_| false);
+        .settle(body_status.verdict_context(), must_wait);
     let summary = IncidentSummary::from_incidents(incidents, body_status);
 
     print_warnings(summary.warnings);
@@ -264,6 +284,7 @@ fn report_scope_incidents(scope: &Scope, body_status: BodyStatus) {
     }
 }
 
+/// Like [`report_scope_incidents`], for the servers of the shared functions that were used.
 fn report_fixture_incidents() {
     let CheckReply { failures, warnings } = used_fixtures::check_remaining_incidents();
     print_warnings(warnings);
@@ -274,14 +295,14 @@ fn report_fixture_incidents() {
 
 fn print_warnings(warnings: Vec<String>) {
     for line in warnings {
-        report::print_note("", &RunNote::Warning(line));
+        report::print_note(NO_TEST, &RunNote::Warning(line));
     }
 }
 
 fn print_and_fail_run(problem: Problem) {
     let print_failure = |text: &str| {
         let line = format!("{text}; no test expected this, so the run fails");
-        report::print_note("", &RunNote::Problem(line));
+        report::print_note(NO_TEST, &RunNote::Problem(line));
     };
 
     match problem {
@@ -294,7 +315,7 @@ fn print_and_fail_run(problem: Problem) {
             for line in lines {
                 print_failure(&line);
             }
-            report::print_note("", &RunNote::Problem(hint));
+            report::print_note(NO_TEST, &RunNote::Problem(hint));
         }
         problem => print_failure(&problem.to_string()),
     }

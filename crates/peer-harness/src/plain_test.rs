@@ -60,6 +60,9 @@ pub(crate) use thread_lineage::track_threads;
 use self::running_test::{PlainTest, TestThread};
 use self::thread_lineage::{ThreadOwner, ThreadRelation, TopLevelThread};
 
+/// The functions through which `peer-runtime` finds the test of a thread. A *top-level thread* is
+/// one that the main thread has started, as libtest does for each test. Its *descendants* are the
+/// threads that it starts, directly or not.
 pub(crate) const THREAD_HOOKS: TestThreadHooks = TestThreadHooks {
     existing_scope,
     get_or_create_scope,
@@ -72,10 +75,13 @@ thread_local! {
     static IS_CLASSIFIED: Cell<bool> = const { Cell::new(false) };
 }
 
+/// Returns the scope of the calling thread's test, if that scope exists already.
 fn existing_scope() -> Option<Scope> {
     match thread_lineage::current_relation() {
         ThreadRelation::TopLevel(thread) => {
             let test = thread.plain_test()?;
+            // A panic mutes the peers' output. Nothing announces that the test has caught its
+            // panic, so check whenever it uses this library again.
             test.unmute_if_panic_caught();
             Some(test.scope().clone())
         }
@@ -94,14 +100,18 @@ fn inherited_scope(owner: &ThreadOwner) -> Option<Scope> {
     scope.owns_spawned_threads().then(|| scope.clone())
 }
 
+/// Returns the scope of the calling thread's test, and creates that of a plain test if necessary.
+/// Returns `None` if the thread belongs to no test.
 fn get_or_create_scope() -> Option<Scope> {
     let mut thread_scope = existing_scope();
+    // Only the first call on each thread can begin a plain test.
     if thread_scope.is_none() && !IS_CLASSIFIED.get() {
         IS_CLASSIFIED.set(true);
         thread_scope = begin_plain_test();
     }
 
-    // The only test of this process gets the threads without a scope, and those of its groups.
+    // If this process runs only one test, a thread works for that test even if it has no scope, or
+    // was started by one of the test's groups.
     let Some(test) = only_running_test() else {
         return thread_scope;
     };
@@ -110,7 +120,8 @@ fn get_or_create_scope() -> Option<Scope> {
             .iter()
             .any(|group| group.id() == scope.id())
     };
-    if thread_scope.as_ref().is_none_or(is_group_of_test) {
+    let works_for_only_test = thread_scope.as_ref().is_none_or(is_group_of_test);
+    if works_for_only_test {
         Some(test)
     } else {
         thread_scope
@@ -131,7 +142,8 @@ fn only_running_test() -> Option<Scope> {
     test.owns_spawned_threads().then_some(test)
 }
 
-/// Begins the plain test of the calling thread, if there is one.
+/// Begins the plain test of the calling thread, if there is one, and returns its scope. Installs
+/// the exit handler in any case.
 fn begin_plain_test() -> Option<Scope> {
     if let Some(thread) = find_top_level_thread() {
         let thread_name = thread.name.get().cloned().flatten();
@@ -144,6 +156,7 @@ fn begin_plain_test() -> Option<Scope> {
     }
 
     let scope = existing_scope();
+    // A thread of no test, as in a pool, may still start peers for the tests of this executable.
     if scope.is_none() && !is_main_thread() && runner::has_libtest() {
         install_handlers();
     }
@@ -156,13 +169,14 @@ fn find_top_level_thread() -> Option<Arc<TopLevelThread>> {
     let this_thread = match thread_lineage::current_relation() {
         ThreadRelation::TopLevel(thread) => thread,
         ThreadRelation::Descendant(ThreadOwner::TopLevel(ancestor), _) => return Some(ancestor),
+        // This build cannot track threads, so the test's thread has no record yet.
         ThreadRelation::Unknown if libtest_thread::runs_test() => {
             thread_lineage::register_as_top_level()?
         }
         _ => return None,
     };
 
-    // The name of an exiting thread cannot be read, but such a thread has no lineage any more.
+    // Reading the name would fail on an exiting thread, but such a thread has returned above.
     this_thread.record_name();
     Some(this_thread)
 }
@@ -172,7 +186,8 @@ fn is_main_thread() -> bool {
 }
 
 /// Returns a loan if one test has started the calling thread while other tests are running. The
-/// thread may belong to a pool, and be working for one of those.
+/// thread may belong to a pool, and be working for one of those. A *loan* keeps the peers, the
+/// ports and the directory that the thread takes alive until those tests have ended.
 fn current_loan() -> Option<ThreadLoan> {
     if only_running_test().is_some() {
         return None;
@@ -181,16 +196,17 @@ fn current_loan() -> Option<ThreadLoan> {
     let (owner, threads) = match thread_lineage::current_relation() {
         ThreadRelation::Descendant(owner, threads) => (owner, threads),
         ThreadRelation::Unknown => {
-            warn_if_not_followed();
+            warn_if_threads_untracked();
             return None;
         }
         _ => return None,
     };
     let scope = inherited_scope(&owner).filter(Scope::is_test)?;
 
+    // The thread of a plain test counts as a running test. Identify it, to leave it out below.
     let test_lifetime = match owner {
         ThreadOwner::TopLevel(thread) => thread
-            .presence
+            .running_guard
             .lock()
             .as_ref()
             .map(RunningTestGuard::lifetime),
@@ -205,7 +221,7 @@ fn current_loan() -> Option<ThreadLoan> {
 }
 
 /// Warns once if this build cannot tell which test has started the calling thread.
-fn warn_if_not_followed() {
+fn warn_if_threads_untracked() {
     static WARNED: Once = Once::new();
     if !thread_lineage::is_tracking_threads() && !TESTS.is_empty() && !is_main_thread() {
         let text = "in this build, a thread does not belong to the test that has started it, so \
@@ -230,7 +246,9 @@ impl AnnotatedTestGuard {
         };
         if let Some(thread) = &test_thread {
             thread.is_annotated.store(true, Ordering::SeqCst);
-            thread.presence.lock().take();
+            // A `#[peer_test]` counts as running through its scope, so its thread must not count,
+            // too.
+            thread.running_guard.lock().take();
         }
 
         Self {
@@ -268,6 +286,7 @@ fn with_current_test<T>(act: impl FnOnce(&PlainTest, TestThread) -> T) -> Option
 pub(super) fn install_handlers() {
     static INSTALLED: Once = Once::new();
     INSTALLED.call_once(|| {
+        // If the parent is cargo or nextest, the keeper kills this process when that one ends.
         client::record_runner(std::os::unix::process::parent_id());
         exit_handler::install_for_tests();
         failure::set_observer(on_failure);
@@ -287,13 +306,17 @@ pub(super) fn install_handlers() {
 /// A test that has used a shared server only through its port has not called this crate, and so has
 /// no scope yet. This function creates the scope in that case, so that the test gets a report.
 fn on_failure() {
-    if scope::has_survivors() || !scope::describe_stale_handles().is_empty() {
+    let may_have_used_other_tests_peer =
+        scope::has_survivors() || !scope::describe_stale_handles().is_empty();
+    if may_have_used_other_tests_peer {
+        // Asking for the scope creates it.
         scope::scope();
     }
     used_fixtures::settle_test();
     flush_output();
 }
 
+/// Waits until libtest has captured what the peers of the calling thread's test have printed.
 fn flush_output() {
     with_current_test(|test, _| test.flush_output());
 }

@@ -28,6 +28,7 @@ static TERMINATION_CALLBACKS: Mutex<Vec<fn()>> = Mutex::new(Vec::new());
 
 /// Makes `callback` run if a signal terminates this process.
 pub(crate) fn on_termination(callback: fn()) {
+    // This installs the signal handlers.
     LazyLock::force(&CANCEL);
     lock(&TERMINATION_CALLBACKS).push(callback);
 }
@@ -93,6 +94,7 @@ fn wait_for_signal_and_exit(mut signals: UnixStream) {
     }
 
     os::die_of_signal(signal);
+    // The signal does not kill a process that blocks it, or that is pid 1 of a container.
     os::exit_now(SIGNAL_STATUS_BASE + signal);
 }
 

@@ -40,7 +40,7 @@ pub(crate) fn share_uses_across_run() {
     variables::ON_USE.get_or_init(|| suppress_unused_line);
 }
 
-/// Claims the line about the variable `name`, without printing it.
+/// Claims the line that would call the variable `name` unused, so that no process prints it.
 fn suppress_unused_line(name: &str) {
     if setting::read_text(name).is_some() {
         once_per_run::try_claim(name);
@@ -90,16 +90,18 @@ fn check_spelling() -> Vec<String> {
 /// Returns the lines about known variables that are certain before any test runs, and the variables
 /// that need a test.
 fn check_known_variables(
-    value: impl Fn(&str) -> Option<String>,
+    read_variable: impl Fn(&str) -> Option<String>,
     has_feature: fn(&str) -> bool,
 ) -> (Vec<String>, Vec<PendingVariable>) {
     // A variable that is set to "off" gets no line, because it asks for nothing. A seed is no
     // switch, so any value counts.
-    let is_on =
-        |name| value(name).is_some_and(|text| name == "PEER_SEED" || !setting::is_off(&text));
+    let is_on = |name| {
+        read_variable(name).is_some_and(|text| name == "PEER_SEED" || !setting::is_off(&text))
+    };
     let is_met = |need: &Prerequisite| match *need {
         Prerequisite::Feature(feature) => has_feature(feature),
         Prerequisite::Variable(other) => is_on(other),
+        // No test has run yet.
         Prerequisite::Test(_) => false,
     };
 
@@ -119,7 +121,7 @@ fn check_known_variables(
         }
     }
 
-    if has_feature("faults") && value("PEER_CAMPAIGN").is_some_and(|text| text == "1") {
+    if has_feature("faults") && read_variable("PEER_CAMPAIGN").is_some_and(|text| text == "1") {
         lines.push(
             "PEER_CAMPAIGN=1 means one second; write a time with its unit, such as 10m".to_owned(),
         );
@@ -127,7 +129,8 @@ fn check_known_variables(
     (lines, pending)
 }
 
-/// Whether this feature of the crate `peer` is enabled. Some show only in link-time tables.
+/// Whether this feature of the crate `peer` is enabled. `cfg!` sees only the features of this
+/// crate. So `faults` and `servers` are recognized by what they add to link-time tables.
 fn has_feature(feature: &str) -> bool {
     match feature {
         "faults" => !PEER_TRIALS.is_empty(),

@@ -53,6 +53,7 @@ pub fn cluster<'a>(
     wait_for_members(plan_boots(count, &Vec::from_iter(ports), &mut options))
 }
 
+/// Reserves the members' ports and addresses, and returns their starts, which have not begun yet.
 fn plan_boots(
     count: usize,
     ports: &[&str],
@@ -75,12 +76,15 @@ fn plan_boots(
     Ok(boots)
 }
 
+/// Boots the members. It takes the result of [`plan_boots`], because [`cluster`] plans at once, but
+/// can report an error only through its future.
 async fn wait_for_members(boots: Result<Vec<BootProgress>, Error>) -> Result<Nodes, Error> {
     concurrent_boot::wait_for_all(boots?, BootErrorOrder::ByTime)
         .await
         .map(Nodes::new)
 }
 
+/// Converts the failure of the user's `options` function for the member `label`.
 fn options_error(label: &str, failure: &Failure) -> Error {
     let error = match failure.error().downcast_ref::<Error>() {
         Some(error) => error.clone(),

@@ -77,6 +77,8 @@ pub fn mask(text: impl AsRef<str>) -> String {
     secrets::mask(text.as_ref()).into_owned()
 }
 
+/// Masks `secret` in this process, including its panic messages. A rank of an `everywhere` test
+/// also tells its origin, which writes the report.
 fn register(secret: Secret) {
     panic::start_masking();
     everywhere::forward_secret(&secret);

@@ -1,5 +1,8 @@
 //! The call of a shared function. It asks the function's fixture process for the result, and makes
 //! the calling test a user of the function's servers.
+//!
+//! A *shared function* has the attribute `#[peer::shared]`. It runs in a separate *fixture
+//! process*, which keeps its servers alive for all tests of the run.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -18,9 +21,8 @@ use crate::run::shared::wire::{FixtureAddress, FixtureRequest, OpenReply};
 use crate::run::shared::{FixtureClient, files, used_fixtures};
 use crate::run::{self, CancelToken};
 
-/// When one shared function calls another, the wait is free for this multiple of the called
-/// function's time limit, including its builds and calls. The rest counts against the caller's
-/// limit.
+/// When one shared function calls another, the caller's time limit ignores the wait for up to this
+/// multiple of the called function's limit. That leaves room for its builds and its own calls.
 const NESTED_CALL_LIMIT_FACTOR: f64 = 10.0;
 
 /// The test that has first called the shared function. It is set only in a fixture process.
@@ -39,11 +41,12 @@ pub async fn call_shared(
         Result::from_iter(arguments).map_err(|why| function.error(ErrorKind::Codec, why))?;
     let scope = scope::require_open(&format!("the shared function `{}`", function.name))?;
 
-    let (sender, receiver) = oneshot::channel();
+    // The call blocks, so it gets a thread of its own.
+    let (result_tx, result_rx) = oneshot::channel();
     let call = move || {
         let result = call_in_fixture_process(function, arguments, &scope);
         // The send fails if the caller has stopped waiting.
-        let _ = sender.send(result);
+        let _ = result_tx.send(result);
     };
     // The I/O thread starts the new thread, because a thread of the test could pass its test
     // network on to the fixture process.
@@ -52,11 +55,12 @@ pub async fn call_shared(
         let _ = threads::spawn("peer-shared", call);
     });
 
-    let result = receiver
+    let result = result_rx
         .await
         .unwrap_or_else(|_| Err(Problem::NotRun("no thread could be started".to_owned())));
     match result {
         Ok(value) => Ok(value),
+        // The thread of a `#[peer_test]` has entered its scope. That of a plain test has not.
         Err(Problem::Skipped(why)) if scope::entered_scope().is_some() => skip(why),
         Err(Problem::Skipped(why)) => Err(function
             .error(ErrorKind::Returned, format!("it has skipped: {why}"))
@@ -65,12 +69,15 @@ pub async fn call_shared(
     }
 }
 
+/// Blocks until the fixture process has the encoded result of `function`. Records the connection
+/// for `scope`, so that the test's report can show the function's servers.
 fn call_in_fixture_process(
     function: &SharedFunction,
     arguments: EncodedArguments,
     scope: &Scope,
 ) -> Result<Vec<u8>, Problem> {
     let id = function.id();
+    // If one shared function calls another, it does so for the test that has called it.
     let test = FIRST_CALLER.get().map_or(scope.name(), String::as_str);
     let address = FixtureAddress {
         name: function.name.to_owned(),
@@ -88,7 +95,7 @@ fn call_in_fixture_process(
         .exclude_up_to(max_excluded_wait(function), open)?;
 
     let result = match reply {
-        OpenReply::Ready(value, _) => Ok(value),
+        OpenReply::Ready(value, _policy) => Ok(value),
         OpenReply::Refused(evidence) => Err(evidence.problem().unwrap_or(Problem::Interrupted)),
         OpenReply::FailedBefore { test, headline } => {
             // The output of the shared functions would repeat the error in each report.

@@ -87,6 +87,7 @@ pub fn ct_peer_or_skip(
 /// ```
 pub fn comment(text: impl Into<String>) {
     let text = truncate::omit_middle(&text.into()).into_owned();
+    // In a rank, the comment goes to the origin, which writes the report.
     if everywhere::forward_comment(&text) {
         return;
     }

@@ -1,4 +1,7 @@
 //! Writes the summary of a campaign, in a directory beside the bundles of its findings.
+//!
+//! A *campaign* runs one test many times, with different schedules of faults. A *finding* is a
+//! failure that it has found, and whose schedule it then tries to shrink.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -13,7 +16,8 @@ use super::write::Bundle;
 const JSON_FILE: &str = "campaign.json";
 
 pub(crate) fn create_directory(test: &str) -> Result<PathBuf, BundleWriteError> {
-    Bundle::create_directory(&format!("campaign-{test}"), None)
+    let retried_attempt = None;
+    Bundle::create_directory(&format!("campaign-{test}"), retried_attempt)
 }
 
 /// Replaces the summary, and adds each shrunk schedule to its bundle. Returns the path of the page.
@@ -28,7 +32,8 @@ pub(crate) fn write_summary(
 
 fn write_files(campaign: &Campaign, directory: &Path) -> io::Result<()> {
     for finding in &campaign.findings {
-        // The user may have removed the bundle.
+        // Add the schedule once its shrinking has finished, unless an earlier call has added it or
+        // the user has removed the bundle. `page` is the bundle's HTML file.
         if let Some(shrunk) = finding.settled()
             && let Some(page) = &finding.bundle
             && !page.with_file_name(SHRUNK_FILE).exists()

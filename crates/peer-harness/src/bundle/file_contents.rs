@@ -43,6 +43,7 @@ pub(super) fn read_masked(
     // The file may have shrunk.
     let offset = |position: u64| bytes.len().min((position - from) as usize);
     let masked = secrets::known().mask_file(&bytes, offset(part.start)..offset(part.end));
+    // `mask_file` copies the bytes only if it changes them.
     let has_secrets = matches!(masked, Cow::Owned(_));
     Ok((masked.into_owned(), has_secrets))
 }

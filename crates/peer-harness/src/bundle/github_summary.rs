@@ -15,6 +15,7 @@ const SUMMARY_VARIABLE: &str = "GITHUB_STEP_SUMMARY";
 /// GitHub drops the whole summary of a step if it exceeds 1 MiB.
 const MAX_SUMMARY_BYTES: u64 = 1_000_000;
 
+/// Adds the line for an attempt, unless it has passed or this is no GitHub Actions job.
 pub(crate) fn append_entry(entry: &IndexEntry<'_>) -> Result<(), BundleWriteError> {
     let Some(path) = setting::read_text(SUMMARY_VARIABLE) else {
         return Ok(());
@@ -61,6 +62,7 @@ fn code_span(text: &str) -> String {
     let longest_run = backtick_runs.map(str::len).max().unwrap_or_default();
     let fence = "`".repeat(longest_run + 1);
 
+    // Spaces keep the delimiters apart from the backticks of the text, and from each other.
     let needs_padding = longest_run > 0 || text.is_empty();
     let padding = if needs_padding { " " } else { "" };
     let text = text.replace(['\n', '\r'], " ");

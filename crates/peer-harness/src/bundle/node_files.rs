@@ -11,6 +11,9 @@
 //!
 //! All candidates are listed first. They are then copied, the most useful ones first, within limits
 //! for their number, their size and the time. A file that is left out gets an entry that says why.
+//!
+//! A peer with the option `user` has a *moved directory*: it lies elsewhere, and the test's
+//! directory has only a link to it.
 
 mod budget;
 mod candidates;
@@ -62,6 +65,8 @@ const SECRET_FILE_NAMES: [&str; 12] = [
 /// The maximum number of files to copy, and the maximum number of directory entries to list.
 const MAX_COPIED_FILES: usize = 1_000;
 const MAX_LISTED_ENTRIES: usize = 10_000;
+/// The size in the entry of a directory, or of a file whose size was not read.
+const UNKNOWN_SIZE: u64 = 0;
 
 /// The files that were collected for a failed attempt. The copies stay in a hidden subdirectory of
 /// the run directory until the bundle is written.
@@ -70,7 +75,9 @@ pub(crate) struct StagedNodeFiles {
     staging_dir: Option<PathBuf>,
     /// The directories that hold files from other hosts until they are copied.
     download_dirs: Vec<PathBuf>,
+    /// The report's entry for each file, whether it was copied or left out.
     pub(crate) entries: Vec<FileEntry>,
+    /// The core files that were found among the files. They are not staged.
     pub(crate) core_files: Vec<PathBuf>,
 }
 
@@ -105,18 +112,19 @@ impl StagedNodeFiles {
         }
         let roots = canonical_roots(&folders);
 
-        let mut files = Self::default();
-        let mut found = files.list_files(folders);
+        let mut staged = Self::default();
+        let mut found = staged.list_files(folders);
         found.extend(list_shared_logs(shared_dirs));
-        files.leave_out_other_directories(nodes, &roots);
-        files.add_files_elsewhere(&mut found, nodes);
-        files.leave_out_unchanged(&mut found, nodes);
+        staged.leave_out_other_directories(nodes, &roots);
+        staged.add_files_elsewhere(&mut found, nodes);
+        staged.leave_out_unchanged(&mut found, nodes);
 
-        let binary_files = files.copy_all(found);
-        sort::by_key(&mut files.entries, |entry| {
+        let binary_files = staged.copy_all(found);
+        // The report lists the entries by path, with the binary files last.
+        sort::by_key(&mut staged.entries, |entry| {
             (binary_files.contains(&entry.source), entry.source.clone())
         });
-        files
+        staged
     }
 
     /// Mentions the directories outside `roots` that the nodes have changed. They are not copied,
@@ -127,7 +135,7 @@ impl StagedNodeFiles {
             if !roots.iter().any(|root| directory.starts_with(root)) {
                 self.leave_out(
                     directory,
-                    0,
+                    UNKNOWN_SIZE,
                     "this directory is outside `priv_dir()`, so only its open files are copied",
                 );
             }
@@ -137,16 +145,18 @@ impl StagedNodeFiles {
     /// Adds to `found` the other files that local nodes have written, and the files of the nodes on
     /// other hosts.
     fn add_files_elsewhere(&mut self, found: &mut Vec<FileToCopy>, nodes: &[FileSearchInfo]) {
-        let mut known: HashSet<_> = found
+        // Different paths may lead to the same file, which is copied only once.
+        let mut known_inodes: HashSet<_> = found
             .iter()
             .map(|file| device_and_inode(&file.metadata))
             .collect();
         let deadline = Deadline::after(COPY_TIMEOUT);
 
         for node in nodes {
+            // Only a node on this machine has a `pid`.
             if let Some(pid) = node.pid {
                 for file in files_written_by(node, pid) {
-                    let is_new = known.insert(device_and_inode(&file.metadata));
+                    let is_new = known_inodes.insert(device_and_inode(&file.metadata));
                     if is_new {
                         found.push(file);
                     }
@@ -154,13 +164,14 @@ impl StagedNodeFiles {
             } else {
                 match self.download_from_host(node, deadline) {
                     Ok(fetched) => found.extend(fetched),
-                    Err(why) => self.leave_out(node.name.clone().into(), 0, why),
+                    Err(why) => self.leave_out(node.name.clone().into(), UNKNOWN_SIZE, why),
                 }
             }
         }
     }
 
-    /// Leaves out the files that are still as the option `files` has copied them.
+    /// The start option `files` copies input files into a node's directory. This removes those from
+    /// `found` that still equal their originals.
     fn leave_out_unchanged(&mut self, found: &mut Vec<FileToCopy>, nodes: &[FileSearchInfo]) {
         let copies = nodes
             .iter()
@@ -174,6 +185,7 @@ impl StagedNodeFiles {
 
         let deadline = Deadline::after(COPY_TIMEOUT);
         let is_unchanged = |file: &mut FileToCopy| {
+            // A file that would take too long to compare counts as changed.
             if file.metadata.len() > MAX_FILE_BYTES || deadline.remaining().is_zero() {
                 return false;
             }
@@ -192,31 +204,32 @@ impl StagedNodeFiles {
         }
     }
 
-    /// Downloads the directory of a node that runs on another host.
+    /// Downloads the directory of a node that runs on another host. Returns the local copies of its
+    /// files.
     fn download_from_host(
         &mut self,
         node: &FileSearchInfo,
         deadline: Deadline,
     ) -> io::Result<Vec<FileToCopy>> {
-        let missing =
+        let unavailable_error =
             |why| io::Error::other(format!("the files of this node are on another host, {why}"));
         let (lease, directory) = node
             .remote_directory
             .as_ref()
-            .ok_or_else(|| missing("reached through a command prefix"))?;
+            .ok_or_else(|| unavailable_error("reached through a command prefix"))?;
         let download_dir = run_directory::create_unique_dir(&run_directory::create()?, ".fetched")?;
         self.download_dirs.push(download_dir.clone());
 
         let fetch = io_thread::within(deadline, lease.fetch_files(directory));
         let fetched = threads::block_on(fetch)
             .flatten()
-            .ok_or_else(|| missing("which did not send them in time"))?;
+            .ok_or_else(|| unavailable_error("which did not send them in time"))?;
 
         let mut found = Vec::new();
         for file in fetched {
             let relative_path = PathBuf::from(file.path);
             let source = directory.join(&relative_path);
-            if relative_path.ancestors().any(is_secret) {
+            if relative_path.ancestors().any(has_secret_name) {
                 self.leave_out(source, file.size, "may hold a secret");
                 continue;
             }
@@ -228,6 +241,7 @@ impl StagedNodeFiles {
                     continue;
                 }
             };
+            // Of a large file, the host sends only the end. That part is still copied.
             if (bytes.len() as u64) < file.size {
                 let omitted = format!("all but the last {} bytes", bytes.len());
                 self.leave_out(source.clone(), file.size, omitted);
@@ -259,7 +273,7 @@ impl StagedNodeFiles {
             let mut entries = match fs::read_dir(&folder.source) {
                 Ok(entries) => entries.flatten(),
                 Err(error) => {
-                    self.leave_out(folder.source, 0, error);
+                    self.leave_out(folder.source, UNKNOWN_SIZE, error);
                     continue;
                 }
             };
@@ -273,8 +287,8 @@ impl StagedNodeFiles {
             for entry in entries.by_ref().take(share) {
                 remaining -= 1;
                 let source = entry.path();
-                if is_secret(&source) {
-                    self.leave_out(source, 0, "may hold a secret");
+                if has_secret_name(&source) {
+                    self.leave_out(source, UNKNOWN_SIZE, "may hold a secret");
                     continue;
                 }
 
@@ -294,13 +308,13 @@ impl StagedNodeFiles {
                         metadata,
                     }),
                     Ok(_) => self.leave_out_special_file(source),
-                    Err(error) => self.leave_out(source, 0, error),
+                    Err(error) => self.leave_out(source, UNKNOWN_SIZE, error),
                 }
             }
 
             if entries.next().is_some() {
                 let why = format!("too many entries: only the first {share} are listed");
-                self.leave_out(folder.source, 0, why);
+                self.leave_out(folder.source, UNKNOWN_SIZE, why);
             }
         }
         found
@@ -309,7 +323,7 @@ impl StagedNodeFiles {
     /// Leaves out an entry that is neither a regular file nor a directory.
     fn leave_out_special_file(&mut self, source: PathBuf) {
         let Ok(target) = fs::read_link(&source) else {
-            self.leave_out(source, 0, "a socket, a pipe or a device");
+            self.leave_out(source, UNKNOWN_SIZE, "a socket, a pipe or a device");
             return;
         };
 
@@ -317,7 +331,11 @@ impl StagedNodeFiles {
         // no entry. The walk reaches the link's target anyway.
         let is_alias = source.is_dir() && target.is_relative() && !target.starts_with("..");
         if !is_alias {
-            self.leave_out(source, 0, format!("a link to `{}`", target.display()));
+            self.leave_out(
+                source,
+                UNKNOWN_SIZE,
+                format!("a link to `{}`", target.display()),
+            );
         }
     }
 
@@ -328,7 +346,7 @@ impl StagedNodeFiles {
             return HashSet::new();
         }
 
-        for file in take_excess(&mut found) {
+        for file in take_excess_files(&mut found) {
             let why = format!("a bundle has at most {MAX_COPIED_FILES} files");
             self.leave_out(file.source, file.metadata.len(), why);
         }
@@ -395,7 +413,9 @@ impl StagedNodeFiles {
     }
 
     /// Copies at most `limit` bytes of the file. Returns a note if the copy is truncated or masked.
+    /// An error says why the file is left out.
     fn copy_one(&mut self, file: &FileToCopy, limit: u64) -> io::Result<Option<String>> {
+        // A peer that runs as another user must not get a foreign file copied by linking to it.
         untrusted_links::check_path(&file.read_path)?;
         let from = file_contents::open_nonblocking(&file.read_path)?;
         let head = file_contents::read_chunk(&from)?;
@@ -407,7 +427,9 @@ impl StagedNodeFiles {
                 core_files::COPY_CORES_VARIABLE
             )));
         }
-        if is_secret(&file.source) || String::from_utf8_lossy(&head).contains("PRIVATE KEY-----") {
+        if has_secret_name(&file.source)
+            || String::from_utf8_lossy(&head).contains("PRIVATE KEY-----")
+        {
             return Err(io::Error::other("may hold a secret"));
         }
         let part = choose_part(&head, file.metadata.len(), limit)?;
@@ -439,7 +461,7 @@ impl StagedNodeFiles {
         Ok(self.staging_dir.insert(directory))
     }
 
-    /// Records for the report that `source` is not copied. `bytes` is its size, or 0 if unknown.
+    /// Records for the report that `source` is not copied. `bytes` is its size.
     fn leave_out(&mut self, source: PathBuf, bytes: u64, why: impl ToString) {
         self.entries.push(FileEntry {
             source,
@@ -449,6 +471,7 @@ impl StagedNodeFiles {
         });
     }
 
+    /// Moves the staged copies into the directory `bundle`.
     pub(super) fn move_to(&self, bundle: &Path) -> io::Result<()> {
         let Some(staging) = &self.staging_dir else {
             return Ok(());
@@ -508,6 +531,7 @@ fn canonical_roots(folders: &VecDeque<FolderToList>) -> Vec<PathBuf> {
 /// Lists the logs in these directories. Their other files get no entry in the report.
 fn list_shared_logs(directories: BTreeSet<PathBuf>) -> Vec<FileToCopy> {
     let folders = numbered_folders("shared-logs", directories.into_iter());
+    // The entries for what the listing leaves out are dropped with this temporary value.
     let mut files = StagedNodeFiles::default().list_files(folders);
 
     let is_log_folder = |folder: &Path| folder.ends_with("log") || folder.ends_with("logs");
@@ -548,31 +572,31 @@ fn choose_part(head: &[u8], size: u64, limit: u64) -> io::Result<FilePart> {
 /// Reduces `found` to at most [`MAX_COPIED_FILES`] files, and returns the removed files. Files
 /// whose names differ only in their digits, such as `1.wal` and `2.wal`, form a series. The oldest
 /// files of the longest series are removed first.
-fn take_excess(found: &mut Vec<FileToCopy>) -> Vec<FileToCopy> {
+fn take_excess_files(found: &mut Vec<FileToCopy>) -> Vec<FileToCopy> {
     sort::by_key(found, |file| {
         std::cmp::Reverse(file.metadata.modified().ok())
     });
 
-    // The newest file of each series has rank 1.
+    // The newest file of each series has position 1.
     let mut series_lengths = HashMap::new();
-    let mut ranked = Vec::new();
+    let mut keyed_files = Vec::new();
     for file in found.drain(..) {
         let (folder, name) = file.bundle_path.rsplit_once('/').unwrap_or_default();
         let series = (folder.to_owned(), name.replace(char::is_numeric, ""));
-        let rank = series_lengths.entry(series).or_insert(0);
-        *rank += 1;
+        let position = series_lengths.entry(series).or_insert(0);
+        *position += 1;
 
-        // Among files of equal rank, logs come first.
-        let sort_key = (*rank, !is_log(&file.source));
-        ranked.push((sort_key, file));
+        // Among files with the same position, logs come first.
+        let sort_key = (*position, !is_log(&file.source));
+        keyed_files.push((sort_key, file));
     }
 
-    sort::by_key(&mut ranked, |(sort_key, _)| *sort_key);
-    found.extend(ranked.into_iter().map(|(_, file)| file));
+    sort::by_key(&mut keyed_files, |(sort_key, _)| *sort_key);
+    found.extend(keyed_files.into_iter().map(|(_, file)| file));
     found.split_off(MAX_COPIED_FILES.min(found.len()))
 }
 
-fn is_secret(path: &Path) -> bool {
+fn has_secret_name(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     SECRET_FILE_NAMES.contains(&&*name)
         || name.starts_with(".env.")

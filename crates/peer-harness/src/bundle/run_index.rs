@@ -48,6 +48,7 @@ pub(crate) fn append_entry(entry: &IndexEntry<'_>) -> io::Result<()> {
         return Ok(());
     };
 
+    // The lock is held until the end, because it also guards the index.
     let journal = lock_journal();
     if !secure_dir::is_own(&run) {
         // The run has no directory yet, so the row waits in the journal.
@@ -117,6 +118,7 @@ fn href_attribute(page: Option<&Path>, run: &Path) -> Option<String> {
     Some(format!(" href=\"{}\"", relative_path.display()))
 }
 
+/// Returns the HTML table row of an attempt. Its links are relative to the run directory `run`.
 fn render_row(entry: &IndexEntry<'_>, run: &Path) -> String {
     let IndexEntry {
         verdict,

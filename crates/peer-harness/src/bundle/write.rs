@@ -1,4 +1,7 @@
 //! Writes a bundle.
+//!
+//! A *bundle* is the directory with the report and the files of a failed attempt. Its path is
+//! `<run>/<executable>/<test>`.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -26,11 +29,11 @@ pub(crate) struct Bundle<'a> {
 }
 
 impl Bundle<'_> {
-    /// Creates the directory for the bundle of `name`. `retried` is the attempt number if the
-    /// attempt will be retried.
+    /// Creates the directory for the bundle of `name`. `retried_attempt` is the number of the
+    /// attempt, if that will be retried.
     pub(crate) fn create_directory(
         name: &str,
-        retried: Option<usize>,
+        retried_attempt: Option<usize>,
     ) -> Result<PathBuf, BundleWriteError> {
         with_error_context(|| {
             let executable = name::for_file(&run_directory::executable_name(), MAX_NAME_BYTES);
@@ -38,7 +41,7 @@ impl Bundle<'_> {
             fs::create_dir_all(&executable_dir)?;
 
             let mut bundle_name = name::for_file(name, MAX_NAME_BYTES);
-            if let Some(number) = retried {
+            if let Some(number) = retried_attempt {
                 bundle_name += &format!("-attempt-{number}");
             }
             run_directory::create_unique_dir(&executable_dir, &bundle_name)

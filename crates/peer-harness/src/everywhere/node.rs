@@ -139,6 +139,7 @@ pub(super) fn decode_result(encoded: &[u8]) -> Result<(), RankError> {
     })
 }
 
+/// Runs the assigned test body on a new thread, and waits for its result.
 async fn run_assignment(assignment: RankAssignment) -> Result<(), RankError> {
     let Some((test, body)) = find_test(&assignment) else {
         return Err(rank_error_from_text(format!(
@@ -191,11 +192,12 @@ fn find_test(assignment: &RankAssignment) -> Option<(&'static Test, RankBody)> {
     }
 }
 
+/// Returns the error for a failure of the harness itself, which has no location in the test.
 fn rank_error_from_text(text: String) -> RankError {
     RankError::Failed {
         text,
         place: None,
-        infrastructure: false,
+        is_infrastructure: false,
         at: true_time(),
     }
 }
@@ -206,18 +208,18 @@ fn rank_error_from_text(text: String) -> RankError {
 fn install_location_query(test: &Test) -> (Arc<Notify>, impl Fn(await_point::AwaitPoint) + use<>) {
     let thread = OwnThread::current();
     let query = Arc::new(Notify::new());
-    let (answer_sender, answers) = mpsc::channel::<await_point::AwaitPoint>();
+    let (answer_sender, answer_receiver) = mpsc::channel::<await_point::AwaitPoint>();
 
     let locate_body = {
         let query = Arc::clone(&query);
-        let answers = Mutex::new(answers);
+        let answer_receiver = Mutex::new(answer_receiver);
         move || {
             // If the body is blocking its thread, that thread's stack gives the location. Otherwise
             // ask the body's future at which `await` it is suspended.
             let trace = thread.trace().or_else(|| {
                 query.notify_one();
-                let answers = answers.lock();
-                let await_point = answers.recv_timeout(WAIT_LOCATION_TIMEOUT).ok()?;
+                let answer_receiver = answer_receiver.lock();
+                let await_point = answer_receiver.recv_timeout(WAIT_LOCATION_TIMEOUT).ok()?;
                 await_point.trace()
             });
             trace.map(|trace| trace.format_with_callers())
@@ -236,6 +238,7 @@ fn install_location_query(test: &Test) -> (Arc<Notify>, impl Fn(await_point::Awa
     (query, answer)
 }
 
+/// Runs `body` on the calling thread, in a new runtime, and sends its result.
 fn run_body(
     test: &Test,
     body: RankBody,
@@ -271,7 +274,8 @@ fn run_body(
     let _ = result_sender.send(result);
 }
 
-/// Why the body did not pass, as its node reports it.
+/// Why the body did not pass, as its node reports it. The origin compares the times `at` to find
+/// the first failure, so they come from `true_time`, which ignores a simulated clock.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum RankError {
     Panicked {
@@ -281,7 +285,7 @@ pub(super) enum RankError {
     Failed {
         text: String,
         place: Option<Location>,
-        infrastructure: bool,
+        is_infrastructure: bool,
         at: SystemTime,
     },
     Skipped {
@@ -304,14 +308,14 @@ fn rank_error_from_unwind(payload: Box<dyn Any + Send>) -> RankError {
 }
 
 fn rank_error_from_body(error: BodyError) -> RankError {
-    let (text, infrastructure) = match error.content {
+    let (text, is_infrastructure) = match error.content {
         BodyErrorContent::PeerError(error) => (error.to_string(), error.is_infrastructure()),
         BodyErrorContent::Text(text) => (text, false),
     };
     RankError::Failed {
         text,
         place: error.location,
-        infrastructure,
+        is_infrastructure,
         at: error.at.unwrap_or_else(true_time),
     }
 }

@@ -142,6 +142,7 @@ impl RankTracker {
                 // Poll the messages first, because a rank sends them before its result.
                 Ok(message) = self.messages.recv_within(UNLIMITED) => self.handle_message(message),
                 ended = io_thread::within(deadline, io_thread::next_completed(&mut self.calls)) => {
+                    // The outer `None` means the deadline, and the inner one that no call is left.
                     let Some(Some((rank, outcome))) = ended else { return false };
                     self.record_result(rank, outcome);
                     return true;
@@ -159,6 +160,7 @@ impl RankTracker {
         }
     }
 
+    /// Records that `rank` has ended. If it has passed, the barriers that still wait for it break.
     fn record_result(&mut self, rank: usize, result: RankResult) {
         self.running.retain(|other| *other != rank);
         let node = &self.nodes[rank];
@@ -186,6 +188,7 @@ impl RankTracker {
         let deadline = Deadline::after(FIRST_CAUSE_TIMEOUT);
         let mut questions = self.ask_running_ranks();
         let mut suspects = Vec::new();
+        // The loop ends at the deadline, or when all ranks have answered.
         while let Some(Some((rank, is_failing))) =
             io_thread::within(deadline, io_thread::next_completed(&mut questions)).await
         {
@@ -198,9 +201,11 @@ impl RankTracker {
             |ranks: &Self| suspects.iter().any(|rank| ranks.running.contains(rank));
         self.wait_while(deadline, has_running_suspect).await;
 
+        // A crash may be the earliest failure, too. So wait for the nodes that seem to be exiting.
         self.wait_for_nodes(check_for_exit, SUSPECTED_CRASH_TIMEOUT)
             .await;
-        // The exit of a crashed node is reported only after its stack has been symbolized.
+        // Wait longer for those that cannot recover, because the exit of a crashed node is reported
+        // only after its stack has been symbolized.
         self.wait_for_nodes(is_dying, EXIT_REPORT_TIMEOUT).await;
     }
 
@@ -217,7 +222,8 @@ impl RankTracker {
         questions
     }
 
-    /// Waits for the running ranks whose nodes are selected.
+    /// Records results until no rank is running on a node that `is_selected`, or for at most
+    /// `limit`.
     async fn wait_for_nodes(&mut self, is_selected: fn(&Incarnation) -> bool, limit: Duration) {
         let has_selected_node = |ranks: &Self| {
             ranks
@@ -235,7 +241,8 @@ impl RankTracker {
         }
     }
 
-    /// Returns the first failure. A skip counts only if nothing failed.
+    /// Returns the earliest failure, which also lists the later ones and the ranks that still run.
+    /// A skip counts only if nothing failed.
     fn take_first_failure(&mut self) -> Option<RankFailure> {
         sort::by_key(&mut self.failed, |rank| rank.failure.order());
         let mut failed = self.failed.drain(..);
@@ -243,6 +250,7 @@ impl RankTracker {
             failure: mut first,
             panic,
         } = failed.next()?;
+        // The scope keeps the panic, so that the report can fetch its backtrace from the node.
         self.scope.panics().set_rank_panic(panic);
 
         first.then = failed
@@ -268,7 +276,8 @@ impl FailedRank {
         }
     }
 
-    /// Describes a rank that has reported its own failure. A panic is recorded as received.
+    /// Describes a rank that has reported its own failure. Also records that the test has received
+    /// a panic, which would otherwise count as an unnoticed one in the node's output.
     fn from_body_error(rank: usize, node: &Peer, error: RankError) -> Self {
         match error {
             RankError::Panicked { mut panic, at } => {
@@ -287,13 +296,13 @@ impl FailedRank {
             RankError::Failed {
                 text,
                 place,
-                infrastructure,
+                is_infrastructure,
                 at,
             } => {
                 let mut failed = Self::new(rank, node, RankCause::Failed, text);
                 failed.failure.at = Some(at);
                 failed.failure.location = place;
-                failed.failure.is_infrastructure = infrastructure;
+                failed.failure.is_infrastructure = is_infrastructure;
                 failed
             }
             RankError::Skipped { why, at } => {

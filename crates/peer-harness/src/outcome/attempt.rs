@@ -1,4 +1,7 @@
 //! Collects how one attempt of a test or a hook ended, from its scope and its peers.
+//!
+//! The evidence goes into the report, and into the *bundle*: the directory that is saved for a
+//! failed attempt.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -68,8 +71,10 @@ impl From<Attempt> for AttemptOutcome {
 }
 
 impl AttemptOutcome {
+    /// Begins the outcome of an attempt, which has passed if there is no `problem`.
     pub(crate) fn new(problem: Option<Problem>, took: Duration, peers: PeerSnapshots) -> Self {
         if problem.is_some() {
+            // The test may have put passwords into variables, and its report must mask them.
             secrets::add_from_environment();
         }
 
@@ -85,7 +90,8 @@ impl AttemptOutcome {
         }
     }
 
-    /// Copies the nodes' files for the bundle. Later calls do not copy the files again.
+    /// Collects what the bundle needs from `scope`: the network's report, the test's timeline, the
+    /// nodes' files and the dumps. Later calls do not copy the files or make the dumps again.
     pub(crate) fn collect_bundle_files(&mut self, scope: &Scope) {
         self.add_network_report(scope);
         self.attempt.bundle.test = scope.activity_log().entries(scope.started_at());
@@ -99,7 +105,8 @@ impl AttemptOutcome {
         self.bundle_contents.attachments = scope.attachments();
     }
 
-    /// Records how to reproduce the attempt's faults.
+    /// Records how to reproduce the attempt's faults: by the seed of its network, or by the seed
+    /// and the replay file of a search that has found the failure.
     fn add_seed_and_replay(&mut self, scope: &Scope) {
         self.seed = scope.network().seed();
         let Some(attachment) = scope.replay_attachment() else {
@@ -119,6 +126,8 @@ impl AttemptOutcome {
         self.seed = Some(attachment.seed);
     }
 
+    /// Adds the warnings and the traffic summary of the test's network as comments, and attaches
+    /// its files to `scope`. Only the first call has an effect.
     fn add_network_report(&mut self, scope: &Scope) {
         if self.has_network_report || self.attempt.is_skip() {
             return;
@@ -173,19 +182,22 @@ impl AttemptOutcome {
             // Each node's `notes` say what could not be inspected when its stacks were captured.
             // The report needs them only after a time-out for which the diagnosis has no source
             // line. In all other cases, only the bundle contains them.
-            let head = cause.as_ref().and_then(FirstCause::head);
-            if head.is_none_or(|head| head.sites().is_empty()) {
+            let main_finding = cause.as_ref().and_then(FirstCause::head);
+            let lacks_source_line = main_finding.is_none_or(|finding| finding.sites().is_empty());
+            if lacks_source_line {
                 let notes: BTreeSet<_> = nodes.iter().flat_map(|node| node.notes.clone()).collect();
                 comments.extend(notes);
             }
 
-            // A source line in the diagnosis does not replace this comment: with the missing names,
-            // the diagnosis might have found a deadlock behind that line.
+            // The inspection of tasks relies on private names in libraries. Always mention those
+            // that an executable lacks: with them, the diagnosis might have found a deadlock.
             let unrecognised: BTreeSet<_> =
                 nodes.iter().flat_map(|node| &node.unrecognised).collect();
             comments.extend(unrecognised.iter().map(ToString::to_string));
         }
 
+        // Unless a defect of a node is proven, the lost connection may have led to a server that
+        // has ended with an earlier test.
         if !self.attempt.has_proof() && symptom.is_lost_connection {
             self.attempt
                 .comments
@@ -208,11 +220,12 @@ impl AttemptOutcome {
         sort::by_key(&mut self.attempt.output, |line| line.at);
     }
 
-    /// Adds the facts about the nodes to the evidence. Call it when the attempt has the output of
-    /// all peers.
+    /// Adds to the evidence what stands out in the state and the output of each node. Call it after
+    /// [`Self::diagnose`], when the attempt has the output of all peers.
     pub(crate) fn add_node_facts(&mut self, scope: &Scope) {
         let peers = &self.peers;
-        if peers.attempt_started_at.is_none() {
+        let are_peers_captured = peers.attempt_started_at.is_some();
+        if !are_peers_captured {
             return;
         }
         let Some(until) = self.failure_or_snapshot_time() else {
@@ -223,6 +236,7 @@ impl AttemptOutcome {
         };
 
         let nodes = node_statuses::collect(scope, peers, &self.attempt.nodes);
+        // Give each unanswered request the name under which its node has declared the port.
         for request in &mut evidence.hang.requests {
             let mut ports = nodes
                 .iter()
@@ -245,8 +259,9 @@ impl AttemptOutcome {
         });
     }
 
-    /// The time of the failure or of the first snapshot. After a timeout, the recorded failure time
-    /// is too late, because it is taken after the stacks have been captured.
+    /// The time from the start of the attempt to its failure or its first snapshot, whichever is
+    /// earlier. After a timeout, the recorded failure time is too late, because it is taken after
+    /// the stacks have been captured.
     fn failure_or_snapshot_time(&self) -> Option<Duration> {
         let earliest = self
             .peers
@@ -258,8 +273,8 @@ impl AttemptOutcome {
         Some(earliest.saturating_duration_since(started_at))
     }
 
-    /// Adds a comment for each peer that was traced, if the tracing may have contributed to the
-    /// failure.
+    /// Adds a comment for each peer whose behaviour may have changed because this library has
+    /// traced its process with `ptrace`.
     pub(crate) fn add_tracing_comments(&mut self) {
         self.attempt.comments.extend(
             self.peers
@@ -270,6 +285,7 @@ impl AttemptOutcome {
 
     /// The labels that the report of this attempt will have.
     pub(crate) fn labels(&self) -> Labels {
+        // Label the nodes in a scratch attempt, because the real one is not finished yet.
         let mut attempt = Attempt {
             labels: self.attempt.labels.clone(),
             nodes: self.describe_nodes(),
@@ -282,19 +298,20 @@ impl AttemptOutcome {
     /// Describes the peers of this process, followed by those of shared fixtures.
     fn describe_nodes(&self) -> Nodes {
         let mut nodes = self.peers.describe();
+        // Until `finish`, the attempt has only the nodes that fixture processes have described.
         let fixture_nodes = &self.attempt.nodes;
         nodes.own.extend_from_slice(&fixture_nodes.own);
         nodes.shared.extend_from_slice(&fixture_nodes.shared);
         nodes
     }
 
-    /// Describes the peers for a test in another process.
+    /// Finishes the attempt as plain data, which a fixture process can send to a test's process.
     pub(crate) fn into_attempt(self) -> Attempt {
         let (attempt, _) = self.finish(BundleFactsNeed::Unneeded);
         attempt
     }
 
-    /// Describes the peers, and lets go of them.
+    /// Turns the snapshots of the peers into plain data, so that the result keeps no peer alive.
     #[cfg_attr(
         not(feature = "harness"),
         expect(unused_variables, reason = "there are no bundles")

@@ -26,6 +26,7 @@ pub(super) fn add(
 
     facts.stacks = peers.stacks.nodes();
     facts.awaits = peers.suspended_functions.clone();
+    // A peer that was killed because its stop hung has stacks from that moment.
     for peer in peers.own_and_group_peers() {
         if let Some(hung) = peer.hung_stacks()
             && facts.stacks.iter().all(|stacks| stacks.node != hung.node)
@@ -34,6 +35,7 @@ pub(super) fn add(
         }
     }
 
+    // `facts.test` is the test's own part of the timeline.
     for connection in peers.stacks.connections() {
         facts
             .test
@@ -72,6 +74,7 @@ fn describe_connection(
     }
 
     let since_start = |time: Instant| time.saturating_duration_since(started_at);
+    // A connection is older than its first sighting if it had an unanswered request before that.
     let opened = match connection.unanswered_since {
         Some(request_sent) => since_start(request_sent.min(first_seen)),
         None => since_start(first_seen),

@@ -6,7 +6,7 @@ use peer_runtime::scope::Scope;
 
 use crate::declare::{BodyError, BodyErrorContent};
 
-/// Why a job did not pass.
+/// Why a job, such as the body of a test or a hook, did not pass.
 pub(crate) enum UnresolvedProblem {
     Problem(Problem),
     /// The text of this error may need a backtrace from a node, which must not count against the
@@ -29,6 +29,7 @@ impl UnresolvedProblem {
         }
     }
 
+    /// Returns the complete problem. This may block while a node sends a backtrace.
     pub(crate) fn into_problem(self) -> Problem {
         match self {
             Self::Problem(problem) => problem,
@@ -45,11 +46,13 @@ pub(crate) fn problem_from_boot_error(error: Error) -> Problem {
     Problem::Boot(describe_error(&BodyError::from_peer_error(error)))
 }
 
+/// Describes an error with its text. Formatting a `peer::Error` may ask a node for a backtrace.
 fn describe_error(error: &BodyError) -> ErrorProblem {
     let mut problem = describe_without_backtrace(error);
     if let BodyErrorContent::PeerError(error) = &error.content
         && let Some(details) = &mut problem.own
     {
+        // The report shows the nodes' output elsewhere.
         let error = error.clone().without_output();
         problem.text = error.to_string();
         details.text_for_hang = error.without_timeout_hint().to_string();
@@ -57,6 +60,7 @@ fn describe_error(error: &BodyError) -> ErrorProblem {
     problem
 }
 
+/// Describes an error without asking any node. The text of a `peer::Error` stays empty.
 fn describe_without_backtrace(error: &BodyError) -> ErrorProblem {
     let mut problem = ErrorProblem {
         at: error.at,
@@ -70,6 +74,7 @@ fn describe_without_backtrace(error: &BodyError) -> ErrorProblem {
     problem
 }
 
+/// Returns the facts about an error of this library. [`describe_error`] fills in the text.
 fn classify(error: &Error) -> OwnError {
     OwnError {
         text_for_hang: String::new(),
@@ -89,8 +94,8 @@ pub(crate) enum PanicBacktrace {
     Omit,
 }
 
-/// Takes the panic of `problem` out of the scope's output, since the report shows it as the
-/// failure.
+/// The scope records the panics of a test, to show them in its output. This removes the one that
+/// `problem` already reports, and gives its backtrace to `problem` if that is wanted.
 pub(crate) fn move_panic_into_problem(
     problem: &mut Problem,
     scope: &Scope,

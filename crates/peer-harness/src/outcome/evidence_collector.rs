@@ -1,4 +1,7 @@
 //! Collects the evidence about a failure from a scope and the snapshots of its peers.
+//!
+//! The *teardown* of a test is the dropping of its guards when it returns. What the peers do from
+//! then on may be a consequence of the failure, and so is no evidence for its cause.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -39,26 +42,26 @@ impl EvidenceCollector<'_> {
     /// Collects the evidence. Omits events that the test has already observed, or that its failure
     /// message already shows.
     pub(super) fn collect(&self) -> Evidence {
-        let text = self.problem.message();
+        let failure_text = self.problem.message();
         let mut hang = self.peers.stacks.hang();
         // A client's error message may contain the server's address. Sort the requests so that
         // those whose port appears in the message come first.
         sort::by_key(&mut hang.requests, |request| {
-            !mentions(text, &format!(":{}", request.port))
+            !mentions(failure_text, &format!(":{}", request.port))
         });
 
         let barrier = missed_barrier(self.scope, self.problem);
-        let symptom = self.classify_symptom(text, barrier.as_ref());
+        let symptom = self.classify_symptom(failure_text, barrier.as_ref());
         let exits = self.collect_exits();
-        let calls = self.collect_calls(&hang, text);
-        let panics = self.collect_panics(text, &symptom, &exits);
+        let calls = self.collect_calls(&hang, failure_text);
+        let panics = self.collect_panics(failure_text, &symptom, &exits);
 
         // The facts about the nodes are added later, when the output is complete.
         Evidence {
             symptom,
             exits,
             panics,
-            lost_errors: self.collect_lost_errors(text),
+            lost_errors: self.collect_lost_errors(failure_text),
             hang,
             calls,
             barrier,
@@ -67,36 +70,37 @@ impl EvidenceCollector<'_> {
         }
     }
 
-    /// Classifies the failure. `text` is the failure message, which may quote errors from any
-    /// client library.
-    fn classify_symptom(&self, text: &str, barrier: Option<&MissedBarrier>) -> Symptom {
+    /// Describes how the failure appeared to the test. `failure_text` may quote errors from any
+    /// client library. `barrier` is the one whose time-out the failure reports, if any.
+    fn classify_symptom(&self, failure_text: &str, barrier: Option<&MissedBarrier>) -> Symptom {
         // The error of a barrier also names the nodes that have arrived, but only the missing ones
         // matter.
         let nodes = match barrier {
             Some(barrier) if !barrier.missing.is_empty() => barrier.missing.clone(),
-            _ => self.nodes_named_by_failure(text),
+            _ => self.nodes_named_by_failure(failure_text),
         };
 
-        let error = self.problem.own_error();
+        let library_error = self.problem.own_error();
+        let node_returned_error = self
+            .peers
+            .own_and_group_peers()
+            .any(|peer| peer.has_returned_error(self.scope.started_at()));
         let polling_timed_out_at = self.scope.activity_log().polling_timed_out_at();
         Symptom {
             has_waited: self.problem.is_timeout() || barrier.is_some(),
             is_polling: polling_timed_out_at
                 .is_some_and(|timed_out_at| self.failed_at < timed_out_at + POLLING_FAILURE_WINDOW),
-            is_barrier: barrier.is_some() || error.is_some_and(|error| error.is_barrier),
-            is_returned: self
-                .peers
-                .own_and_group_peers()
-                .any(|peer| peer.has_returned_error(self.scope.started_at())),
-            is_lost_connection: client_errors::is_lost_connection(text),
-            is_explained: self.failure_explains_itself(text, barrier),
+            is_barrier: barrier.is_some() || library_error.is_some_and(|error| error.is_barrier),
+            is_returned: node_returned_error,
+            is_lost_connection: client_errors::is_lost_connection(failure_text),
+            is_explained: self.failure_explains_itself(failure_text, barrier),
             is_invalid_history: false,
             nodes,
         }
     }
 
-    /// Returns the node that the problem is about, followed by those that `text` mentions.
-    fn nodes_named_by_failure(&self, text: &str) -> Vec<NodeId> {
+    /// Returns the node that the problem is about, followed by those that `failure_text` mentions.
+    fn nodes_named_by_failure(&self, failure_text: &str) -> Vec<NodeId> {
         let unlinked_exits = self.scope.unlinked_exits();
         let mut names: Vec<&str> = self
             .peers
@@ -109,9 +113,10 @@ impl EvidenceCollector<'_> {
                 .map(|unlinked| unlinked.exit.node.as_str()),
         );
 
+        // The problem has the node's full name, `name@host`.
         let subject = self.problem.node().and_then(|node| node.split('@').next());
         let is_subject = |name: &str| subject == Some(name);
-        names.retain(|name| is_subject(name) || mentions(text, name));
+        names.retain(|name| is_subject(name) || mentions(failure_text, name));
         sort::by_key(&mut names, |name| !is_subject(name));
 
         names
@@ -122,9 +127,10 @@ impl EvidenceCollector<'_> {
 
     /// Whether the failure already says what went wrong in a node: a panic, an exit or a failed
     /// start.
-    fn failure_explains_itself(&self, text: &str, barrier: Option<&MissedBarrier>) -> bool {
-        let error = self.problem.own_error();
-        if barrier.is_none() && error.is_some_and(|error| error.is_of_node) {
+    fn failure_explains_itself(&self, failure_text: &str, barrier: Option<&MissedBarrier>) -> bool {
+        let library_error = self.problem.own_error();
+        let reports_node_failure = library_error.is_some_and(|error| error.is_of_node);
+        if barrier.is_none() && reports_node_failure {
             return true;
         }
 
@@ -138,7 +144,7 @@ impl EvidenceCollector<'_> {
         self.scope
             .self_and_enclosing()
             .flat_map(|scope| scope.incidents().failed_starts())
-            .any(|node| mentions(text, &node))
+            .any(|node| mentions(failure_text, &node))
     }
 
     /// Returns the exits of linked and unlinked peers before the failure, oldest first.
@@ -151,11 +157,14 @@ impl EvidenceCollector<'_> {
             }
         }
 
+        // `before` is the time from the exit to the failure.
         sort::by_key(&mut exits, |exit| std::cmp::Reverse(exit.before));
         exits
     }
 
+    /// Returns the exits of linked peers before the failure that the test has not noticed.
     fn collect_linked_exits(&self) -> Vec<Exit> {
+        // A teardown does not explain a processor trap, such as a segmentation fault.
         let follows_from_teardown = |exit: &UnexpectedExit| {
             !exit.ending.exit.is_trap() && self.is_in_teardown(&exit.node, exit.at)
         };
@@ -167,7 +176,8 @@ impl EvidenceCollector<'_> {
             .filter(|exit| !follows_from_teardown(exit))
             .collect();
 
-        // A client whose exits the test ignores often fails first when its server crashes.
+        // A client whose exits the test ignores often fails first when its server crashes. So
+        // beside a real crash, such an exit counts as expected.
         let has_crash = exits
             .iter()
             .any(|exit| exit.is_crash() && !exit.is_ignored());
@@ -185,6 +195,8 @@ impl EvidenceCollector<'_> {
             .collect()
     }
 
+    /// Decides how much the exit of an unlinked peer says about the failure. The test might not be
+    /// using that peer (`Unlinked`), unless it has no other (`Only`).
     fn relation_of_unlinked(&self, unlinked: &UnlinkedExit) -> Relation {
         if !unlinked.may_explain(self.failed_at) {
             return Relation::Expected;
@@ -201,7 +213,8 @@ impl EvidenceCollector<'_> {
         }
     }
 
-    /// Whether an event may follow from the guards that the failing test has dropped.
+    /// Whether what `node` did at the time `at` may follow from the teardown. That matters only if
+    /// the failure is *seen late*: after the teardown, as with a foreign error that `?` returns.
     fn is_in_teardown(&self, node: &str, at: Instant) -> bool {
         self.problem.is_seen_late() && self.scope.incidents().is_in_teardown(node, at)
     }
@@ -227,10 +240,10 @@ impl EvidenceCollector<'_> {
     }
 
     /// Returns the panics of the nodes before the failure, except those that the failure shows.
-    fn collect_panics(&self, text: &str, symptom: &Symptom, exits: &[Exit]) -> Vec<Panic> {
+    fn collect_panics(&self, failure_text: &str, symptom: &Symptom, exits: &[Exit]) -> Vec<Panic> {
         // If the failure mentions a poisoned lock, include panics that the test received as errors:
         // such a panic may have poisoned the lock.
-        let panics = if client_errors::is_poisoned_lock(text) {
+        let panics = if client_errors::is_poisoned_lock(failure_text) {
             self.peers.panics.uncaught_during_test(self.scope)
         } else {
             self.peers.panics.unreceived_during_test(self.scope)
@@ -251,7 +264,8 @@ impl EvidenceCollector<'_> {
             // caused. So treat every panic on a node that has exited as earlier than the failure.
             let is_earlier = has_exited
                 || (panic.at <= self.failed_at && !self.is_in_teardown(&panic.node, panic.at));
-            let is_shown = panic.location == failure_location || mentions(text, &panic.location);
+            let is_shown =
+                panic.location == failure_location || mentions(failure_text, &panic.location);
             if !is_earlier || is_shown || is_abort_notice(panic) {
                 continue;
             }
@@ -311,7 +325,9 @@ impl EvidenceCollector<'_> {
         })
     }
 
-    fn collect_lost_errors(&self, message: &str) -> Vec<LostError> {
+    /// Returns the *lost errors* between the start of the test and its failure, oldest first. These
+    /// are errors and panics that may never have reached the test, such as that of a cast.
+    fn collect_lost_errors(&self, failure_text: &str) -> Vec<LostError> {
         let policy = self.scope.incidents().policy();
         let of_test = self.scope.incidents().lost_errors();
         let of_test_and_groups = self
@@ -327,11 +343,13 @@ impl EvidenceCollector<'_> {
                 .is_some_and(|node| self.is_in_teardown(node, lost.at));
             let is_during_test =
                 (self.scope.started_at()..=self.failed_at).contains(&lost.at) && !is_in_teardown;
+            // The error of `call_all` lists the panics of further nodes, so the failure may show
+            // this one already.
             let is_in_message = lost.kind == LostErrorKind::ListedPanic
                 && lost
                     .node
                     .as_ref()
-                    .is_some_and(|node| mentions(message, node));
+                    .is_some_and(|node| mentions(failure_text, node));
             if !is_during_test || is_in_message || lost.receipt() == ErrorReceipt::Received {
                 continue;
             }
@@ -358,7 +376,8 @@ impl EvidenceCollector<'_> {
         errors
     }
 
-    fn collect_calls(&self, hang: &HangEvidence, text: &str) -> Vec<Call> {
+    /// Describes the remote functions that the nodes were running, and what each was waiting for.
+    fn collect_calls(&self, hang: &HangEvidence, failure_text: &str) -> Vec<Call> {
         let in_flight = self.peers.remote_functions().in_flight;
 
         let mut calls = Vec::new();
@@ -373,7 +392,7 @@ impl EvidenceCollector<'_> {
                     .cloned()
                     .unwrap_or_default(),
                 is_awaited: in_flight.contains(&(node.clone(), function.clone())),
-                is_named: mentions(text, &function),
+                is_named: mentions(failure_text, &function),
                 node: self.peers.node_id(&node),
                 function,
                 place,

@@ -34,6 +34,7 @@ pub(super) fn create_and_attach(scope: &Scope) -> Vec<FailureDump> {
     attached
 }
 
+/// Runs the user's function on a new thread, where it may start a runtime or panic.
 fn run_dump_function(dump: FailureDump, scope: Scope) -> Result<Vec<u8>, String> {
     let result = threads::run_on_new_thread("peer-dump", move || {
         let _entered = scope.enter();

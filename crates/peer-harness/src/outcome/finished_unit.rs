@@ -1,4 +1,6 @@
 //! Turns the attempts of a test or a hook into its report.
+//!
+//! A test that is repeated has several *rounds*, each with its own attempts and its own report.
 
 use std::path::Path;
 
@@ -43,7 +45,8 @@ struct RerunArguments {
 }
 
 impl FinishedUnit {
-    /// Creates the result of a test or a hook that has a single round.
+    /// Creates the result from the `outcomes` of all attempts, oldest first. It counts as the only
+    /// round, unless [`Self::with_round`] says otherwise.
     pub(crate) fn new(
         name: &str,
         subject: ReportSubject,
@@ -61,7 +64,7 @@ impl FinishedUnit {
         let mut bundle_contents = BundleContents::default();
         if let Some(last) = last {
             if verdict.fails()
-                && let Some(ignore_status) = rerun_mode(subject)
+                && let Some(ignore_status) = ignore_status_for_rerun(subject)
             {
                 rerun_arguments = Some(RerunArguments {
                     ignore_status,
@@ -86,6 +89,7 @@ impl FinishedUnit {
             ReportSubject::PlainTest => Unit::PlainTest,
         };
 
+        // The report shows where each hook that has failed is declared.
         let mut hook_paths = Vec::new();
         if matches!(subject, ReportSubject::Hook) {
             hook_paths.push(name);
@@ -117,7 +121,8 @@ impl FinishedUnit {
         self.report.rerun = self.rerun_command(None);
     }
 
-    /// Returns the command that reruns the test, perhaps with the schedule in this file.
+    /// Returns the command that reruns the test, or `None` unless it has failed and can run alone.
+    /// With a `schedule`, the command replays the faults in that file.
     pub(crate) fn rerun_command(&self, schedule: Option<&Path>) -> Option<String> {
         let RerunArguments {
             ignore_status,
@@ -164,20 +169,22 @@ fn to_report_location(place: &SourceLocation) -> Location {
 
 /// The paths of the hooks that failed after the body of the test.
 fn failed_hooks(attempt: &Attempt) -> impl Iterator<Item = &str> {
-    let first = if let Some(Problem::End { hook, .. }) = &attempt.problem {
+    // A hook is the attempt's problem only if nothing had failed before. The others are in `later`.
+    let first_failed = if let Some(Problem::End { hook, .. }) = &attempt.problem {
         Some(hook)
     } else {
         None
     };
-    first
+    first_failed
         .into_iter()
         .chain(attempt.later.iter().map(|(hook, _)| hook))
         .map(String::as_str)
 }
 
+/// Returns whether the subject is an ignored test, which the command for its rerun must know.
 /// Returns `None` for what cannot be rerun alone: a hook, and a test that depends on earlier tests
 /// in its sequence.
-fn rerun_mode(subject: ReportSubject) -> Option<IgnoreStatus> {
+fn ignore_status_for_rerun(subject: ReportSubject) -> Option<IgnoreStatus> {
     match subject {
         ReportSubject::Test(test)
             if runner::is_process_per_test() || position_in_sequence(test) == 0 =>

@@ -1,4 +1,7 @@
 //! The evidence that a fixture process sends to a test process.
+//!
+//! A *fixture process* runs a shared function or a shared hook, and owns the servers that it
+//! starts. Many tests use these servers, so each gets only the evidence that concerns it.
 
 use std::cmp::Reverse;
 use std::path::PathBuf;
@@ -23,6 +26,7 @@ const MAX_LINES_BEFORE_TEST: usize = 10;
 pub(crate) struct FixtureEvidence {
     problem: Option<Problem>,
     invalid_histories: Vec<InvalidHistory>,
+    /// Whether the problem is that something did not happen in time.
     has_waited: bool,
     exits: Vec<Exit>,
     panics: Vec<Panic>,
@@ -70,34 +74,37 @@ impl FixtureEvidence {
         self.problem.as_ref().is_some_and(Problem::is_skip)
     }
 
-    /// Leaves out the panics and the output from before the last `span`, and counts the time from
-    /// its beginning. `age` is that of the fixture's scope.
-    pub(crate) fn restrict_to_last(mut self, span: Duration, age: Duration) -> Self {
+    /// Leaves out what happened before the test began, `test_age` ago. The times of the output
+    /// count from the start of the fixture, `fixture_age` ago, and are changed to count from the
+    /// start of the test.
+    pub(crate) fn restrict_to_last(mut self, test_age: Duration, fixture_age: Duration) -> Self {
+        // An older panic stays if its node has exited, because it may explain that exit. The field
+        // `before` is the time from an event to the failure.
         let has_exited = |panic: &Panic| self.exits.iter().any(|exit| exit.node == panic.node);
         self.panics
-            .retain(|panic| panic.before <= span || has_exited(panic));
-        self.lost_errors.retain(|lost| lost.before <= span);
+            .retain(|panic| panic.before <= test_age || has_exited(panic));
+        self.lost_errors.retain(|lost| lost.before <= test_age);
 
         // Of the earlier output, keep only the last lines of the peers that were already down.
-        let (earlier, later): (Vec<_>, Vec<_>) = self
+        let (before_test, during_test): (Vec<_>, Vec<_>) = self
             .output
             .into_iter()
-            .partition(|line| line.at + span < age);
+            .partition(|line| line.at + test_age < fixture_age);
         let was_already_down = |line: &Line| {
             self.exits
                 .iter()
-                .any(|exit| *exit.node.name == line.node && exit.before > span)
+                .any(|exit| *exit.node.name == line.node && exit.before > test_age)
         };
-        let last_words: Vec<_> = earlier
+        let last_words: Vec<_> = before_test
             .into_iter()
             .rev()
             .filter(was_already_down)
             .take(MAX_LINES_BEFORE_TEST)
             .collect();
 
-        self.output = last_words.into_iter().rev().chain(later).collect();
+        self.output = last_words.into_iter().rev().chain(during_test).collect();
         for line in &mut self.output {
-            line.at = (line.at + span).saturating_sub(age);
+            line.at = (line.at + test_age).saturating_sub(fixture_age);
         }
         self
     }

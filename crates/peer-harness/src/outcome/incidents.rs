@@ -44,6 +44,7 @@ pub(crate) struct IncidentSummary {
 }
 
 impl IncidentSummary {
+    /// Splits the incidents into a problem and warnings. A failed body has its problem already.
     pub(crate) fn from_incidents(
         mut incidents: Vec<JudgedIncident>,
         body_status: BodyStatus,
@@ -67,6 +68,8 @@ impl IncidentSummary {
         mut incidents: Vec<JudgedIncident>,
         body_status: BodyStatus,
     ) -> Vec<String> {
+        // A warning "about a pass" says that the group's own checks prove little. It is not about
+        // what the peers did.
         incidents.retain(|judged| match body_status {
             BodyStatus::Failed => is_missing_in_report(judged),
             BodyStatus::Passed | BodyStatus::CutShort => judged
@@ -80,11 +83,8 @@ impl IncidentSummary {
 /// Removes the incidents that fail a test which has otherwise passed, and returns them as its
 /// problem. Crashes take precedence over the warnings that the policy forbids.
 fn take_problem(incidents: &mut Vec<JudgedIncident>) -> Option<Problem> {
-    let mut crashes: Vec<_> = incidents
-        .extract_if(.., |judged| {
-            judged.verdict == IncidentJudgement::Fails(None)
-        })
-        .collect();
+    let is_crash = |judged: &mut JudgedIncident| judged.verdict == IncidentJudgement::Fails(None);
+    let mut crashes: Vec<_> = incidents.extract_if(.., is_crash).collect();
     if crashes.is_empty() {
         let forbidden = incidents.extract_if(.., |judged| judged.fails()).collect();
         return problem_from_forbidden_warnings(forbidden);
@@ -93,6 +93,7 @@ fn take_problem(incidents: &mut Vec<JudgedIncident>) -> Option<Problem> {
     // The report of the crash already shows the fatal output. A warning that a pass proves little
     // is pointless, because the test does not pass.
     incidents.retain(|judged| match &judged.incident {
+        // A printed crash report is fatal if its process has died of it.
         Incident::Printed(printed) => !printed.is_fatal.load(Ordering::Acquire),
         _ => !judged.warning_kind().is_some_and(Warning::is_about_pass),
     });
@@ -121,6 +122,8 @@ fn describe_crash(judged: &JudgedIncident) -> Crash {
     }
 }
 
+/// Returns the problem for the warnings that the test's policy turns into failures, if there are
+/// any. Leaks alone have their own kind of problem.
 fn problem_from_forbidden_warnings(warnings: Vec<JudgedIncident>) -> Option<Problem> {
     let leak = |judged: &JudgedIncident| {
         if let Incident::Leak(leak) = &judged.incident {
@@ -161,7 +164,9 @@ fn is_missing_in_report(judged: &JudgedIncident) -> bool {
                     .report()
                     .is_some_and(|report| report.kind != PrintedCrashKind::Panic)
         }
+        // A peer that a node has started is not among the peers of the report.
         Incident::NestedCrash { .. } => true,
+        // The report leaves out the exits that may follow from the drop of a server's guard.
         _ if matches!(judged.preceding_drop, Some(PrecedingDrop::Server(_))) => true,
         _ => matches!(
             judged.warning_kind(),
@@ -240,7 +245,11 @@ mod tests {
 
     use super::*;
 
-    fn consequences(is_strict: bool, body_status: BodyStatus, faults: usize) -> IncidentSummary {
+    fn summarize_warnings(
+        is_strict: bool,
+        body_status: BodyStatus,
+        faults: usize,
+    ) -> IncidentSummary {
         let incidents = Incidents::new(IncidentPolicy {
             is_strict,
             ..IncidentPolicy::default()
@@ -266,7 +275,7 @@ mod tests {
 
     #[test]
     fn a_flood_of_one_kind_hides_no_other_kind() {
-        let warnings = consequences(false, BodyStatus::Passed, 100).warnings;
+        let warnings = summarize_warnings(false, BodyStatus::Passed, 100).warnings;
         assert_eq!(warnings[0], "warning (fault): the fault `0` met no traffic");
         assert!(
             warnings[MAX_LINES_PER_KIND].contains("SIGKILL"),
@@ -280,7 +289,7 @@ mod tests {
 
     #[test]
     fn a_skipped_test_answers_for_its_peers_but_not_for_its_checks() {
-        let hint = |body_status| match consequences(true, body_status, 1).problem {
+        let hint = |body_status| match summarize_warnings(true, body_status, 1).problem {
             Some(Problem::Warned { hint, .. }) => Some(hint),
             _ => None,
         };

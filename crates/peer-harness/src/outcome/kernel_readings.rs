@@ -58,7 +58,8 @@ impl KernelReadings {
     }
 }
 
-/// Reads the value of [`KernelReadings::connections`].
+/// Returns the TCP connections of this process. Returns none if some could belong to another test,
+/// or if the test has no shared server to which they could lead.
 fn read_test_connections(scope: &Scope) -> Vec<[SocketAddr; 2]> {
     if !TestFilter::of_this_process().is_one_test() || scope.shared_servers().processes.is_empty() {
         return Vec::new();
@@ -71,6 +72,8 @@ fn read_test_connections(scope: &Scope) -> Vec<[SocketAddr; 2]> {
         .unwrap_or_default()
 }
 
+/// Reads the resource limits of the local peers, by name. For a peer that declares ports, also
+/// reads which ports are open.
 fn read_peer_limits(peers: &[PeerSnapshot]) -> HashMap<String, Limits> {
     let local_peers: Vec<_> = peers
         .iter()

@@ -2,6 +2,9 @@
 //! nodes have printed or logged, and the lists that the nodes return on request.
 //!
 //! The output alone is not enough, because a server's own panic hook may print nothing.
+//!
+//! A panic is *received* if the test has got it as the error of a call. It is *caught* if the
+//! node's own program has handled it.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::atomic::Ordering;
@@ -87,6 +90,7 @@ impl NodePanics {
         for peer in peers.clone() {
             let asked_at = SystemTime::now();
             let list_deadline = Deadline::after(PANIC_LIST_TIMEOUT.min(deadline.remaining()));
+            // For this special number, the node sends a line for each panic instead of a backtrace.
             let list = peer.query_panic_backtrace(LIST_ALL_PANICS, list_deadline);
 
             let mut listed = Vec::new();
@@ -100,6 +104,8 @@ impl NodePanics {
             panics.query_details(scope, peer, &listed, deadline);
         }
 
+        // A report says how many replies have followed a panic or a lost error. Without either, the
+        // replies need no counting.
         if !panics.unreceived_during_test(scope).is_empty()
             || !scope.incidents().lost_errors().is_empty()
         {
@@ -108,6 +114,7 @@ impl NodePanics {
         panics
     }
 
+    /// Adds a panic from the list of `node`, unless the `printed` panics have one at its location.
     fn add_unless_printed(
         &mut self,
         scope: &Scope,
@@ -126,6 +133,7 @@ impl NodePanics {
             return;
         }
 
+        // The incidents know of an unprinted panic only if the test has received it.
         let is_received = scope
             .self_and_enclosing()
             .any(|scope| scope.incidents().has_unprinted_panic(node, location));
@@ -252,6 +260,7 @@ pub(super) struct PanicCallSite {
     pub(super) lacks_backtrace: bool,
 }
 
+/// Whether `location` is in Rust code that is not the user's, such as a dependency or `std`.
 fn is_in_library(location: &str) -> bool {
     Location::parse(location)
         .is_some_and(|parsed| parsed.file.ends_with(".rs") && !is_user_file(&parsed.file, ""))

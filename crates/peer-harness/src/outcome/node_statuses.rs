@@ -18,6 +18,7 @@ pub(super) fn collect(
     let servers = scope.shared_servers().processes;
     let may_have_plain_tests =
         !TestFilter::of_this_process().is_one_test() && runner::has_libtest();
+    // A peer that the test does not own counts as shared only if another test ran at the same time.
     let is_shared =
         concurrent::has_overlapped_other_test(scope.test_started_at(), may_have_plain_tests);
 
@@ -44,6 +45,7 @@ pub(super) fn collect(
     }
 
     for (node, _) in fixture_nodes.all() {
+        // For this test, a shared server is ready from the moment at which the test got it.
         let ready_at = servers
             .get(&*node.id.name)
             .map(|(_, received_at)| received_at.saturating_duration_since(since));

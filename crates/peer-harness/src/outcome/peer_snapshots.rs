@@ -1,7 +1,8 @@
 //! The peers of an attempt, as a report shows them.
 //!
 //! A plain snapshot is cheap. *Inspecting* the peers is slow: it captures their stacks and tasks,
-//! and asks them for their panics. So they are inspected only after a failure or a sign of trouble.
+//! and asks them for their panics. So they are inspected only after a failure or a sign of trouble,
+//! or when the user asks what is running.
 //!
 //! A test that returns an error drops its guards before the harness sees that error, and a guard
 //! may end a peer. The peers are therefore also recorded before such a drop, and the report uses
@@ -67,6 +68,8 @@ struct SnapshotsBeforeDrop {
 impl SnapshotsBeforeDrop {
     /// Whether these snapshots show the peers as they were when `problem` arose.
     fn shows_failure(&self, scope: &Scope, problem: &Problem) -> bool {
+        // A problem is "seen late" if it is a foreign error, which shows only after the drops. So
+        // in both cases, the test had failed by the time of the snapshots.
         if problem.is_seen_late() || problem.at() <= self.taken_at {
             return true;
         }
@@ -96,17 +99,19 @@ struct InspectedFailure {
     await_query: AwaitQuery,
     is_interrupted: bool,
     /// Whether the failure may be the time-out of a client's request that has ended long before.
-    may_be_late: bool,
+    /// If so, the inspection counts the unanswered requests of the whole test, not only the last.
+    may_follow_old_request: bool,
 }
 
 impl InspectedFailure {
     fn from_problem(scope: &Scope, problem: &Problem) -> Self {
-        let needs_awaits = problem.is_timeout()
-            || scope
-                .self_and_enclosing()
-                .any(|scope| !scope.barriers().missed().is_empty());
+        // Where the nodes are waiting matters only if something did not happen in time.
+        let has_missed_barrier = |scope: &Scope| !scope.barriers().missed().is_empty();
+        let needs_awaits =
+            problem.is_timeout() || scope.self_and_enclosing().any(has_missed_barrier);
         let is_interrupted = matches!(problem, Problem::Interrupted);
-        let may_be_late =
+        // A time-out that is not this library's comes from the test's own code or its client.
+        let may_follow_old_request =
             problem.is_timeout() && !problem.is_abandoned() && problem.own_error().is_none();
         Self {
             failed_at: problem.at(),
@@ -116,7 +121,7 @@ impl InspectedFailure {
                 AwaitQuery::Skip
             },
             is_interrupted,
-            may_be_late,
+            may_follow_old_request,
         }
     }
 }
@@ -144,6 +149,7 @@ impl PeerSnapshots {
     /// Like [`Self::capture`], but after a failure it also captures the peers' stacks, because the
     /// cause may be on another node.
     pub(crate) fn capture_for_result(scope: &Scope, problem: Option<&Problem>) -> Self {
+        // The scope stores what `capture_before_drop` has returned, without knowing its type.
         let before_drop = scope
             .take_snapshot_before_teardown()
             .and_then(|view| view.downcast::<SnapshotsBeforeDrop>().ok());
@@ -161,6 +167,7 @@ impl PeerSnapshots {
         let failure = InspectedFailure::from_problem(scope, problem);
         let mut peers = Self::capture_for_failure(scope, failure);
         if let Some(before_drop) = before_drop {
+            // Show the test's peers as they were before its guards stopped them.
             peers.own = before_drop.peers.own.clone();
         }
         peers
@@ -173,6 +180,7 @@ impl PeerSnapshots {
         Some(before_drop.peers.clone())
     }
 
+    /// Takes a snapshot, and inspects the peers: their processes, stacks, tasks and panics.
     fn capture_for_failure(scope: &Scope, failure: InspectedFailure) -> Self {
         let readings = KernelReadings::read(scope);
         let deadline = Deadline::after(NODE_QUERY_TIMEOUT);
@@ -180,7 +188,7 @@ impl PeerSnapshots {
         // The time of the inspection does not count against the queries.
         let remaining_query_time = deadline.remaining();
 
-        let requests_since = failure.may_be_late.then(|| scope.started_at());
+        let requests_since = failure.may_follow_old_request.then(|| scope.started_at());
         let budget = if failure.is_interrupted {
             InspectionBudget::Short
         } else {
@@ -203,8 +211,10 @@ impl PeerSnapshots {
     }
 
     /// Records the peers before a guard ends one of them. The test may be returning an error, but
-    /// may also pass. So the slow inspection needs a sign of trouble.
+    /// may also pass. So the slow inspection needs a sign of trouble. Returns `None` if there is no
+    /// such sign and the guard ends only a tool.
     fn capture_before_drop(context: GuardDropContext<'_>) -> Option<PreDropView> {
+        // An inspection before an earlier drop is closer to the failure than a new one would be.
         if let Some(earlier) = context.earlier_snapshot
             && let Some(snapshots) = earlier.downcast_ref::<SnapshotsBeforeDrop>()
             && snapshots.is_inspected
@@ -238,7 +248,7 @@ impl PeerSnapshots {
                     AwaitQuery::Skip
                 },
                 is_interrupted: false,
-                may_be_late: true,
+                may_follow_old_request: true,
             };
             peers = Self::capture_for_failure(scope, failure);
         } else if !context.is_first_server {
@@ -252,7 +262,8 @@ impl PeerSnapshots {
     }
 
     /// Monitors the connections to the peers until the returned `Watch` is dropped, so that
-    /// [`Self::capture_for_result`] can report the requests that are unanswered.
+    /// [`Self::capture_for_result`] can report the requests that are unanswered. Also has the peers
+    /// recorded before a guard ends one of them.
     pub(crate) fn watch_connections(scope: &Scope) -> Watch {
         scope::set_before_drop_hook(Self::capture_before_drop);
         let scope = scope.clone();
@@ -270,8 +281,9 @@ impl PeerSnapshots {
     #[cfg(feature = "harness")]
     pub(crate) fn capture_and_inspect(scope: &Scope, deadline: Deadline) -> Self {
         let peers = Self::capture_with_stacks(scope, AwaitQuery::Ask, deadline);
+        let requests_since = None;
         peers.stacks.inspect(
-            None,
+            requests_since,
             Instant::now(),
             InspectionBudget::Full,
             &peers.remote_functions(),
@@ -292,6 +304,7 @@ impl PeerSnapshots {
         peers
     }
 
+    /// Captures the stacks of the running peers of the test and of its groups.
     fn capture_stacks(&self, deadline: Deadline) -> Stacks {
         let processes = self.own_and_group_peers().filter_map(|peer| {
             let process = peer.inspectable_process()?;
@@ -306,9 +319,11 @@ impl PeerSnapshots {
         Stacks::of(processes.collect(), query_node)
     }
 
+    /// Asks the nodes at which `await` each of their async remote functions is waiting.
     fn query_suspended_functions(&self, deadline: Deadline) -> Vec<RunningFunction> {
         let mut functions = Vec::new();
         for peer in self.own_and_group_peers() {
+            // The snapshot already says where such a node waits.
             if peer.is_at_barrier() {
                 continue;
             }
@@ -418,6 +433,7 @@ fn inspectable_pid(peer: &PeerSnapshot) -> Option<u32> {
 /// Describes a peer. Adds the current source location to each call in flight, and lists the
 /// functions that were started by a cast.
 fn describe_peer(peer: &PeerSnapshot, running: &[RunningFunction]) -> Description {
+    // A function may run several times at once, so each running one matches only one call.
     let mut unmatched: Vec<_> = running
         .iter()
         .filter(|running| running.node == peer.name())

@@ -45,12 +45,12 @@ pub(super) struct EndedTest {
     pub(super) outcome: AttemptOutcome,
     /// The crash that fails the run, or the warnings that do so in strict mode.
     pub(super) crash: Option<Problem>,
-    /// The evidence for `crash`, if it comes from shared servers.
+    /// The evidence for `crash`, if it comes from the servers of a shared function.
     pub(super) fixture_evidence: Vec<FixtureEvidence>,
     /// The lines to print if the test has passed.
     pub(super) warnings_if_passed: Vec<String>,
     /// The lines to print if the test has failed.
-    pub(super) lines_if_failed: Vec<String>,
+    pub(super) warnings_if_failed: Vec<String>,
 }
 
 /// What the exit of the process shows about the run.
@@ -85,12 +85,13 @@ pub(super) fn add(mut test: EndedTest) {
     let scope = test.scope.clone();
     let seems_failed = test.seems_failed();
     if !seems_failed {
-        test.lines_if_failed.clear();
+        test.warnings_if_failed.clear();
         print_warnings(&scope, std::mem::take(&mut test.warnings_if_passed));
     }
 
     // A report needs the peers. So does a test that seems to have failed and used other hosts: only
-    // the scope's records of its peers contain the peers' directories on those hosts.
+    // the scope's records of its peers contain the peers' directories on those hosts. The only test
+    // of a process gets a report if the exit status shows a failure.
     let may_get_report =
         test.is_only_test || test.outcome.attempt.problem.is_some() || test.crash.is_some();
     let needs_peers = may_get_report || (seems_failed && scope.has_other_hosts());
@@ -107,7 +108,8 @@ pub(super) fn add(mut test: EndedTest) {
     } else {
         OutputCollection::Final
     };
-    let last_lines = scope.collect_newest_output(&[], collection, MAX_UNDECIDED_LINES);
+    let other_scopes = [];
+    let last_lines = scope.collect_newest_output(&other_scopes, collection, MAX_UNDECIDED_LINES);
 
     if seems_failed {
         UNDECIDED_TESTS.lock().tests.push(test);
@@ -168,6 +170,8 @@ fn try_reserve_space(directory: &Path) -> bool {
     fits
 }
 
+/// Returns the total size of the files below `directory`. It follows only the links that stand for
+/// the directories of peers with another user.
 fn size_of_files(directory: &Path) -> u64 {
     let Ok(entries) = std::fs::read_dir(directory) else {
         return 0;
@@ -217,6 +221,7 @@ pub(crate) fn report_and_clean_up_all(run: RunResult) {
     if run.has_failed_test {
         save_unreported_output();
     }
+    // One note with the parent directory stands for all of them.
     if let Some(parent) = kept_directories.first().and_then(|first| first.parent()) {
         print_kept_directories(parent);
     }
@@ -276,7 +281,7 @@ impl EndedTest {
         let scope = self.scope.clone();
         let has_failed = self.counts_as_failed(run);
         let lines = if has_failed {
-            &mut self.lines_if_failed
+            &mut self.warnings_if_failed
         } else {
             &mut self.warnings_if_passed
         };
@@ -289,11 +294,14 @@ impl EndedTest {
             self.withdraw_reports();
         }
 
+        // The cleanups get the likely result of this test. But the directory stays whenever the run
+        // has failed, because this test may have failed without a sign.
         run_cleanups(&scope, CleanupVerdict::passed_if(!has_report));
         let cleanup_result =
             scope.clean_up_unless_needed(CleanupVerdict::passed_if(run.has_passed));
         scope.forget_peers();
 
+        // In a failed run, the caller prints one note for all kept directories.
         if !run.has_passed
             && let Ok(kept_directory) = cleanup_result
         {
@@ -310,20 +318,23 @@ impl EndedTest {
         run.has_failed_test && (self.seems_failed() || has_failed_silently)
     }
 
-    /// Takes back the reports of a test that has passed after all, and shows its muted output.
+    /// Takes back the reports of a test that has passed after all. Under nextest, also prints the
+    /// peers' last output, which was held back for a possible report.
     fn withdraw_reports(&self) {
         for report in &self.reports {
             report.withdraw();
         }
         if runner::is_nextest() {
-            report::print_muted(&self.scope.collect_output(&[], OutputCollection::Interim));
+            report::print_muted(&self.scope.output_so_far());
         }
     }
 
-    /// Prints what the earlier reports of the test lack, and confirms its last report.
+    /// Prints what the earlier reports of the test lack. Then confirms its last report, which adds
+    /// the failure to the index of the run.
     fn report(mut self, run: RunResult) {
         let has_failed = self.counts_as_failed(run);
-        let lacks_report =
+        // Without a sign of the failure, a report can show the peers, but not the test's error.
+        let needs_generic_report =
             !self.seems_failed() && evidence::is_worth_a_report(&self.scope, &self.outcome);
         let scope = &self.scope;
         let mut outcome = self.outcome;
@@ -336,7 +347,7 @@ impl EndedTest {
                     evidence.add_to(&mut outcome.attempt);
                 }
             }
-            None if lacks_report => {
+            None if needs_generic_report => {
                 let error = Problem::error(format!(
                     "see libtest's output for the reason\n\n{FULL_REPORT_HINT}"
                 ));
@@ -359,6 +370,7 @@ impl EndedTest {
 /// Prints the crash in a separate note, unless `outcome` proves a cause. Libtest may have hidden
 /// the report of the test's panic, or the crash may have happened after that report was written.
 fn print_crash_of_failed_test(scope: &Scope, outcome: &AttemptOutcome, crash: Problem) {
+    // A failed test has printed its warnings already.
     if matches!(crash, Problem::Warned { .. }) || outcome.attempt.has_proof() {
         return;
     }

@@ -3,7 +3,7 @@
 
 use peer_base::util::io_thread;
 use peer_report::problem::Problem;
-use peer_runtime::scope::{self, OutputCollection, Scope};
+use peer_runtime::scope::{self, Scope};
 
 use crate::outcome::{AttemptOutcome, PeerSnapshots};
 use crate::run::nemesis;
@@ -13,8 +13,9 @@ use crate::run::shared::used_fixtures;
 /// captures the peers' stacks.
 pub(super) fn capture(scope: &Scope, problem: Option<Problem>) -> AttemptOutcome {
     if problem.is_none() {
-        // The test may have returned an error that this library cannot see. Lines that a fixture
-        // process read later would seem to follow that failure.
+        // The test may still have failed, with an error that this library cannot see. So have the
+        // output of its shared servers read now: a line that is read later gets a later time, and
+        // would seem to follow that failure.
         used_fixtures::drain_output(scope);
     }
     let took = scope.started_at().elapsed();
@@ -36,7 +37,8 @@ pub(super) fn capture(scope: &Scope, problem: Option<Problem>) -> AttemptOutcome
     outcome
 }
 
-/// Whether a report would add anything to what libtest prints.
+/// Whether a report would add anything to what libtest prints: shared servers, peers, a directory,
+/// or the hint that a handle has outlived the peer of an earlier test.
 pub(super) fn is_worth_a_report(scope: &Scope, outcome: &AttemptOutcome) -> bool {
     used_fixtures::has_any(scope)
         || outcome.peers.has_any()
@@ -44,21 +46,26 @@ pub(super) fn is_worth_a_report(scope: &Scope, outcome: &AttemptOutcome) -> bool
         || !scope::describe_stale_handles().is_empty()
 }
 
-/// Completes `outcome` with the nodes' files, their output and the first cause.
+/// Adds to a captured `outcome` everything else that its report and its bundle show.
 pub(super) fn diagnose(scope: &Scope, mut outcome: AttemptOutcome) -> AttemptOutcome {
     outcome.collect_bundle_files(scope);
+    // These comments say how `ptrace` may have changed the behaviour of a peer.
     outcome.add_tracing_comments();
-    outcome.attempt.output = scope.collect_output(&[], OutputCollection::Interim);
-    outcome.attempt.drop_repeated_output();
 
+    // The search for the cause reads backtraces in the output of the test's own peers.
+    outcome.attempt.output = scope.output_so_far();
+    outcome.attempt.drop_repeated_output();
     if let Some(failed_at) = outcome.failed_at {
+        // The first call sets the evidence, and the second adds that of the shared servers.
         outcome.diagnose(scope, failed_at);
         used_fixtures::add_evidence(scope, &mut outcome.attempt, failed_at);
     }
+
+    // The facts about the nodes need the output of all peers, including those of other tests.
     outcome.add_shared_output(scope);
     outcome.add_node_facts(scope);
 
-    // The test's own comments come first.
+    // The test's own comments come before those that the steps above have added.
     outcome.attempt.comments.splice(0..0, scope.take_comments());
     nemesis::add_evidence(&mut outcome, scope);
     outcome

@@ -25,6 +25,8 @@ pub(super) struct HangWatchdog {
 }
 
 impl HangWatchdog {
+    /// Starts to watch the test of `scope`. Under nextest, also has it reported if it is
+    /// terminated.
     pub(super) fn start(scope: &Scope) -> Self {
         static INSTALLED: Once = Once::new();
         if runner::is_nextest() {
@@ -52,14 +54,16 @@ async fn inspect_until_defect(scope: Scope, time_limit: Duration) {
         Deadline::after_unless_debugging(pause).wait().await;
 
         let scope = scope.clone();
-        let (sender, has_defect) = oneshot::channel();
+        // The inspection blocks, so it must not run on the I/O thread.
+        let (result_tx, result_rx) = oneshot::channel();
         // If the thread cannot be started, nothing is printed.
         let _ = threads::spawn("peer-report", move || {
-            let has_defect = report_defect(&scope, age);
+            let has_defect = report_if_defective(&scope, age);
             // The send fails if the test has ended.
-            let _ = sender.send(has_defect);
+            let _ = result_tx.send(has_defect);
         });
-        if has_defect.await == Ok(true) {
+        let has_defect = result_rx.await.unwrap_or(false);
+        if has_defect {
             return;
         }
 
@@ -70,10 +74,12 @@ async fn inspect_until_defect(scope: Scope, time_limit: Duration) {
 
 /// Prints a report if the peers show a proven defect, and returns whether they do. Without a proof,
 /// the test may just be slow.
-fn report_defect(scope: &Scope, age: Duration) -> bool {
+fn report_if_defective(scope: &Scope, age: Duration) -> bool {
     let outcome = evidence::capture(scope, Some(Problem::TimedOut(age)));
     let outcome = evidence::diagnose(scope, outcome);
 
+    // A panic is no defect if the test allows panics, and the node has survived it and so has no
+    // exit status.
     let is_allowed_panic = |proof: &Counted| {
         matches!(proof.finding, Finding::Panic(Panic { status: None, .. }))
             && scope.incidents().policy().allows(Warning::Panic)
@@ -87,6 +93,7 @@ fn report_defect(scope: &Scope, age: Duration) -> bool {
     has_defect
 }
 
+/// Reports each running plain test as failed, because a signal is about to end this process.
 fn report_interrupted() {
     run::shared::used_fixtures::keep_all_directories();
     for scope in exit_handler::running_plain_tests() {

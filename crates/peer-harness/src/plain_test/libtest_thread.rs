@@ -9,9 +9,11 @@ use crate::context::selection::TestFilter;
 
 /// Whether a thread with this name runs a test, given that the main thread has started it.
 pub(super) fn is_test_name(name: &str) -> bool {
+    // The name of a test is a Rust path, which may have raw or non-ASCII identifiers.
     let is_path = name
         .chars()
         .all(|c| !c.is_ascii() || c.is_ascii_alphanumeric() || "_:#".contains(c));
+    // With `--exact`, the command line lists all tests that may run.
     match TestFilter::of_this_process().exact_names() {
         [] => is_path && runner::has_libtest(),
         selected => is_path && selected.iter().any(|test| test == name),

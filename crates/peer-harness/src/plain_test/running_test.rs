@@ -10,7 +10,7 @@ use peer_base::util::{io_thread, threads};
 use peer_inspect::Watch;
 use peer_report::problem::Problem;
 use peer_runtime::os::functions::has_symbols;
-use peer_runtime::scope::{OutputCollection, Scope, ScopeEndReason};
+use peer_runtime::scope::{Scope, ScopeEndReason};
 use peer_runtime::verdicts::incident::JudgedIncident;
 use peer_runtime::verdicts::verdict::VerdictContext;
 
@@ -45,7 +45,7 @@ pub(super) struct PlainTest {
     state: Mutex<PlainTestState>,
     /// Whether the peers' output is muted because of a panic, so that its report stays the last
     /// output of the test.
-    is_unwinding: AtomicBool,
+    is_muted_by_panic: AtomicBool,
     /// The id of the process that began the test. A forked child has a copy of the test's thread,
     /// but lacks the threads that serve the peers.
     pid: u32,
@@ -58,9 +58,10 @@ struct PlainTestState {
     /// How many of them are of other threads than the test's own.
     other_thread_reports: usize,
     /// The test's most recent failure, if it has not been reported yet.
-    unreported: Option<Problem>,
+    unreported_failure: Option<Problem>,
     /// Whether the error that the test has returned is reported.
     has_reported_returned_error: bool,
+    /// Copies the peers' output into the output that libtest captures. `None` if it is shown live.
     forwarder: Option<OutputForwarder>,
     /// `None` once the test has ended.
     watchers: Option<Watchers>,
@@ -106,7 +107,8 @@ impl PlainTest {
             move |report| end_scope_after_crash(&listener_state, &name, report)
         };
 
-        let scope = Scope::for_test(name, output_sink, Arc::new(listener), Vec::new());
+        let groups = Vec::new();
+        let scope = Scope::for_test(name, output_sink, Arc::new(listener), groups);
         scope.set_test_started_at(started_at);
         listener_state.lock().scope = Some(scope.clone());
         exit_handler::register_plain_test(&scope);
@@ -124,7 +126,7 @@ impl PlainTest {
             scope,
             listener_state,
             state: Mutex::new(state),
-            is_unwinding: AtomicBool::new(false),
+            is_muted_by_panic: AtomicBool::new(false),
             pid: std::process::id(),
         }
     }
@@ -144,6 +146,7 @@ impl PlainTest {
             return;
         }
         let mut state = self.state.lock();
+        // The original panic, on the other thread, has its report already.
         if state.other_thread_reports > 0 && is_propagated_panic(&problem) {
             return;
         }
@@ -154,21 +157,19 @@ impl PlainTest {
         };
         let has_ended = state.watchers.is_none();
         if earlier_reports == MAX_IMMEDIATE_REPORTS || has_ended {
-            state.unreported = Some(problem);
+            state.unreported_failure = Some(problem);
             return;
         }
 
-        state.unreported = None;
+        state.unreported_failure = None;
         let Some(report) = self.build_report(problem) else {
             return;
         };
 
         // Keep the report the last output of the test. The peers' later lines go to its bundle.
-        if thread == TestThread::TopLevel
-            && report.has_bundle()
-            && (state.forwarder.is_some() || runner::is_nextest())
-        {
-            self.is_unwinding.store(true, Ordering::SeqCst);
+        let is_output_captured = state.forwarder.is_some() || runner::is_nextest();
+        if thread == TestThread::TopLevel && report.has_bundle() && is_output_captured {
+            self.is_muted_by_panic.store(true, Ordering::SeqCst);
             self.scope.set_muted(true);
         }
         report::flush_live();
@@ -176,6 +177,7 @@ impl PlainTest {
             forwarder.flush();
         }
 
+        // The report is printed after the panic's own message, which follows this hook.
         report.postpone();
         state.reports.push(report);
         if thread == TestThread::Descendant {
@@ -206,20 +208,23 @@ impl PlainTest {
             return;
         }
 
-        let was_unwinding = self.is_unwinding.swap(false, Ordering::SeqCst);
-        if was_unwinding {
+        let was_muted = self.is_muted_by_panic.swap(false, Ordering::SeqCst);
+        if was_muted {
             self.scope.set_muted(false);
         }
     }
 
-    /// Records the error that the test is printing. Returns its report if this is the last chance
-    /// to add that to the output that libtest captures. Without symbols, the error may be one that
-    /// the test only logs.
+    /// Records the error that the test has returned and is printing. Returns its report if this is
+    /// the last chance to add that to the output that libtest captures. Otherwise, the error is
+    /// reported after the end of the test.
     pub(super) fn record_printed_error(&self, problem: Problem) -> Option<String> {
+        // The test has returned, so the guards that it has just dropped were its teardown.
         self.scope.end_teardown();
         let mut state = self.state.lock();
-        if state.forwarder.is_none() || self.is_forked() || !has_symbols() {
-            state.unreported = Some(problem);
+        let is_captured_by_libtest = state.forwarder.is_some();
+        // Without symbols, nothing shows whether the test returns this error or only logs it.
+        if !is_captured_by_libtest || self.is_forked() || !has_symbols() {
+            state.unreported_failure = Some(problem);
             return None;
         }
 
@@ -229,7 +234,8 @@ impl PlainTest {
         }
         state.has_reported_returned_error = true;
 
-        state.unreported = None;
+        state.unreported_failure = None;
+        // Mute the peers, so that the report stays the last output of the test.
         self.scope.set_muted(true);
         let report = self.build_report(problem)?;
         let text = format!("\n{}", report.text_with_separator());
@@ -239,6 +245,7 @@ impl PlainTest {
 
     /// Waits until the forwarded output so far is in the test's captured output.
     pub(super) fn flush_output(&self) {
+        // The lock is held while a report is built, so skip the flush rather than wait for that.
         if let Some(state) = self.state.try_lock()
             && !self.is_forked()
             && let Some(forwarder) = &state.forwarder
@@ -270,8 +277,12 @@ impl PlainTest {
         threads::run_on_new_thread("peer-test-end", move || {
             // The forwarding of output ends before the scope, and the watchers end after it.
             drop(state.forwarder);
-            let ended =
-                end_scope_and_collect(scope, &listener_state, state.reports, state.unreported);
+            let ended = end_scope_and_collect(
+                scope,
+                &listener_state,
+                state.reports,
+                state.unreported_failure,
+            );
             ended_tests::add(ended);
             drop(state.watchers);
         });
@@ -305,7 +316,8 @@ fn end_scope_after_crash(listener_state: &Mutex<CrashListenerState>, test: &str,
     }
 }
 
-/// Ends the scope of a test, and collects what its report may need.
+/// Ends the scope of a test, and collects what its report may need. `problem` is its last failure,
+/// unless one of the `reports` covers that.
 fn end_scope_and_collect(
     scope: Scope,
     listener_state: &Mutex<CrashListenerState>,
@@ -315,7 +327,7 @@ fn end_scope_and_collect(
     let mut outcome = capture_final_outcome(&scope, problem);
     let incidents = end_scope(&scope);
     if let Some(report) = reports.last() {
-        report.save_teardown_output(&scope.collect_output(&[], OutputCollection::Interim));
+        report.save_teardown_output(&scope.output_so_far());
     }
 
     // Only the end of the process shows whether a test that panicked has passed. So the incidents
@@ -326,6 +338,8 @@ fn end_scope_and_collect(
         warnings: fixture_warnings,
     } = used_fixtures::check_incidents(&scope);
     let final_listener_state = std::mem::take(&mut *listener_state.lock());
+    // The first of these fails the run: the crash that has ended the scope, an incident of the
+    // test's own peers, or one of its shared servers.
     let crash = final_listener_state
         .crash
         .map(Problem::Crashed)
@@ -345,7 +359,7 @@ fn end_scope_and_collect(
         crash,
         fixture_evidence,
         warnings_if_passed: [if_passed.warnings, fixture_warnings.clone()].concat(),
-        lines_if_failed: [if_failed.warnings, fixture_warnings].concat(),
+        warnings_if_failed: [if_failed.warnings, fixture_warnings].concat(),
     }
 }
 
@@ -362,6 +376,8 @@ fn capture_final_outcome(scope: &Scope, problem: Option<Problem>) -> AttemptOutc
     }
 
     let mut outcome = evidence::capture(scope, problem);
+    // Prefer the peers as they were before the test's guards stopped them. But if an incident fails
+    // the test, the report needs their latest state.
     if let Some(peers) = peers_before_guards
         && !scope.incidents().has_failure()
     {
@@ -369,6 +385,7 @@ fn capture_final_outcome(scope: &Scope, problem: Option<Problem>) -> AttemptOutc
     }
 
     if !evidence::is_worth_a_report(scope, &outcome) {
+        // An outcome without a problem gets no report.
         outcome.attempt.problem = None;
     } else if outcome.attempt.problem.is_some() {
         outcome.collect_bundle_files(scope);

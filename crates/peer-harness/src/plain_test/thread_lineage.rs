@@ -34,6 +34,7 @@ thread_local! {
     static LINEAGE: RefCell<Option<ThreadLineage>> = const { RefCell::new(None) };
 }
 
+/// Whether the wrapper of `pthread_create` has ever run. In some builds, it never does.
 static HAS_SEEN_SPAWN: AtomicBool = AtomicBool::new(false);
 
 enum ThreadLineage {
@@ -52,7 +53,7 @@ pub(super) struct TopLevelThread {
     pub(super) is_annotated: AtomicBool,
     pub(super) started_at: Instant,
     /// Counts the thread as a running test, until it exits or begins a `#[peer_test]`.
-    pub(super) presence: Mutex<Option<RunningTestGuard>>,
+    pub(super) running_guard: Mutex<Option<RunningTestGuard>>,
 }
 
 /// Ends the test of a top-level thread when that thread exits.
@@ -67,7 +68,7 @@ impl Drop for TopLevelThreadGuard {
         let test = thread.test.get_or_init(|| None);
         if let Some(test) = test {
             test.end();
-        } else if thread.presence.lock().is_some()
+        } else if thread.running_guard.lock().is_some()
             && scope::has_survivors()
             && runner::has_libtest()
         {
@@ -75,7 +76,7 @@ impl Drop for TopLevelThreadGuard {
             scope::record_user_without_scope(thread.started_at);
         }
 
-        thread.presence.lock().take();
+        thread.running_guard.lock().take();
     }
 }
 
@@ -90,9 +91,11 @@ pub(super) enum ThreadOwner {
 #[derive(Clone)]
 struct Ancestry {
     owner: ThreadOwner,
-    /// The ancestors between the owner and this thread, and then this thread.
+    /// For each ancestor below the owner, and then for this thread, a channel that closes when that
+    /// thread exits.
     thread_lifetimes: Vec<LifetimeWatch>,
-    /// The functions that were running when this thread and its ancestors were started.
+    /// The addresses of the functions that were on the stack when this thread and its ancestors
+    /// were started.
     spawn_sites: BTreeSet<usize>,
 }
 
@@ -109,25 +112,26 @@ impl Ancestry {
 struct DescendantThread {
     ancestry: Ancestry,
     /// Dropped when the thread exits.
-    _exit_signal: watch::Sender<()>,
+    _lifetime_tx: watch::Sender<()>,
     is_started_by_static: OnceCell<bool>,
 }
 
 impl DescendantThread {
     fn new(mut ancestry: Ancestry) -> Self {
-        let (exit_signal, lifetime) = watch::channel(());
+        let (lifetime_tx, lifetime_rx) = watch::channel(());
         // `has_changed` fails once the sender is dropped.
         let is_alive = |ancestor: &LifetimeWatch| ancestor.has_changed().is_ok();
         ancestry.thread_lifetimes.retain(is_alive);
-        ancestry.thread_lifetimes.push(lifetime);
+        ancestry.thread_lifetimes.push(lifetime_rx);
 
         Self {
             ancestry,
-            _exit_signal: exit_signal,
+            _lifetime_tx: lifetime_tx,
             is_started_by_static: OnceCell::new(),
         }
     }
 
+    /// Whether the initializer of a static has started this thread or one of its ancestors.
     fn is_started_by_static(&self) -> bool {
         *self.is_started_by_static.get_or_init(|| {
             let spawn_sites: Vec<_> = self.ancestry.spawn_sites.iter().copied().collect();
@@ -177,6 +181,7 @@ pub(super) fn is_tracking_threads() -> bool {
 /// Runs on a thread that is starting another one. Returns the code that the new thread runs first.
 fn prologue_for_new_thread() -> Option<ThreadPrologue> {
     HAS_SEEN_SPAWN.store(true, Ordering::Relaxed);
+    // The threads of this library belong to no test.
     if threads::is_spawning_own() {
         return None;
     }
@@ -205,6 +210,7 @@ fn classify_new_thread(parent: Option<&ThreadLineage>) -> NewThread {
     match parent {
         Some(ThreadLineage::Main) => NewThread::TopLevel,
         Some(ThreadLineage::TopLevel(TopLevelThreadGuard { thread })) => {
+            // A `#[peer_test]` must not become a plain test through a thread that it starts.
             if thread.is_annotated.load(Ordering::SeqCst) {
                 return NewThread::Untracked;
             }
@@ -225,7 +231,7 @@ impl TopLevelThreadGuard {
             test: OnceLock::new(),
             is_annotated: AtomicBool::new(false),
             started_at: Instant::now(),
-            presence: Mutex::new(Some(RunningTestGuard::for_libtest_thread())),
+            running_guard: Mutex::new(Some(RunningTestGuard::for_libtest_thread())),
         });
         Self { thread }
     }
@@ -244,6 +250,7 @@ impl TopLevelThread {
     }
 }
 
+/// Returns `Unknown` for the main thread, for an untracked thread, and for one that is exiting.
 pub(super) fn current_relation() -> ThreadRelation {
     let relation = LINEAGE.try_with(|lineage| match &*lineage.borrow() {
         Some(ThreadLineage::TopLevel(guard)) => ThreadRelation::TopLevel(Arc::clone(&guard.thread)),

@@ -17,8 +17,9 @@ pub(super) fn try_claim(key: &str) -> bool {
     let directory = user_dir::path();
     let marker = directory.join(run.file_name(MARKER_FILE_PREFIX, key));
 
-    // In a run of one executable, only a fixture process can have claimed the line.
-    if !run.outlives_this_process() {
+    // Without later test processes, no marker is needed. But a fixture process may have left one.
+    let is_only_test_process = !run.outlives_this_process();
+    if is_only_test_process {
         return !marker.exists();
     }
 
@@ -29,6 +30,7 @@ pub(super) fn try_claim(key: &str) -> bool {
         return error.kind() != io::ErrorKind::AlreadyExists;
     }
 
+    // The claim has succeeded. Also remove the markers of the runs that have ended.
     for file in RunIdentity::stale_files(&directory, MARKER_FILE_PREFIX) {
         // Ignore errors: another process may be removing the same files.
         let _ = fs::remove_file(file);

@@ -22,6 +22,7 @@ const UNRELATED_VARIABLES: [&str; 6] = [
 /// Returns the variable that the unknown `name` probably stands for.
 pub(super) fn suggest_correction(name: &str) -> Option<&'static str> {
     let typed = name.to_ascii_uppercase();
+    // A numbered name, such as `PEER_SEED1`, is more likely a server's variable than a typo.
     let is_foreign = !typed.starts_with(PREFIX)
         || UNRELATED_VARIABLES.contains(&&*typed)
         || name.ends_with(char::is_numeric);

@@ -12,28 +12,35 @@ use peer_runtime::state::peer_state::PeerState;
 use peer_runtime::util::files::is_log;
 
 pub(super) struct FileToCopy {
+    /// The path that the report shows.
     pub(super) source: PathBuf,
     /// The path to read the file from. It differs from `source` for a file that a node has open,
     /// because that file may have been deleted.
     pub(super) read_path: PathBuf,
+    /// The path of the copy, relative to the bundle.
     pub(super) bundle_path: String,
     pub(super) metadata: Metadata,
 }
 
-/// Returns the local directories that are named in the node's options and whose entries have
-/// changed since the node started.
-pub(super) fn changed_directories(node: &FileSearchInfo) -> impl Iterator<Item = PathBuf> {
-    let has_changed = |metadata: Metadata| {
+/// Returns the directories that are named in the node's options and whose entries have changed
+/// since the node started. Returns none for a node on another host, whose paths mean nothing here.
+pub(super) fn changed_directories(node: &FileSearchInfo) -> Vec<PathBuf> {
+    let is_on_other_host = node.pid.is_none();
+    if is_on_other_host {
+        return Vec::new();
+    }
+
+    let is_changed_directory = |metadata: Metadata| {
         metadata.is_dir()
             && metadata
                 .modified()
                 .is_ok_and(|modified| modified >= node.modified_since)
     };
-    let named = node
-        .mentioned_paths
+    node.mentioned_paths
         .iter()
-        .filter(move |path| node.pid.is_some() && path.metadata().is_ok_and(has_changed));
-    named.filter_map(|path| path.canonicalize().ok())
+        .filter(|path| path.metadata().is_ok_and(is_changed_directory))
+        .filter_map(|path| path.canonicalize().ok())
+        .collect()
 }
 
 /// Returns the files that the node has probably written. A file qualifies if it has changed since
@@ -42,9 +49,10 @@ pub(super) fn files_written_by(node: &FileSearchInfo, pid: u32) -> Vec<FileToCop
     let mut files = Vec::new();
     if !matches!(node.state, PeerState::Down(_)) {
         for file in os::files_open_for_writing(pid) {
+            // An inherited descriptor leads to the origin's output, which is no file of the node.
             let is_stdout_or_stderr = matches!(file.fd, 1 | 2);
-            let is_shared_output = node.shares_output && is_stdout_or_stderr;
-            if !is_shared_output {
+            let may_be_origin_output = node.shares_output && is_stdout_or_stderr;
+            if !may_be_origin_output {
                 files.extend(file_if_written(node, file.path, file.proc_path));
             }
         }
@@ -87,6 +95,7 @@ fn file_if_written(
         return None;
     }
 
+    // Linux appends this to the path of an open file that has been deleted.
     let source = match text.strip_suffix(" (deleted)") {
         Some(original) => PathBuf::from(original),
         None => source,
