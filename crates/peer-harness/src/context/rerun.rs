@@ -61,9 +61,13 @@ impl IgnoreStatus {
     /// Infers from the command line whether a plain test may have `#[ignore]`. This crate cannot
     /// see the attributes of a plain test.
     pub(crate) fn of_plain_test() -> Self {
-        let is_included = env::args_os()
+        let runs_ignored_tests = env::args_os()
             .any(|argument| argument == "--ignored" || argument == "--include-ignored");
-        if is_included { Self::Unknown } else { Self::No }
+        if runs_ignored_tests {
+            Self::Unknown
+        } else {
+            Self::No
+        }
     }
 }
 

@@ -49,7 +49,7 @@ pub(super) fn serve(
     wait_for_run: impl FnOnce() + Send + 'static,
 ) -> io::Result<()> {
     let cancel = CancelToken::default();
-    let (event_sender, inbox) = mpsc::channel();
+    let (event_sender, event_receiver) = mpsc::channel();
     watch_run(wait_for_run, cancel.clone(), event_sender.clone())?;
     group_clients::spawn_listener(listener, event_sender)?;
 
@@ -70,7 +70,7 @@ pub(super) fn serve(
         },
         hook_events,
         groups: Vec::new(),
-        remaining_tests: expected_tests(init, plan.group),
+        remaining_tests: claim_expected_tests(init, plan.group),
         client_count: 0,
         nested_group_count: 0,
         has_failed: false,
@@ -80,9 +80,9 @@ pub(super) fn serve(
     if !matches!(open_reply, OpenReply::Ready(..)) {
         // This process stays to repeat its refusal, and must not keep the groups around it open
         // meanwhile.
-        process.close();
+        process.close_groups();
     }
-    let last_client = process.serve_until_unused(open_reply, &inbox);
+    let last_client = process.serve_until_unused(open_reply, &event_receiver);
     process.finish(last_client)
 }
 
@@ -103,7 +103,7 @@ fn watch_run(
 }
 
 /// Returns the tests of `group` that are certain to come to this process.
-fn expected_tests(init: &Hook, group: &Group) -> HashSet<String> {
+fn claim_expected_tests(init: &Hook, group: &Group) -> HashSet<String> {
     let Some(selection) = TestFilter::of_nextest(RunIdentity::current().leader_pid) else {
         return HashSet::new();
     };
@@ -207,7 +207,7 @@ impl GroupFixtureProcess<'_> {
     fn serve_until_unused(
         &mut self,
         mut open_reply: OpenReply,
-        inbox: &Receiver<GroupFixtureEvent>,
+        event_receiver: &Receiver<GroupFixtureEvent>,
     ) -> Option<LastClient> {
         let resources = match GROUP_SCOPE.get() {
             Some(scope) => used_fixtures::hand_over_resources(scope),
@@ -223,7 +223,7 @@ impl GroupFixtureProcess<'_> {
             };
 
             // A send fails if the client has been killed, which the client's thread reports.
-            match inbox.recv_timeout(timeout).ok()? {
+            match event_receiver.recv_timeout(timeout).ok()? {
                 GroupFixtureEvent::Connected => self.client_count += 1,
                 GroupFixtureEvent::Open { test, stream } => {
                     self.record_open(test.as_deref());
@@ -242,11 +242,11 @@ impl GroupFixtureProcess<'_> {
                     client,
                     stream,
                 } => {
-                    let mut reply = self.handle_close(&request, client);
+                    let mut reply = self.handle_leaving_client(&request, client);
                     self.keep_failures_for_retry(&request, &mut reply);
 
                     let Some(stream) = stream else { continue };
-                    if request.is_last || !self.is_needed(&open_reply) {
+                    if request.is_last_client || !self.is_needed(&open_reply) {
                         return Some(LastClient {
                             stream,
                             request,
@@ -280,7 +280,7 @@ impl GroupFixtureProcess<'_> {
 
     /// Records that a client leaves, and returns what it must report. Nextest's verdict is that of
     /// its tests, so a crash must fail one of them.
-    fn handle_close(&mut self, request: &CloseRequest, client: ClientKind) -> CloseReply {
+    fn handle_leaving_client(&mut self, request: &CloseRequest, client: ClientKind) -> CloseReply {
         self.client_count -= 1;
         if client == ClientKind::NestedGroup {
             self.nested_group_count -= 1;
@@ -290,7 +290,7 @@ impl GroupFixtureProcess<'_> {
         // A client without tests has no test to fail. The last client gets all results after the
         // group has closed.
         let mut reply = CloseReply::default();
-        if request.tests.is_empty() || request.is_last {
+        if request.tests.is_empty() || request.is_last_client {
             return reply;
         }
 
@@ -320,7 +320,7 @@ impl GroupFixtureProcess<'_> {
             .failures
             .iter()
             .any(|failure| !failure.evidence.is_skip());
-        if !has_failure || !request.may_retry || request.is_last {
+        if !has_failure || !request.may_retry || request.is_last_client {
             return;
         }
         let Some(test) = request.tests.first() else {
@@ -337,7 +337,7 @@ impl GroupFixtureProcess<'_> {
     /// Closes the group, and removes its socket. Sends the results to `last_client`, or prints them
     /// if there is none.
     fn finish(&mut self, mut last_client: Option<LastClient>) -> io::Result<()> {
-        self.close();
+        self.close_groups();
         self.end_remaining_scopes();
         if let Some(client) = &mut last_client {
             self.drain_events_into(&mut client.reply);
@@ -358,7 +358,7 @@ impl GroupFixtureProcess<'_> {
     }
 
     /// Closes all open groups, innermost first. The end hook runs without a slot.
-    fn close(&mut self) {
+    fn close_groups(&mut self) {
         while let Some(group) = self.groups.pop() {
             let usage = GroupUsage {
                 tests: Vec::new(),

@@ -55,7 +55,7 @@ impl GroupFixtureEvent {
             tests: Vec::new(),
             has_failed: true,
             may_retry: true,
-            is_last: false,
+            is_last_client: false,
         };
         Self::Close {
             request,
@@ -102,7 +102,7 @@ impl ClientConnection {
     fn serve(&self) {
         let request = wire::receive(&self.stream);
         match (request, GROUP_SCOPE.get()) {
-            (Ok(FixtureRequest::Open { test, .. }), _) => self.serve_user(test),
+            (Ok(FixtureRequest::Open { test, .. }), _) => self.serve_from_open_to_close(test),
             (Ok(FixtureRequest::DrainOutput), Some(scope)) => {
                 scope::sync_with_peers(scope);
                 let _ = wire::send(&self.stream, &());
@@ -115,7 +115,7 @@ impl ClientConnection {
     }
 
     /// Serves a client that has asked to open the group for `test`, until it leaves.
-    fn serve_user(&self, test: Option<String>) {
+    fn serve_from_open_to_close(&self, test: Option<String>) {
         let client = match test {
             Some(_) => ClientKind::TestProcess,
             None => ClientKind::NestedGroup,

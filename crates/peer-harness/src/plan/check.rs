@@ -233,12 +233,15 @@ fn check_required_fixtures(
     ];
 
     for kind in required_fixtures(required) {
-        let is_kind = |other: &Kind| other.id() == kind.id();
-        if provided.iter().any(is_kind) {
+        let is_required_type = |other: &Kind| other.id() == kind.id();
+        if provided.iter().any(is_required_type) {
             continue;
         }
 
-        if let Some((_, name)) = taken_by_value.iter().find(|(kind, _)| is_kind(kind)) {
+        if let Some((_, name)) = taken_by_value
+            .iter()
+            .find(|(kind, _)| is_required_type(kind))
+        {
             problems.push(format!(
                 "`{path}` ({place}) takes `&{name}`: write `{name}`, without `&`"
             ));

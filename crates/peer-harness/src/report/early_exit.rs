@@ -28,10 +28,13 @@ pub(crate) fn early_exit(running: Vec<String>, sink: Option<&EventSink>) {
     }
 
     if let Some(sink) = sink {
-        let (printed, reported) = mpsc::sync_channel(1);
-        sink.send(RunEvent::ProcessExits { running, printed });
+        let (printed_sender, printed_receiver) = mpsc::sync_channel(1);
+        sink.send(RunEvent::ProcessExits {
+            running,
+            printed: printed_sender,
+        });
         // If the wait times out, the process exits without the reports.
-        let _ = reported.recv_timeout(EXIT_REPORT_TIMEOUT);
+        let _ = printed_receiver.recv_timeout(EXIT_REPORT_TIMEOUT);
     } else {
         stderr::print(&format!("[peer] {reason}"));
         if runner::is_nextest() {
@@ -44,12 +47,12 @@ pub(crate) fn early_exit(running: Vec<String>, sink: Option<&EventSink>) {
 /// thread-locals. If the new thread cannot be started or times out, there is no bundle.
 #[cfg(feature = "harness")]
 fn write_bundles(reason: String) {
-    let (done_sender, done) = mpsc::channel::<()>();
+    let (done_sender, done_receiver) = mpsc::channel::<()>();
     let spawned = peer_base::util::threads::spawn("peer-bundle", move || {
         super::bundle::write_for_early_exit(&reason);
         drop(done_sender);
     });
     if spawned.is_ok() {
-        let _ = done.recv_timeout(EXIT_REPORT_TIMEOUT);
+        let _ = done_receiver.recv_timeout(EXIT_REPORT_TIMEOUT);
     }
 }

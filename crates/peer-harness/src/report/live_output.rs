@@ -52,11 +52,11 @@ pub(crate) fn flush() {
     let Some(sink) = SINK.get() else { return };
 
     // The process need not be exiting. The event is only a marker behind the queued lines.
-    let (printed, answer) = mpsc::sync_channel(1);
+    let (printed_sender, printed_receiver) = mpsc::sync_channel(1);
     sink.send(RunEvent::ProcessExits {
         running: Vec::new(),
-        printed,
+        printed: printed_sender,
     });
     // If the wait times out, the lines are printed later.
-    let _ = answer.recv_timeout(FLUSH_TIMEOUT);
+    let _ = printed_receiver.recv_timeout(FLUSH_TIMEOUT);
 }

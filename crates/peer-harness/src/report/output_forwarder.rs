@@ -29,8 +29,8 @@ impl OutputForwarder {
     /// Starts the forwarding thread, or returns `None` if that fails. Must be called on a thread of
     /// the test, because the new thread inherits libtest's output capture from its creator.
     pub(crate) fn start() -> Option<Self> {
-        let (sender, messages) = mpsc::channel();
-        threads::spawn("peer-output", move || forward(messages)).ok()?;
+        let (sender, receiver) = mpsc::channel();
+        threads::spawn("peer-output", move || forward(receiver)).ok()?;
         Some(Self(sender))
     }
 
@@ -45,10 +45,10 @@ impl OutputForwarder {
 
     /// Waits until the lines so far are printed, for at most `FLUSH_TIMEOUT`.
     pub(crate) fn flush(&self) {
-        let (done, printed) = mpsc::channel();
-        let sent = self.0.send(ForwarderMessage::Flush(done));
+        let (flushed_sender, flushed_receiver) = mpsc::channel();
+        let sent = self.0.send(ForwarderMessage::Flush(flushed_sender));
         if sent.is_ok() {
-            let _ = printed.recv_timeout(FLUSH_TIMEOUT);
+            let _ = flushed_receiver.recv_timeout(FLUSH_TIMEOUT);
         }
     }
 }
@@ -60,9 +60,9 @@ impl Drop for OutputForwarder {
 }
 
 /// The main function of the forwarding thread.
-fn forward(messages: mpsc::Receiver<ForwarderMessage>) {
+fn forward(receiver: mpsc::Receiver<ForwarderMessage>) {
     let mut total_bytes = 0;
-    for message in messages {
+    for message in receiver {
         match message {
             ForwarderMessage::Line(_) if total_bytes >= MAX_FORWARDED_BYTES => {}
             ForwarderMessage::Line(line) => {
@@ -73,7 +73,7 @@ fn forward(messages: mpsc::Receiver<ForwarderMessage>) {
                     print_captured("[peer] the later output is left out");
                 }
             }
-            ForwarderMessage::Flush(done) => drop(done),
+            ForwarderMessage::Flush(flushed_sender) => drop(flushed_sender),
             ForwarderMessage::End => return,
         }
     }

@@ -49,7 +49,7 @@ pub(crate) fn start_reporter(
         .name("report".to_owned())
         .spawn(move || {
             reporter.run(&events);
-            !reporter.terminal.has_failed()
+            !reporter.terminal.has_write_failed()
         })
         .map_err(ReporterStartError::Thread)?;
     Ok(ReporterThread { thread })
@@ -66,7 +66,7 @@ pub(crate) fn print_to_stdout(text: &str) -> bool {
     match Terminal::open(&ReportSettings::default()) {
         Ok(mut terminal) => {
             terminal.print_raw(text);
-            !terminal.has_failed()
+            !terminal.has_write_failed()
         }
         Err(error) => {
             stderr::print_problems(&[error.to_string()]);
@@ -165,11 +165,11 @@ impl RunReporter {
     }
 
     fn handle_event(&mut self, event: RunEvent) {
-        let has_output_events = matches!(self.format_reporter, FormatReporter::Json);
+        let reports_output_as_json = matches!(self.format_reporter, FormatReporter::Json);
         match event {
-            RunEvent::Output { label, line, .. } if !has_output_events => {
+            RunEvent::Output { label, line, .. } if !reports_output_as_json => {
                 let line = notes::render_live_line(label.as_deref(), &line);
-                self.terminal.print_error(&line);
+                self.terminal.print_to_stderr(&line);
             }
             RunEvent::OutputDropped { lines } => {
                 let text = notes::describe_dropped_lines(lines);

@@ -37,7 +37,7 @@ pub(super) struct Terminal {
     err_palette: Palette,
     /// The progress line. It may be hidden.
     pub(super) bar: ProgressBar,
-    has_failed: bool,
+    has_write_failed: bool,
 }
 
 impl Terminal {
@@ -65,7 +65,7 @@ impl Terminal {
             err_palette: choose_palette(&err, settings),
             err: Box::new(err),
             bar: create_progress_bar(settings),
-            has_failed: false,
+            has_write_failed: false,
         })
     }
 
@@ -100,7 +100,7 @@ impl Terminal {
     }
 
     /// Prints a line on standard error.
-    pub(super) fn print_error(&mut self, line: &str) {
+    pub(super) fn print_to_stderr(&mut self, line: &str) {
         let line = self.err_palette.sanitize(line);
         let line = sanitize::escape_workflow_commands(&line).into_owned() + "\n";
         // Ignore write errors, because there is nowhere else to report them.
@@ -109,22 +109,22 @@ impl Terminal {
 
     /// Prints a message from the harness on standard error, with the prefix `[peer]`.
     pub(super) fn print_note(&mut self, text: &str) {
-        self.print_error(&format!("[peer] {text}"));
+        self.print_to_stderr(&format!("[peer] {text}"));
     }
 
     /// Fails the run because `output` cannot be written. Prints only the first such error. A broken
     /// pipe is ignored.
     pub(super) fn report_write_error(&mut self, output: &str, error: &io::Error) {
-        if error.kind() == ErrorKind::BrokenPipe || self.has_failed {
+        if error.kind() == ErrorKind::BrokenPipe || self.has_write_failed {
             return;
         }
-        self.has_failed = true;
+        self.has_write_failed = true;
         self.print_note(&format!("cannot write {output}: {error}; the run fails"));
     }
 
     /// Whether a report could not be written.
-    pub(super) fn has_failed(&self) -> bool {
-        self.has_failed
+    pub(super) fn has_write_failed(&self) -> bool {
+        self.has_write_failed
     }
 }
 

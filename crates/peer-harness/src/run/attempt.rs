@@ -87,7 +87,7 @@ pub(super) fn run(
         worker,
         outcome: body.outcome,
         failed_at: body.failed_at,
-        abandoned: Vec::new(),
+        abandoned_hooks: Vec::new(),
     };
 
     // Copy the files of a failure before the end hooks can change them. The second call is for a
@@ -100,7 +100,7 @@ pub(super) fn run(
     let conclusion = teardown.end_scope();
     let mut shared_incidents = used_fixtures::check_incidents(&scope);
     let failed_at = teardown.failed_at;
-    let mut outcome = teardown.join(timeouts::now());
+    let mut outcome = teardown.join_and_take_outcome(timeouts::now());
 
     apply_incidents(
         test,
@@ -283,7 +283,7 @@ struct AttemptTeardown<'a> {
     outcome: AttemptOutcome,
     /// When the body failed, or else when an end hook failed.
     failed_at: Option<Instant>,
-    abandoned: Vec<AbandonedHook>,
+    abandoned_hooks: Vec<AbandonedHook>,
 }
 
 /// A hook that was abandoned, and may still block the thread of its worker.
@@ -360,7 +360,8 @@ impl AttemptTeardown<'_> {
             self.outcome.peers = worker.take_peers();
         }
         if result.as_ref().is_err_and(Problem::is_abandoned) {
-            self.abandoned.push(AbandonedHook { path: hook, worker });
+            self.abandoned_hooks
+                .push(AbandonedHook { path: hook, worker });
         }
         result.map(drop)
     }
@@ -410,7 +411,7 @@ impl AttemptTeardown<'_> {
 
     /// Waits for the threads of the test and of any abandoned hooks to exit. The returned outcome
     /// lists the threads that stay blocked.
-    fn join(mut self, scope_ended_at: Instant) -> AttemptOutcome {
+    fn join_and_take_outcome(mut self, scope_ended_at: Instant) -> AttemptOutcome {
         let mut outcome = self.outcome;
         if let Some(after) = self.worker.join(scope_ended_at) {
             outcome.attempt.blocked.push(Blocked { hook: None, after });
@@ -424,7 +425,7 @@ impl AttemptTeardown<'_> {
             outcome.attempt.problem = Some(Problem::Crashed(report));
         }
 
-        for AbandonedHook { path, mut worker } in self.abandoned {
+        for AbandonedHook { path, mut worker } in self.abandoned_hooks {
             if let Some(after) = worker.join(scope_ended_at) {
                 outcome.attempt.blocked.push(Blocked {
                     hook: Some(path),

@@ -443,7 +443,7 @@ impl HookRunner<'_> {
             tests: usage.tests,
             has_failed: usage.has_failed,
             may_retry: runner::may_retry(),
-            is_last: !RunIdentity::current().outlives_this_process(),
+            is_last_client: !RunIdentity::current().outlives_this_process(),
         };
         let reply = match client.close(request) {
             Ok(reply) => reply,

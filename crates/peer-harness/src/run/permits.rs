@@ -42,7 +42,7 @@ pub(crate) struct SlotPermit {
     limiter: SlotLimiter,
     slots: u32,
     /// The slots from the pool that all runs of the user share.
-    _user_slots: Option<slots::HeldSlots>,
+    _shared_slots: Option<slots::HeldSlots>,
 }
 
 impl SlotLimiter {
@@ -82,7 +82,7 @@ impl SlotLimiter {
         let mut permit = self.acquire_local(weight)?;
         // A group's reservation already includes the slots of the shared pool.
         if self.0.reservation.is_none() {
-            permit._user_slots = Some(slots::acquire(weight, on_wait)?);
+            permit._shared_slots = Some(slots::acquire(weight, on_wait)?);
         }
         Some(permit)
     }
@@ -116,7 +116,7 @@ impl SlotLimiter {
         Some(SlotPermit {
             limiter: self.clone(),
             slots,
-            _user_slots: None,
+            _shared_slots: None,
         })
     }
 

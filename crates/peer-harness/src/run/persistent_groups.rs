@@ -30,7 +30,7 @@ struct PersistentGroupState {
     open: Option<OpenGroup>,
     refusal: Option<Refusal>,
     /// How many tests are running in the group.
-    users: usize,
+    running_test_count: usize,
     /// The selected tests that have not run yet.
     remaining_tests: HashSet<String>,
     has_failed: bool,
@@ -94,7 +94,7 @@ impl PersistentGroup {
             }
         }
 
-        state.users += 1;
+        state.running_test_count += 1;
         if let Some(group) = &state.open {
             on_open(group);
         }
@@ -103,7 +103,7 @@ impl PersistentGroup {
 
     pub(super) fn leave(&self, test: &str, has_failed: bool) {
         let mut state = self.state.lock();
-        state.users -= 1;
+        state.running_test_count -= 1;
         state.has_failed |= has_failed;
         state.remaining_tests.remove(test);
     }
@@ -157,7 +157,7 @@ pub(crate) fn take_groups_to_close(selection: GroupsToClose) -> Vec<(OpenGroup, 
             GroupsToClose::Finished => is_in_closing_group || state.remaining_tests.is_empty(),
             GroupsToClose::All => true,
         };
-        if !is_due || state.users > 0 {
+        if !is_due || state.running_test_count > 0 {
             continue;
         }
         let Some(open_group) = state.open.take() else {

@@ -161,7 +161,11 @@ impl Scheduler<'_> {
     }
 
     /// Returns a callback that reports a long wait for slots that other runs hold.
-    fn on_wait<'a>(&'a self, name: &'a str, kind: UnitKind) -> impl FnMut(&SlotWait) + 'a {
+    fn slot_wait_reporter<'a>(
+        &'a self,
+        name: &'a str,
+        kind: UnitKind,
+    ) -> impl FnMut(&SlotWait) + 'a {
         move |wait| {
             self.sink.send(RunEvent::UnitWaiting {
                 name: name.to_owned(),
@@ -173,13 +177,19 @@ impl Scheduler<'_> {
 
     /// Waits until a hook may run. Returns `None` once the run is interrupted.
     fn acquire_for_hook(&self, hook_path: &str, limiter: &SlotLimiter) -> Option<SlotPermit> {
-        limiter.acquire(SLOTS_PER_HOOK, &mut self.on_wait(hook_path, UnitKind::Hook))
+        limiter.acquire(
+            SLOTS_PER_HOOK,
+            &mut self.slot_wait_reporter(hook_path, UnitKind::Hook),
+        )
     }
 
     /// Waits until a test may run. Returns `None` once the run is interrupted.
     fn acquire_for_test(&self, test: &Test, limiter: &SlotLimiter) -> Option<SlotPermit> {
         let slots = slots_for_test(test);
-        limiter.acquire(slots, &mut self.on_wait(&test.path(), UnitKind::Test))
+        limiter.acquire(
+            slots,
+            &mut self.slot_wait_reporter(&test.path(), UnitKind::Test),
+        )
     }
 
     /// Runs the outermost group, and reports an interrupt that comes meanwhile.
@@ -263,7 +273,11 @@ impl Scheduler<'_> {
         {
             let total = slots_for_group(plan, self.options.runs_ignored, self.options.slots);
             let hook_path = init.path();
-            limiter.reserve(weight, total, &mut self.on_wait(&hook_path, UnitKind::Hook))
+            limiter.reserve(
+                weight,
+                total,
+                &mut self.slot_wait_reporter(&hook_path, UnitKind::Hook),
+            )
         } else {
             Some(limiter.clone())
         }
@@ -417,7 +431,7 @@ impl Scheduler<'_> {
                 // A peer may have crashed during the wait for slots.
                 if skip_verdict.is_none() {
                     skip_verdict =
-                        self.check_for_crash(&context, open_group.as_deref_mut(), &tally);
+                        self.handle_group_crash(&context, open_group.as_deref_mut(), &tally);
                 }
                 if let Some(verdict) = &skip_verdict {
                     self.skip_item(item, verdict, &tally);
@@ -504,7 +518,7 @@ impl Scheduler<'_> {
 
     /// If a linked peer of this group or of an enclosing group went down, returns the verdict with
     /// which the rest of the round is skipped. Also reports the crash if it happened in this group.
-    fn check_for_crash(
+    fn handle_group_crash(
         &self,
         context: &SchedulingContext,
         open_group: Option<&mut OpenGroup>,

@@ -49,7 +49,7 @@ pub(crate) struct OwnNetwork {
 pub(super) struct ScopeWorker {
     scope: Scope,
     job_sender: Option<mpsc::Sender<QueuedJob>>,
-    inbox: mpsc::Receiver<WorkerEvent>,
+    event_receiver: mpsc::Receiver<WorkerEvent>,
     /// A notification stops the latest job.
     stop: Arc<Notify>,
     location_request: Arc<Notify>,
@@ -61,7 +61,7 @@ pub(super) struct ScopeWorker {
     has_crashed: Arc<AtomicBool>,
     has_thread_exited: bool,
     /// Whether the latest job was abandoned and has not ended yet.
-    is_busy: bool,
+    runs_abandoned_job: bool,
     /// The deadline for [`wait_until_idle`](Self::wait_until_idle). It is set by the first call of
     /// that method after a job was abandoned.
     idle_deadline: Option<Deadline>,
@@ -87,15 +87,15 @@ impl ScopeWorker {
         outer_scopes: &[Scope],
         network: Option<OwnNetwork>,
     ) -> Self {
-        let (events, inbox) = mpsc::channel();
+        let (event_sender, event_receiver) = mpsc::channel();
         let has_crashed = Arc::new(AtomicBool::new(false));
         let on_crash = {
-            let events = events.clone();
+            let event_sender = event_sender.clone();
             let has_crashed = Arc::clone(&has_crashed);
             move |report| {
                 has_crashed.store(true, Ordering::Relaxed);
                 // The worker may have ended.
-                let _ = events.send(WorkerEvent::Crashed(report));
+                let _ = event_sender.send(WorkerEvent::Crashed(report));
             }
         };
 
@@ -112,7 +112,7 @@ impl ScopeWorker {
 
         Self {
             has_crashed,
-            ..Self::spawn_in_scope(name, spec, scope, events, inbox, cancel)
+            ..Self::spawn_in_scope(name, spec, scope, event_sender, event_receiver, cancel)
         }
     }
 
@@ -123,36 +123,43 @@ impl ScopeWorker {
             flavor: Flavor::CurrentThread,
             worker_threads: None,
         };
-        let (events, inbox) = mpsc::channel();
-        Self::spawn_in_scope(name, spec, self.scope.clone(), events, inbox, &self.cancel)
+        let (event_sender, event_receiver) = mpsc::channel();
+        Self::spawn_in_scope(
+            name,
+            spec,
+            self.scope.clone(),
+            event_sender,
+            event_receiver,
+            &self.cancel,
+        )
     }
 
-    /// Starts the worker thread. `events` and `inbox` are the two ends of one channel. If the
+    /// Starts the worker thread. `event_sender` and `event_receiver` are the two ends of one channel. If the
     /// thread cannot be started, each job fails with that error.
     fn spawn_in_scope(
         name: &str,
         spec: RuntimeSpec,
         scope: Scope,
-        events: mpsc::Sender<WorkerEvent>,
-        inbox: mpsc::Receiver<WorkerEvent>,
+        event_sender: mpsc::Sender<WorkerEvent>,
+        event_receiver: mpsc::Receiver<WorkerEvent>,
         cancel: &CancelToken,
     ) -> Self {
         let subscription = {
-            let events = events.clone();
+            let event_sender = event_sender.clone();
             cancel.subscribe(move || {
                 // The worker may have ended.
-                let _ = events.send(WorkerEvent::Interrupted);
+                let _ = event_sender.send(WorkerEvent::Interrupted);
             })
         };
 
-        let (job_sender, jobs) = mpsc::channel();
+        let (job_sender, job_receiver) = mpsc::channel();
         let thread = Arc::<OnceLock<OwnThread>>::default();
         let spawned = {
             let scope = scope.clone();
             let thread = Arc::clone(&thread);
             threads::spawn(name, move || {
                 thread.get_or_init(OwnThread::current);
-                worker_thread::run_jobs(spec, &scope, jobs, &events);
+                worker_thread::run_jobs(spec, &scope, job_receiver, &event_sender);
             })
         };
         let spawn_error = spawned.err().map(|error| error.to_string());
@@ -160,14 +167,14 @@ impl ScopeWorker {
         Self {
             scope,
             job_sender: Some(job_sender),
-            inbox,
+            event_receiver,
             stop: Arc::new(Notify::new()),
             location_request: Arc::default(),
             thread,
             crash: None,
             has_crashed: Arc::default(),
             has_thread_exited: spawn_error.is_some(),
-            is_busy: false,
+            runs_abandoned_job: false,
             idle_deadline: None,
             job_number: 0,
             should_panic: false,
@@ -230,7 +237,7 @@ impl ScopeWorker {
             .queue_job(purpose, job)
             .and_then(|()| self.wait_for_job(limit, purpose));
         on_end();
-        self.is_busy = waited.is_err() && !self.has_thread_exited;
+        self.runs_abandoned_job = waited.is_err() && !self.has_thread_exited;
         self.idle_deadline = None;
 
         let result = match waited {
@@ -330,10 +337,10 @@ impl ScopeWorker {
         // The scope excludes some of its time from time limits. This part of that time came before
         // the job, or has already extended the deadline.
         let mut credited_time = self.scope.excluded_time().total();
-        let mut has_failed = false;
+        let mut has_job_failed = false;
 
         loop {
-            if has_failed {
+            if has_job_failed {
                 // The worker thread is inspecting the nodes. Remove the deadline: the inspection
                 // has its own time limits, and its duration must not count against the job.
                 deadline = Deadline::at(None);
@@ -360,9 +367,11 @@ impl ScopeWorker {
                 continue;
             };
 
-            let may_abandon = purpose != JobPurpose::Cleanup && !has_failed;
+            let may_abandon = purpose != JobPurpose::Cleanup && !has_job_failed;
             match event {
-                WorkerEvent::JobFailed(number) if number == self.job_number => has_failed = true,
+                WorkerEvent::JobFailed(number) if number == self.job_number => {
+                    has_job_failed = true
+                }
                 WorkerEvent::JobDone(number, result, peers) if number == self.job_number => {
                     return Ok((result, *peers));
                 }
@@ -382,7 +391,7 @@ impl ScopeWorker {
     /// Waits for the next event until the deadline.
     fn next_event(&self, deadline: Deadline) -> Result<WorkerEvent, RecvTimeoutError> {
         loop {
-            match self.inbox.recv_timeout(deadline.remaining()) {
+            match self.event_receiver.recv_timeout(deadline.remaining()) {
                 // This process was suspended during the wait, which has extended the deadline. Keep
                 // waiting.
                 Err(RecvTimeoutError::Timeout) if !deadline.remaining().is_zero() => {}
@@ -409,11 +418,11 @@ impl ScopeWorker {
             }
             WorkerEvent::ThreadExited => {
                 self.has_thread_exited = true;
-                self.is_busy = false;
+                self.runs_abandoned_job = false;
             }
             WorkerEvent::JobDone(number, result, _) => {
                 if number == self.job_number {
-                    self.is_busy = false;
+                    self.runs_abandoned_job = false;
                 }
                 // The result may hold the fixture of an abandoned init hook. Leak it, because
                 // dropping a user's value here could block or panic.
@@ -431,12 +440,12 @@ impl ScopeWorker {
         let deadline = *self
             .idle_deadline
             .get_or_insert_with(|| Deadline::after(ABANDONED_JOB_TIMEOUT));
-        while self.is_busy
+        while self.runs_abandoned_job
             && let Ok(event) = self.next_event(deadline)
         {
             self.record_event(event);
         }
-        !self.is_busy
+        !self.runs_abandoned_job
     }
 
     /// Takes the snapshot of the peers that was made when the latest job ended, or when
@@ -448,7 +457,7 @@ impl ScopeWorker {
     /// Takes the exit report of a linked peer whose crash did not abandon a job. This happens if
     /// the worker was idle, or was running a job that continues after a crash.
     pub(super) fn take_crash(&mut self) -> Option<String> {
-        while let Ok(event) = self.inbox.try_recv() {
+        while let Ok(event) = self.event_receiver.try_recv() {
             self.record_event(event);
         }
 
@@ -475,7 +484,7 @@ impl ScopeWorker {
 
         let mut limit = if self.cancel.is_interrupted() {
             MIN_INTERRUPT_GRACE
-        } else if self.is_busy {
+        } else if self.runs_abandoned_job {
             BUSY_THREAD_EXIT_TIMEOUT
         } else {
             THREAD_EXIT_TIMEOUT
@@ -520,7 +529,7 @@ mod tests {
         let result = worker.run(Duration::MAX, JobPurpose::TestBody, body);
         assert!(result.is_ok());
         while !worker.has_thread_exited {
-            let event = worker.inbox.recv().expect("its thread ends");
+            let event = worker.event_receiver.recv().expect("its thread ends");
             worker.record_event(event);
         }
 

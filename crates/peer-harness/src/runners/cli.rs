@@ -72,8 +72,8 @@ fn execute() -> Result<Conclusion, StartupError> {
     let parsed = HarnessArgs::read(std::env::args_os().skip(1))
         .map_err(|problem| StartupError::invalid_usage(vec![problem]))?;
     let Some(arguments) = parsed else {
-        let is_written = report::print_to_stdout(&args::help());
-        return Ok(to_conclusion(&RunSummary::default(), is_written));
+        let is_report_written = report::print_to_stdout(&args::help());
+        return Ok(to_conclusion(&RunSummary::default(), is_report_written));
     };
     let settings = arguments
         .settings()
@@ -92,8 +92,8 @@ fn execute() -> Result<Conclusion, StartupError> {
     let plan = GroupPlan::suite(&tests);
 
     if arguments.libtest.list {
-        let is_written = report::print_test_list(&plan.tests(), arguments.reports.format);
-        return Ok(to_conclusion(&RunSummary::default(), is_written));
+        let is_report_written = report::print_test_list(&plan.tests(), arguments.reports.format);
+        return Ok(to_conclusion(&RunSummary::default(), is_report_written));
     }
     run_and_report(&plan, filtered_out, &arguments, settings)
 }
@@ -139,8 +139,8 @@ fn run_and_report(
     let summary = run::run(plan, options, &cancel, &sink);
     drop(sink);
 
-    let is_written = reporter.finish();
-    let conclusion = to_conclusion(&summary, is_written);
+    let is_report_written = reporter.finish();
+    let conclusion = to_conclusion(&summary, is_report_written);
     exit_handler::record_main_result(conclusion.has_failed());
     Ok(conclusion)
 }
@@ -166,12 +166,12 @@ fn install_handlers(cancel: &CancelToken, sink: &EventSink) {
 
 /// Converts the summary into a `Conclusion`. An interrupt counts as a failure, and so does a report
 /// that could not be written.
-fn to_conclusion(summary: &RunSummary, is_written: bool) -> Conclusion {
+fn to_conclusion(summary: &RunSummary, is_report_written: bool) -> Conclusion {
     let mut num_failed = summary.failed as u64;
     if summary.interrupted {
         num_failed += 1;
     }
-    if !is_written {
+    if !is_report_written {
         num_failed += 1;
     }
 

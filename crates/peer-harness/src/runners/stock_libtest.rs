@@ -70,8 +70,8 @@ fn close_groups_when_process_ends() {
 /// Runs the end hooks of groups. Their failures belong to no test, so they fail the run.
 fn close_groups(selection: GroupsToClose) {
     // A group must not close while another thread still closes a group inside it.
-    static TURN: Mutex<()> = Mutex::new(());
-    let _turn = TURN.lock();
+    static CLOSING: Mutex<()> = Mutex::new(());
+    let _closing = CLOSING.lock();
     let groups = run::take_groups_to_close(selection);
     if groups.is_empty() {
         return;

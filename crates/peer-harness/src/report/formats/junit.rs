@@ -102,7 +102,7 @@ impl JUnitReporter {
     }
 
     fn add_test_case(&mut self, result: &Rendered<'_>) {
-        let name = self.unique_case_name(result);
+        let name = self.claim_case_name(result);
         self.add_case_properties(&name, result);
 
         let mut case = TestCase::new(xml_text(&name), test_case_status(result));
@@ -144,7 +144,7 @@ impl JUnitReporter {
 
     /// Returns a unique test case name, because CI systems merge test cases with the same name. The
     /// first duplicate becomes `NAME (2)`.
-    fn unique_case_name(&mut self, result: &Rendered<'_>) -> String {
+    fn claim_case_name(&mut self, result: &Rendered<'_>) -> String {
         let report = result.report;
         let base_name = if report.rounds > 1 {
             format!("{} (round {})", report.name, report.round)

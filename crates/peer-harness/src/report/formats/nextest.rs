@@ -36,7 +36,7 @@ impl NextestReporter {
 
     fn print(&mut self, terminal: &mut Terminal) {
         for headline in self.headlines.drain(..) {
-            terminal.print_error(&error_line(&headline));
+            terminal.print_to_stderr(&error_line(&headline));
         }
     }
 }

@@ -34,7 +34,7 @@ use crate::outcome::FixtureEvidence;
 use crate::run::cancel::CancelToken;
 
 /// How long a fixture process may take to inspect its peers.
-const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(60);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a failing test waits until a fixture process has read the output of its peers.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -150,12 +150,12 @@ impl FixtureClient {
     /// Leaves the fixture process of a hook. If this is its last client and has started it, this
     /// also waits for its exit.
     pub(crate) fn close(&self, request: CloseRequest) -> Result<CloseReply, Problem> {
-        let is_last = request.is_last;
+        let is_last_client = request.is_last_client;
         let reply: CloseReply = self
             .send_request(&FixtureRequest::Close(request), None)
             .map_err(|_| self.process_lost_problem())?;
 
-        if is_last && let Some(child) = self.child.lock().as_mut() {
+        if is_last_client && let Some(child) = self.child.lock().as_mut() {
             // The wait fails if a test has reaped the fixture process.
             let exit_status = child.wait();
             if let Ok(status) = exit_status
@@ -197,7 +197,7 @@ impl FixtureClient {
 
     /// Sends `request`, and returns the reply. Returns `None` if the fixture process is lost.
     pub(super) fn query<T: DeserializeOwned>(&self, request: &FixtureRequest) -> Option<T> {
-        self.send_request(request, Some(DIAGNOSIS_TIMEOUT)).ok()
+        self.send_request(request, Some(QUERY_TIMEOUT)).ok()
     }
 
     fn send_request<T: DeserializeOwned>(

@@ -100,7 +100,7 @@ pub(crate) struct CloseRequest {
     /// Whether these tests will come again if they have failed.
     pub(crate) may_retry: bool,
     /// Whether the client knows that no other test will come.
-    pub(crate) is_last: bool,
+    pub(crate) is_last_client: bool,
 }
 
 #[derive(Clone, Serialize, Deserialize)]

@@ -37,7 +37,7 @@ pub(super) struct HarnessArgs {
     #[command(flatten)]
     pub(super) libtest: libtest_mimic::Arguments,
     /// Run at most N nodes at once, across all your runs
-    #[arg(long, short, value_name = "N", value_parser = number(1..=slots::MAX_BUDGET))]
+    #[arg(long, short, value_name = "N", value_parser = number_parser(1..=slots::MAX_BUDGET))]
     jobs: Option<u32>,
     /// Shuffle the tests; the same SEED gives the same order
     #[arg(long, value_name = "SEED", num_args = 0..=1, require_equals = true, value_parser = seed)]
@@ -216,7 +216,7 @@ fn adapt_libtest_flag(flag: Arg) -> Arg {
         "skip" => flag.help("Skip tests whose names contain FILTER; may be repeated"),
         "test_threads" => flag
             .value_name("N")
-            .value_parser(number(1..=u32::MAX).map(|threads| threads as usize))
+            .value_parser(number_parser(1..=u32::MAX).map(|threads| threads as usize))
             .help("Run at most N nodes at once in this run [default: --jobs]"),
         "logfile" => flag
             .value_parser(PathBufValueParser::new().map(|path| path.display().to_string()))
@@ -237,7 +237,7 @@ fn adapt_libtest_flag(flag: Arg) -> Arg {
     }
 }
 
-fn number(range: RangeInclusive<u32>) -> impl TypedValueParser<Value = u32> {
+fn number_parser(range: RangeInclusive<u32>) -> impl TypedValueParser<Value = u32> {
     move |text: &str| setting::parse_number(text, range.clone())
 }
 

@@ -47,8 +47,8 @@ pub(super) fn explain(error: &clap::Error) -> String {
         (ErrorKind::InvalidValue, Some(""), _) => {
             format!("`{flag}` needs a value: write `{usage}`")
         }
-        (ErrorKind::ValueValidation, Some(value), Some(valid)) => {
-            format!("`{flag}` is `{value}`; set it to {valid}")
+        (ErrorKind::ValueValidation, Some(value), Some(expected_values)) => {
+            format!("`{flag}` is `{value}`; set it to {expected_values}")
         }
         _ => {
             let text = error.to_string();
