@@ -82,6 +82,7 @@ pub(crate) struct RunSummary {
     pub(crate) failed: usize,
     /// The number of tests that were ignored or skipped.
     pub(crate) ignored: usize,
+    /// The number of tests that the command line has not selected.
     pub(crate) filtered: usize,
     /// The number of tests that passed on a retry. They are also counted in `passed`.
     pub(crate) flaky: usize,
@@ -217,11 +218,17 @@ impl EventSink {
         let _ = self.sender.send(event);
     }
 
+    /// Sends a note about the test, hook or group `name`.
     pub fn send_note(&self, name: &str, note: RunNote) {
         self.send(RunEvent::Noted {
             name: name.to_owned(),
             note,
         });
+    }
+
+    /// Sends a note about the run as a whole.
+    pub(crate) fn send_run_note(&self, note: RunNote) {
+        self.send_note("", note);
     }
 
     /// Returns a callback that sends each line of output of the test or hook `name`.

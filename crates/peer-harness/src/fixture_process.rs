@@ -8,6 +8,9 @@
 //!
 //! The two kinds of fixture processes differ in their end: an end hook needs a test that reports
 //! its failure, while the servers of a function stop after the run, without a verdict.
+//!
+//! The *run* that a fixture process serves lasts as long as its *leader* process: nextest, `cargo
+//! test`, or one test executable. The *whole invocation* covers all executables of one command.
 
 mod evidence;
 mod function;
@@ -46,12 +49,14 @@ pub(crate) fn serve_if_asked(start: &os::BeforeMain, args: &[OsString]) {
         return;
     };
 
+    // This process never reaches `main`, so it does the rest of its start-up itself.
     os::close_inherited(start);
     start.run_later_constructors();
     os::ignore_sigpipe();
 
     RunIdentity::inherit(run, whole_invocation);
     panic::record_panics(PanicOutput::Capture(scope::capture_panic));
+    // When code fails, first catch up with the output and the exits of its peers.
     failure::set_observer(used_fixtures::settle_test);
     exit_handler::install_for_tests();
 
@@ -83,6 +88,7 @@ fn serve(subject: &str) -> io::Result<()> {
 
     let run_leader = ProcessHandle::open(RunIdentity::current().leader_pid)?;
     let wait_for_run = move || wait_for_exit(&run_leader);
+    // The test processes report invalid variables.
     let settings = RunSettings::default().or_environment().unwrap_or_default();
     let timetrap_factor = settings.timetrap_factor.unwrap_or(1.0);
 

@@ -26,6 +26,8 @@ fn before_main() -> bool {
     is_test
 }
 
+/// Sets up the harness in a process that is no node. Never returns if `args` ask for a fixture
+/// process, which runs shared servers instead of tests.
 fn before_main_of_origin(start: &BeforeMain, args: &[OsString]) {
     panic::wrap_default_hook();
     plain_test::track_threads();

@@ -22,6 +22,14 @@ struct ConcurrentTest {
     lifetime: LifetimeWatch,
 }
 
+impl ConcurrentTest {
+    /// An entry without a scope is only a thread that looks like one of libtest's. It is no test in
+    /// an executable without libtest.
+    fn counts_as_test(&self, has_libtest: bool) -> bool {
+        has_libtest || self.scope.is_some()
+    }
+}
+
 /// When the last test of each kind has ended.
 #[derive(Clone, Copy)]
 struct LastTestEnds {
@@ -95,7 +103,7 @@ pub(crate) fn other_running_tests(
     RUNNING_TESTS
         .lock()
         .iter()
-        .filter(|test| has_libtest || test.scope.is_some())
+        .filter(|test| test.counts_as_test(has_libtest))
         .filter(|test| !is_same_test(test))
         .map(|test| test.lifetime.clone())
         .collect()
@@ -106,7 +114,7 @@ pub(crate) fn has_overlapped_other_test(since: Instant, has_libtest: bool) -> bo
     let running_count = RUNNING_TESTS
         .lock()
         .iter()
-        .filter(|test| has_libtest || test.scope.is_some())
+        .filter(|test| test.counts_as_test(has_libtest))
         .count();
 
     let ends = *LAST_TEST_ENDS.lock();
@@ -115,5 +123,7 @@ pub(crate) fn has_overlapped_other_test(since: Instant, has_libtest: bool) -> bo
     } else {
         ends.with_scope
     };
-    running_count > 1 || last_end.is_some_and(|end| end > since)
+    // The count includes the test in question.
+    let is_another_running = running_count > 1;
+    is_another_running || last_end.is_some_and(|end| end > since)
 }

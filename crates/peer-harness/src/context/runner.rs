@@ -6,8 +6,8 @@ use peer_base::diag::libraries::libtest;
 use peer_base::util::setting;
 use peer_runtime::os::functions::has_constant;
 
-/// Whether this executable contains libtest. The answer is the same in every profile, because it
-/// needs no symbol.
+/// Whether this executable contains libtest. It looks for the names of environment variables that
+/// only libtest reads. Unlike symbols, those strings are present in every profile.
 pub(crate) fn has_libtest() -> bool {
     static FOUND: LazyLock<bool> = LazyLock::new(|| {
         libtest::marker_variables()

@@ -2,6 +2,8 @@
 //!
 //! `cargo nextest list` could resolve every selection. But it builds first, so after an edit it
 //! would replace the executables of the running tests.
+//!
+//! A group needs this to know which of its tests is the last one, after which it closes.
 
 use std::collections::HashSet;
 use std::path::Path;
@@ -39,6 +41,7 @@ const NEXTEST_FLAGS: &str = "--workspace --all --lib --bins --examples --tests -
                              --no-input-handler --extract-overwrite --persist-extract-tempdir \
                              --ignore-rust-version";
 
+/// The arguments that select tests, with the meaning that libtest gives them.
 #[derive(Debug, Default)]
 pub(crate) struct TestFilter {
     filters: Vec<String>,
@@ -131,6 +134,7 @@ impl TestFilter {
         Some(selection.with_libtest_args(arguments))
     }
 
+    /// Adds the filters among libtest's `arguments`, and ignores all other options.
     fn with_libtest_args(mut self, mut arguments: impl Iterator<Item = String>) -> Self {
         while let Some(argument) = arguments.next() {
             let (name, attached) = split_attached_value(&argument);
@@ -140,6 +144,7 @@ impl TestFilter {
                 "--exact" => self.is_exact = true,
                 "--ignored" => self.only_ignored = true,
                 "--include-ignored" => self.with_ignored = true,
+                // Skip the option's value, so that it is not taken for a filter.
                 _ if is_among(name, LIBTEST_OPTIONS) => {
                     take_value();
                 }
@@ -181,6 +186,8 @@ impl TestFilter {
             }
         };
 
+        // `--include-ignored` selects both kinds of tests, `--ignored` only the ignored ones, and
+        // the default only the others.
         let passes_ignore_flags = self.with_ignored || is_ignored == self.only_ignored;
         let passes_filters = self.filters.is_empty() || self.filters.iter().any(matches);
         let is_skipped = self.skips.iter().any(matches);
@@ -214,6 +221,7 @@ fn split_attached_value(argument: &str) -> (&str, Option<&str>) {
     }
 }
 
+/// Whether `name` is in the space-separated list `names`.
 fn is_among(name: &str, names: &str) -> bool {
     names.split(' ').any(|known| known == name)
 }

@@ -61,12 +61,16 @@ impl<E: Debug + 'static> Outcome for Result<(), E> {
 }
 
 impl BodyError {
+    /// Converts an error that the user's code has just returned. Also tells the current scope of
+    /// that return, and may wait briefly for peers that are exiting.
     pub(crate) fn from_error<E: Debug + 'static>(error: E) -> Self {
-        // The body has returned, so the drops just before this were its teardown.
+        // The body has dropped its local variables on the way out. Tell the scope, so that it
+        // counts those drops as the test's teardown.
         if let Some(scope) = scope::existing_scope() {
             scope.end_teardown();
         }
 
+        // A `Failure` has recorded its own time and location.
         let any = &error as &dyn Any;
         if let Some(failure) = any.downcast_ref::<Failure>() {
             return Self::from_failure(failure);

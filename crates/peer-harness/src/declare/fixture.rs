@@ -82,6 +82,7 @@ fn encode_fixture<T: Shareable>(fixtures: &Fixtures) -> Result<Vec<u8>, ValueErr
     }
 }
 
+/// Reverses [`encode_fixture`]. Empty `bytes` mean that the hook has returned no fixture.
 fn decode_fixture<T: Shareable>(bytes: &[u8]) -> Result<Option<FixtureValue>, ValueError> {
     if bytes.is_empty() {
         return Ok(None);

@@ -89,6 +89,7 @@ impl Group {
         allow: &[],
     };
 
+    /// Which warnings the group's arguments forbid or allow.
     pub(crate) fn policy(&self) -> IncidentPolicy {
         IncidentPolicy {
             is_strict: self.strict,
@@ -97,11 +98,15 @@ impl Group {
         .allowing(self.allow)
     }
 
+    /// Whether this group is the *suite*, which represents the whole test target.
+    pub(crate) fn is_suite(&self) -> bool {
+        self.module.is_empty()
+    }
+
     /// Whether `module` is the module of this group, or is inside it.
     pub(crate) fn contains(&self, module: &str) -> bool {
-        let is_suite = self.module.is_empty();
         match module.strip_prefix(self.module) {
-            Some(rest) => is_suite || rest.is_empty() || rest.starts_with("::"),
+            Some(rest) => self.is_suite() || rest.is_empty() || rest.starts_with("::"),
             None => false,
         }
     }
@@ -110,23 +115,25 @@ impl Group {
     pub(crate) fn suite() -> &'static Self {
         GROUPS
             .iter()
-            .find(|group| group.module.is_empty())
+            .find(|group| group.is_suite())
             .unwrap_or(&Self::DEFAULT)
     }
 
     /// The `Moment` at which the group's init hook runs.
     pub(crate) fn init_moment(&self) -> Moment {
-        match self.module {
-            "" => Moment::InitPerSuite,
-            _ => Moment::InitPerGroup,
+        if self.is_suite() {
+            Moment::InitPerSuite
+        } else {
+            Moment::InitPerGroup
         }
     }
 
     /// The `Moment` at which the group's end hook runs.
     pub(crate) fn end_moment(&self) -> Moment {
-        match self.module {
-            "" => Moment::EndPerSuite,
-            _ => Moment::EndPerGroup,
+        if self.is_suite() {
+            Moment::EndPerSuite
+        } else {
+            Moment::EndPerGroup
         }
     }
 }

@@ -1,4 +1,6 @@
 //! Hooks: functions that run around a suite, a group or a test.
+//!
+//! The *suite* is the whole test target. A *fixture* is the value that an init hook returns.
 
 use std::any::TypeId;
 use std::fmt::Debug;
@@ -65,8 +67,8 @@ impl Hook {
         if is_of_suite { "" } else { self.module }
     }
 
-    /// Whether the hook's module is no group, and either is the root of the crate or has a hook of
-    /// the suite.
+    /// Whether a `*_per_testcase` hook in this module applies to all tests of the suite. That is so
+    /// if the module is no group, and either is the root of the crate or has a `*_per_suite` hook.
     fn is_in_suite_module(&self) -> bool {
         if GROUPS.iter().any(|group| group.module == self.module) {
             return false;

@@ -157,6 +157,7 @@ impl Requirement {
     /// Rejects a test with `nodes = N` that does not take its `Nodes`. Generated code calls it.
     #[track_caller]
     pub const fn check_nodes(parameters: &[Self]) {
+        // A `const fn` cannot use an iterator.
         let mut index = 0;
         while index < parameters.len() {
             if matches!(parameters[index], Self::Nodes) {

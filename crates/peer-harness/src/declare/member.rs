@@ -116,6 +116,7 @@ impl Member {
         if options.network.is_none()
             && let Some(endpoint) = self.endpoint()
         {
+            // The outer `Some` marks the option as set. An inner `None` would mean "no network".
             options.network = Some(Some(endpoint));
         }
         options

@@ -58,6 +58,8 @@ impl SharedFunction {
         }
     }
 
+    /// The name with its source location. All functions from one macro call share `line` and
+    /// `column`, so the line inside the macro's definition is needed to tell them apart.
     fn source_id(&self) -> String {
         let SourceLocation {
             file,
@@ -84,6 +86,7 @@ impl SharedFunction {
         )
     }
 
+    /// Decodes the return value in the `reply` of the process that has run the function.
     fn decode<T: Transferable>(&self, reply: Result<Vec<u8>, Error>) -> Result<T, Error> {
         value::decode(&reply?).map_err(|error| {
             self.error(

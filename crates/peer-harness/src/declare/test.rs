@@ -184,6 +184,7 @@ impl Test {
         body: Body::Here(|_| Box::pin(async { Ok(()) })),
     };
 
+    /// Which crashes, leaks and warnings fail the test, by its own arguments.
     pub(crate) fn policy(&self) -> IncidentPolicy {
         IncidentPolicy {
             crashes: self.crashes,

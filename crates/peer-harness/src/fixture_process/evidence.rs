@@ -1,4 +1,7 @@
 //! What a fixture process tells a test about its peers.
+//!
+//! A *fixture process* owns servers that several tests share. So their output is cut to the time of
+//! the test that asks, and a test can *claim* the lines that contain some text as its own.
 
 use std::time::{Duration, Instant, SystemTime};
 
@@ -49,6 +52,7 @@ pub(super) fn to_instant(scope: &Scope, time: SystemTime) -> Instant {
 
 /// Whether the incident is a failure in itself, and not a warning that a policy makes one.
 pub(super) fn is_crash(incident: &JudgedIncident) -> bool {
+    // `Fails(Some(_))` holds the warning that the policy forbids.
     incident.verdict == IncidentJudgement::Fails(None)
 }
 
@@ -94,6 +98,8 @@ pub(super) fn diagnose(
     outcome.attempt.directory = scope.directory();
     outcome.diagnose(scope, failed_at);
 
+    // Date each line by when it was written. Then keep only the time of the test, which is the last
+    // `test_duration` of the scope's life.
     let scope_began = began + test_duration - scope_age;
     timestamps::backdate(&mut outcome.attempt.output, scope_began);
     FixtureEvidence::from(outcome.into_attempt()).restrict_to_last(test_duration, scope_age)

@@ -8,6 +8,10 @@
 //! This file has the main thread. It opens the group, counts the clients by the events of
 //! `group_clients`, and closes the group. It has no reporter, so it passes the results and notes of
 //! the hooks to the clients that leave.
+//!
+//! A *client* is a test process, or the fixture process of a nested group. The *selection* is the
+//! set of tests that nextest was asked to run. A *refusal* is the reply that the group did not
+//! open.
 
 use std::collections::HashSet;
 use std::io;
@@ -94,6 +98,7 @@ fn watch_run(
 ) -> io::Result<()> {
     threads::spawn("peer-run", move || {
         wait_for_run();
+        // The scope is published only after the init hook has passed.
         if GROUP_SCOPE.get().is_none() {
             cancel.interrupt();
         }
@@ -102,7 +107,8 @@ fn watch_run(
     })
 }
 
-/// Returns the tests of `group` that are certain to come to this process.
+/// Returns the tests of `group` that are certain to come to this process. Only the hook's first
+/// fixture process in a run can know them, so this also claims that role, through a marker file.
 fn claim_expected_tests(init: &Hook, group: &Group) -> HashSet<String> {
     let Some(selection) = TestFilter::of_nextest(RunIdentity::current().leader_pid) else {
         return HashSet::new();
@@ -128,6 +134,7 @@ struct GroupFixtureProcess<'a> {
     client_count: usize,
     /// How many of the clients are fixture processes of nested groups.
     nested_group_count: usize,
+    /// Whether a test or a hook of the group has failed, which keeps the group's directory.
     has_failed: bool,
 }
 
@@ -150,11 +157,15 @@ impl GroupFixtureProcess<'_> {
                 continue;
             }
 
+            let live_output = None;
             let is_enclosing = depth + 1 < path.len();
             let opened = if is_enclosing {
-                self.hooks.open_group(plan, &inherited, None, None)
+                // This process is a client on behalf of its group, and not of a test.
+                let test = None;
+                self.hooks.open_group(plan, &inherited, live_output, test)
             } else {
-                self.hooks.open_in_this_process(plan, &inherited, None)
+                self.hooks
+                    .open_in_this_process(plan, &inherited, live_output)
             };
             let Ok(group) = opened else {
                 return self.take_refusal();
@@ -168,6 +179,7 @@ impl GroupFixtureProcess<'_> {
     /// Sets `GROUP_SCOPE` for the threads of the clients. Returns the reply with the fixture.
     fn publish_group(&mut self) -> OpenReply {
         let mut encoded = Ok(Vec::new());
+        // The last group is that of `init`. Its `shared` field makes the codec of the fixture.
         if let Some(group) = self.groups.last()
             && let Some(make_codec) = self.init.shared
         {
@@ -214,6 +226,8 @@ impl GroupFixtureProcess<'_> {
             None => FixtureResources::default(),
         };
 
+        // Even after the run, this group must outlast the groups inside it, whose end hooks may use
+        // it.
         let mut has_run_ended = false;
         while !has_run_ended || self.nested_group_count > 0 {
             let timeout = if has_run_ended {
@@ -226,7 +240,11 @@ impl GroupFixtureProcess<'_> {
             match event_receiver.recv_timeout(timeout).ok()? {
                 GroupFixtureEvent::Connected => self.client_count += 1,
                 GroupFixtureEvent::Open { test, stream } => {
-                    self.record_open(test.as_deref());
+                    match &test {
+                        Some(test) => self.forget_selection_if_unexpected(test),
+                        // Only the fixture process of a nested group names no test.
+                        None => self.nested_group_count += 1,
+                    }
                     let sent = wire::send(&stream, &(&open_reply, &resources));
 
                     // Only one client reports a failure in full.
@@ -245,6 +263,8 @@ impl GroupFixtureProcess<'_> {
                     let mut reply = self.handle_leaving_client(&request, client);
                     self.keep_failures_for_retry(&request, &mut reply);
 
+                    // A killed client has no stream. It can report nothing, so the group stays
+                    // open.
                     let Some(stream) = stream else { continue };
                     if request.is_last_client || !self.is_needed(&open_reply) {
                         return Some(LastClient {
@@ -261,13 +281,10 @@ impl GroupFixtureProcess<'_> {
         None
     }
 
-    /// Records that a client opens the group for `test`, or else for a nested group.
-    fn record_open(&mut self, test: Option<&str>) {
-        match test {
-            None => self.nested_group_count += 1,
-            Some(test) if self.remaining_tests.contains(test) => {}
-            // This test was not expected, so the selection is unknown after all.
-            Some(_) => self.remaining_tests.clear(),
+    /// If `test` has come although it was not expected, the selection is unknown after all.
+    fn forget_selection_if_unexpected(&mut self, test: &str) {
+        if !self.remaining_tests.contains(test) {
+            self.remaining_tests.clear();
         }
     }
 
@@ -313,13 +330,14 @@ impl GroupFixtureProcess<'_> {
         reply
     }
 
-    /// Keeps the failures in `reply` for the retry of the test that is to report them. If that
-    /// fails, adds a warning to `reply`.
+    /// Saves the failures in `reply` in a file, so that nextest's retry of the leaving test reports
+    /// them again. Otherwise the retry would pass, and hide them. A write error becomes a warning.
     fn keep_failures_for_retry(&self, request: &CloseRequest, reply: &mut CloseReply) {
         let has_failure = reply
             .failures
             .iter()
             .any(|failure| !failure.evidence.is_skip());
+        // With `is_last_client`, the run ends with the client, so no retry would find the file.
         if !has_failure || !request.may_retry || request.is_last_client {
             return;
         }
@@ -357,14 +375,14 @@ impl GroupFixtureProcess<'_> {
         removed
     }
 
-    /// Closes all open groups, innermost first. The end hook runs without a slot.
+    /// Closes all open groups, innermost first.
     fn close_groups(&mut self) {
         while let Some(group) = self.groups.pop() {
             let usage = GroupUsage {
                 tests: Vec::new(),
                 has_failed: self.has_failed,
             };
-            self.hooks.close_group(group, usage, &|_| None);
+            self.hooks.close_group_without_slot(group, usage);
         }
     }
 
@@ -378,6 +396,7 @@ impl GroupFixtureProcess<'_> {
 
         let mut incidents = Vec::new();
         for scope in scope::remaining_scopes() {
+            // This is the last check, so the predicate postpones no incident.
             incidents.extend(scope.incidents().settle(VerdictContext::Test, |_| false));
         }
 
@@ -396,6 +415,7 @@ impl GroupFixtureProcess<'_> {
     fn drain_events_into(&self, reply: &mut CloseReply) {
         while let Ok(Some(event)) = self.hook_events.recv_timeout(Duration::ZERO) {
             match event {
+                // A hook sends this event only if it has failed or skipped.
                 RunEvent::UnitFinished { mut finished, .. } => {
                     if let Some(attempt) = finished.report.attempts.pop() {
                         reply.failures.push(HookFailure {

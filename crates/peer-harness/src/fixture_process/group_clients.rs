@@ -5,6 +5,9 @@
 //!
 //! Errors of sends are ignored. Sending an event fails only if this process is closing, and sending
 //! a reply fails only if the client has been killed.
+//!
+//! A *fixture process* runs the hooks of a `shared` group, and owns its peers. Its clients are the
+//! processes that use the group. The *starter* is the client that has spawned it.
 
 use std::io;
 use std::os::unix::net::{UnixListener, UnixStream};
@@ -76,6 +79,7 @@ pub(super) fn spawn_listener(
         let _ = events.send(GroupFixtureEvent::Connected);
 
         for (index, stream) in listener.incoming().flatten().enumerate() {
+            // The starter has connected before it spawned this process.
             let is_starter = index == 0;
             let connection = ClientConnection {
                 stream: Arc::new(stream),
@@ -107,6 +111,8 @@ impl ClientConnection {
                 scope::sync_with_peers(scope);
                 let _ = wire::send(&self.stream, &());
             }
+            // The request is unreadable or invalid. Only the starter is counted already, so only
+            // its loss needs an event.
             _ if self.is_starter => {
                 self.send_event(GroupFixtureEvent::client_lost(ClientKind::TestProcess));
             }
@@ -197,6 +203,7 @@ fn check_for_crashes(
 ) -> CheckReply {
     let since = evidence::to_instant(scope, began);
     io_thread::handle().block_on(scope.wait_for_pending_crashes());
+    // Warnings are judged later, for the group as a whole. Record the test's policy for that.
     scope.add_user(test, since, policy);
 
     let mut crashes = scope

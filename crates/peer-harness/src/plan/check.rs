@@ -1,5 +1,7 @@
 //! Validates the declarations. Rejects misplaced hooks, a group `weight` without an init hook,
 //! parameters that nothing provides, and what a `shared` init hook cannot have.
+//!
+//! A *fixture* is the value that an init hook returns, and a `Kind` is its type.
 
 use peer_base::util::sort;
 use peer_node::protocol::registry::SourceLocation;
@@ -50,6 +52,7 @@ fn check_shared(plan: &GroupPlan, outside: &ProcessLocal, problems: &mut Vec<Str
                 init.place
             ));
         }
+        // The init hook sees only the outer fixtures. The end hook also sees the group's own.
         reject_local_fixtures(init, &outside.fixtures, problems);
         if let Some(end) = plan.end {
             reject_local_fixtures(end, &inside.fixtures, problems);
@@ -83,13 +86,15 @@ fn required_fixtures(requirements: &[Requirement]) -> impl Iterator<Item = Kind>
 
 /// Rejects tests and hooks that take a `Net` parameter but have no network.
 fn check_networks(plan: &GroupPlan, problems: &mut Vec<String>) {
+    // The network of a group serves everything inside it.
     if plan.group.network {
         return;
     }
 
-    let group_attribute = match plan.name() {
-        "" => "`peer::main!`",
-        _ => "its `#[peer_group]`",
+    let group_attribute = if plan.group.is_suite() {
+        "`peer::main!`"
+    } else {
+        "its `#[peer_group]`"
     };
     let hooks = [plan.init, plan.end, plan.init_case, plan.end_case];
     for hook in hooks.into_iter().flatten() {
@@ -201,9 +206,10 @@ fn check_weight(plan: &GroupPlan, problems: &mut Vec<String>) {
         return;
     }
 
-    let argument = match plan.name() {
-        "" => format!("`peer::main!(weight = {weight})`"),
-        _ => format!("`weight` of the group at {}", plan.group.place),
+    let argument = if plan.group.is_suite() {
+        format!("`peer::main!(weight = {weight})`")
+    } else {
+        format!("`weight` of the group at {}", plan.group.place)
     };
     problems.push(format!(
         "{argument} reserves capacity for the nodes that the hook `#[{}]` starts, but that hook \
@@ -226,6 +232,7 @@ fn check_required_fixtures(
     provided: &[Kind],
     problems: &mut Vec<String>,
 ) {
+    // Every `&T` parameter is read as a fixture. For these types, the `&` is the mistake.
     let taken_by_value = [
         (Kind::of::<Nodes>(), "Nodes"),
         (Kind::of::<Rank>(), "Rank"),

@@ -53,6 +53,7 @@ impl GroupPlan {
         }
     }
 
+    /// Creates the plan of `group` with its hooks, but without items.
     fn new(group: &'static Group) -> Self {
         let find_hook = |moment: Moment| {
             HOOKS
@@ -196,7 +197,7 @@ pub(crate) fn position_in_sequence(test: &Test) -> usize {
 fn enclosing_groups(test: &Test) -> Vec<&'static Group> {
     let mut groups: Vec<_> = GROUPS
         .iter()
-        .filter(|group| !group.module.is_empty() && group.contains(test.module))
+        .filter(|group| !group.is_suite() && group.contains(test.module))
         .collect();
     sort::by_key(&mut groups, |group| group.module.len());
     groups

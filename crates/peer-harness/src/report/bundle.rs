@@ -1,5 +1,9 @@
 //! Writes a bundle, which is a directory of evidence, for each failed attempt. Also lists all
 //! results in the index of the run.
+//!
+//! The *page* of a bundle is the file in it that reports link to. A *schedule* lists the faults of
+//! an attempt, and *shrinking* reruns the test with fewer of them. A *finding* is a new failure in
+//! a campaign, which repeats a test with varied faults.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -40,6 +44,7 @@ impl BundleRecorder {
             .entry(finished.report.name.clone())
             .or_default();
         finished.add_rerun_command();
+        // `pages` has one entry for each earlier attempt.
         finished.report.attempt = pages.len() + 1;
 
         let problems = write_and_index(&mut finished, AttemptKind::Retried);
@@ -58,6 +63,7 @@ impl BundleRecorder {
             earlier.bundle.page = page;
         }
 
+        // Write errors go into the report of a failure. Other results have no such report.
         let problems = write_and_index(finished, AttemptKind::Final);
         if finished.report.verdict.fails() {
             add_comments(&mut finished.report, problems);
@@ -98,6 +104,8 @@ pub(super) fn write_for_early_exit(reason: &str) {
     for running in running::attempts() {
         let name = &running.name;
         let outcome = outcome_at_exit(&running, reason);
+        // Only the name of the attempt is known here. So a test, too, is reported as a hook, which
+        // needs no declaration.
         let mut finished = FinishedUnit::new(
             name,
             ReportSubject::Hook,
@@ -179,6 +187,8 @@ pub(super) fn write(
         return Ok(());
     };
     let facts = &mut last.bundle;
+    // The comments and the replay command are part of the bundle's texts, so add them first. The
+    // `command` of a core file opens it in a debugger.
     for Core { node, command, .. } in &facts.cores {
         if let Ok(command) = command {
             let comment = format!("core file of `{node}`: {command}");

@@ -3,6 +3,11 @@
 //!
 //! A finding gets its bundle at once. Its report waits here until the schedule is shrunk, so that
 //! it can name a command that was measured.
+//!
+//! A *campaign* runs one test in many *rounds*, each with its own *schedule* of faults. A *finding*
+//! is a round that has failed in a new way. To *shrink* its schedule is to rerun the test with
+//! fewer faults. A *bundle* is a directory of evidence, and a *page* is the file that reports link
+//! to.
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -25,6 +30,7 @@ const PROGRESS_LINES_PER_CAMPAIGN: u32 = 100;
 pub(super) struct CampaignReporter {
     /// The campaigns, by the names of their tests.
     by_test: HashMap<String, TrackedCampaign>,
+    /// Whether `stop` was called. From then on, nothing waits for shrinking.
     is_stopped: bool,
 }
 
@@ -66,7 +72,9 @@ impl CampaignReporter {
         finished: Box<FinishedUnit>,
     ) -> Option<Box<FinishedUnit>> {
         let report = &finished.report;
-        if report.rounds != OF_CAMPAIGN {
+        // A round of a campaign has a result of its own only if it is a finding.
+        let is_campaign_round = report.rounds == OF_CAMPAIGN;
+        if !is_campaign_round {
             return Some(finished);
         }
 
@@ -82,7 +90,8 @@ impl CampaignReporter {
         None
     }
 
-    /// Returns the results of the findings that are no longer being shrunk.
+    /// Returns the results of the findings that are no longer being shrunk. After `stop`, it
+    /// returns all of them. Each result is returned once.
     pub(super) fn release_findings(&mut self) -> Vec<FinishedUnit> {
         let mut results = Vec::new();
         for tracked in self.by_test.values_mut() {
@@ -103,6 +112,7 @@ impl CampaignReporter {
     /// Takes a new summary of a campaign, writes its files, and adds their paths to it. Returns the
     /// notes to print.
     pub(super) fn update(&mut self, campaign: &mut Campaign) -> Vec<RunNote> {
+        // A summary that arrives after `stop` must not revive its campaign.
         if self.is_stopped {
             campaign.state = State::Stopped;
             for finding in &mut campaign.findings {

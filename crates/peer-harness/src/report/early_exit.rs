@@ -16,7 +16,8 @@ use crate::report::notes::{describe_exit_caller, error_line};
 const EXIT_REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Reports that an exit cuts the `running` tests and hooks short. Under `peer::main!()`, `sink`
-/// leads to the reporter thread, which then prints the failures so far.
+/// leads to the reporter thread, which then prints the failures so far. The caller is the exit
+/// handler, so this function returns, and does not itself exit.
 pub(crate) fn early_exit(running: Vec<String>, sink: Option<&EventSink>) {
     let reason = format!(
         "{} called std::process::exit and ended the run",
@@ -38,13 +39,16 @@ pub(crate) fn early_exit(running: Vec<String>, sink: Option<&EventSink>) {
     } else {
         stderr::print(&format!("[peer] {reason}"));
         if runner::is_nextest() {
+            // Repeat the reason as an `Error:` line, because nextest takes such a line as the
+            // reason for the test's failure.
             stderr::print(&error_line(&reason));
         }
     }
 }
 
-/// Writes the bundles on a new thread, because the exiting thread has already lost its
-/// thread-locals. If the new thread cannot be started or times out, there is no bundle.
+/// Writes a bundle, which is a directory of evidence, for each running attempt. It uses a new
+/// thread, because the exiting thread has already lost its thread-locals. If the new thread cannot
+/// be started or times out, there is no bundle.
 #[cfg(feature = "harness")]
 fn write_bundles(reason: String) {
     let (done_sender, done_receiver) = mpsc::channel::<()>();
@@ -53,6 +57,7 @@ fn write_bundles(reason: String) {
         drop(done_sender);
     });
     if spawned.is_ok() {
+        // Nothing is sent: the wait ends when the thread drops its sender.
         let _ = done_receiver.recv_timeout(EXIT_REPORT_TIMEOUT);
     }
 }

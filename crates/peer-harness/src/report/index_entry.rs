@@ -1,4 +1,7 @@
 //! Lists a result in the index of the run, and in the GitHub job summary.
+//!
+//! The index has a row for each result. That of a failure links to the *page* of its *bundle*,
+//! which is a directory of evidence.
 
 use peer_base::text::truncate;
 use peer_base::util::setting;
@@ -34,6 +37,7 @@ pub(super) fn add_to_index(result: &Rendered<'_>) -> Vec<String> {
     let is_retry =
         report.attempt > 1 || nextest_attempt().is_some_and(|attempt| attempt.number > 1);
     let (_libtest_event, verdict_name) = result_json::words(&report.verdict);
+    // Nextest retries in a new process, whose own verdict is an ordinary pass.
     let verdict = if is_retry && report.verdict.is_ok() {
         "flaky"
     } else {

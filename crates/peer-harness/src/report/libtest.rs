@@ -182,6 +182,7 @@ impl LibtestReporter {
         }
     }
 
+    /// Prints the failed rounds of a fault campaign, whose reports were held back until now.
     fn print_findings(&mut self) {
         for finished in self.campaigns.release_findings() {
             self.print_result(&finished);
@@ -191,6 +192,8 @@ impl LibtestReporter {
     fn print_result(&mut self, finished: &FinishedUnit) {
         let report = &finished.report;
         let fails = report.verdict.fails();
+        // The report of a failure includes the output. Any other result still has its output only
+        // with `--show-output`.
         if !fails && let Some(last) = report.attempts.last() {
             self.print_unshown_output(last);
         }
@@ -219,6 +222,7 @@ impl LibtestReporter {
         }
     }
 
+    /// Prints the report of a failure, and keeps its reason for the final `Error:` line.
     fn print_failure(&mut self, result: &Rendered<'_>) {
         if let Some(round) = round(result.report) {
             self.print(Palette::Plain, &round);

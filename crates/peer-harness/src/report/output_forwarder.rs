@@ -55,6 +55,7 @@ impl OutputForwarder {
 
 impl Drop for OutputForwarder {
     fn drop(&mut self) {
+        // The channel would not close by itself, because the callbacks have senders, too.
         let _ = self.0.send(ForwarderMessage::End);
     }
 }

@@ -1,5 +1,7 @@
 //! The report of a plain test. The report is written as soon as the test seems to fail. It is added
 //! to the run's index later, once the run is known to have failed.
+//!
+//! A *bundle* is the directory with the evidence of a failure, and its *page* is its main file.
 
 use std::path::PathBuf;
 use std::thread::{self, ThreadId};
@@ -39,6 +41,7 @@ impl PlainTestReport {
         let is_panic = matches!(outcome.attempt.problem, Some(Problem::Panicked(_)));
         if !LibtestReporter::default().is_live() && !is_panic {
             for line in &mut outcome.attempt.output {
+                // A report need not repeat a line that is marked as shown.
                 line.is_shown = false;
             }
         }
@@ -99,7 +102,9 @@ impl PlainTestReport {
 
         let mut text = String::new();
         for line in output {
-            if line.at > attempt.took && line.kind == LineKind::Output {
+            // Both times count from the start of the test.
+            let is_after_failure = line.at > attempt.took;
+            if is_after_failure && line.kind == LineKind::Output {
                 let label = attempt.labels.of(&line.node);
                 text.push_str(&notes::render_live_line(label, &format!("{line}\n")));
             }
@@ -186,7 +191,8 @@ pub(crate) fn print_all_postponed() {
 /// passed after all.
 pub(crate) fn print_muted(output: &[Line]) {
     for line in output {
-        if !line.is_shown && !line.node.is_empty() {
+        let is_from_peer = !line.node.is_empty();
+        if !line.is_shown && is_from_peer {
             stderr::print(&line.to_string());
         }
     }

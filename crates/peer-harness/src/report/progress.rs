@@ -33,6 +33,8 @@ struct ProgressEntry {
 }
 
 impl ProgressEntry {
+    /// When the next "still running" report is due. `None` if that is too far away for an
+    /// `Instant`.
     fn next_report_at(&self) -> Option<Instant> {
         self.running
             .started_at

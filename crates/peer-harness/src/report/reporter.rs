@@ -1,5 +1,9 @@
 //! The thread that owns all reporters of a run. If the reader of standard output is slow, only this
 //! thread blocks.
+//!
+//! A *bundle* is a directory of evidence. A *campaign* repeats a test with varied *schedules* of
+//! faults. Its *findings* are its distinct failures. Each is reported only after its schedule has
+//! been *shrunk* to fewer faults.
 
 use std::thread::{self, JoinHandle};
 
@@ -198,6 +202,8 @@ impl RunReporter {
         }
     }
 
+    /// Prints a note about the test or hook `name`. Nextest hides the output of a test that passes,
+    /// so important notes also go to nextest's own standard error.
     fn print_note(&mut self, name: &str, note: &RunNote) {
         self.terminal.print_note(&notes::render_note(name, note));
         super::uncaptured::repeat_note_in_nextest(name, note);
@@ -244,6 +250,7 @@ impl RunReporter {
         }
     }
 
+    /// Reports the running campaigns as they are, because the process may end before they do.
     fn stop_campaigns(&mut self) {
         for (test, note) in self.campaigns.stop() {
             self.print_note(&test, &note);

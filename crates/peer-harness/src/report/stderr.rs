@@ -4,6 +4,7 @@ use std::io::Write;
 
 use peer_base::text::sanitize;
 
+/// Prints `line` in a form that neither a terminal nor GitHub Actions can take for a command.
 pub(super) fn print(line: &str) {
     let line = sanitize::escape_workflow_commands(&sanitize::text(line)).into_owned() + "\n";
     // Ignore write errors, because there is nowhere else to report them.

@@ -87,6 +87,7 @@ impl Terminal {
 
     /// Prints text that is already safe for a terminal.
     pub(super) fn print_raw(&mut self, text: &str) {
+        // GitHub Actions would run a line such as `::error::` as a command.
         let text = sanitize::escape_workflow_commands(text);
         let written = self.bar.suspend(|| {
             self.out.write_all(text.as_bytes())?;

@@ -27,6 +27,7 @@ const NEXTEST_PROGRESS_LINES: usize = 10;
 pub(super) fn print_if_skipped_or_flaky(result: &Rendered<'_>) {
     let report = result.report;
     let status = match &report.verdict {
+        // A call of `skip` gives the verdict `Ignored`. The skip of a hook gets no line of its own.
         TestVerdict::Ignored(_) if report.test().is_some() => {
             let reason = skip_reason(&report.verdict);
             format!(
@@ -95,6 +96,8 @@ pub(super) fn repeat_note_in_nextest(name: &str, note: &RunNote) {
     }
 }
 
+/// Writes `line` to nextest's own standard error, which bypasses its capture. Does nothing under
+/// another runner.
 fn show_in_nextest(line: &str) {
     let Some(mut stderr) = stderr_of_nextest() else {
         return;

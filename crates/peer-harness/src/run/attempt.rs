@@ -5,6 +5,10 @@
 //! 2. The `end_per_testcase` hooks run, and the fixtures are dropped. The peers are still running.
 //! 3. The scope ends. Its incidents, or those of shared servers, may still fail the test.
 //! 4. The evidence is collected. The directory is removed unless the test has failed.
+//!
+//! A *job* is a future that runs on the thread of a *worker*. The harness *abandons* a job when it
+//! stops waiting for it, as after a timeout. A *fixture* is the value that an init hook returns.
+//! *Shared servers* belong to another process, and serve several tests.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -46,7 +50,8 @@ fn with_testcase_fixtures(fixtures: &Fixtures, init_results: &[Option<FixtureVal
     fixtures.extended_with(init_results.iter().flatten().cloned())
 }
 
-/// Runs `test` once. If `live_output` is set, it receives the peers' output.
+/// Runs `test` once. If `live_output` is set, it receives the peers' output. `params` has the seed
+/// of the network, and receives the new scope and the notes.
 pub(super) fn run(
     test: &'static Test,
     inherited: &InheritedContext,
@@ -137,6 +142,8 @@ pub(super) fn run(
     outcome
 }
 
+/// Tells a new scope which incidents fail the test, which shared servers it uses, and whether its
+/// peers get simulated disks and clocks.
 fn configure_scope(scope: &Scope, test: &Test, inherited: &InheritedContext) {
     let policy = inherited.policy.merge(test.policy());
     scope.incidents().add_policy(policy);
@@ -241,6 +248,7 @@ fn body_job(
                         .map_err(UnresolvedProblem::Error)?;
                 }
 
+                // Record each result at once, so that its end hook runs even if a later step hangs.
                 match testcase_fixtures.lock().as_mut() {
                     Some(init_results) => init_results.push(fixture),
                     // The harness has abandoned the attempt. Returning drops the fixture here, on
@@ -410,7 +418,8 @@ impl AttemptTeardown<'_> {
     }
 
     /// Waits for the threads of the test and of any abandoned hooks to exit. The returned outcome
-    /// lists the threads that stay blocked.
+    /// lists the threads that stay blocked. It also has a late crash, unless the test had failed
+    /// already.
     fn join_and_take_outcome(mut self, scope_ended_at: Instant) -> AttemptOutcome {
         let mut outcome = self.outcome;
         if let Some(after) = self.worker.join(scope_ended_at) {
@@ -455,6 +464,8 @@ fn apply_incidents(
     shared_warnings: Vec<String>,
     add_note: impl Fn(RunNote),
 ) {
+    // Without its network switch, the test could not work. So that loss replaces even the test's
+    // own failure, which is kept as a comment.
     if let Some(error) = conclusion.lost_network {
         if let Some(consequence) = &outcome.attempt.problem {
             outcome.attempt.comments.push(consequence.to_string());
@@ -534,6 +545,8 @@ fn add_exploration_hint(outcome: &mut AttemptOutcome, scope: &Scope) {
 fn diagnose_failure(outcome: &mut AttemptOutcome, scope: &Scope, failed_at: Instant) {
     peer_runtime::scope::wait_for_exiting_peers(scope);
     outcome.diagnose(scope, failed_at);
+    // Add the output of other tests' peers, and then the evidence of the shared servers. The facts
+    // about the nodes come last, because they are drawn from all that output.
     outcome.add_shared_output(scope);
     used_fixtures::add_evidence(scope, &mut outcome.attempt, failed_at);
     outcome.add_node_facts(scope);
@@ -558,11 +571,13 @@ fn clean_up_scope(
     }
 
     if !has_failed {
+        // Remember the stopped peers to which some code still holds a handle.
         scope.record_stale_handles();
         for blocked in &outcome.attempt.blocked {
             add_note(RunNote::Blocked(blocked.clone()));
         }
     }
+    // The scope and its peers refer to each other, so they would otherwise never be freed.
     scope.forget_peers();
 }
 

@@ -1,4 +1,7 @@
 //! The nodes of a test while they boot.
+//!
+//! `each` is the argument of `#[peer_test]` that names a function to run after every boot of a
+//! node.
 
 use std::sync::{Arc, Weak};
 use std::task::{Context, Waker};
@@ -77,6 +80,7 @@ fn start_all(test: &Test, scope: &Scope) -> Result<Vec<BootProgress>, Problem> {
         .collect()
 }
 
+/// Starts the boot of the node that `member` describes, with its own ports, options and release.
 fn start_member(
     test: &Test,
     member: &Member,

@@ -53,6 +53,8 @@ impl Drop for InterruptSubscription {
 impl CancelToken {
     /// Interrupts the run. Must be called only once.
     pub(crate) fn interrupt(&self) {
+        // Tell the keeper that this process is cleaning up, because the same signal may already
+        // have ended the test runner.
         client::report_interrupt();
 
         let callbacks = self.0.callbacks.lock();

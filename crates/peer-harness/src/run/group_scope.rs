@@ -1,4 +1,7 @@
 //! The scope of a group, the suite or a shared function, and the worker that runs its hooks.
+//!
+//! The *worker* is a thread with a runtime, and a *job* is one future that runs on it. A *fixture*
+//! is the value that an init hook returns.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -38,6 +41,8 @@ pub(crate) struct GroupScope {
 }
 
 impl GroupScope {
+    /// Creates a scope inside `outer_scopes`, and starts its worker. The runtime has several
+    /// threads, so the tasks of an init hook keep running after the hook has returned.
     pub(crate) fn new(
         name: &str,
         live_output: Option<LiveOutputSink>,
@@ -158,7 +163,8 @@ impl GroupScope {
         let scope = self.scope();
         io_thread::handle().block_on(scope.wait_for_pending_crashes());
 
-        // Leave the warnings about checks for later, because the end hook may still withdraw them.
+        // Take the new incidents, except those for which the predicate is true. These warn that a
+        // pass proves less than it seems to, and the end hook may still withdraw them.
         let incidents = scope.incidents().settle(VerdictContext::Test, |incident| {
             incident.warning_kind().is_some_and(Warning::is_about_pass)
         });
@@ -195,6 +201,7 @@ impl GroupScope {
         let failed_at = problem.at();
         move_panic_into_problem(&mut problem, &scope, PanicBacktrace::Resolve);
 
+        // The directory is not kept for a skip, so the report must not name it.
         outcome.attempt.directory = if problem.is_skip() {
             None
         } else {
@@ -209,6 +216,9 @@ impl GroupScope {
         outcome.attempt.comments.splice(0..0, scope.take_comments());
         outcome.add_tracing_comments();
 
+        // Look for the first cause among the group's own peers. Then add the output of other tests'
+        // peers, and the evidence of shared servers. The facts about the nodes need all that
+        // output.
         outcome.diagnose(&scope, failed_at);
         outcome.add_shared_output(&scope);
         used_fixtures::add_evidence(&scope, &mut outcome.attempt, failed_at);
@@ -291,6 +301,7 @@ impl GroupScope {
             Ok(_) => {}
             Err(error) => send_note(RunNote::Problem(error.to_string())),
         }
+        // The scope and its peers refer to each other, so they would otherwise never be freed.
         scope.forget_peers();
     }
 }

@@ -3,6 +3,9 @@
 //! This is the only place that does so. It serves the scheduler, stock libtest and fixture
 //! processes. The hooks of a group with a `shared` init hook run in such a fixture process. Every
 //! other process opens that group by connecting to the fixture process, and closes it by leaving.
+//!
+//! A *fixture* is the value that an init hook returns. A *fixture process* is a further process of
+//! this executable, which outlasts single tests. *Slots* limit how many nodes run at once.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -66,6 +69,7 @@ enum HookProcess {
 pub(crate) struct GroupNotOpened {
     /// The verdict on the group's tests, or `None` after an interrupt.
     pub(super) verdict: Option<TestVerdict>,
+    /// Whether the group itself has failed. It has not if its init hook has skipped, or never ran.
     pub(super) has_failed: bool,
 }
 
@@ -118,7 +122,7 @@ impl OpenGroup {
     }
 
     /// Returns a flag that becomes true when a peer with `PeerDown::Crash` goes down in this
-    /// process.
+    /// process. For a group in a fixture process, the flag stays false.
     pub(super) fn crash_flag(&self) -> Arc<AtomicBool> {
         if let HookProcess::Current(scope) = &self.hook_process {
             scope.crash_flag()
@@ -157,7 +161,8 @@ impl HookRunner<'_> {
     ) -> Result<OpenGroup, GroupNotOpened> {
         let hook_path = init.path();
         let _registered = running::register(&hook_path);
-        if runner::is_process_per_test() && !RunIdentity::current().outlives_this_process() {
+        let has_found_nextest = || RunIdentity::current().outlives_this_process();
+        if runner::is_process_per_test() && !has_found_nextest() {
             let text = "nextest is not an ancestor of this process, so each test runs this shared \
                         hook itself";
             self.sink
@@ -229,7 +234,8 @@ impl HookRunner<'_> {
     }
 
     /// If the shared hook `init` has failed an earlier attempt of `test` under nextest, reports
-    /// those failures again and returns an error.
+    /// those failures again and returns an error. The fixture process has *kept* them in a file, so
+    /// that a retry cannot hide them.
     fn repeat_kept_failures(&self, init: &Hook, test: Option<&str>) -> Result<(), GroupNotOpened> {
         let Some(failures) = test.and_then(|test| files::kept_failures(&init.path(), test)) else {
             return Ok(());
@@ -254,9 +260,10 @@ impl HookRunner<'_> {
         live_output: Option<LiveOutputSink>,
     ) -> Result<OpenGroup, GroupNotOpened> {
         let reporting_hook = plan.reporting_hook().map(Hook::path).unwrap_or_default();
-        let name = match plan.name() {
-            "" => "suite",
-            name => name,
+        let name = if plan.group.is_suite() {
+            "suite"
+        } else {
+            plan.name()
         };
         let network = inherited.needs_network.then_some(OwnNetwork { seed: None });
         let mut scope = GroupScope::new(
@@ -328,6 +335,7 @@ impl HookRunner<'_> {
         self.report_init_outcome(&init.path(), outcome)
     }
 
+    /// Reports an init hook that has failed or skipped, and returns what that means for its tests.
     fn report_init_outcome(&self, hook_path: &str, outcome: AttemptOutcome) -> GroupNotOpened {
         let has_failed = !outcome.attempt.is_skip();
         let is_interrupted = matches!(outcome.attempt.problem, Some(Problem::Interrupted));
@@ -360,6 +368,11 @@ impl HookRunner<'_> {
             self.results
                 .report_hook_failed(&group.reporting_hook, *failure);
         }
+    }
+
+    /// Closes a group outside of a scheduler, so its end hook waits for no slot.
+    pub(crate) fn close_group_without_slot(&self, group: OpenGroup, usage: GroupUsage) {
+        self.close_group(group, usage, &|_hook_path| None);
     }
 
     /// Closes a group: runs its end hook, drops its fixtures and stops its peers. Reports and
@@ -395,6 +408,7 @@ impl HookRunner<'_> {
             }
         }
 
+        // List the hook as running during the drops, so that an `exit` in a `Drop` is blamed on it.
         let registered = running::register(hook_path);
         if let Err(outcome) = scope.drop_fixtures(group.fixtures, group.limit) {
             problems.push(ClosingProblem::new(hook_path, outcome));
@@ -443,6 +457,7 @@ impl HookRunner<'_> {
             tests: usage.tests,
             has_failed: usage.has_failed,
             may_retry: runner::may_retry(),
+            // If the run ends with this process, no other test can come.
             is_last_client: !RunIdentity::current().outlives_this_process(),
         };
         let reply = match client.close(request) {
@@ -460,7 +475,7 @@ impl HookRunner<'_> {
                 .send_note(&warning.hook_path, RunNote::Warning(warning.text));
         }
         for text in reply.notes {
-            self.sink.send_note("", RunNote::Problem(text));
+            self.sink.send_run_note(RunNote::Problem(text));
         }
 
         let failure_count = reply
@@ -471,7 +486,7 @@ impl HookRunner<'_> {
         if failure_count > 0 && !usage.has_failed && runner::is_process_per_test() {
             let text = "this test has passed; it fails because of the shared hook, for which \
                         nextest has no result";
-            self.sink.send_note("", RunNote::Problem(text.to_owned()));
+            self.sink.send_run_note(RunNote::Problem(text.to_owned()));
         }
         self.report_fixture_failures(reply.failures);
         failure_count

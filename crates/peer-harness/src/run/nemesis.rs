@@ -1,5 +1,10 @@
 //! The link-time table through which `peer-faults` adds the fault schedule and the histories of a
 //! failed attempt to its outcome, shrinks the schedule on request, and runs campaigns.
+//!
+//! The *nemesis* injects faults into a test, and its *schedule* lists them. A *history* records the
+//! operations of the test's clients. A *trial* is one execution of the test. *Shrinking* runs
+//! trials with fewer faults, and a *campaign* runs many with varied schedules. The table is needed
+//! because `peer-faults` depends on this crate.
 
 use std::any::Any;
 use std::cell::RefCell;
@@ -130,7 +135,8 @@ pub(crate) fn run_attempt(context: &AttemptContext<'_>, round: u32) -> AttemptOu
     outcome
 }
 
-/// Returns `None` if no test of this executable can have a nemesis.
+/// Lets `peer-faults` run the test, as a campaign if it has a nemesis. Returns `None`, without
+/// running the test, if the executable does not link that crate.
 pub(crate) fn run_campaign(context: &CampaignContext<'_>) -> Option<CampaignOutcome> {
     let trials = PEER_TRIALS.first()?;
     Some((trials.campaign)(context))

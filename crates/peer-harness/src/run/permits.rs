@@ -90,6 +90,8 @@ impl SlotLimiter {
     /// Waits for slots from this limiter's own pool. Returns `None` once the run is interrupted.
     fn acquire_local(&self, weight: u32) -> Option<SlotPermit> {
         let state = &self.0;
+        // A request for more than the capacity gets all slots, because it would otherwise wait
+        // forever.
         let slots = weight.clamp(1, state.capacity);
 
         let mut queue = state.queue.lock();

@@ -77,6 +77,8 @@ impl PersistentGroup {
         state.check_usable(plan, hooks)?;
 
         if state.open.is_none() {
+            // Release `state` during the init hook, so that `take_groups_to_close` need not wait
+            // for it. `opening` still keeps other tests out.
             drop(state);
             let result = open_group();
             state = self.state.lock();
@@ -101,6 +103,7 @@ impl PersistentGroup {
         Ok(())
     }
 
+    /// Records that `test` has ended. The group stays open until [`take_groups_to_close`] takes it.
     pub(super) fn leave(&self, test: &str, has_failed: bool) {
         let mut state = self.state.lock();
         state.running_test_count -= 1;
@@ -164,6 +167,8 @@ pub(crate) fn take_groups_to_close(selection: GroupsToClose) -> Vec<(OpenGroup, 
             continue;
         };
 
+        // `tests` tells the process of a `shared` hook which tests not to wait for. That matters
+        // only under nextest, where no group is persistent.
         let usage = GroupUsage {
             tests: Vec::new(),
             has_failed: state.has_failed,

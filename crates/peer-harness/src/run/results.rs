@@ -93,6 +93,8 @@ impl<'a> ResultRecorder<'a> {
     /// and therefore cannot run.
     pub(super) fn report_hook_failed(&self, path: &str, outcome: AttemptOutcome) -> TestVerdict {
         let verdict = outcome.attempt.verdict();
+        // `Ignored` means that the hook has called `skip`, and its tests get the same reason.
+        // `Skipped` is for tests that a failure keeps from running.
         let verdict_of_tests = match &verdict {
             TestVerdict::Ignored(_) => verdict.clone(),
             _ => TestVerdict::Skipped(SkippedBy::Init(path.to_owned())),

@@ -4,6 +4,10 @@
 //! One thread walks the tree, in source order unless it is shuffled. Tests start in that order, so
 //! small tests cannot starve a test with many nodes. Tests that follow a group wait for that group.
 //! In a sequence, the walk waits for each test before it starts the next.
+//!
+//! *Slots* limit how many nodes run at once, and a *permit* holds some of them. A *round* is one
+//! repetition of a group or a test. To *open* a group is to run its init hook, and to *close* it is
+//! to run its end hook and stop its peers.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -41,6 +45,7 @@ pub(crate) fn run(
     let started_at = Instant::now();
     let tests = plan.tests();
     let uses_seed = uses_run_seed(plan, &options);
+    // Without this mark, a `PEER_SEED` that is set would be reported as unused.
     if uses_seed {
         peer_base::util::variables::mark_used("PEER_SEED");
     }
@@ -74,7 +79,7 @@ pub(crate) fn run(
         .results
         .into_summary(tests.len(), is_interrupted, started_at.elapsed());
     if let Some(problem) = slots::take_problem() {
-        sink.send_note("", RunNote::Problem(problem));
+        sink.send_run_note(RunNote::Problem(problem));
     }
     sink.send(RunEvent::RunFinished(summary.clone()));
     summary
@@ -222,7 +227,8 @@ impl Scheduler<'_> {
     /// Runs all rounds of a group, or of the suite.
     fn run_group(&self, plan: &GroupPlan, context: &SchedulingContext) -> RoundTally {
         if !self.has_work(plan) {
-            // All tests are ignored, so none of them gets this verdict.
+            // `skip_all` reports each ignored test as ignored. There are no others, so the verdict
+            // here is only a placeholder.
             return self.skip_all(plan, &TestVerdict::Passed);
         }
 
@@ -292,13 +298,15 @@ impl Scheduler<'_> {
         round: u32,
     ) -> RoundTally {
         let Some(hook) = plan.reporting_hook() else {
+            // The group has neither an init hook nor an end hook, so there is nothing to open.
             return self.run_round(plan, context, None, round);
         };
 
         let tests: Vec<_> = plan.tests().into_iter().map(Test::path).collect();
         let first_test = tests.first().map_or("", String::as_str);
         let open_group = || self.open_group(plan, context, &hook.path(), first_test);
-        if self.options.persistent_group_sink.is_some() {
+        let keeps_groups_open = self.options.persistent_group_sink.is_some();
+        if keeps_groups_open {
             return self.run_in_persistent_group(plan, context, round, first_test, open_group);
         }
 
@@ -404,7 +412,8 @@ impl Scheduler<'_> {
     }
 
     /// Runs one round of a group. Tests start in order when their slots are free. A nested group
-    /// runs when its turn comes.
+    /// runs when its turn comes. With an `open_group`, this also reports a crash of that group's
+    /// peers.
     fn run_round(
         &self,
         plan: &GroupPlan,
@@ -589,6 +598,7 @@ impl Scheduler<'_> {
         permit: Arc<SlotPermit>,
     ) -> TestVerdict {
         let path = test.path();
+        // A fault campaign takes the permit out, to give its slots back between its rounds.
         let permit = Mutex::new(Some(permit));
         let _registered = running::register(&path);
 

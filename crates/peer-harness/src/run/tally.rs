@@ -24,6 +24,7 @@ impl RoundTally {
         }
     }
 
+    /// Counts a nested group as one result. A group in which everything was skipped does not count.
     pub(super) fn count_group(&mut self, group: Self) {
         if group.failed > 0 {
             self.failed += 1;
@@ -37,6 +38,8 @@ impl RoundTally {
         self.failed += round.failed;
     }
 
+    /// Whether this round ends a repetition with the condition `until`. Skips count for neither
+    /// side.
     pub(super) fn meets(self, until: Until) -> bool {
         match until {
             Until::AnyFail => self.failed > 0,

@@ -4,6 +4,9 @@
 //! of *attempts*: the first one, and the retries. An attempt is usually one *trial*, that is, one
 //! execution of the test. But `peer-faults` may run further trials, to shrink a fault schedule or
 //! for a campaign. A campaign reports its own results, and replaces all rounds.
+//!
+//! A *campaign* repeats a test with varied faults for some time. It needs a test with a *nemesis*,
+//! which injects the faults. *Slots* limit how many nodes run at once.
 
 use std::sync::Arc;
 
@@ -70,7 +73,8 @@ impl ScheduledTest<'_> {
                 CampaignOutcome::Ordinary(outcome) => *outcome,
                 CampaignOutcome::Campaign(verdict) => {
                     campaign_verdict = Some(verdict);
-                    // This placeholder has no problem, and is not reported as a result.
+                    // `retry::run` needs an outcome. This placeholder has no problem, and is never
+                    // reported, because the campaign has reported its own results.
                     AttemptOutcome::default()
                 }
             };
@@ -127,6 +131,7 @@ impl ScheduledTest<'_> {
         tally.meets(until)
     }
 
+    /// Runs the attempt with this number. It may turn into a campaign, if the run asks for one.
     fn run_attempt_or_campaign(&self, test_round: u32, attempt: u32) -> CampaignOutcome {
         let announce = |scope: &Scope| {
             self.results
@@ -165,10 +170,10 @@ impl ScheduledTest<'_> {
         };
 
         // Nextest keeps all output until the test ends, and a campaign may have thousands of
-        // further trials.
-        let hides_output = self.options.campaign_duration.is_some()
-            && params.seed.is_some()
-            && runner::is_nextest();
+        // trials after the first. Only those are given a seed.
+        let is_further_trial = params.seed.is_some();
+        let hides_output =
+            self.options.campaign_duration.is_some() && is_further_trial && runner::is_nextest();
         let live_output = if self.options.has_live_output && !hides_output {
             Some(self.sink.output_callback(self.path))
         } else {
@@ -199,7 +204,7 @@ impl ScheduledTest<'_> {
             max_parallel_rounds,
             release_first_slots: &|| *self.permit.lock() = None,
             acquire_slots: &|| {
-                let permit = self.limiter.acquire(slots, &mut |_| {})?;
+                let permit = self.limiter.acquire(slots, &mut |_long_wait| {})?;
                 Some(Box::new(permit))
             },
             report: &|outcome, verdict, round| self.report_campaign_result(outcome, verdict, round),
@@ -231,6 +236,7 @@ impl ScheduledTest<'_> {
         self.sink.send(RunEvent::Retried(Box::new(finished)));
     }
 
+    /// Reports the result of a round. A failed `init_per_testcase` hook gets a result of its own.
     fn report_round(&self, outcome: RetryOutcome, round: Round) {
         let last = self
             .results

@@ -224,6 +224,8 @@ impl ScopeWorker {
             }
         }
 
+        // While this guard lives, a snapshot can list the requests that the peers have not
+        // answered.
         let _connection_watch = PeerSnapshots::watch_connections(&self.scope);
         // A peer's error that a cleanup job receives does not count as an observation by the test,
         // so it cannot excuse a crash.
@@ -261,6 +263,7 @@ impl ScopeWorker {
             && !is_cleanup
             && setting::is_on(FAIL_ON_SKIP)
         {
+            // Discard the recorded skip, or the report would mention it as one without effect.
             self.scope.panics().take_skip_reason();
             return Err(Problem::error(format!(
                 "{FAIL_ON_SKIP} forbids this skip: {reason}"
@@ -271,6 +274,7 @@ impl ScopeWorker {
 
     /// Sends `job` to the worker thread, which makes it the latest job.
     fn queue_job(&mut self, purpose: JobPurpose, job: WorkerJob) -> Result<(), Problem> {
+        // A new `Notify` keeps an unused stop of the previous job from stopping this one.
         self.stop = Arc::new(Notify::new());
         self.job_number += 1;
         let queued = QueuedJob {
@@ -314,6 +318,7 @@ impl ScopeWorker {
             return Some(location);
         }
 
+        // The thread's stack gave no location, so ask the job's future where it waits.
         self.location_request.notify_one();
         let deadline = Deadline::after(WAIT_LOCATION_TIMEOUT);
         while let Ok(event) = self.next_event(deadline) {
@@ -334,8 +339,9 @@ impl ScopeWorker {
         let mut deadline = Deadline::after_unless_debugging(limit);
         // This is set once the grace period of an interrupt has replaced `limit`.
         let mut grace_period = None;
-        // The scope excludes some of its time from time limits. This part of that time came before
-        // the job, or has already extended the deadline.
+        // Some time does not count against the limit, such as a wait for a shared function. The
+        // scope sums it up as *excluded time*. `credited_time` is the part of that sum which came
+        // before the job, or has already extended the deadline.
         let mut credited_time = self.scope.excluded_time().total();
         let mut has_job_failed = false;
 
@@ -480,6 +486,7 @@ impl ScopeWorker {
     /// `scope_ended_at`. Returns the limit if the thread is still blocked.
     pub(super) fn join(&mut self, scope_ended_at: Instant) -> Option<Duration> {
         self.stop.notify_one();
+        // Closing the queue ends the thread's loop.
         self.job_sender = None;
 
         let mut limit = if self.cancel.is_interrupted() {
@@ -495,6 +502,8 @@ impl ScopeWorker {
             let Ok(event) = self.next_event(deadline) else {
                 return Some(limit);
             };
+            // An interrupt cuts the rest of the wait short. The limit is rounded, since reports
+            // show it.
             if matches!(event, WorkerEvent::Interrupted) {
                 let waited = timeouts::round_down_to_tenths(timeouts::now() - scope_ended_at);
                 limit = limit.min(waited + MIN_INTERRUPT_GRACE);

@@ -117,6 +117,8 @@ pub(super) fn run_jobs(
             was_stopped,
         } = run_job(queued, &runtime, scope, events);
 
+        // The full text of an error may need a backtrace from a node. That can be slow, so a
+        // preliminary form serves until `JobFailed` is sent.
         let problem = output
             .as_ref()
             .err()
@@ -128,14 +130,14 @@ pub(super) fn run_jobs(
             scope::sync_with_peers(scope);
         }
 
-        let failure = match &problem {
+        let unexpected_problem = match &problem {
             Some(problem) if should_panic && problem.panic_message().is_some() => None,
             other => other.as_ref(),
         };
-        if failure.is_some() {
+        if unexpected_problem.is_some() {
             let _ = events.send(WorkerEvent::JobFailed(number));
         }
-        let peers = Box::new(PeerSnapshots::capture_for_result(scope, failure));
+        let peers = Box::new(PeerSnapshots::capture_for_result(scope, unexpected_problem));
         let result = output.map_err(UnresolvedProblem::into_problem);
         let _ = events.send(WorkerEvent::JobDone(number, result, peers));
 
@@ -187,6 +189,8 @@ fn run_job(
         location_request,
         ..
     } = queued;
+    // The runtime needs to know whether a peer's error reaches the body, which then has observed
+    // it.
     let polling_code = match purpose {
         JobPurpose::Init | JobPurpose::TestBody => PollingCode::Body,
         JobPurpose::Cleanup => PollingCode::Unknown,
@@ -208,6 +212,7 @@ fn run_job(
     };
     let output_or_panic = catch_unwind(AssertUnwindSafe(|| block_on_body(runtime, stoppable_job)));
 
+    // The scope treats the last drops of a job as its *teardown*, after which no peer is used.
     let has_passed = matches!(output_or_panic, Ok(Ok(_)));
     if has_passed && purpose == JobPurpose::Init {
         // The peers are still to be used, so what the hook dropped last was no teardown.
@@ -247,6 +252,8 @@ fn problem_from_panic(payload: Box<dyn Any + Send>) -> Problem {
         mem::forget(payload);
     }
 
+    // The payload has only the message. By that, find what the panic hook has recorded: the number
+    // of the panic in its scope, its time and its location.
     let number = scope::existing_scope().and_then(|scope| scope.panics().find_by_message(&message));
     let (panicked_at, location) = panic::mark_caught_and_locate(&message).unzip();
     Problem::Panicked(PanicProblem {

@@ -117,6 +117,7 @@ fn run_and_report(
     let cancel = CancelToken::default();
     install_handlers(&cancel, &sink);
 
+    // A slot allows one node to run. The budget is shared by all runs of this user.
     let slot_budget = slots::init_budget(settings.jobs, placement::machine_count());
     let options = RunOptions {
         slots: settings.threads.unwrap_or(u32::MAX).min(slot_budget),
@@ -135,6 +136,7 @@ fn run_and_report(
         persistent_group_sink: None,
     };
 
+    // If a test calls `exit`, the exit handler reports that through this sink.
     exit_handler::record_main_start(sink.clone());
     let summary = run::run(plan, options, &cancel, &sink);
     drop(sink);
@@ -155,12 +157,13 @@ fn install_handlers(cancel: &CancelToken, sink: &EventSink) {
         scope::capture_panic_unless_live
     };
     panic::record_panics(PanicOutput::Capture(capture_panic));
+    // When a test fails, first catch up with the output and the exits of its peers.
     failure::set_observer(run::shared::used_fixtures::settle_test);
 
     sigquit::install_handler();
     exit_handler::install_for_tests();
     if let Err(error) = signals::install_handlers(cancel) {
-        sink.send_note("", RunNote::SignalsNotWatched(error.to_string()));
+        sink.send_run_note(RunNote::SignalsNotWatched(error.to_string()));
     }
 }
 

@@ -75,6 +75,7 @@ pub fn scenario<E: Debug + 'static>(
     let body = ScenarioBody::new(move || declare::outcome(body()));
     let test = declare_test(name, timetrap, body, Location::caller());
     single_test::install_handlers();
+    // Keep the calling thread from being taken for a plain test, which would get its own report.
     let _not_plain = plain_test::AnnotatedTestGuard::new();
 
     let mut reporter = LibtestReporter::new(ReportDestination::Text(String::new()));

@@ -58,6 +58,7 @@ pub(crate) fn run(
     slots::init_budget(settings.jobs, placement::machine_count());
 
     let options = RunOptions {
+        // This run has one test, so only the budget of all runs, set above, limits its nodes.
         slots: u32::MAX,
         has_live_output: reporter.is_live(),
         keeps_output: reporter.shows_output(),
@@ -69,6 +70,8 @@ pub(crate) fn run(
         ..RunOptions::default()
     };
 
+    // A termination signal interrupts the test through `cancel`, so that it cleans up and reports
+    // before the process ends.
     termination::defer_during(|cancel| {
         let run_plan = |sink: &EventSink| {
             run::run(plan, options, cancel, sink);

@@ -1,5 +1,8 @@
 //! Runs and reports one test under stock libtest or nextest. The test gets its own *plan*: a tree
 //! of groups to run, which here contains only that test.
+//!
+//! A group is *open* between its init hook and its end hook. If the tests share a process, it stays
+//! open from one test to the next.
 
 use std::panic::resume_unwind;
 use std::sync::{LazyLock, Once};
@@ -38,6 +41,7 @@ pub fn run_test(module: &str, name: &str) {
         )
     };
     single_test::install_handlers();
+    // Libtest's thread looks like that of a plain test, and must not be treated as one.
     let _not_plain = plain_test::AnnotatedTestGuard::new();
 
     let plan = GroupPlan::suite(&[test]);
@@ -49,6 +53,8 @@ pub fn run_test(module: &str, name: &str) {
 
     let mut reporter = LibtestReporter::for_current_test();
     let result = check_runnable(&plan).and_then(|()| {
+        // An open group outlives this test's reporter, so its output goes to the sink of the
+        // process.
         let persistent_group_sink = keeps_groups_open.then(|| report::live_sink().clone());
         single_test::run(&plan, persistent_group_sink, &mut reporter)
     });
@@ -84,8 +90,7 @@ fn close_groups(selection: GroupsToClose) {
             results: &ResultRecorder::for_hooks(sink),
         };
         for (group, usage) in groups {
-            // The end hooks run without a slot.
-            hooks.close_group(group, usage, &|_| None);
+            hooks.close_group_without_slot(group, usage);
         }
         sink.send(RunEvent::RunFinished(RunSummary::default()));
     };
@@ -150,6 +155,8 @@ fn end_ordinary_test(result: Result<Option<DecisiveResult>, NotRunError>) {
         Err(error) => panic!("peer: {error}"),
         Ok(Some(decisive)) if decisive.verdict.fails() => {
             exit_handler::record_test_failure();
+            // Unlike `panic!`, this does not call the panic hook, so no second message follows the
+            // report.
             resume_unwind(Box::new("the test failed, as reported above"))
         }
         Ok(_) => {}

@@ -90,7 +90,8 @@ impl HumanReporter {
         }
     }
 
-    /// Prints the line or the character of a result, and keeps its failures for the summary.
+    /// Prints the line or the character of a result, and keeps its failures for the summary. `done`
+    /// tests of the run have a result by now.
     fn print_result(&mut self, result: &Rendered<'_>, done: usize, terminal: &mut Terminal) {
         let report = result.report;
         let name = &report.name;
@@ -129,7 +130,8 @@ impl HumanReporter {
         line + "\n"
     }
 
-    /// Returns the character for `verdict`. At the end of a line, the progress follows it.
+    /// Returns the character for `verdict`. At the end of a line, the progress follows it. `done`
+    /// is the number of tests with a result.
     fn next_terse_character(
         &mut self,
         verdict: &TestVerdict,

@@ -68,6 +68,7 @@ fn node_activity_json(node: &NodeActivity) -> Object<'_> {
         .with("doing", node.doing.as_str())
 }
 
+/// The last event of a run. `measured` is libtest's count of benchmarks, of which there are none.
 pub(super) fn run_finished(summary: &RunSummary) -> Object<'static> {
     let is_ok = summary.failed == 0 && !summary.interrupted;
     Object::event("suite", if is_ok { "ok" } else { "failed" })

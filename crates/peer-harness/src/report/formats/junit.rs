@@ -45,6 +45,8 @@ impl JUnitReporter {
     }
 
     fn open(path: &Path) -> io::Result<Self> {
+        // Resolve a symbolic link, so that the report replaces its target. That fails for a new
+        // file.
         let target = fs::canonicalize(path).or_else(|_| std::path::absolute(path))?;
         if let Some(directory) = target.parent() {
             fs::create_dir_all(directory)?;
@@ -142,8 +144,8 @@ impl JUnitReporter {
         }
     }
 
-    /// Returns a unique test case name, because CI systems merge test cases with the same name. The
-    /// first duplicate becomes `NAME (2)`.
+    /// Returns an unused test case name, and marks it as used. CI systems merge test cases with the
+    /// same name, so the first duplicate becomes `NAME (2)`.
     fn claim_case_name(&mut self, result: &Rendered<'_>) -> String {
         let report = result.report;
         let base_name = if report.rounds > 1 {
@@ -220,6 +222,8 @@ fn test_case_output(result: &Rendered<'_>) -> String {
     output + result.details.timeline(Palette::Plain).trim_start()
 }
 
+/// The status of a test that did not run. The verdict `Skipped` means that an init hook or an
+/// earlier test of its sequence has failed. `Ignored` stands for `#[ignore]` or a call of `skip`.
 fn skipped_status(verdict: &TestVerdict) -> TestCaseStatus {
     let type_name = match verdict {
         TestVerdict::Skipped(_) => "failure elsewhere",
@@ -232,6 +236,7 @@ fn skipped_status(verdict: &TestVerdict) -> TestCaseStatus {
     status
 }
 
+/// Converts the verdict, and lists the earlier, failed attempts as JUnit's reruns.
 fn test_case_status(result: &Rendered<'_>) -> TestCaseStatus {
     let verdict = &result.report.verdict;
     if verdict.is_skip() {

@@ -56,6 +56,7 @@ impl LibtestJsonReporter {
         }
         self.summary.count(UnitKind::Test, verdict);
 
+        // A hook has no `started` event yet, nor has a test that never ran.
         let has_started_event = self.started.remove(name);
         if !has_started_event {
             terminal.print_raw(&test_event("started", name).line());

@@ -3,6 +3,9 @@
 //! The starter binds the socket under a file lock, connects to it, and passes the listener to the
 //! new process as its standard input. So only one fixture process starts, and clients can connect
 //! before it is ready.
+//!
+//! A *fixture process* runs one `shared` init hook or one shared function for all tests of a run,
+//! and owns its servers. The *leader* of a run is the process whose exit ends it, such as nextest.
 
 use std::fs::File;
 use std::io;
@@ -65,10 +68,13 @@ impl FixtureClient {
         };
 
         loop {
+            // This process may start no peer of its own, but must still end if its runner is
+            // killed.
             client::end_with_runner().map_err(not_started)?;
             let mut client = Self::unconnected(address.clone());
             let (stream, child) =
                 connect_or_spawn(&address, subject).map_err(|error| match error.kind() {
+                    // A fixture process has died, and has left its socket behind.
                     io::ErrorKind::ConnectionRefused => client.process_lost_problem(),
                     _ => not_started(error),
                 })?;
@@ -113,7 +119,8 @@ impl FixtureClient {
 
     /// Waits until the fixture process has read what its peers have printed so far.
     pub(super) fn drain_output(&self) {
-        // Errors are ignored, because the check after the test reports a lost fixture process.
+        // Errors are ignored, because the check after the test reports a lost fixture process. The
+        // request has its own connection, so that it waits for no other request.
         if let Ok(stream) = UnixStream::connect(&self.address.socket) {
             let _ = round_trip::<()>(&stream, &FixtureRequest::DrainOutput, Some(DRAIN_TIMEOUT));
         }
@@ -128,6 +135,7 @@ impl FixtureClient {
             return;
         }
 
+        // The fixture process cannot deserialize a `Problem::Rank`, so send only its message.
         let problem = match problem.innermost() {
             Problem::Rank(failure) => Problem::error(&failure.message),
             problem => problem.clone(),
@@ -252,6 +260,7 @@ fn connect_or_spawn(
     let directory = user_dir::path_for_sockets();
     user_dir::create_or_open(&directory)?;
     if !address.is_hook {
+        // This makes the function's servers wait for the exit of this process before they stop.
         roster::enter_as_caller();
     }
     if let Ok(stream) = UnixStream::connect(&address.socket) {
@@ -296,6 +305,8 @@ fn bind_and_spawn(
     Ok((stream, child))
 }
 
+/// Starts this executable as the fixture process of the hook or function `subject`. It ends after
+/// `run`. It is also told the whole invocation, whose shared functions it may call.
 fn spawn_fixture_process(
     subject: &str,
     run: &RunIdentity,

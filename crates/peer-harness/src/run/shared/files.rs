@@ -1,5 +1,7 @@
 //! The files through which the processes of a run find a fixture process, and remember its
 //! failures.
+//!
+//! A *fixture process* runs one `shared` init hook or one shared function for all tests of a run.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::os::unix::net::UnixStream;
@@ -17,12 +19,14 @@ use crate::declare::{EncodedArguments, SharedFunction};
 /// The beginning of the names of the files. The pid of the run follows it.
 const PREFIX: &str = "fixture-";
 
+/// Returns a path that every process of `run` derives from the same `key`.
 fn path_in_run(run: &RunIdentity, key: impl Hash) -> PathBuf {
     user_dir::path_for_sockets().join(run.file_name(PREFIX, key))
 }
 
 /// The path of the hook's socket, or with a `test`, of the failures that are kept for its retry.
 fn hook_file(hook_path: &str, test: Option<&str>) -> PathBuf {
+    // Each executable, and each iteration of nextest's stress test, runs the hook anew.
     let key = (
         runner::stress_iteration(),
         name::own_executable_path(),
@@ -49,7 +53,8 @@ pub(super) fn sockets_of_ended_runs(function: &SharedFunction) -> Vec<PathBuf> {
         .collect()
 }
 
-/// The end of the name of a function's sockets, which is the same in every run.
+/// The end of the name of a function's sockets, which is the same in every run. By it, a run finds
+/// the sockets that earlier runs have left for the same function.
 fn socket_suffix(function: &SharedFunction) -> String {
     let mut hasher = DefaultHasher::new();
     function.name.hash(&mut hasher);

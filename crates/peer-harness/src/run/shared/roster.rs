@@ -10,6 +10,9 @@
 //! No process is left to direct that. So each one appends its stages to a file of the run, the
 //! *roster*, and each fixture process waits for the exits of the processes that end before it. A
 //! line of the roster has the pid and the start time of a process, and the number of its stage.
+//!
+//! A *fixture process* runs one shared function or hook for all tests of a run, and owns its
+//! servers.
 
 use std::collections::HashSet;
 use std::fs::{self, File};
@@ -36,6 +39,7 @@ pub(crate) const CLEANUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a fixture process waits for each step that precedes its own.
 const STEP_TIMEOUT: Duration = STOP_TIMEOUT.saturating_add(CLEANUP_TIMEOUT);
 
+/// The three steps of the module's documentation, in the same order.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum RosterStage {
     Caller,
@@ -97,7 +101,8 @@ pub(crate) fn record_function_returned() {
 /// Waits until no process is left that may need the servers of this fixture process.
 pub(crate) fn wait_for_turn() {
     wait_for_exits(&at_stage(&read_entries(), RosterStage::Caller));
-    // Another fixture process may have removed the file.
+    // The callers are gone, and each fixture process reads through its own open file. So the path
+    // can go, unless another fixture process has removed it already.
     let _ = fs::remove_file(files::roster_path());
 
     let entries = read_entries();
@@ -204,7 +209,8 @@ impl RosterEntry {
         self.pid == std::process::id()
     }
 
-    /// Returns `None` if the process has ended.
+    /// Returns `None` if the process has ended. The start time is compared after the handle is
+    /// open, so the handle cannot refer to a later process with the same pid.
     fn open_process(&self) -> Option<ProcessHandle> {
         let handle = ProcessHandle::open(self.pid).ok()?;
         let process = ProcessTableEntry::read(self.pid)?;

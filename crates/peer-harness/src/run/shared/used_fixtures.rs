@@ -1,5 +1,9 @@
 //! Which fixture processes each scope uses. Their incidents count for its verdict, and their
 //! evidence is in its report.
+//!
+//! A *fixture process* runs one `shared` init hook or one `#[peer::shared]` function for all tests
+//! of a run. Its peers are the *shared servers*. "Function" here means such a shared function, and
+//! a *client* is this process's connection to a fixture process.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -37,6 +41,7 @@ pub(crate) fn add(scope: &Scope, client: Arc<FixtureClient>) {
         return;
     }
 
+    // The scope records each server with its pid, and with the time from which it has used it.
     let resources = &client.resources;
     scope.add_shared_servers(SharedServers {
         directories: resources.directories.iter().cloned().collect(),
@@ -60,6 +65,8 @@ pub(crate) fn add(scope: &Scope, client: Arc<FixtureClient>) {
         .or_default()
         .extend(clients.clone());
 
+    // The process of a hook learns of failures when its client leaves. Functions have no such step,
+    // so they are tracked here.
     let mut functions = clients;
     functions.retain(|address, _| !address.is_hook);
     USED_FUNCTIONS.lock().extend(functions.clone());
@@ -73,6 +80,7 @@ pub(crate) fn add(scope: &Scope, client: Arc<FixtureClient>) {
     });
 }
 
+/// Asks the processes of `functions` to keep their directories as evidence of a failure.
 fn keep_directories(functions: &FixtureClients) {
     for client in functions.values() {
         client.query::<()>(&FixtureRequest::KeepDirectory);
@@ -152,6 +160,7 @@ pub(crate) fn hand_over_resources(scope: &Scope) -> FixtureResources {
 }
 
 /// Catches up with the peers of the calling thread's failing test, and with its shared servers.
+/// That is, it reads their pending output, and waits briefly for the test's peers that are exiting.
 pub(crate) fn settle_test() {
     scope::sync_failing_test();
     if let Some(scope) = scope::existing_scope() {
@@ -177,7 +186,8 @@ pub(crate) fn check_incidents(scope: &Scope) -> CheckReply {
     };
 
     let used = clients_of(scope);
-    if TestFilter::of_this_process().is_one_test() && scope.enclosing_scopes().is_empty() {
+    let has_local_group_hooks = !scope.enclosing_scopes().is_empty();
+    if TestFilter::of_this_process().is_one_test() && !has_local_group_hooks {
         // No test or hook follows in this process, so a later incident belongs to a test of another
         // process. The exit of this process must not report it.
         UNCHECKED_FUNCTIONS

@@ -31,6 +31,7 @@ pub(crate) struct FixtureAddress {
     /// The name of the hook or the function.
     pub(crate) name: String,
     pub(crate) socket: PathBuf,
+    /// Whether the process runs the hooks of a group, rather than a shared function.
     pub(crate) is_hook: bool,
 }
 
@@ -96,6 +97,7 @@ pub(crate) struct CheckReply {
 pub(crate) struct CloseRequest {
     /// The tests that the client has run in the group.
     pub(crate) tests: Vec<String>,
+    /// Whether anything in the group has failed in the client.
     pub(crate) has_failed: bool,
     /// Whether these tests will come again if they have failed.
     pub(crate) may_retry: bool,
@@ -174,6 +176,8 @@ pub(crate) fn receive<T: DeserializeOwned>(mut stream: &UnixStream) -> io::Resul
     decode(&bytes)
 }
 
+/// Encodes `message` together with the secrets of this process, so that the receiver masks them
+/// too.
 pub(super) fn encode(message: &impl Serialize) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let message = (secrets::known().list(), message);

@@ -231,6 +231,8 @@ fn adapt_libtest_flag(flag: Arg) -> Arg {
                 .value_parser(one_of(FORMATS).map(|_| FormatSetting::default()))
                 .help(names.join(", "))
         }
+        // These flags are accepted for compatibility with libtest. `Reset` lifts the conflicts with
+        // other flags that `libtest_mimic` declares.
         "test" | "show_output" => flag.conflicts_with(Resettable::Reset).hide(true),
         "unstable_flags" => flag.ignore_case(true).hide(true),
         _ => flag,
