@@ -37,15 +37,14 @@ async fn is_certainly_no_node(peer: &Incarnation) -> bool {
         return false;
     }
     Deadline::after(CHECK_DELAY).wait().await;
+    if peer.link.hello.get().is_some() {
+        return false;
+    }
 
     let pid = peer.process.pid;
     let program = exec.program.clone();
     // Search off the I/O thread, because the executable may be large.
     let search = tokio::task::spawn_blocking(move || lacks_node_runtime(pid, &program));
-
-    if peer.link.hello.get().is_some() {
-        return false;
-    }
     search.await.unwrap_or(false)
 }
 
