@@ -129,7 +129,9 @@ impl DeliveryProblem {
 /// Maps the name of a sent type to the name of the type that the receiver gets. References, strings
 /// and slices arrive as owned types.
 fn owned_type_name(name: &str) -> String {
-    let name = name.trim_start_matches('&');
+    if let Some(referent) = name.strip_prefix('&') {
+        return owned_type_name(referent.trim_start_matches("mut "));
+    }
     if name == "str" {
         return "alloc::string::String".to_owned();
     }
@@ -137,11 +139,16 @@ fn owned_type_name(name: &str) -> String {
     // A slice is named `[T]`, and an array `[T; N]`.
     if let Some(rest) = name.strip_prefix('[')
         && let Some(item) = rest.strip_suffix(']')
-        && !item.contains(';')
+        && !ends_with_array_length(item)
     {
-        return format!("alloc::vec::Vec<{item}>");
+        return format!("alloc::vec::Vec<{}>", owned_type_name(item));
     }
     name.to_owned()
+}
+
+fn ends_with_array_length(text: &str) -> bool {
+    text.rsplit_once("; ")
+        .is_some_and(|(_item, length)| length.parse::<usize>().is_ok())
 }
 
 /// The random id that identifies this process in mailbox addresses.
@@ -415,5 +422,25 @@ impl<T> fmt::Debug for Mailbox<T> {
         f.debug_struct("Mailbox")
             .field("name", &self.address.name)
             .finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slice_arrives_as_a_vector_of_owned_items() {
+        assert_eq!(receive(&[[7_u8; 4]][..]), Ok(vec![[7_u8; 4]]));
+        assert_eq!(receive(&["a"][..]), Ok(vec!["a".to_owned()]));
+        assert_eq!(receive(&mut [&[7_u8][..]][..]), Ok(vec![vec![7_u8]]));
+        assert_eq!(receive([[7_u8; 4]; 2]), Ok([[7_u8; 4]; 2]));
+        assert!(receive::<Vec<u16>>(&[7_u8][..]).is_err());
+    }
+
+    fn receive<T: DeserializeOwned>(message: impl Serialize) -> Result<T, String> {
+        let to = MessageTarget::Name("inbox".to_owned());
+        let sent = MailboxMessage::new(to, Encoding::TypedValue, &message).unwrap();
+        sent.decode()
     }
 }
