@@ -3,3 +3,4 @@
 pub mod sanitize;
 pub mod secrets;
 pub mod truncate;
+pub mod utf8;

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
 
+use peer_base::text::utf8;
 use peer_base::util::mutex::Mutex;
 use peer_node::api::codec::{CodecError, Encoding};
 use peer_node::api::mailbox::{MailboxMessage, MessageTarget};
@@ -171,11 +172,7 @@ impl IoServer {
     fn write_input(&self, bytes: &[u8]) {
         let mut input = self.input.lock();
         let undecoded = [&input.partial[..], bytes].concat();
-        let text_length = match std::str::from_utf8(&undecoded) {
-            // An error without a length means that the bytes end within a character.
-            Err(error) if error.error_len().is_none() => error.valid_up_to(),
-            _ => undecoded.len(),
-        };
+        let text_length = utf8::complete_length(&undecoded);
 
         let (text, partial) = undecoded.split_at(text_length);
         input.text.extend(String::from_utf8_lossy(text).chars());
@@ -209,5 +206,18 @@ impl IoServer {
             }
             input_changed.await;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_split_character_survives_an_earlier_invalid_byte() {
+        let server = IoServer::default();
+        server.write_input(b"\xff\xc3");
+        server.write_input(b"\xa9");
+        assert_eq!(server.input.lock().text, [char::REPLACEMENT_CHARACTER, 'é']);
     }
 }

@@ -9,6 +9,7 @@ use std::os::fd::OwnedFd;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use peer_base::os;
+use peer_base::text::utf8;
 use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
@@ -50,17 +51,12 @@ struct ConsoleOutputPipe {
 
 impl ConsoleOutputPipe {
     /// Returns the bytes that were held back, followed by `chunk`. An incomplete UTF-8 character at
-    /// the end of otherwise valid text is held back for the next call.
+    /// the end is held back for the next call.
     fn complete_characters(&mut self, chunk: &[u8]) -> Vec<u8> {
         let mut bytes = std::mem::take(&mut self.partial);
         bytes.extend_from_slice(chunk);
 
-        if let Err(error) = std::str::from_utf8(&bytes) {
-            let ends_inside_character = error.error_len().is_none();
-            if ends_inside_character {
-                self.partial = bytes.split_off(error.valid_up_to());
-            }
-        }
+        self.partial = bytes.split_off(utf8::complete_length(&bytes));
         bytes
     }
 }
@@ -228,4 +224,21 @@ fn put_chars(text: &str) -> Term {
         Term::Atom(Atom::new("unicode")),
         Term::Binary(text.as_bytes().to_vec()),
     ])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_split_character_survives_an_earlier_invalid_byte() {
+        let unused = std::fs::File::open("/dev/null").unwrap();
+        let mut output = ConsoleOutputPipe {
+            pipe: Box::leak(Box::new(unused.into())),
+            partial: Vec::new(),
+        };
+
+        assert_eq!(output.complete_characters(b"\xff\xc3"), b"\xff");
+        assert_eq!(output.complete_characters(b"\xa9\xff"), b"\xc3\xa9\xff");
+    }
 }
