@@ -20,7 +20,12 @@ pub fn candidates(search_path: &OsStr, program: &Path) -> impl Iterator<Item = P
 }
 
 /// Returns the first of the [`candidates`] that is a file. It need not be executable.
+///
+/// As in a shell, a `program` with a directory, such as `./server`, is not searched for.
 pub fn find_file(search_path: &OsStr, program: &Path) -> Option<PathBuf> {
+    if program.components().count() > 1 {
+        return program.is_file().then(|| program.to_owned());
+    }
     candidates(search_path, program).find(|candidate| candidate.is_file())
 }
 

@@ -161,9 +161,8 @@ fn read_head(path: &Path, max_bytes: u64) -> io::Result<Vec<u8>> {
 }
 
 fn resolve_program(program: &Path) -> PathBuf {
-    search_path::find_file(&search_path::current(), program)
-        .or_else(|| std::path::absolute(program).ok())
-        .unwrap_or_default()
+    let found = search_path::find_file(&search_path::current(), program);
+    std::path::absolute(found.as_deref().unwrap_or(program)).unwrap_or_default()
 }
 
 fn shell_quote(path: &Path) -> String {
@@ -190,5 +189,14 @@ mod tests {
                 .unwrap_err()
                 .contains("ulimit -c")
         );
+    }
+
+    #[test]
+    fn only_a_bare_name_is_searched_in_path() {
+        let directory = std::env::current_dir().unwrap();
+        for program in ["./sh", "./Cargo.toml"] {
+            assert_eq!(resolve_program(Path::new(program)), directory.join(program));
+        }
+        assert!(resolve_program(Path::new("sh")).is_file());
     }
 }
