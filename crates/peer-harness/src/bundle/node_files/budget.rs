@@ -10,8 +10,9 @@ const MAX_BUNDLE_BYTES: u64 = 64 << 20;
 /// [`MIN_BUDGET_BYTES`].
 const RUN_BUDGET_BYTES: u64 = 1 << 30;
 const MIN_BUDGET_BYTES: u64 = 1 << 20;
-/// The file in the run directory in which each attempt records how many bytes it has copied.
-const COPIED_BYTES_FILE: &str = "copied-bytes.txt";
+/// The file in the run directory in which each attempt records how many bytes it has copied. It is
+/// hidden, so that a run directory without bundles counts as empty.
+const COPIED_BYTES_FILE: &str = ".copied-bytes.txt";
 /// The free disk space, in bytes, that must remain after copying, so that reports can still be
 /// written.
 const RESERVED_DISK_BYTES: u64 = 32 << 20;
@@ -51,5 +52,14 @@ mod tests {
         .unwrap();
         assert_eq!(copy_budget(&run), MIN_BUDGET_BYTES);
         fs::remove_dir_all(run).unwrap();
+    }
+
+    #[test]
+    fn the_record_of_copies_does_not_keep_a_run_directory() {
+        let run = run_directory::create_unique_dir(&std::env::temp_dir(), "peer-copies").unwrap();
+        record_copied_bytes(&run, 1).unwrap();
+
+        run_directory::remove_if_empty(&run);
+        assert!(!run.exists(), "{}", run.display());
     }
 }
