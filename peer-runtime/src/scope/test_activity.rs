@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::panic::Location;
 use std::time::Instant;
 
-use peer_base::text::truncate;
+use peer_base::text::{secrets, truncate};
 use peer_base::util::mutex::Mutex;
 use peer_report::facts::timeline::TestActivity;
 
@@ -15,6 +15,8 @@ use crate::util::bounded_log::BoundedLog;
 const MAX_OUTPUT_BYTES: usize = 1 << 20;
 /// The maximum length of a recorded line, in bytes. Longer lines are truncated.
 const MAX_LINE_BYTES: usize = 16 << 10;
+/// How many bytes of a line are buffered. The excess shows whether the cut would split a secret.
+const MAX_BUFFERED_BYTES: usize = MAX_LINE_BYTES + secrets::CUT_CONTEXT_BYTES;
 /// The maximum number of recorded [`AttemptSeries`]. The oldest are dropped first.
 const MAX_ATTEMPT_SERIES: usize = 500;
 /// The maximum length of an attempt's recorded result. Longer results are truncated.
@@ -58,6 +60,13 @@ struct PartialLine {
     bytes: Vec<u8>,
 }
 
+impl PartialLine {
+    fn truncated_text(&self) -> String {
+        let kept = truncate::byte_prefix(&self.bytes, MAX_LINE_BYTES);
+        String::from_utf8_lossy(kept).into_owned()
+    }
+}
+
 impl Default for TestOutput {
     fn default() -> Self {
         Self {
@@ -78,12 +87,12 @@ impl TestActivityLog {
             });
 
             let content = part.strip_suffix(b"\n").unwrap_or(part);
-            let fitting_bytes = content.len().min(MAX_LINE_BYTES - line.bytes.len());
+            let fitting_bytes = content.len().min(MAX_BUFFERED_BYTES - line.bytes.len());
             line.bytes.extend_from_slice(&content[..fitting_bytes]);
 
             if part.ends_with(b"\n") {
                 let began_at = line.began_at;
-                let text = String::from_utf8_lossy(&line.bytes).into_owned();
+                let text = line.truncated_text();
                 // The log stores each line together with its size.
                 let size = size_of::<(PrintedLine, usize)>() + text.len();
                 output.lines.push(PrintedLine { began_at, text }, size);
@@ -153,7 +162,7 @@ impl TestActivityLog {
         if let Some(line) = &output.partial {
             entries.push(TestActivity::Line {
                 at: offset(line.began_at),
-                text: String::from_utf8_lossy(&line.bytes).into_owned(),
+                text: line.truncated_text(),
             });
         }
 
@@ -236,5 +245,18 @@ mod tests {
             (shown(&log).len(), &*shown(&log)[0]),
             (MAX_ATTEMPT_SERIES, "101-101")
         );
+    }
+
+    #[test]
+    fn a_long_line_is_not_cut_within_a_secret() {
+        secrets::add_password("Zq7-across-the-cut-91");
+        let log = TestActivityLog::default();
+        log.record_output(" ".repeat(MAX_LINE_BYTES - 10).as_bytes());
+        log.record_output(b"Zq7-across-the");
+        log.record_output(b"-cut-91 and more");
+        assert_eq!(shown(&log)[0].trim(), "");
+
+        log.record_output(b"\n");
+        assert_eq!(shown(&log)[0].trim(), "");
     }
 }
