@@ -206,11 +206,12 @@ impl Node {
         arguments: &(impl Serialize + ?Sized),
     ) -> Result<(), Error> {
         let node = Atom::new(node.to_owned());
-        let arguments = call::encode_arguments(ErlangFunction::new(module, function), arguments)?;
+        let module = term::module(module);
+        let function = ErlangFunction::new(&module, function);
+        let arguments = call::encode_arguments(function, arguments)?;
         self.cluster.prepare_to_send(&node).await?;
 
-        let module = term::module(module);
-        let request = ErpcRequest::cast(ErlangFunction::new(&module, function), &arguments);
+        let request = ErpcRequest::cast(function, &arguments);
         self.cluster
             .request_spawn(self.sender.pid(), &node, request, None);
         Ok(())
@@ -292,5 +293,20 @@ impl Node {
     #[doc(alias = "spawn")]
     pub fn process(&self) -> Process {
         Process::new(self.cluster.clone())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_elixir_prefix_counts_towards_the_length_of_a_module() {
+        peer_base::util::threads::block_on(async {
+            let node: Node = crate::distribution::node().start().await.unwrap();
+            let module = "A".repeat(250);
+            let result = node.cast(node.name().as_str(), &module, "run", &()).await;
+            assert!(result.unwrap_err().is_badarg());
+        });
     }
 }

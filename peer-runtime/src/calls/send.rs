@@ -98,9 +98,7 @@ fn check_erlang_names(
 ) -> Result<(), Error> {
     if let FunctionRef::Named { module, name, .. } = function
         && peer.identity.kind == PeerKind::Erlang
-        && let Some(problem) = [module, name]
-            .into_iter()
-            .find_map(|name| ErlangPeer::name_problem(name))
+        && let Some(problem) = ErlangPeer::name_problem(module, name)
     {
         return Err(peer.error(ErrorKind::BadArg, operation(), problem));
     }

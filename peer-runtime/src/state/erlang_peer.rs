@@ -74,10 +74,10 @@ impl ErlangPeer {
         self.problem.get().cloned()
     }
 
-    /// Returns why Erlang would reject `name` as a module or function name, or `None` if the name
-    /// is valid.
-    pub(crate) fn name_problem(name: &str) -> Option<String> {
-        term::too_long(name)
+    /// Returns why Erlang would reject the name of `module` or `function`, or `None` if both are
+    /// valid.
+    pub(crate) fn name_problem(module: &str, function: &str) -> Option<String> {
+        term::too_long(&term::module(module)).or_else(|| term::too_long(function))
     }
 
     pub(crate) fn append_arguments(
@@ -219,5 +219,12 @@ mod tests {
         server.write_input(b"\xff\xc3");
         server.write_input(b"\xa9");
         assert_eq!(server.input.lock().text, [char::REPLACEMENT_CHARACTER, 'é']);
+    }
+
+    #[test]
+    fn the_elixir_prefix_counts_towards_the_length_of_a_module() {
+        let name = "A".repeat(250);
+        assert!(ErlangPeer::name_problem(&name, "run").is_some());
+        assert!(ErlangPeer::name_problem("lists", &name).is_none());
     }
 }

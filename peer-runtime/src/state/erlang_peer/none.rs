@@ -19,7 +19,7 @@ impl ErlangPeer {
         None
     }
 
-    pub(crate) fn name_problem(_: &str) -> Option<String> {
+    pub(crate) fn name_problem(_: &str, _: &str) -> Option<String> {
         None
     }
 
