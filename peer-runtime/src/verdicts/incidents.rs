@@ -14,6 +14,7 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::mem;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
@@ -374,6 +375,21 @@ impl Incidents {
         let first = list.entries.partition_point(|entry| entry.added_at < since);
         list.entries[first..]
             .iter()
+            .filter_map(|entry| list.judge_entry(entry, context, policy))
+            .collect()
+    }
+
+    /// Like [`judge_since`](Self::judge_since), for the incidents that were added during `period`.
+    pub fn judge_between(
+        &self,
+        period: Range<Instant>,
+        context: VerdictContext,
+        policy: IncidentPolicy,
+    ) -> Vec<JudgedIncident> {
+        let list = self.list.lock();
+        list.entries
+            .iter()
+            .filter(|entry| period.contains(&entry.added_at))
             .filter_map(|entry| list.judge_entry(entry, context, policy))
             .collect()
     }

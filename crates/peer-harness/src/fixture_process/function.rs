@@ -256,10 +256,11 @@ impl FunctionFixtureProcess {
 
     /// Returns the failures and warnings from `start` to `end`, under the default policy.
     fn judge_between(&self, start: Instant, end: Instant) -> Vec<JudgedIncident> {
-        let count_after_end = self.judge_since(end, IncidentPolicy::default()).len();
-        let mut incidents = self.judge_since(start, IncidentPolicy::default());
-        incidents.truncate(incidents.len().saturating_sub(count_after_end));
-        incidents
+        self.scope.incidents().judge_between(
+            start..end,
+            VerdictContext::Test,
+            IncidentPolicy::default(),
+        )
     }
 
     /// Whether the function has passed, and has started peers that have all ended as planned. Such

@@ -101,3 +101,28 @@ fn a_broken_wait_excuses_no_other_panic_of_a_peer_after_its_test_has_ended() {
         ["`kv` panicked at src/kv.rs:2:1: no quorum"]
     );
 }
+
+#[test]
+fn a_past_period_excludes_the_incidents_that_arrive_while_it_is_judged() {
+    let policy = IncidentPolicy::default();
+    let incidents = Incidents::new(policy);
+    add_panic(&incidents, 1);
+
+    // Let the clock advance, so that the period contains only the first panic.
+    let start = incidents.list.lock().entries[0].added_at;
+    let end = start + std::time::Duration::from_nanos(1);
+    while Instant::now() < end {}
+
+    let add_and_judge = || {
+        for _ in 0..200 {
+            add_panic(&incidents, 2);
+            let judged = incidents.judge_between(start..end, VerdictContext::Test, policy);
+            assert_eq!(judged.len(), 1);
+        }
+    };
+    std::thread::scope(|threads| {
+        for _ in 0..4 {
+            threads.spawn(add_and_judge);
+        }
+    });
+}
