@@ -79,12 +79,17 @@ impl ScopeTempDir {
         }
 
         secure_dir::create(path)?;
-        let lock = File::open(path)?;
-        // On a file system without locks, `remove_abandoned` gets no lock either.
-        let _ = flock(&lock, FlockOperation::LockExclusive);
-        state.lock = Some(lock);
-
-        fs::set_permissions(path, Permissions::from_mode(MODE))
+        match lock_and_set_mode(path) {
+            Ok(lock) => {
+                state.lock = Some(lock);
+                Ok(())
+            }
+            Err(error) => {
+                // Let the next attempt start afresh. Return the first error even if this fails.
+                let _ = fs::remove_dir(path);
+                Err(error)
+            }
+        }
     }
 
     /// Returns an unused path in the temp directory, with the name `_<number>`.
@@ -165,6 +170,16 @@ impl ScopeTempDir {
             let _ = directory::remove(self.planned_path());
         }
     }
+}
+
+/// Locks a new temp directory, and then gives it the mode that shows the lock.
+fn lock_and_set_mode(path: &Path) -> io::Result<File> {
+    let lock = File::open(path)?;
+    // On a file system without locks, `remove_abandoned` gets no lock either.
+    let _ = flock(&lock, FlockOperation::LockExclusive);
+
+    fs::set_permissions(path, Permissions::from_mode(MODE))?;
+    Ok(lock)
 }
 
 /// Replaces the link at `usual_path` with the directory itself. If that fails, a file beside it
@@ -259,4 +274,51 @@ pub fn is_link_to_moved_dir(path: &Path) -> bool {
         .symlink_metadata()
         .is_ok_and(|link| link.uid() == geteuid().as_raw());
     is_own_link && path.parent().is_some_and(secure_dir::is_own)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+    use super::*;
+
+    #[test]
+    fn a_shortage_of_descriptors_has_no_lasting_effect() {
+        // The limit applies to a whole process, so the check needs its own.
+        let (_crate, module) = module_path!().split_once("::").unwrap();
+        let output = Command::new(std::env::current_exe().unwrap())
+            .args([
+                "--ignored",
+                "--exact",
+                &format!("{module}::driven_shortage"),
+            ])
+            .output()
+            .unwrap();
+
+        let stdout = String::from_utf8_lossy(&output.stdout);
+        assert!(stdout.contains("ok. 1 passed"), "{output:?}");
+    }
+
+    #[test]
+    #[ignore = "run by `a_shortage_of_descriptors_has_no_lasting_effect`"]
+    fn driven_shortage() {
+        let temp_dir = ScopeTempDir::default();
+        let path = temp_dir.planned_path();
+        let enough = getrlimit(Resource::Nofile);
+        let none = Rlimit {
+            current: Some(0),
+            ..enough
+        };
+
+        setrlimit(Resource::Nofile, none).unwrap();
+        let during_shortage = temp_dir.create_peer_tmp();
+        setrlimit(Resource::Nofile, enough).unwrap();
+        let after_shortage = temp_dir.create_peer_tmp();
+        fs::remove_dir_all(path).unwrap();
+
+        during_shortage.unwrap_err();
+        after_shortage.unwrap();
+    }
 }
