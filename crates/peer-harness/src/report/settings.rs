@@ -22,6 +22,7 @@ pub(crate) struct ReportSettings {
     pub(crate) color: Option<bool>,
     /// The file to write instead of standard output.
     pub(crate) logfile: Option<PathBuf>,
+    #[cfg(feature = "junit")]
     pub(crate) junit: Option<PathBuf>,
     pub(crate) report_time: bool,
     /// Whether the output of nodes is shown live.

@@ -130,6 +130,7 @@ impl HarnessArgs {
             format,
             color,
             logfile: raw_value("logfile").map(PathBuf::from),
+            #[cfg(feature = "junit")]
             junit: self.junit.clone(),
             report_time: self.report_time.is_some(),
             ..ReportSettings::default()
