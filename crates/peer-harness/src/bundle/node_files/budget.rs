@@ -56,7 +56,8 @@ mod tests {
 
     #[test]
     fn the_record_of_copies_does_not_keep_a_run_directory() {
-        let run = run_directory::create_unique_dir(&std::env::temp_dir(), "peer-copies").unwrap();
+        let name = peer_base::util::name::random_name("peer-copies");
+        let run = run_directory::create_unique_dir(&std::env::temp_dir(), &name).unwrap();
         record_copied_bytes(&run, 1).unwrap();
 
         run_directory::remove_if_empty(&run);
