@@ -108,7 +108,7 @@ impl Checker<'_> {
 
     async fn run(&self, scope: &Scope, disk: DiskState, log: &[u8]) -> Result<Checked, Error> {
         let name = random_name("recovery");
-        if self.original.is_in_annex() {
+        if self.original.is_in_scope_temp_dir() {
             move_to_scope_temp_dir(&name, scope.owned_resources()).await?;
         }
         let directory = scope.make_short_dir(&name)?;

@@ -56,7 +56,7 @@ impl Original {
 
     /// Whether the directory was moved for another user, who must also be able to reach each crash
     /// state.
-    pub(super) fn is_in_annex(&self) -> bool {
+    pub(super) fn is_in_scope_temp_dir(&self) -> bool {
         self.directory.parent().is_some_and(is_scope_temp_dir)
     }
 
