@@ -127,7 +127,8 @@ impl DeliveryProblem {
 }
 
 /// Maps the name of a sent type to the name of the type that the receiver gets. References, strings
-/// and slices arrive as owned types.
+/// and slices arrive as owned types. A reference inside another type, such as a tuple or a `Vec`,
+/// keeps its name.
 fn owned_type_name(name: &str) -> String {
     if let Some(referent) = name.strip_prefix('&') {
         return owned_type_name(referent.trim_start_matches("mut "));

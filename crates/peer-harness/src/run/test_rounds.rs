@@ -170,7 +170,7 @@ impl ScheduledTest<'_> {
         };
 
         // Nextest keeps all output until the test ends, and a campaign may have thousands of
-        // trials after the first. Only those are given a seed.
+        // trials after the first. Within a campaign, only those are given a seed.
         let is_further_trial = params.seed.is_some();
         let hides_output =
             self.options.campaign_duration.is_some() && is_further_trial && runner::is_nextest();

@@ -9,7 +9,8 @@
 //!
 //! The directory is cleaned up later, when the verdict is known.
 //!
-//! A *survivor* is a peer that outlives its scope. It stops only when the run ends.
+//! A *survivor* is a peer that outlives its scope. It stops when the run ends. If it is on loan and
+//! has no handle left, it stops when the tests that may use it have ended.
 
 use std::io;
 use std::path::PathBuf;

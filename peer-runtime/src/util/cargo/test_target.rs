@@ -98,8 +98,7 @@ fn target_flags(kind: &str, name: &str) -> Vec<String> {
     }
 }
 
-/// Whether an executable with the name `executable` can belong to the target with the name
-/// `target`.
+/// Whether an executable named `executable_name` can belong to the target named `target_name`.
 fn matches_target_name(executable_name: &str, target_name: &str) -> bool {
     executable_name == target_name.replace('-', "_")
 }
