@@ -104,8 +104,8 @@ pub(super) async fn dial(
         node,
         stream,
     };
-    let may_continue = handshake.introduce(remote_nodes, attempt).await?;
-    if !may_continue {
+    let is_current_attempt = handshake.introduce(remote_nodes, attempt).await?;
+    if !is_current_attempt {
         return Ok(None);
     }
     let remote = handshake.receive_challenge().await?;

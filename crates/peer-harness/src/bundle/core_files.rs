@@ -49,7 +49,7 @@ pub(crate) fn find(node: &FileSearchInfo, seen: &[PathBuf]) -> Option<Core> {
         .chain(seen.iter().cloned())
         .find(|path| is_core_of(path, pid));
 
-    let program = resolve_program(&node.program);
+    let program = program_path(&node.program);
     let command = match &path {
         Some(path) => Ok(format!(
             "gdb {} {}",
@@ -160,7 +160,7 @@ fn read_head(path: &Path, max_bytes: u64) -> io::Result<Vec<u8>> {
     Ok(head)
 }
 
-fn resolve_program(program: &Path) -> PathBuf {
+fn program_path(program: &Path) -> PathBuf {
     let found = search_path::find_file(&search_path::current(), program);
     std::path::absolute(found.as_deref().unwrap_or(program)).unwrap_or_default()
 }
@@ -195,8 +195,8 @@ mod tests {
     fn only_a_bare_name_is_searched_in_path() {
         let directory = std::env::current_dir().unwrap();
         for program in ["./sh", "./Cargo.toml"] {
-            assert_eq!(resolve_program(Path::new(program)), directory.join(program));
+            assert_eq!(program_path(Path::new(program)), directory.join(program));
         }
-        assert!(resolve_program(Path::new("sh")).is_file());
+        assert!(program_path(Path::new("sh")).is_file());
     }
 }

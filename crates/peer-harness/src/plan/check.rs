@@ -239,8 +239,8 @@ fn check_required_fixtures(
         (Kind::of::<TestStatus>(), "TestStatus"),
     ];
 
-    for kind in required_fixtures(required) {
-        let is_required_type = |other: &Kind| other.id() == kind.id();
+    for fixture in required_fixtures(required) {
+        let is_required_type = |kind: &Kind| kind.id() == fixture.id();
         if provided.iter().any(is_required_type) {
             continue;
         }
@@ -262,7 +262,7 @@ fn check_required_fixtures(
             format!("they return {}", names.join(", "))
         };
         problems.push(format!(
-            "`{path}` ({place}) takes `&{kind}`, but no `init` hook above it returns one: {hint}"
+            "`{path}` ({place}) takes `&{fixture}`, but no `init` hook above it returns one: {hint}"
         ));
     }
 }

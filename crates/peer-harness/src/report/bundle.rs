@@ -49,7 +49,7 @@ impl BundleRecorder {
 
         let problems = write_and_index(&mut finished, AttemptKind::Retried);
         stderr::print_problems(&problems);
-        pages.push(last_page(&finished.report).cloned());
+        pages.push(last_page_path(&finished.report).cloned());
     }
 
     /// Writes the bundle of the last attempt if that failed. Adds the pages of all attempts'
@@ -74,7 +74,7 @@ impl BundleRecorder {
 }
 
 /// Returns the page of the last attempt's bundle, if it has one.
-fn last_page(report: &Report) -> Option<&PathBuf> {
+fn last_page_path(report: &Report) -> Option<&PathBuf> {
     report.attempts.last()?.bundle.page.as_ref()
 }
 
@@ -114,7 +114,7 @@ pub(super) fn write_for_early_exit(reason: &str) {
         );
 
         let mut lines = write_and_index(&mut finished, AttemptKind::Final);
-        if let Some(page) = last_page(&finished.report) {
+        if let Some(page) = last_page_path(&finished.report) {
             lines.push(format!("`{name}`: its bundle: {}", page.display()));
         }
         stderr::print_problems(&lines);

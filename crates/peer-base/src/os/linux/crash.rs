@@ -176,8 +176,8 @@ fn announce(registers: FrameRegisters) {
 
     let line = CrashNotice { registers }.line();
     let notice = line.bytes();
-    let attempts = CRASH_INSPECTION_TIMEOUT.as_millis() / ANNOUNCE_INTERVAL.as_millis();
-    for _ in 0..attempts {
+    let max_waits = CRASH_INSPECTION_TIMEOUT.as_millis() / ANNOUNCE_INTERVAL.as_millis();
+    for _ in 0..max_waits {
         // Write the notice in every iteration: the origin may have missed the previous one if it
         // was split across two reads.
         if is_first {
