@@ -104,8 +104,8 @@ pub(super) async fn dial(
         node,
         stream,
     };
-    let is_current_attempt = handshake.introduce(remote_nodes, attempt).await?;
-    if !is_current_attempt {
+    let is_winning_attempt = handshake.introduce(remote_nodes, attempt).await?;
+    if !is_winning_attempt {
         return Ok(None);
     }
     let remote = handshake.receive_challenge().await?;
