@@ -196,8 +196,8 @@ impl<R> Call<R> {
         match self.call.caller {
             CallerKind::Test => Some(failure),
             // The condition of `eventually` may fail and be tried again, so only its panic matters.
-            CallerKind::Attempt if failure.kind == LostErrorKind::Panic => Some(failure),
-            CallerKind::Attempt | CallerKind::Library => None,
+            CallerKind::PolledCondition if failure.kind == LostErrorKind::Panic => Some(failure),
+            CallerKind::PolledCondition | CallerKind::Library => None,
         }
     }
 
@@ -260,7 +260,7 @@ impl UntypedCall {
         if !self.peer.owner.errors_reach_test() {
             self.caller = CallerKind::Library;
         } else if poll_result::is_in_attempt() {
-            self.caller = CallerKind::Attempt;
+            self.caller = CallerKind::PolledCondition;
         }
 
         let link = &self.peer.link;

@@ -104,12 +104,12 @@ impl ErlangNodeSetup<'_> {
             self.start_flags.release.config = Some(config_path);
         }
 
-        self.start_flags.release.system_libraries = self.system_libraries(release, &program);
+        self.start_flags.release.system_lib_dir = self.system_lib_dir(release, &program);
         Ok(())
     }
 
     /// Returns the directory of OTP's own libraries, for a node that `program` starts.
-    fn system_libraries(&self, release: &OtpRelease, program: &Path) -> Option<PathBuf> {
+    fn system_lib_dir(&self, release: &OtpRelease, program: &Path) -> Option<PathBuf> {
         // With `exec`, the program may be any wrapper, so use the installation in `PATH`.
         let erl = if self.options.exec.is_some() {
             Path::new("erl")

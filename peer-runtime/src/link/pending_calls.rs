@@ -78,7 +78,7 @@ pub(crate) enum CallerKind {
     Test,
     /// One check of the condition of `eventually`, to which an error means "not yet". The time
     /// limit may cancel the check.
-    Attempt,
+    PolledCondition,
     /// This library: an operation of a `History`, the nemesis, a cleanup or an internal query.
     Library,
 }

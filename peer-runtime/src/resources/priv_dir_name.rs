@@ -33,7 +33,7 @@ const SUFFIX_BYTES: usize = 14;
 pub(super) fn unused_path(owner: Option<&str>) -> PathBuf {
     static NEXT_NUMBER: AtomicU64 = AtomicU64::new(1);
 
-    let base = short_base().unwrap_or_else(|| priv_dir_base().to_owned());
+    let base = short_base_dir().unwrap_or_else(|| priv_dir_base().to_owned());
     let executable = name::from_program_path(&name::own_executable_path());
     let prefix = prefix(&executable, owner);
     let prefix = truncate::prefix(&prefix, room_for_prefix(&base).max(1));
@@ -49,7 +49,7 @@ pub(super) fn unused_path(owner: Option<&str>) -> PathBuf {
 }
 
 /// Returns a parent for the directories of scopes whose path leaves room for Unix sockets.
-fn short_base() -> Option<PathBuf> {
+fn short_base_dir() -> Option<PathBuf> {
     let preferred = priv_dir_base();
     if room_for_prefix(preferred) > 0 {
         return Some(preferred.to_owned());

@@ -90,7 +90,7 @@ pub trait PeerSlice: sealed::Peers {
             }
 
             let peers = &peers;
-            let attempt = move || {
+            let ask_all = move || {
                 let answers = prepare_calls::<F, A, M>(peers, &args)
                     .into_call_all()
                     .timeout(UNLIMITED);
@@ -107,7 +107,7 @@ pub trait PeerSlice: sealed::Peers {
                     Ok((result,))
                 }
             };
-            let (result,) = eventually::poll_until_success("agree", limit, attempt, caller).await?;
+            let (result,) = eventually::poll_until_success("agree", limit, ask_all, caller).await?;
             result
         }
     }

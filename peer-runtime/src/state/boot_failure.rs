@@ -74,11 +74,11 @@ impl BootFailure {
         };
         let error = Error::new(kind, FailedOperation::Start, self.to_string());
 
-        let may_be_slow = self.reason() == Some(&Reason::BootTimeout) && self.is_infrastructure();
+        let suspects_load = self.reason() == Some(&Reason::BootTimeout) && self.is_infrastructure();
         match self.hint() {
-            Some(hint) if may_be_slow => error.hint(format!("{hint}\n  {SLOW_MACHINE_HINT}")),
+            Some(hint) if suspects_load => error.hint(format!("{hint}\n  {SLOW_MACHINE_HINT}")),
             Some(hint) => error.hint(hint),
-            None if may_be_slow => error.hint(SLOW_MACHINE_HINT),
+            None if suspects_load => error.hint(SLOW_MACHINE_HINT),
             None => error,
         }
     }

@@ -52,7 +52,7 @@ pub(crate) struct ReleaseSettings {
     /// The node's copies of `vm.args` and `sys.config`.
     pub(crate) vm_args: Option<PathBuf>,
     pub(crate) config: Option<PathBuf>,
-    pub(crate) system_libraries: Option<PathBuf>,
+    pub(crate) system_lib_dir: Option<PathBuf>,
 }
 
 #[derive(Debug)]
@@ -138,7 +138,7 @@ impl StartFlags {
     }
 
     fn add_release_flags(&self, args: &mut Vec<OsString>) {
-        if let Some(path) = &self.release.system_libraries {
+        if let Some(path) = &self.release.system_lib_dir {
             args.extend(["-boot_var".into(), "SYSTEM_LIB_DIR".into(), path.into()]);
         }
         if let Some(file) = &self.release.config {
@@ -292,7 +292,7 @@ mod tests {
                 exported_variables: vec![("RELEASE_MODE".to_owned(), "embedded".into())],
                 vm_args: Some("/n/vm.args".into()),
                 config: Some("/n/sys.config".into()),
-                system_libraries: Some("/otp/lib".into()),
+                system_lib_dir: Some("/otp/lib".into()),
             },
             name: Some(ErlangNodeName {
                 text: "n@localhost".to_owned(),

@@ -58,7 +58,7 @@ impl RelayDirectory {
 
         let mount_flags = statvfs(&directory.path)?.f_flag;
         if mount_flags.contains(StatVfsMountFlags::NOEXEC) {
-            let parent = cached_build().unwrap_or_else(|| FALLBACK_TEMP_DIR.into());
+            let parent = cached_build_dir().unwrap_or_else(|| FALLBACK_TEMP_DIR.into());
             directory.programs = Some(Box::new(Self::create_in(&parent)?));
         }
         Ok(directory)
@@ -144,7 +144,7 @@ impl RelayDirectory {
 
 /// Returns the folder of this executable in the host's build cache. Returns `None` in a container,
 /// which has no cache.
-fn cached_build() -> Option<PathBuf> {
+fn cached_build_dir() -> Option<PathBuf> {
     let build = format!("{:032x}", os::build_id());
     name::own_executable_path()
         .ancestors()
@@ -155,11 +155,11 @@ fn cached_build() -> Option<PathBuf> {
 /// Periodically marks this executable as in use, so that no machine that shares the cache removes
 /// it.
 pub(super) async fn keep_build_cached() {
-    while let Some(build) = cached_build() {
+    while let Some(build_dir) = cached_build_dir() {
         Deadline::after(BUILD_TOUCH_INTERVAL).wait().await;
         // Update the timestamp off the I/O thread, because a file server may be slow. After an
         // error, the next iteration tries again.
-        let _ = tokio::task::spawn_blocking(move || touch(&build)).await;
+        let _ = tokio::task::spawn_blocking(move || touch(&build_dir)).await;
     }
 }
 
