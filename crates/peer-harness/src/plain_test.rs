@@ -5,6 +5,9 @@
 //! test's scope is created when one of its threads first needs a scope. A thread-local destructor
 //! ends the scope.
 //!
+//! A *top-level thread* is one that the main thread has started, as libtest does for each test. Its
+//! *descendants* are the threads that it starts, directly or not.
+//!
 //! Libtest does not tell this library whether a test passed. A panic or a returned `Failure` is
 //! therefore reported immediately, while libtest still captures the output. For any other failure,
 //! the peers' output goes into that capture as it arrives (`report/output_forwarder.rs`). All other
@@ -60,9 +63,7 @@ pub(crate) use thread_lineage::track_threads;
 use self::running_test::{PlainTest, TestThread};
 use self::thread_lineage::{ThreadOwner, ThreadRelation, TopLevelThread};
 
-/// The functions through which `peer-runtime` finds the test of a thread. A *top-level thread* is
-/// one that the main thread has started, as libtest does for each test. Its *descendants* are the
-/// threads that it starts, directly or not.
+/// The functions through which `peer-runtime` finds the test of a thread.
 pub(crate) const THREAD_HOOKS: TestThreadHooks = TestThreadHooks {
     existing_scope,
     get_or_create_scope,
@@ -128,7 +129,8 @@ fn get_or_create_scope() -> Option<Scope> {
     }
 }
 
-/// Returns the running test, if this process runs no other. Every thread works for that test.
+/// Returns the running test, if this process runs no other. Every thread works for that test,
+/// until the test begins to end.
 fn only_running_test() -> Option<Scope> {
     if !TestFilter::of_this_process().is_one_test() {
         return None;
@@ -173,7 +175,9 @@ fn find_top_level_thread() -> Option<Arc<TopLevelThread>> {
         ThreadRelation::Unknown if libtest_thread::runs_test() => {
             thread_lineage::register_as_top_level()?
         }
-        _ => return None,
+        ThreadRelation::Descendant(ThreadOwner::Scope(_), _)
+        | ThreadRelation::StartedByStatic
+        | ThreadRelation::Unknown => return None,
     };
 
     // Reading the name would fail on an exiting thread, but such a thread has returned above.
@@ -199,7 +203,7 @@ fn current_loan() -> Option<ThreadLoan> {
             warn_if_threads_untracked();
             return None;
         }
-        _ => return None,
+        ThreadRelation::TopLevel(_) | ThreadRelation::StartedByStatic => return None,
     };
     let scope = inherited_scope(&owner).filter(Scope::is_test)?;
 
@@ -273,12 +277,17 @@ fn with_current_test<T>(act: impl FnOnce(&PlainTest, TestThread) -> T) -> Option
         ThreadRelation::TopLevel(thread) => Some(act(thread.plain_test()?, TestThread::TopLevel)),
         ThreadRelation::Descendant(ThreadOwner::TopLevel(ancestor), _) => {
             let test = ancestor.plain_test()?;
-            if !test.scope().owns_spawned_threads() {
+            let has_outlived_test = !test.scope().owns_spawned_threads();
+            if has_outlived_test {
                 return None;
             }
             Some(act(test, TestThread::Descendant))
         }
-        _ => None,
+        // The thread belongs to an entered scope (as in a `#[peer_test]`), to all tests, or to no
+        // known test.
+        ThreadRelation::Descendant(ThreadOwner::Scope(_), _)
+        | ThreadRelation::StartedByStatic
+        | ThreadRelation::Unknown => None,
     }
 }
 

@@ -223,8 +223,8 @@ impl NodeOptions {
         }
     }
 
-    /// Returns the node's cookie, if that is valid. Also registers all cookies as secrets, so that
-    /// reports mask them.
+    /// Returns the configured cookie if that is valid, or a random one if none is configured. Also
+    /// registers all cookies as secrets, so that reports mask them.
     fn prepare_cookie(&self) -> Result<String, Error> {
         let cookie = match &self.cookie {
             Some(cookie) => cookie.clone(),

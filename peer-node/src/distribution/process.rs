@@ -366,6 +366,7 @@ impl Process {
         let is_message = |event: &InboxEvent| matches!(event, InboxEvent::Message(_));
         match self.next(deadline, is_message).await? {
             InboxEvent::Message(message) => Some(message),
+            // `is_message` selects no other event.
             _ => None,
         }
     }

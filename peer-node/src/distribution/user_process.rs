@@ -146,6 +146,7 @@ async fn text_to_print(
             );
             match call.await {
                 Ok(RpcOutcome::Returned(chars)) => term::characters(&chars),
+                // The function raised an exception, or the call itself failed or timed out.
                 _ => None,
             }
         }

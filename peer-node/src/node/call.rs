@@ -254,7 +254,8 @@ fn explain_refusal(
 
 /// Answers the origin's query `seq` with the bytes that `find_answer` returns. That function runs
 /// on another thread, because resolving the names of stack frames may take a second. If no thread
-/// can be started, the answer is empty.
+/// can be started, the answer is empty. An answer that does not fit into one frame is silently
+/// truncated.
 pub(super) fn answer_query(
     node: &'static NodeRuntime,
     seq: u64,

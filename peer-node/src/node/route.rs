@@ -57,7 +57,9 @@ pub fn deliver(mailboxes: &Mailboxes, message: MailboxMessage) -> Result<(), Del
     }
 }
 
-/// Sends a message to an address. `backpressure` applies if the message goes to the origin.
+/// Sends a message to an address. `backpressure` applies if the message goes to the origin. The
+/// mailbox is looked for in this process, then in its peers. Otherwise a node passes the message to
+/// its origin, and any other process fails.
 fn send(message: MailboxMessage, backpressure: Backpressure) -> Result<(), DeliveryProblem> {
     let MessageTarget::Address { home, table, name } = &message.to else {
         return Err(DeliveryProblem::NoAddress);

@@ -120,6 +120,8 @@ impl ProcDir {
             .into_owned())
     }
 
+    /// Returns the id of the network namespace, such as `net:[4026531840]`. It is the target of a
+    /// link, but names no file.
     pub fn network_namespace(self) -> io::Result<PathBuf> {
         fs::read_link(self.path("ns/net"))
     }

@@ -28,7 +28,8 @@ const NESTED_CALL_LIMIT_FACTOR: f64 = 10.0;
 /// The test that has first called the shared function. It is set only in a fixture process.
 pub(crate) static FIRST_CALLER: OnceLock<String> = OnceLock::new();
 
-/// Returns the encoded result of `function`. Generated code calls it.
+/// Returns the encoded result of `function`. Generated code calls it. Fails on a node. If the
+/// function skips, a calling `#[peer_test]` skips too, and any other caller gets an error.
 pub async fn call_shared(
     function: &'static SharedFunction,
     arguments: Vec<Encoded>,
@@ -70,7 +71,8 @@ pub async fn call_shared(
 }
 
 /// Blocks until the fixture process has the encoded result of `function`. Records the connection
-/// for `scope`, so that the test's report can show the function's servers.
+/// for `scope`, so that the test's report can show the function's servers. If the function has
+/// already failed for an earlier test, records nothing and returns an error that names that test.
 fn call_in_fixture_process(
     function: &SharedFunction,
     arguments: EncodedArguments,

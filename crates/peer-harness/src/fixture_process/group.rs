@@ -45,7 +45,8 @@ use crate::run::{
 /// After the end of the run, how long to wait for the fixture processes of nested groups to close.
 const NESTED_GROUPS_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Opens the group of the hook `init`, serves its tests, and closes it.
+/// Opens the group of the hook `init`, serves its tests, and closes it. If the group does not open,
+/// its tests get the refusal instead.
 pub(super) fn serve(
     init: &'static Hook,
     timetrap_factor: f64,

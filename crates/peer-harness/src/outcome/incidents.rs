@@ -98,6 +98,7 @@ fn take_problem(incidents: &mut Vec<JudgedIncident>) -> Option<Problem> {
         _ => !judged.warning_kind().is_some_and(Warning::is_about_pass),
     });
 
+    // The exits come last, in the order of their times.
     sort::by_key(&mut crashes, |crash| match &crash.incident {
         Incident::Exit(exit) => Some(exit.at),
         _ => None,

@@ -23,7 +23,9 @@ enum ForwarderMessage {
     End,
 }
 
-pub(crate) struct OutputForwarder(mpsc::Sender<ForwarderMessage>);
+pub(crate) struct OutputForwarder {
+    sender: mpsc::Sender<ForwarderMessage>,
+}
 
 impl OutputForwarder {
     /// Starts the forwarding thread, or returns `None` if that fails. Must be called on a thread of
@@ -31,11 +33,11 @@ impl OutputForwarder {
     pub(crate) fn start() -> Option<Self> {
         let (sender, receiver) = mpsc::channel();
         threads::spawn("peer-output", move || forward(receiver)).ok()?;
-        Some(Self(sender))
+        Some(Self { sender })
     }
 
     pub(crate) fn output_callback(&self) -> LiveOutputSink {
-        let sender = self.0.clone();
+        let sender = self.sender.clone();
         Arc::new(move |label, line| {
             let line = notes::render_live_line(label.as_deref(), &line);
             // A send fails only after the test has ended.
@@ -46,7 +48,7 @@ impl OutputForwarder {
     /// Waits until the lines so far are printed, for at most `FLUSH_TIMEOUT`.
     pub(crate) fn flush(&self) {
         let (flushed_sender, flushed_receiver) = mpsc::channel();
-        let sent = self.0.send(ForwarderMessage::Flush(flushed_sender));
+        let sent = self.sender.send(ForwarderMessage::Flush(flushed_sender));
         if sent.is_ok() {
             let _ = flushed_receiver.recv_timeout(FLUSH_TIMEOUT);
         }
@@ -56,7 +58,7 @@ impl OutputForwarder {
 impl Drop for OutputForwarder {
     fn drop(&mut self) {
         // The channel would not close by itself, because the callbacks have senders, too.
-        let _ = self.0.send(ForwarderMessage::End);
+        let _ = self.sender.send(ForwarderMessage::End);
     }
 }
 

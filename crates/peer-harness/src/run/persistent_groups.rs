@@ -63,7 +63,8 @@ impl PersistentGroup {
     }
 
     /// Makes `test` a user of the group until [`leave`](Self::leave). Calls `open_group` if the
-    /// group is not open yet, and passes the open group to `on_open`.
+    /// group is not open yet, and passes the open group to `on_open`. A group that did not open is
+    /// not tried again: it refuses all later tests, as does a group whose node has crashed.
     pub(super) fn enter(
         &self,
         plan: &GroupPlan,

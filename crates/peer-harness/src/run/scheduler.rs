@@ -360,7 +360,9 @@ impl Scheduler<'_> {
         tally
     }
 
-    /// Opens the group that is reported under `hook_path`. An init hook first waits for a slot.
+    /// Opens the group that is reported under `hook_path`. An init hook first waits for a slot. The
+    /// group is not opened if that wait is interrupted, or if a linked peer of an enclosing group
+    /// has gone down.
     fn open_group(
         &self,
         plan: &GroupPlan,

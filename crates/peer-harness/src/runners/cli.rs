@@ -139,6 +139,8 @@ fn run_and_report(
     // If a test calls `exit`, the exit handler reports that through this sink.
     exit_handler::record_main_start(sink.clone());
     let summary = run::run(plan, options, &cancel, &sink);
+    // This does not close the channel, because the exit handler keeps its clone. The reporter stops
+    // at the event `RunFinished`.
     drop(sink);
 
     let is_report_written = reporter.finish();

@@ -182,7 +182,8 @@ fn names_response(epmd_port: u16, names: &RegisteredNodes) -> Vec<u8> {
     response
 }
 
-/// Registers a node name, and keeps it registered until the client closes the connection.
+/// Registers a node name, and keeps it registered until the client closes the connection. Refuses a
+/// name that is taken, and does not answer a malformed request.
 async fn register(
     stream: &TcpStream,
     registration: &[u8],

@@ -104,7 +104,8 @@ async fn ask_for_group_leader(process: &mut Process, origin: &Pid) -> Result<Pid
 }
 
 /// Forwards a term from the node: a `started` notice, an I/O request, or a message. As in Erlang,
-/// the term is lost if the destination node cannot be reached.
+/// the term is lost if the destination node cannot be reached. Any other term is dropped, and so is
+/// a message whose destination is neither a pid nor a name.
 async fn forward(
     local_node: &LocalNodeHandle,
     relay_process: &Process,

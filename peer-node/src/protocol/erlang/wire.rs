@@ -80,7 +80,8 @@ impl DialectEncoder for OtpEncoder {
 
 // Messages from an origin to its peer.
 
-/// Appends the term for a message from an origin to its peer.
+/// Appends the term for a message from an origin to its peer. Appends nothing if the message has no
+/// Erlang equivalent.
 pub fn write_to_peer(frame: &[u8], out: &mut Vec<u8>) {
     // Decoding cannot fail, because this process encoded the frame itself.
     let Ok((message, payload)) = message::decode::<ToPeer<'_>>(frame) else {
@@ -204,7 +205,8 @@ pub(crate) fn read_to_peer(term: &[u8], out: &mut Vec<u8>) -> Result<(), Problem
 
 // Messages from a peer to its origin.
 
-/// Appends the term for a message from a peer to its origin.
+/// Appends the term for a message from a peer to its origin. Appends nothing if the message has no
+/// Erlang equivalent.
 pub(crate) fn write_to_origin(frame: &[u8], out: &mut Vec<u8>) {
     // Decoding cannot fail, because this process encoded the frame itself.
     let Ok((message, payload)) = message::decode::<ToOrigin<'_>>(frame) else {

@@ -230,6 +230,7 @@ pub fn pipe_id(pid: u32, fd: c_int) -> Option<u64> {
     (read == size && info.handle != 0).then_some(info.handle)
 }
 
+/// The path of the file that a process runs. It is empty if the kernel does not tell.
 pub fn executable(pid: u32) -> PathBuf {
     let mut path = vec![0_u8; libc::PROC_PIDPATHINFO_MAXSIZE as usize];
     // SAFETY: `proc_pidpath` receives the size of the buffer. It returns the length of the path,

@@ -14,6 +14,9 @@ const MAX_URL_LENGTH: usize = 4 << 10;
 /// What follows the scheme. Some JSON encoders escape slashes.
 const SEPARATORS: [&str; 2] = ["://", r":\/\/"];
 
+/// The three characters between the key and the value in `"mail":"a@b"`.
+const JSON_KEY_VALUE_SEPARATOR: &[u8] = br#"":""#;
+
 pub(super) struct LoginRanges {
     /// Empty if the password is in the query.
     pub(super) user: Range<usize>,
@@ -90,38 +93,55 @@ fn is_quote(byte: u8) -> bool {
     matches!(byte, b'"' | b'\'' | b'`' | b'\\')
 }
 
+/// Whether this character ends `host:port`, because the path, the query or the fragment begins, or
+/// the URL ends.
+fn ends_port(byte: u8) -> bool {
+    matches!(byte, b'/' | b'?' | b'#') || is_quote(byte)
+}
+
+/// Whether this character ends the first part of a URL, which is a user or a host. A `[` begins an
+/// IPv6 address, whose colons do not begin a password.
+fn ends_user(byte: u8) -> bool {
+    matches!(byte, b':' | b'[') || ends_port(byte)
+}
+
+/// Whether this character ends the host that follows an `@`. A `,` begins the next item of a list.
+/// A `#` does not count, so a password such as `a@b#c` is found whole.
+fn ends_host(byte: u8) -> bool {
+    matches!(byte, b'/' | b'?' | b',') || is_quote(byte)
+}
+
 /// Finds `user:password@` in a URL without its scheme.
 fn login_before_host(url: &[u8]) -> Option<LoginRanges> {
-    let user = take_until(url, |byte| {
-        matches!(byte, b':' | b'/' | b'?' | b'#' | b'[') || is_quote(byte)
-    });
+    let user = take_until(url, ends_user);
     let after_colon = url[user.len()..].strip_prefix(b":")?;
 
     // If only digits follow the colon, the URL begins with `host:port`.
-    let port = take_until(after_colon, |byte| {
-        matches!(byte, b'/' | b'?' | b'#') || is_quote(byte)
-    });
+    let port = take_until(after_colon, ends_port);
     if !port.is_empty() && port.iter().all(u8::is_ascii_digit) {
         return None;
     }
 
-    // The password may contain `/` and `@` without their encoding. So it ends at the last `@`
-    // before the end of the host.
-    let first_at_sign = os::find_bytes(after_colon, b"@")?;
-    if os::find_bytes(&after_colon[..first_at_sign], br#"":""#).is_some() {
+    let start = user.len() + 1;
+    let length = password_length(after_colon)?;
+    Some(LoginRanges {
+        user: 0..user.len(),
+        password: start..start + length,
+    })
+}
+
+/// Returns the length of the password at the start of `text`, or `None` if no `@host` follows. The
+/// password may contain `/` and `@` without their encoding. So it ends at the last `@` before the
+/// end of the host.
+fn password_length(text: &[u8]) -> Option<usize> {
+    let first_at_sign = os::find_bytes(text, b"@")?;
+    if os::find_bytes(&text[..first_at_sign], JSON_KEY_VALUE_SEPARATOR).is_some() {
         // That `@` is in a later field of a JSON object.
         return None;
     }
-    let until_end_of_host = take_until(&after_colon[first_at_sign..], |byte| {
-        matches!(byte, b'/' | b'?' | b',') || is_quote(byte)
-    });
-    let last_at_sign = first_at_sign + until_end_of_host.iter().rposition(|byte| *byte == b'@')?;
 
-    let start = user.len() + 1;
-    Some(LoginRanges {
-        user: 0..user.len(),
-        password: start..start + last_at_sign,
-    })
+    let host_end = first_at_sign + take_until(&text[first_at_sign..], ends_host).len();
+    text[..host_end].iter().rposition(|byte| *byte == b'@')
 }
 
 /// Finds the values of parameters such as `password` and `sslpassword`.

@@ -156,7 +156,8 @@ impl FixtureClient {
     }
 
     /// Leaves the fixture process of a hook. If this is its last client and has started it, this
-    /// also waits for its exit.
+    /// also waits for its exit. An unsuccessful exit is an error only if the reply lists no
+    /// failure.
     pub(crate) fn close(&self, request: CloseRequest) -> Result<CloseReply, Problem> {
         let is_last_client = request.is_last_client;
         let reply: CloseReply = self
