@@ -65,6 +65,8 @@ pub(crate) fn is_panic_caught(peer: &Incarnation, location: &str, deadline: Dead
 /// Sends a query to the peer and returns the reply. The result is empty if the peer does not answer
 /// or is not a Rust node. The wait does not use tokio, because this function may block a runtime
 /// thread. `build_query` receives the sequence number for the query.
+///
+/// A node that is paused or stopped, or that speaks the legacy protocol, is not asked.
 fn query_node<'a>(
     peer: &Incarnation,
     deadline: Deadline,

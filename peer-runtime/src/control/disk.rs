@@ -334,7 +334,9 @@ impl Disk {
         loss.ok_or_else(|| io_thread_ended_error(POWER_OFF))?
     }
 
-    /// Kills the peer, and undoes the changes that it has not synced.
+    /// Kills the peer, and undoes the changes that it has not synced. Fails before the kill if the
+    /// scope has ended, or during a restart or another power loss. Fails after it, without undoing
+    /// anything, if a process survives or another peer takes the name.
     async fn kill_and_roll_back(&self, tear_seed: Option<u64>) -> Result<PowerLoss, Error> {
         let device = self.device(POWER_OFF)?;
         let handle = &self.0.handle;

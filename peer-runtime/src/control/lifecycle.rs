@@ -40,7 +40,7 @@ impl Peer {
     pub fn stop(&self) -> Stop {
         let current = self.prepare_to_end();
         Stop(Box::pin(async move {
-            // The verdict must know of this attempt, even if it comes too late.
+            // The verdict must know of this request, even if it comes too late.
             current.observe(Observation::EndAttempt);
             let stopped = current
                 .lifecycle

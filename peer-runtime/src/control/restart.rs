@@ -111,7 +111,8 @@ async fn restart(peer: Peer, options: Option<Box<StartOptions>>) -> Result<(), E
     run_after_restart(&peer).await
 }
 
-/// The first half of a restart, which ends when the new process has booted.
+/// The first half of a restart, which ends when the new process has booted. Fails at once if
+/// another restart of the peer is in progress.
 pub async fn restart_process(peer: Peer, options: Option<Box<StartOptions>>) -> Result<(), Error> {
     let Some(restart_guard) = RestartGuard::try_acquire(&peer.handle) else {
         let message = "another restart of the node is in progress";

@@ -46,7 +46,8 @@ pub(crate) fn prepare_options(mut options: StartOptions) -> Result<StartOptions,
     Ok(options.separate_stderr(true))
 }
 
-/// Waits for the end of the tool, and returns its standard output.
+/// Waits for the end of the tool, and returns its standard output. Fails unless the tool exits with
+/// status 0 and its output can be read.
 pub(crate) async fn wait_for_output(start: Start) -> Result<String, Error> {
     let peer = start.await?;
     let tool = peer.current();

@@ -164,7 +164,9 @@ pub(super) fn has_elixir(peer: &Incarnation) -> bool {
     erlang.is_some_and(|erlang| erlang.is_elixir)
 }
 
-/// Makes an internal call to a function in the node. Returns `None` if no answer arrives.
+/// Makes an internal call to a function in the node. Returns `None` if `args` cannot be encoded, or
+/// if the call ends without a value or an exception, as after a time-out or the node's exit. A
+/// reply that cannot be decoded becomes an exception.
 pub(super) async fn call<A: serde::Serialize>(
     peer: &Incarnation,
     module: &str,
@@ -184,7 +186,10 @@ pub(super) async fn call<A: serde::Serialize>(
             }
         },
         CallAnswer::Raised(exception) => Some(Err(exception)),
-        _ => None,
+        CallAnswer::Panic(_)
+        | CallAnswer::Refused(..)
+        | CallAnswer::TimedOut
+        | CallAnswer::Down(_) => None,
     }
 }
 

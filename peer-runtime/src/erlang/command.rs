@@ -129,7 +129,12 @@ fn check_conflicts(erlang: &Erlang, options: &ResolvedOptions) -> Result<(), Erl
 }
 
 /// Builds the `erl` command with all its flags, but without the arguments from the option `args`.
-/// If an emulator flag appears twice, the later value wins.
+/// The program is the first of: `exec`, the `erl` of `.install(..)`, the release's own `erl`, and
+/// the `erl` in `PATH`.
+///
+/// If an emulator flag appears twice, the later value wins, so the user's `.flags(..)` come last.
+/// The order alone would not let the user replace the [`DEFAULT_FLAGS`], because `erl` puts
+/// `ERL_AFLAGS` before its command line. So a default is added only if nothing else sets that flag.
 fn erl_command(erlang: &Erlang, options: &ResolvedOptions) -> Result<Exec, ErlangSetupError> {
     let release = read_release(erlang, options)?;
 
@@ -219,7 +224,8 @@ fn absolute(path: &Path) -> Result<PathBuf, ErlangSetupError> {
     std::path::absolute(path).map_err(|error| ErlangSetupError::Path(path.to_owned(), error))
 }
 
-/// Reads the release of the node, if it has one.
+/// Reads the release of the node, if it has one. Refuses a release that reboots after its
+/// configuration, unless the control connection is standard I/O.
 pub(crate) fn read_release(
     erlang: &Erlang,
     options: &ResolvedOptions,

@@ -205,7 +205,7 @@ impl DistributionBridge {
     }
 
     /// Handles a message from the origin's end of the socket. A call or a cast is dropped if the
-    /// node has not started yet.
+    /// node has not started yet. A message with an unknown tag is ignored.
     async fn handle_origin_message(
         &mut self,
         process: &Process,
@@ -272,7 +272,8 @@ impl DistributionBridge {
     }
 
     /// Sends a message. A message to a pid of a third node is sent in a separate task, so that a
-    /// slow connection attempt does not delay this peer.
+    /// slow connection attempt does not delay this peer. The message is dropped if `to` is neither
+    /// a pid nor `{Name, Node}`.
     async fn deliver(&mut self, to: Term, message: Vec<u8>) {
         let is_pid_of_third_node = match &to {
             Term::Pid(pid) => self.node.as_ref() != Some(&pid.node),

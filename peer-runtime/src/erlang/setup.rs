@@ -161,7 +161,8 @@ impl ErlangNodeSetup<'_> {
         Ok(script_flags)
     }
 
-    /// Configures the node to join the cluster that `local_node` belongs to.
+    /// Configures the node to join the cluster that `local_node` belongs to. The node's name has
+    /// the cluster's host, unless the option `host` is set. Refuses to mix long and short names.
     pub(super) async fn join_cluster(
         &mut self,
         local_node: &LocalNodeHandle,
@@ -185,7 +186,7 @@ impl ErlangNodeSetup<'_> {
                 let config = command::interface_config(ip);
                 Some(self.write_file("peer_interface.config", config.as_bytes())?)
             }
-            _ => None,
+            Some(IpAddr::V6(_)) | None => None,
         };
         // Pass the cookie in a file, because other processes can read a command line or an
         // environment.
@@ -231,7 +232,7 @@ impl ErlangNodeSetup<'_> {
 
     /// Returns the address on which the node listens. Returns `None` if the cluster listens on all
     /// interfaces and the node has no `host` option. With that option, also makes the cluster's
-    /// EPMD listen on the address.
+    /// EPMD listen on the address. That option must name an IPv4 address of this machine.
     async fn prepare_listen_address(
         &self,
         host: &str,

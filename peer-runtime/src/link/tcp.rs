@@ -73,7 +73,8 @@ impl ControlListener {
     }
 
     /// Waits for a client that proves with `token` that it is the peer. Several handshakes run
-    /// concurrently.
+    /// concurrently. A failed handshake does not end the wait, but a waiting client that cannot be
+    /// accepted for [`ACCEPT_FAILURE_TIMEOUT`] does.
     pub(crate) async fn accept(
         self,
         token: [u8; 32],

@@ -291,7 +291,8 @@ impl Erlang {
         self
     }
 
-    /// Uses the first installation in `PATH` that has this release of OTP.
+    /// Uses the first installation in `PATH` that has this release of OTP. If `Erlang::install` has
+    /// already chosen an installation, only checks that it has this release.
     pub(super) fn select_otp_release(&mut self, release: &str) -> Result<(), Error> {
         let refuse = |problem| Err(Error::option("release", format!("{release:?}"), problem));
         if release.parse::<u8>().is_err() {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// The result of one attempt of [`eventually`](crate::eventually): `bool`, `Option<T>`, or
+/// The result of one check by [`eventually`](crate::eventually): `bool`, `Option<T>`, or
 /// `Result<T, E>` whose error implements `Display`. These results mean "not yet": `false`, `None`,
 /// `Err(_)`, and also `false` or `Err(_)` inside `Ok` or `Some`.
 ///

@@ -26,7 +26,7 @@ pub(crate) use url::{HttpRequest, ReadyUrl, UrlHost};
 /// connection, so use [`Line`](Self::Line) for a server that accepts only one.
 ///
 /// A program that meets the condition just before it exits has started. Its last output always
-/// counts. After exit status 0, open attempts may finish, and `File`, `Probe` and `Check` are tried
+/// counts. After exit status 0, open checks may finish, and `File`, `Probe` and `Check` are tried
 /// once more, within 5 s in all.
 ///
 /// A slow request or probe counts if it succeeds within that time. If one has no result after 5 s,
@@ -69,6 +69,12 @@ pub(crate) use url::{HttpRequest, ReadyUrl, UrlHost};
 /// | `Check`, `CheckIp` | runs in the test | runs in the test, as its other clients do |
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ready(pub(crate) ReadyCondition);
+
+impl Ready {
+    pub(crate) fn condition(&self) -> &ReadyCondition {
+        &self.0
+    }
+}
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum ReadyCondition {

@@ -71,7 +71,9 @@ impl UserAccount {
 }
 
 impl UserSpec {
-    /// Looks the user up. Returns `None` for the user of this process.
+    /// Looks the user up. Returns `None` for the user of this process, unless a `Command` asks for
+    /// another group. Fails if the user is unknown, an id is reserved, or this process lacks the
+    /// privileges to switch to the user.
     pub(super) fn look_up_account(&self) -> Result<Option<UserAccount>, Error> {
         let own_uid = geteuid().as_raw();
         let own_gid = getegid().as_raw();

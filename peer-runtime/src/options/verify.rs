@@ -472,7 +472,7 @@ impl StartOptions {
             return refuse("detached", false, problem);
         }
         if let Some(ready) = &self.ready
-            && ready.0.needs_this_machine()
+            && ready.condition().needs_this_machine()
         {
             let problem = format!("it checks this machine, not host `{host}`");
             return Err(Error::option("ready", ready, problem)

@@ -70,7 +70,8 @@ impl fmt::Display for HttpStatusError {
 }
 
 /// Reads the final status from the first bytes of a response. Returns `None` if it needs more
-/// bytes.
+/// bytes. Fails if the response is TLS, HTTP/2 or malformed, or has no final status within
+/// [`MAX_HEAD_BYTES`].
 pub(crate) fn parse_status(received: &[u8]) -> Result<Option<HttpStatus>, HttpStatusError> {
     match received {
         [TLS_ALERT | TLS_HANDSHAKE, TLS_MAJOR_VERSION, ..] => return Err(HttpStatusError::Tls),

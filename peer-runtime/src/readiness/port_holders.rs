@@ -81,7 +81,7 @@ pub(super) fn port_in_use_hint(launch_spec: &LaunchSpec) -> Option<String> {
 /// the peer is a server in the network of this machine.
 fn likely_ports(launch_spec: &LaunchSpec) -> Option<Vec<u16>> {
     let options = &launch_spec.options;
-    let condition = &options.given.ready.as_ref()?.0;
+    let condition = options.given.ready.as_ref()?.condition();
     let is_on_other_host = options.on.is_some();
     let is_in_test_network = options.endpoint().is_some();
     if is_on_other_host || is_in_test_network {

@@ -60,6 +60,10 @@ impl PeerEventSink for Scope {
 impl Scope {
     /// Takes the owner of this scope down, because its peer `name` went down with
     /// `PeerDown::Crash`.
+    ///
+    /// The scope of a test or group tells its listener. The root scope exits the process with
+    /// status 1, unless the harness is already ending that scope in its exit handler. The crash is
+    /// then only recorded for the harness, because a second `exit` would block the I/O thread.
     fn on_linked_peer_crash(&self, name: &str, report: &str) {
         if let Some(listener) = &self.0.crash_listener {
             // Pass on only the first line, because the test's report describes all its peers

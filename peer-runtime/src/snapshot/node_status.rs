@@ -64,7 +64,7 @@ impl PeerSnapshot {
 
     /// Returns the port to which the peer's readiness condition connects.
     pub fn probed_port(&self) -> Option<u16> {
-        let condition = &self.peer.identity.options.given.ready.as_ref()?.0;
+        let condition = self.peer.identity.options.given.ready.as_ref()?.condition();
         match condition {
             ReadyCondition::Tcp(address) => Some(address.port()),
             ReadyCondition::Http(url, _) => url.request.as_ref().ok().map(|request| request.port),

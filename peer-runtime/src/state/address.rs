@@ -101,8 +101,13 @@ pub(crate) fn loopback_hint(peer: &Incarnation) -> Option<String> {
     Some(hint)
 }
 
-/// Returns the condition of the option `ready`. For a peer on another host or in a network,
-/// 127.0.0.1 in the condition is replaced with the peer's address.
+/// Returns the condition of the option `ready`, with the peer's address filled in.
+///
+/// For a peer on another host or in a `network`, that address replaces 127.0.0.1 and `localhost`. A
+/// `Check` that needs the address gets it for a local peer too.
+///
+/// Fails if the test cannot reach what the condition names: a peer whose host has only its own
+/// loopback address or, in a `network`, another host name or an abstract socket.
 pub(crate) fn resolve_ready_condition(
     options: &ResolvedOptions,
     host: Option<&HostConnection>,
@@ -110,7 +115,7 @@ pub(crate) fn resolve_ready_condition(
     let ready = options.given.ready.clone().unwrap_or_default();
     let is_in_network = options.endpoint().is_some();
 
-    let mut condition = ready.0.clone();
+    let Ready(mut condition) = ready.clone();
     match &mut condition {
         ReadyCondition::Tcp(address) if address.ip() == Ipv4Addr::LOCALHOST => {
             if let Some(ip) = remote_ip(options, host, &ready)? {
@@ -126,7 +131,9 @@ pub(crate) fn resolve_ready_condition(
             Ok(request) if is_in_network && matches!(request.host, UrlHost::Name(_)) => {
                 return Err(unresolvable_name_error(&ready));
             }
-            _ => {}
+            // Any other host is used as written. The validation of the options reports an invalid
+            // URL.
+            Ok(_) | Err(_) => {}
         },
         ReadyCondition::Check(check) if check.needs_ip => {
             check.ip = match remote_ip(options, host, &ready)? {
@@ -138,6 +145,7 @@ pub(crate) fn resolve_ready_condition(
             let problem = "the test cannot reach an abstract socket in a `network`";
             return Err(unreachable_error(&ready, problem));
         }
+        // The condition has no IP address, or one that does not stand for the peer.
         _ => {}
     }
     Ok(condition)

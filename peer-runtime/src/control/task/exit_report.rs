@@ -155,7 +155,7 @@ fn explain_exit_after_probe(
     ending: &ProcessEnding,
     exit_began_at: Instant,
 ) -> Option<ExitExplanation> {
-    let probe = match peer.identity.options.given.ready.as_ref()?.0 {
+    let probe = match peer.identity.options.given.ready.as_ref()?.condition() {
         ReadyCondition::Tcp(_) => "Ready::Tcp",
         ReadyCondition::Unix(_) => "Ready::Unix",
         ReadyCondition::Http(..) => "Ready::Http",

@@ -98,7 +98,7 @@ fn note_readiness_probe(peer: &Incarnation) {
     let Some(ready) = &peer.identity.options.given.ready else {
         return;
     };
-    let probe = match ready.0 {
+    let probe = match ready.condition() {
         ReadyCondition::Tcp(_) => "Ready::Tcp",
         ReadyCondition::Unix(_) => "Ready::Unix",
         _ => return,

@@ -58,6 +58,7 @@ impl RelayDirectory {
 
         let mount_flags = statvfs(&directory.path)?.f_flag;
         if mount_flags.contains(StatVfsMountFlags::NOEXEC) {
+            // This relay runs from the build cache, if there is one, so that mount allows programs.
             let parent = cached_build_dir().unwrap_or_else(|| FALLBACK_TEMP_DIR.into());
             directory.programs = Some(Box::new(Self::create_in(&parent)?));
         }

@@ -58,7 +58,8 @@ pub(super) struct StartedRelay {
 }
 
 /// Starts a relay on `host`. If the host is created for a single peer, it is labelled with the name
-/// `peer`.
+/// `peer`. After a failure, tries again as often as that kind of failure allows, within the host's
+/// time-out.
 pub(super) async fn start_relay(host: &Host, peer: &str) -> Result<StartedRelay, HostFailure> {
     let limit = host.configured_timeout().unwrap_or(DEFAULT_HOST_TIMEOUT);
     let deadline = Deadline::after(limit);

@@ -29,7 +29,9 @@ const THREAD_EXIT_TIMEOUT: Duration = Duration::from_millis(500);
 const PENDING_STARTS_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Scope {
-    /// Whether the threads that the test has started still belong to this scope.
+    /// Whether the threads that the test has started still belong to this scope. They no longer do
+    /// once the scope has ended or begun to end its loans: a thread that still runs has then
+    /// outlived its test.
     pub fn owns_spawned_threads(&self) -> bool {
         !self.has_ended() && !self.0.loans.is_closing.load(Ordering::SeqCst)
     }

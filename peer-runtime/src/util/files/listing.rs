@@ -97,7 +97,8 @@ fn add_links(
     skipped_links
 }
 
-/// Adds the file `from`, or all that is below the directory `from`, to `files` and `links`.
+/// Adds the file `from`, or all that is below the directory `from`, to `files` and `links`. Fails
+/// at a special file, such as a socket or a named pipe.
 fn collect_files(
     from: &Path,
     to: &Path,
