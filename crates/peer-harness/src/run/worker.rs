@@ -375,8 +375,8 @@ impl ScopeWorker {
                 continue;
             };
 
-            // A crash or an interrupt does not cut a cleanup short, nor the inspection of the nodes
-            // after a failure.
+            // A crash or an interrupt ends the wait at once, except during a cleanup or while the
+            // nodes are inspected after a failure.
             let may_abandon = purpose != JobPurpose::Cleanup && !has_job_failed;
             match event {
                 WorkerEvent::JobFailed(number) if number == self.job_number => {
