@@ -1,7 +1,7 @@
 //! The calls that one peer has not answered.
 //!
 //! Each call has a sequence number, `seq`, which the node repeats in its answer. All calls share
-//! one timer: [`PendingCalls::expire`] sleeps until the earliest deadline, and a new call wakes it
+//! one timer: `PendingCalls::expire` sleeps until the earliest deadline, and a new call wakes it
 //! only if that call's deadline is earlier still.
 
 use std::collections::BTreeMap;

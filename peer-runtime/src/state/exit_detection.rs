@@ -1,6 +1,6 @@
 //! Detects that the process of a peer has begun to exit, before the exit status arrives.
 //!
-//! A stop or a kill must not hide a crash that has already begun. So [`examine`] checks the process
+//! A stop or a kill must not hide a crash that has already begun. So `examine` checks the process
 //! before each request. It combines what the kernel shows with the signs that the origin has seen,
 //! such as a printed panic, and repeats the check while the process seems to be exiting.
 //!

@@ -8,7 +8,7 @@
 //! linked, and the policy. The nemesis and an exploration use the same function, each with its own
 //! `VerdictContext`.
 //!
-//! [`judge`] works in two steps. The rules for the kind of incident say whether it is expected,
+//! `judge` works in two steps. The rules for the kind of incident say whether it is expected,
 //! warns or fails. For a warning, the policy then decides whether it is allowed or forbidden.
 //!
 //! A test has *read* an exit if it has received its status or its reason. An exit is *announced* if
