@@ -22,6 +22,8 @@ fn frame(bytes: &[u8]) -> Vec<u8> {
 }
 
 /// Asserts that `message` is encoded as `bytes`, and that `bytes` are decoded as `message`.
+///
+/// An array is encoded as its elements in a row, so one call can pin several values.
 #[track_caller]
 fn pin<'a, M: Serialize + Deserialize<'a> + PartialEq + Debug>(message: M, bytes: &'a [u8]) {
     assert_eq!(message::to_frame(&message), frame(bytes));
@@ -145,17 +147,21 @@ fn the_frames_from_a_node_are_unchanged() {
 
     pin(ToOrigin::Reply { seq: 9 }, b"\x02\x09");
 
+    // The fields of `RemotePanic` are private, so this frame is only decoded.
     let Ok((ToOrigin::Panic { seq: 9, panic }, [])) =
         message::decode(b"\x03\x09\x01m\x01l\x01\x05")
     else {
         panic!()
     };
     assert_eq!((panic.message(), panic.location()), ("m", "l"));
+
+    // In the legacy variant, the frame ends with the backtrace instead of the panic's number.
     let (seq, panic) = legacy_protocol::decode_panic(b"\x03\x09\x01m\x01l\x02bt").unwrap();
     assert_eq!(
         (seq, panic.message(), panic.location(), panic.backtrace()),
         (9, "m", "l", "bt")
     );
+
     pin(
         ToOrigin::Refused {
             seq: 9,

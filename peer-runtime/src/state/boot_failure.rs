@@ -110,11 +110,15 @@ impl BootFailure {
 }
 
 impl DownInBoot {
+    /// Whether the machine or the network may be to blame, so that another start could succeed.
     fn is_infrastructure(&self) -> bool {
         match self.reason {
-            // An executable that sent no hello did not call `enter`, and will not call it on a
-            // retry either.
-            Reason::BootTimeout => self.phase != BootPhase::AwaitingHello { has_exec: true },
+            Reason::BootTimeout => {
+                // A timeout suggests a slow machine, unless an executable from `exec` sent no
+                // hello. That one does not call `peer_node::enter()`, so a retry cannot help.
+                let lacks_enter_call = self.phase == BootPhase::AwaitingHello { has_exec: true };
+                !lacks_enter_call
+            }
             // `Unheard` means that the origin could not read from the peer.
             Reason::KeeperLost | Reason::Unheard(_) => true,
             _ => false,

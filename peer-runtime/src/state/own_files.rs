@@ -59,8 +59,10 @@ impl CopyRecord {
         Ok(Some(listing))
     }
 
-    /// Records a finished copy. Returns the first file whose source is new or has changed, but was
-    /// not copied.
+    /// Records a finished copy. `outcomes` has one entry for each of `files`.
+    ///
+    /// Returns the first outdated file: its source is new or has changed, but the peer lacks that
+    /// version, because a copy neither overwrites a file nor restores a deleted one.
     fn record_copy(
         &mut self,
         options: &Arc<ResolvedOptions>,
@@ -75,8 +77,8 @@ impl CopyRecord {
             let has_new_source = self.paths.get(&file.to) != Some(&source);
             self.paths.insert(file.to.clone(), source);
 
-            // `Equal` means that the peer's directory has the same content as the source now.
-            if outdated.is_none() && has_new_source && *outcome != CopyOutcome::Equal {
+            let matches_source = *outcome == CopyOutcome::Equal;
+            if outdated.is_none() && has_new_source && !matches_source {
                 outdated = Some(file.to.clone());
             }
         }

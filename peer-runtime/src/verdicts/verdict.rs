@@ -264,6 +264,8 @@ pub(crate) fn judge_for_sharing_tests(
     (worst, None)
 }
 
+/// Decides whether an incident is expected, is a warning, or fails the test. A peer's own option
+/// `crashes` overrides that of `policy`.
 pub(crate) fn judge(
     facts: IncidentFacts<'_>,
     context: VerdictContext,
@@ -271,8 +273,8 @@ pub(crate) fn judge(
 ) -> IncidentJudgement {
     let verdict = match facts {
         IncidentFacts::Exit(mut exit) => {
-            // Only a heuristic says that a guard was dropped as the test returned. A strict verdict
-            // must not depend on that guess.
+            // `follows_teardown` makes the verdict milder, but it comes from a heuristic. So strict
+            // mode ignores it.
             if policy.is_strict {
                 exit.follows_teardown = false;
             }
@@ -291,7 +293,8 @@ pub(crate) fn judge(
             crashes,
             follows_broken_barrier: false,
         } => judge_lost_error(kind, crashes.unwrap_or(policy.crashes)),
-        // The test may have received the error, or has caused it by ending before a barrier.
+        // Either the test may have received the error after all, or it caused the error itself, by
+        // ending without arriving at a barrier at which the node waited.
         IncidentFacts::Lost { .. } => IncidentJudgement::Expected,
         IncidentFacts::Other(reason) => IncidentJudgement::Warns(reason),
     };

@@ -148,12 +148,15 @@ struct LastClient {
 }
 
 impl GroupFixtureProcess<'_> {
-    /// Connects to the enclosing shared groups in `path`, and runs the init hook of its last group.
-    /// Returns the reply for the clients.
+    /// Opens the group of this process, and returns the reply for the clients.
+    ///
+    /// `path` leads from the outermost group down to this one. Each enclosing shared group has its
+    /// own fixture process, to which this one connects. Only the last group's init hook runs here.
     fn open(&mut self, path: &[&GroupPlan], timetrap_factor: f64) -> OpenReply {
         let mut inherited = InheritedContext::for_suite(timetrap_factor);
         for (depth, plan) in path.iter().enumerate() {
             inherited.enter_group(plan.group, timetrap_factor);
+            // A shared hook cannot use the fixture of an unshared group, so that stays closed.
             if !plan.is_shared() {
                 continue;
             }
@@ -169,6 +172,7 @@ impl GroupFixtureProcess<'_> {
                     .open_in_this_process(plan, &inherited, live_output)
             };
             let Ok(group) = opened else {
+                // `self.hooks` has reported the cause as an event, from which the refusal is made.
                 return self.take_refusal();
             };
             group.provide_to(&mut inherited);

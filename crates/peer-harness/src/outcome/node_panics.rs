@@ -73,7 +73,8 @@ pub(crate) struct NodePanics {
     caught: HashSet<PanicSite>,
     /// For each panic inside a library, the location of the call in the user's code.
     callers: HashMap<PanicSite, Location>,
-    /// Each entry is a time, and a number of calls and requests that the nodes answered after it.
+    /// The nodes' replies to calls and requests, in batches such as those of one connection. Each
+    /// entry has a time after which the whole batch was sent, and the size of the batch.
     replies: Vec<(Instant, usize)>,
 }
 
@@ -179,10 +180,11 @@ impl NodePanics {
     }
 
     /// Returns how many calls and requests the nodes are known to have answered after `time`.
+    /// This is a lower bound: a batch of replies that may have begun earlier does not count.
     pub(super) fn replies_after(&self, time: Instant) -> usize {
         self.replies
             .iter()
-            .filter(|(since, _)| *since >= time)
+            .filter(|(batch_start, _)| *batch_start >= time)
             .map(|(_, count)| count)
             .sum()
     }

@@ -42,7 +42,8 @@ fn print(event: RunEvent) {
             stderr::print(&format!("[peer] {}", notes::describe_dropped_lines(lines)))
         }
         RunEvent::Noted { name, note } => uncaptured::print_note(&name, &note),
-        // Dropping the event that `flush` has sent drops its `printed` sender, which wakes `flush`.
+        // `flush` sends this event as a marker, and waits until `printed` is dropped.
+        RunEvent::ProcessExits { printed, .. } => drop(printed),
         _ => {}
     }
 }

@@ -350,6 +350,7 @@ impl ControlWriter {
             match rustix::io::write(&self.fd, bytes) {
                 Ok(written) => bytes = &bytes[written..],
                 Err(rustix::io::Errno::INTR) => {}
+                // `on_lost` never returns.
                 Err(_) => (self.on_lost)(),
             }
         }

@@ -77,9 +77,10 @@ pub(super) fn run_args(
     args
 }
 
-/// Returns the host name for a container, or `None` if it must not get one. `default_name` is the
-/// container's name, unless the user has chosen another.
-fn choose_host_name<'a>(host: &'a Host, default_name: &'a str) -> Option<&'a str> {
+/// Returns the host name for a container, or `None` if it must not get one.
+///
+/// The host name is the user's last `--name`, or `generated_name` if that is absent or too long.
+fn choose_host_name<'a>(host: &'a Host, generated_name: &'a str) -> Option<&'a str> {
     // Docker and Podman reject a host name if the container shares its network or its host name
     // with another container.
     let shares_network = flags::values(host, &["--network", "--net"])
@@ -92,7 +93,7 @@ fn choose_host_name<'a>(host: &'a Host, default_name: &'a str) -> Option<&'a str
     // Use the container's name as its host name, since container networks resolve container names.
     match flags::values(host, &["--name"]).pop() {
         Some(name) if name.len() <= MAX_HOST_NAME_BYTES => Some(name),
-        _ => Some(default_name),
+        _ => Some(generated_name),
     }
 }
 

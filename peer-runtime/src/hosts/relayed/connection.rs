@@ -308,8 +308,13 @@ impl HostConnection {
     /// Shuts down the relay and all its descendants. Fails with the reason if the host's container,
     /// pod or job could not be removed.
     pub(super) async fn try_shut_down(&self) -> Result<(), String> {
+        // The launcher reports a failed removal on its standard error, so keep reading that after
+        // the connection has closed.
         self.awaits_launcher_output.store(true, Ordering::Release);
         self.begin_shutdown();
+
+        // Give the launcher time to exit with the relay. Even if it does, its descendants and its
+        // last output must still be awaited.
         self.launcher.ended_within(SIGKILL_TIMEOUT).await;
         self.launcher
             .terminate_and_wait(DESCENDANTS_EXIT_TIMEOUT)

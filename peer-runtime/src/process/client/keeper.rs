@@ -71,8 +71,10 @@ pub fn end_with_runner() -> io::Result<()> {
     threads::block_on(io_thread::run(start_keeper)).unwrap_or(Ok(()))
 }
 
-/// Tells the keeper that this process is shutting down cleanly after an interrupt. The same
-/// interrupt may already have ended the parent test runner.
+/// Records that this process is shutting down cleanly after an interrupt, and tells the keeper.
+///
+/// The keeper kills this process soon after the test runner has ended, and the same interrupt may
+/// have ended the runner. This message makes the keeper wait longer, so that cleanup can finish.
 pub fn report_interrupt() {
     interrupt::record();
     let current = CURRENT_KEEPER.lock().clone();

@@ -266,11 +266,15 @@ impl OtpDecoder {
                 return (index + consumed, Some(StreamItem::Console(text)));
             }
 
-            // The last byte may begin a UTF-8 character, even in the middle of a term. So it waits
-            // for more input, unless it completes a candidate or a skipped term.
-            let is_last_byte = index + 1 == bytes.len();
+            // Only the next byte tells a nibble byte from the start of a UTF-8 character. So the
+            // last byte of the input is left for the next call, unless it completes a candidate or
+            // a skipped term: after those, more input might never come.
+            let may_begin_text = index + 1 == bytes.len();
+
+            // Discard the rest of an oversized term.
             if self.bytes_to_skip > 0 {
-                if is_last_byte && self.bytes_to_skip > 1 {
+                let completes_term = self.bytes_to_skip == 1;
+                if may_begin_text && !completes_term {
                     return (index, None);
                 }
                 self.bytes_to_skip -= 1;
@@ -280,7 +284,8 @@ impl OtpDecoder {
             buffers::reserve(&mut self.nibbles, 1);
             self.nibbles.push(decode_nibble(byte));
             if matches!(self.first_candidate(limit), TermCandidate::Incomplete) {
-                if is_last_byte {
+                if may_begin_text {
+                    // Undo the push, because the next call gets this byte again.
                     self.nibbles.pop();
                     return (index, None);
                 }
