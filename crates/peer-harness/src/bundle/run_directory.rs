@@ -24,6 +24,9 @@ use peer_runtime::process::client;
 use peer_runtime::resources::retention;
 use peer_runtime::util::cargo;
 
+/// The file in the run directory in which each attempt records how many bytes it has copied.
+pub(super) const COPIED_BYTES_FILE: &str = "copied-bytes.txt";
+
 /// The environment variable that selects a directory for bundles instead of `peer-dumps`. A
 /// relative path is resolved in cargo's target directory. An empty value or `off` disables bundles.
 pub(super) const DUMP_DIR_VARIABLE: &str = "PEER_DUMP_DIR";
@@ -59,14 +62,16 @@ pub(super) fn parent() -> Option<PathBuf> {
     Some(target.join(within_target.unwrap_or(&chosen)))
 }
 
-/// Removes a run directory if it contains only hidden files, which means that it has no bundle.
+/// Removes a run directory that has no bundle, but only hidden files and [`COPIED_BYTES_FILE`].
 pub(super) fn remove_if_empty(run: &Path) {
     let entries: Vec<_> = fs::read_dir(run).into_iter().flatten().flatten().collect();
-    let is_hidden_file = |entry: &fs::DirEntry| {
-        entry.file_name().as_encoded_bytes().starts_with(b".") && entry.path().is_file()
+    let is_bookkeeping = |entry: &fs::DirEntry| {
+        let name = entry.file_name();
+        let is_hidden = name.as_encoded_bytes().starts_with(b".");
+        (is_hidden || name == COPIED_BYTES_FILE) && entry.path().is_file()
     };
 
-    if entries.iter().all(is_hidden_file) {
+    if entries.iter().all(is_bookkeeping) {
         // Ignore errors: if another test process is writing a bundle just now, the directory stays.
         for entry in &entries {
             let _ = fs::remove_file(entry.path());

@@ -4,15 +4,14 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
 
+use crate::bundle::run_directory::COPIED_BYTES_FILE;
+
 /// The maximum number of bytes that an attempt copies from all files together.
 const MAX_BUNDLE_BYTES: u64 = 64 << 20;
 /// Once a run has copied this many bytes into bundles, each further bundle is limited to
 /// [`MIN_BUDGET_BYTES`].
 const RUN_BUDGET_BYTES: u64 = 1 << 30;
 const MIN_BUDGET_BYTES: u64 = 1 << 20;
-/// The file in the run directory in which each attempt records how many bytes it has copied. It is
-/// hidden, so that a run directory without bundles counts as empty.
-const COPIED_BYTES_FILE: &str = ".copied-bytes.txt";
 /// The free disk space, in bytes, that must remain after copying, so that reports can still be
 /// written.
 const RESERVED_DISK_BYTES: u64 = 32 << 20;
