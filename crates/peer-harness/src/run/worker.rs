@@ -136,8 +136,8 @@ impl ScopeWorker {
 
     /// Starts the worker thread.
     ///
-    /// `event_sender` and `event_receiver` are the two ends of one channel. If the
-    /// thread cannot be started, each job fails with that error.
+    /// `event_sender` and `event_receiver` are the two ends of one channel. If the thread cannot be
+    /// started, each job fails with that error.
     fn spawn_in_scope(
         name: &str,
         spec: RuntimeSpec,
