@@ -5,7 +5,8 @@
 //! In the origin, local pipes represent a process on another host. So the control process and the
 //! reader of the connection treat it like a local process.
 //!
-//! It may use `resources`, `options`, `process` and `link`. It cannot see the `state` of a peer.
+//! It may use `resources`, `options`, `output`, `process` and `link`. It cannot see the `state` of
+//! a peer.
 
 #[cfg(hosts)]
 mod command;

@@ -12,7 +12,7 @@ use peer_base::text::sanitize;
 use peer_base::util::timeouts;
 use peer_report::facts::description::Description;
 
-use crate::link::pending_calls::CallInFlight;
+use crate::link::pending_calls::{CallInFlight, ReturnedErr};
 use crate::output::exit_explanation::format_exit;
 use crate::state::address;
 use crate::state::incarnation::Incarnation;
@@ -28,6 +28,15 @@ const MAX_OUTPUT_LINES: usize = 20;
 /// Maximum number of calls in flight, and of barriers, that the description of a peer lists.
 const MAX_LISTED_ITEMS: usize = 5;
 
+/// A peer's wait at a barrier.
+#[derive(Clone)]
+pub(crate) struct PeerBarrierWait {
+    /// The name of the barrier.
+    pub(crate) name: String,
+    /// How long the peer has waited so far.
+    pub(crate) waited: Duration,
+}
+
 /// The state of a peer at one moment, for example when a test failed.
 #[derive(Clone)]
 pub struct PeerSnapshot {
@@ -38,9 +47,9 @@ pub struct PeerSnapshot {
     paused: bool,
     calls: Vec<CallInFlight>,
     /// The function that has most recently returned an error, and when it did.
-    last_err: Option<(Arc<str>, Instant)>,
+    last_err: Option<ReturnedErr>,
     /// The barriers at which the peer was waiting, and for how long.
-    barriers: Vec<(String, Duration)>,
+    barriers: Vec<PeerBarrierWait>,
 }
 
 impl PeerSnapshot {
@@ -84,7 +93,7 @@ impl PeerSnapshot {
         }
     }
 
-    pub(crate) fn with_barriers(mut self, barriers: Vec<(String, Duration)>) -> Self {
+    pub(crate) fn with_barriers(mut self, barriers: Vec<PeerBarrierWait>) -> Self {
         self.barriers = barriers;
         self
     }
@@ -144,11 +153,11 @@ impl PeerSnapshot {
         let barriers = self
             .barriers
             .iter()
-            .map(|(name, time)| format_activity(name, None, *time));
-        let last_err = self
-            .last_err
-            .as_ref()
-            .map(|(function, time)| format!("`{function}`, {} ago", self.format_time_since(*time)));
+            .map(|wait| format_activity(&wait.name, None, wait.waited));
+        let last_err = self.last_err.as_ref().map(|err| {
+            let age = self.format_time_since(err.received_at);
+            format!("`{}`, {age} ago", err.function)
+        });
 
         Description {
             calls: truncate_list(calls),

@@ -7,6 +7,7 @@ use peer_base::util::threads;
 use peer_harness::outcome::AttemptOutcome;
 use peer_history::{Checked, Verdict};
 use peer_report::report::InvalidHistory;
+use peer_runtime::scope::BundleAttachment;
 
 use crate::history::{Recording, violation};
 
@@ -18,15 +19,15 @@ pub(super) fn add(outcome: &mut AttemptOutcome, histories: &[Arc<dyn Recording>]
         } else {
             format!("history-{number}")
         };
-        outcome.bundle_contents.attachments.push((
-            format!("{name}.txt"),
-            sanitize::text(&history.listing()).as_bytes().into(),
-        ));
+        outcome.bundle_contents.attachments.push(BundleAttachment {
+            name: format!("{name}.txt"),
+            content: sanitize::text(&history.listing()).as_bytes().into(),
+        });
         match history.saved() {
-            Ok(bytes) => outcome
-                .bundle_contents
-                .attachments
-                .push((format!("{name}.bin"), bytes.into())),
+            Ok(bytes) => outcome.bundle_contents.attachments.push(BundleAttachment {
+                name: format!("{name}.bin"),
+                content: bytes.into(),
+            }),
             Err(error) => outcome
                 .attempt
                 .comments

@@ -55,7 +55,9 @@ pub use traced::{
     BlockedStack, OwnFuture, OwnStack, OwnThread, Sample, Stacks, Watch, count_replies, describe,
     may_hang, of_crash, place_of_main, replies,
 };
-pub use view::{InspectionBudget, ObservedConnection, RemoteFunctionPaths};
+pub use view::{
+    InspectionBudget, ObservedConnection, RemoteFunctionPaths, ReplyBatch, UnfinishedCall,
+};
 
 /// Whether this build can inspect processes.
 pub const CAN_INSPECT: bool = cfg!(stacks);

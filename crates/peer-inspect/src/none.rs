@@ -11,7 +11,7 @@ use peer_base::diag::trace::UserTrace;
 use peer_base::os::crash_notice::CrashNotice;
 use peer_base::os::stack_copy::ProcessStackCopy;
 
-use super::view::{InspectionBudget, NodeStacks, RemoteFunctionPaths};
+use super::view::{InspectionBudget, NodeStacks, RemoteFunctionPaths, ReplyBatch};
 
 /// A stand-in for the stacks of several nodes. It is always empty.
 #[derive(Clone, Debug, Default)]
@@ -167,6 +167,6 @@ pub fn may_hang(_: &[u32]) -> bool {
 pub fn count_replies() {}
 
 /// Returns no replies.
-pub fn replies(_: &[u32], _: &[u16]) -> Vec<(Instant, usize)> {
+pub fn replies(_: &[u32], _: &[u16]) -> Vec<ReplyBatch> {
     Vec::new()
 }

@@ -342,7 +342,7 @@ fn running<'a>(
         functions
             .in_flight
             .iter()
-            .any(|(of, name)| of == node && name == function)
+            .any(|call| call.node == node && call.function == function)
     };
     let running = move |thread: &Thread| {
         let function = thread.running(&functions.remote)?;

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::os::UserCredentials;
 use crate::os::process_tag::ProcessTag;
 use crate::os::segments::SharedMemorySegment;
-pub use crate::os::tree::{KEEPER_ARGUMENT, LeakedProcess};
+pub use crate::os::tree::{KEEPER_ARGUMENT, LeakedAncestor, LeakedProcess};
 pub use crate::os::{ChildExit, SpawnFailure, SpawnStep};
 pub use peer_inspect::{CheckDepth, Condition};
 

@@ -20,7 +20,8 @@ use peer_base::util::name;
 use tokio::net::TcpStream;
 
 use super::handshake::{
-    self, CapabilityFlags, DistIdentity, HandshakeRole, HandshakeStatus, NameMessage,
+    self, CapabilityFlags, DistIdentity, HandshakeChallenge, HandshakeRole, HandshakeStatus,
+    NameMessage,
 };
 use super::remote_nodes::RemoteNodes;
 use super::{epmd, socket};
@@ -354,7 +355,11 @@ async fn challenge_remote(
     stream: &TcpStream,
 ) -> io::Result<Option<Vec<u8>>> {
     let our_challenge = handshake::random_challenge();
-    let message = NameMessage::encode(identity, Some((our_challenge, remote.capabilities)));
+    let challenge = HandshakeChallenge {
+        number: our_challenge,
+        remote_capabilities: remote.capabilities,
+    };
+    let message = NameMessage::encode(identity, Some(challenge));
     socket::write_message(stream, &message).await?;
 
     let reply = socket::read_message(stream).await?;

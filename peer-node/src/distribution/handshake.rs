@@ -130,6 +130,15 @@ pub(crate) enum HandshakeRole {
     Accepting,
 }
 
+/// What only the accepting node needs to encode its [`NameMessage`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct HandshakeChallenge {
+    /// The challenge that the connecting node must answer with a digest.
+    pub(crate) number: u32,
+    /// The connecting node's capabilities.
+    pub(crate) remote_capabilities: CapabilityFlags,
+}
+
 /// The handshake message in which a node states its name. The accepting node also includes its
 /// challenge.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -141,24 +150,24 @@ pub(crate) struct NameMessage {
 }
 
 impl NameMessage {
-    /// Encodes the handshake message in which this node states its name. On the accepting side,
-    /// `challenge` holds this node's challenge and the connecting node's capabilities.
+    /// Encodes the handshake message in which this node states its name. Only the accepting side
+    /// passes a `challenge`.
     pub(crate) fn encode(
         identity: &DistIdentity,
-        challenge: Option<(u32, CapabilityFlags)>,
+        challenge: Option<HandshakeChallenge>,
     ) -> Vec<u8> {
         let mut flags = MANDATORY_FLAGS | MANDATORY_DIGEST | OPTIONAL_FLAGS;
         // A connecting node accepts its assigned name only if the `NAME_ME` flag is echoed back.
-        if let Some((_, capabilities)) = challenge
-            && capabilities.has(CapabilityFlags::NAME_ME)
+        if let Some(challenge) = challenge
+            && challenge.remote_capabilities.has(CapabilityFlags::NAME_ME)
         {
             flags |= CapabilityFlags::NAME_ME.0;
         }
 
         let mut out = vec![b'N'];
         out.extend(flags.to_be_bytes());
-        if let Some((challenge, _)) = challenge {
-            out.extend(challenge.to_be_bytes());
+        if let Some(challenge) = challenge {
+            out.extend(challenge.number.to_be_bytes());
         }
         out.extend(identity.creation.to_be_bytes());
 
@@ -281,7 +290,11 @@ mod tests {
             (identity.name.clone(), None, None)
         );
 
-        let message = NameMessage::encode(&identity, Some((17, read.capabilities)));
+        let challenge = HandshakeChallenge {
+            number: 17,
+            remote_capabilities: read.capabilities,
+        };
+        let message = NameMessage::encode(&identity, Some(challenge));
         let read = NameMessage::decode(&message, HandshakeRole::Accepting).unwrap();
         assert_eq!((read.name, read.challenge), (identity.name, Some(17)));
 
@@ -319,7 +332,11 @@ mod tests {
             cookie: String::new(),
             cookies: Vec::new(),
         };
-        let whole = NameMessage::encode(&identity, Some((1, CapabilityFlags::SPAWN)));
+        let challenge = HandshakeChallenge {
+            number: 1,
+            remote_capabilities: CapabilityFlags::SPAWN,
+        };
+        let whole = NameMessage::encode(&identity, Some(challenge));
         for cut in 0..whole.len() {
             assert_eq!(
                 NameMessage::decode(&whole[..cut], HandshakeRole::Accepting),

@@ -116,7 +116,10 @@ fn check_same_build(node: &NodeRuntime, function: &FunctionRef<'_>) -> Result<()
     if matches!(function, FunctionRef::Typed(_)) && node.spec.build != os::build_id() {
         let text = "the node and its origin run different executables: call the function by name \
                     with `apply`";
-        return Err((CallRefusal::Undef, text.to_owned()));
+        return Err(RefusedCall {
+            refusal: CallRefusal::Undef,
+            text: text.to_owned(),
+        });
     }
     Ok(())
 }
@@ -132,7 +135,10 @@ fn start(
         Ok(runtime) => runtime,
         Err(reason) => {
             panic::ignore_drop_panic(|| drop(future));
-            return Err((CallRefusal::NotRun, reason));
+            return Err(RefusedCall {
+                refusal: CallRefusal::NotRun,
+                text: reason,
+            });
         }
     };
 
@@ -165,7 +171,7 @@ fn queue_reply(
         Ok(CallOutcome::Reply(frame)) => queue_result(node, seq, frame),
         Ok(CallOutcome::Panic(panic)) => queue_panic(node, seq, panic),
         Ok(CallOutcome::Spawned) => QueueLevel::HasRoom,
-        Err((refusal, text)) => queue_refusal(node, seq, refusal, &text),
+        Err(RefusedCall { refusal, text }) => queue_refusal(node, seq, refusal, &text),
     }
 }
 
@@ -182,7 +188,7 @@ fn report_if_cast_failed(
         }
         // A cast needs no result. A panic has been printed, and the origin reads it on the console.
         Ok(_) => {}
-        Err((_, text)) => node.report_lost(&format!("cast to `{name}`: {text}")),
+        Err(RefusedCall { text, .. }) => node.report_lost(&format!("cast to `{name}`: {text}")),
     }
 }
 
@@ -237,10 +243,11 @@ fn explain_refusal(
     function: &FunctionRef<'_>,
     defined_as: &str,
 ) -> RefusedCall {
-    let (CallRefusal::BadArg, problem) = &refused else {
+    if refused.refusal != CallRefusal::BadArg {
         return refused;
-    };
+    }
 
+    let problem = &refused.text;
     let text = match function {
         FunctionRef::Named { signature, .. } => format!(
             "cannot decode the arguments: {problem}\ncalled as {signature}\ndefined as {defined_as}"
@@ -249,7 +256,10 @@ fn explain_refusal(
             format!("cannot decode the arguments: {problem}\ndefined as {defined_as}")
         }
     };
-    (CallRefusal::BadArg, text)
+    RefusedCall {
+        refusal: CallRefusal::BadArg,
+        text,
+    }
 }
 
 /// Answers the origin's query `seq` with the bytes that `find_answer` returns. That function runs

@@ -164,7 +164,10 @@ fn only_match(
     let Some(first) = matches.next() else {
         let hint = similar_functions_hint(wanted);
         let text = format!("there is no `#[remote]` function named `{wanted}`{hint}");
-        return Err((CallRefusal::Undef, text));
+        return Err(RefusedCall {
+            refusal: CallRefusal::Undef,
+            text,
+        });
     };
 
     if let Some(second) = matches.next() {
@@ -172,7 +175,10 @@ fn only_match(
             "two functions are named `{wanted}`, at {} and at {}: rename one of them",
             first.function.place, second.function.place
         );
-        return Err((CallRefusal::Undef, text));
+        return Err(RefusedCall {
+            refusal: CallRefusal::Undef,
+            text,
+        });
     }
     Ok(first.function)
 }

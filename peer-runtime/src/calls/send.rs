@@ -255,8 +255,8 @@ fn resolve_typed_function<'a>(
     check_is_node(peer, operation)?;
 
     let function = FunctionRef::Typed(name);
-    registry::find(&function).map_err(|(_, problem)| {
-        peer.error(ErrorKind::Undef, operation(), problem)
+    registry::find(&function).map_err(|refused| {
+        peer.error(ErrorKind::Undef, operation(), refused.text)
             .hint("put `#[remote]` on the function")
     })?;
 

@@ -19,6 +19,7 @@ use crate::calls::connection::{self, ConnectionContext, ConnectionEvent, FrameRe
 use crate::link::handshake::NodeHello;
 use crate::link::tcp::ControlListener;
 use crate::options::Connection;
+use crate::state::erlang_peer::ControlProcess;
 
 /// Attaches the origin's ends of the node's pipes, and starts to read its control connection.
 ///
@@ -64,7 +65,11 @@ pub(crate) fn attach(
 
     let decoder = OtpDecoder::new(framing, read_to_origin).with_substitute(substitute_oversized);
     let stream = FrameStream::translated(decoder, peer.link.frame_limit);
-    if let Some((local_node, erlang_process)) = peer.erlang.take_control() {
+    if let Some(ControlProcess {
+        local_node,
+        process: erlang_process,
+    }) = peer.erlang.take_control()
+    {
         // `erlang_process` is the origin's mailbox for the node. A bridge translates between it and
         // a socket, which the origin then uses like any other non-blocking connection.
         let (origin_end, bridge_end) = TermSocket::pair()?;

@@ -91,6 +91,15 @@ pub(crate) struct RemovedCall {
     pub(crate) should_record: bool,
 }
 
+/// A call whose result was an `Err`.
+#[derive(Clone)]
+pub(crate) struct ReturnedErr {
+    /// The name of the called function.
+    pub(crate) function: Arc<str>,
+    /// When the caller received the result.
+    pub(crate) received_at: Instant,
+}
+
 /// The calls in flight. A call is in flight from the first poll of its future until the node
 /// replies or exits, even if the caller has stopped waiting.
 #[derive(Default)]
@@ -101,7 +110,7 @@ pub(crate) struct PendingCalls {
     /// currently waiting for.
     earlier_deadline: Notify,
     /// The last function whose result was an `Err`, and when the caller received that result.
-    last_err: Mutex<Option<(Arc<str>, Instant)>>,
+    last_err: Mutex<Option<ReturnedErr>>,
 }
 
 #[derive(Default)]
@@ -339,11 +348,14 @@ impl PendingCalls {
 
     /// Remembers for a failure report that `function` has just returned an `Err` to its caller.
     pub(crate) fn record_returned_err(&self, function: Arc<str>) {
-        *self.last_err.lock() = Some((function, Instant::now()));
+        *self.last_err.lock() = Some(ReturnedErr {
+            function,
+            received_at: Instant::now(),
+        });
     }
 
     /// The last function that has returned an `Err` to its caller, and when it did.
-    pub(crate) fn last_err(&self) -> Option<(Arc<str>, Instant)> {
+    pub(crate) fn last_err(&self) -> Option<ReturnedErr> {
         self.last_err.lock().clone()
     }
 

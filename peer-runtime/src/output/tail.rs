@@ -44,6 +44,11 @@ impl OutputTail {
         self.push(bytes);
     }
 
+    #[cfg(hosts)]
+    pub(crate) fn clear(&mut self) {
+        self.bytes.clear();
+    }
+
     pub(crate) fn text(&self) -> String {
         let (front, back) = self.bytes.as_slices();
         String::from_utf8_lossy(&[front, back].concat()).into_owned()

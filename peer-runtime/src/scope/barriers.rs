@@ -26,7 +26,7 @@ use peer_node::diag::error::BarrierBreakCause;
 use peer_report::cause::evidence::MissedBarrier;
 
 use super::peers::ScopePeers;
-use crate::snapshot::PeerSnapshot;
+use crate::snapshot::{PeerBarrierWait, PeerSnapshot};
 use crate::state::incarnation::Incarnation;
 
 mod table;
@@ -394,11 +394,14 @@ impl ScopeBarriers {
     }
 
     /// Returns the barriers at which `node` is waiting, each with the time waited so far.
-    pub(super) fn waits_of_node(&self, node: &str) -> Vec<(String, Duration)> {
+    pub(super) fn waits_of_node(&self, node: &str) -> Vec<PeerBarrierWait> {
         let waits = self.table.lock().waits(|waiter| waiter.is_node(node));
         waits
             .into_iter()
-            .map(|wait| (wait.name, wait.waited))
+            .map(|wait| PeerBarrierWait {
+                name: wait.name,
+                waited: wait.waited,
+            })
             .collect()
     }
 

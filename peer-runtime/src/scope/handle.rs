@@ -35,7 +35,7 @@ mod report_records;
 pub(crate) mod stop;
 
 pub use explorations::ReplayAttachment;
-pub use report_records::{BundleAttachment, FailureDump, SharedServers};
+pub use report_records::{BundleAttachment, FailureDump, SharedServerProcess, SharedServers};
 
 /// A callback that receives the report when a linked peer with `PeerDown::Crash` goes down.
 pub(crate) type CrashListener = Arc<dyn Fn(String) + Send + Sync>;

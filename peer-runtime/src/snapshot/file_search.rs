@@ -13,12 +13,20 @@ use crate::state::incarnation::Incarnation;
 use crate::state::peer_state::PeerState;
 use crate::util::{cargo, files};
 
+/// The directory of a peer that runs on another host.
+pub struct RemoteDirectory {
+    /// The lease on the peer's host, through which the files are fetched.
+    pub lease: HostLease,
+    /// The path of the directory on that host.
+    pub path: PathBuf,
+}
+
 pub struct FileSearchInfo {
     pub name: String,
     /// The process id, or `None` if the peer runs on another host.
     pub pid: Option<u32>,
     /// The peer's host and its directory on that host, if the option `on` is set.
-    pub remote_directory: Option<(HostLease, PathBuf)>,
+    pub remote_directory: Option<RemoteDirectory>,
     pub state: PeerState,
     /// A lower bound for the modification time of any file that the peer wrote.
     pub modified_since: SystemTime,
@@ -46,13 +54,17 @@ impl FileSearchInfo {
             directory.push(current_dir);
         }
         let directory_on_host = identity.directory.as_ref().map(PathBuf::from);
+        let remote_directory = identity
+            .host_lease()
+            .zip(directory_on_host)
+            .map(|(lease, path)| RemoteDirectory { lease, path });
 
         Self {
             name: identity.name.to_string(),
             pid: address::local_pid(peer),
             is_from_workspace: command_line.iter().map(Path::new).any(is_workspace_build),
             shares_output: !identity.options.given.relays_console(),
-            remote_directory: identity.host_lease().zip(directory_on_host),
+            remote_directory,
             state,
             modified_since: SystemTime::now() - identity.spawned_at.elapsed() - FILE_TIME_TOLERANCE,
             program: command_line.first().map(PathBuf::from).unwrap_or_default(),

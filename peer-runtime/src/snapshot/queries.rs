@@ -122,7 +122,7 @@ impl PeerSnapshot {
     pub fn has_returned_error(&self, since: Instant) -> bool {
         self.last_err
             .as_ref()
-            .is_some_and(|(_, time)| *time >= since)
+            .is_some_and(|err| err.received_at >= since)
     }
 
     /// Whether the peer is waiting at a barrier for other nodes.

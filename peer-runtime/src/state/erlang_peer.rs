@@ -24,6 +24,15 @@ use tokio::sync::Notify;
 /// How many lines at the beginning of a crash dump are searched for its slogan.
 const DUMP_HEADER_LINES: usize = 10;
 
+/// The Erlang process in the origin that controls a node through Erlang distribution.
+#[derive(Debug)]
+pub(crate) struct ControlProcess {
+    /// The origin's Erlang node, to which the process belongs.
+    pub(crate) local_node: LocalNodeHandle,
+    /// The process to which the controlled node sends its messages.
+    pub(crate) process: Process,
+}
+
 /// The origin's Erlang-specific state for one peer.
 #[derive(Debug, Default)]
 pub(crate) struct ErlangPeer {
@@ -39,20 +48,24 @@ pub(crate) struct ErlangPeer {
     pub(crate) problem: OnceLock<String>,
     /// The Erlang process in the origin that controls the node through Erlang distribution. It is
     /// stored here until the connection is attached.
-    pub(crate) control: Mutex<Option<(LocalNodeHandle, Process)>>,
+    pub(crate) control: Mutex<Option<ControlProcess>>,
     /// The path to which the node writes its crash dump.
     pub(crate) crash_dump_path: Option<PathBuf>,
 }
 
 impl ErlangPeer {
-    pub(crate) fn take_control(&self) -> Option<(LocalNodeHandle, Process)> {
+    pub(crate) fn take_control(&self) -> Option<ControlProcess> {
         self.control.lock().take()
     }
 
     /// If a Rust node's control connection is Erlang distribution, adds the connection details to
     /// its boot specification.
     pub(crate) fn complete_boot_spec(&self, spec: BootSpec) -> BootSpec {
-        let Some((local_node, process)) = &*self.control.lock() else {
+        let Some(ControlProcess {
+            local_node,
+            process,
+        }) = &*self.control.lock()
+        else {
             return spec;
         };
 

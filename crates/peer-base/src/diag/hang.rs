@@ -20,9 +20,8 @@ pub struct HangEvidence {
     pub stalls: Vec<WaitChain>,
     /// The unanswered requests, with the most likely cause of the failure first.
     pub requests: Vec<UnansweredRequest>,
-    /// The remote calls that have not returned. Each entry has the path of the called function and
-    /// its wait chain.
-    pub calls: Vec<(String, WaitChain)>,
+    /// The remote calls that have not returned.
+    pub calls: Vec<WaitingCall>,
     /// Wait chains whose first thread or task is in a suspicious wait. In a healthy server, such a
     /// wait is normally brief.
     pub suspects: Vec<WaitChain>,
@@ -42,6 +41,15 @@ impl HangEvidence {
         self.suspects.extend(other.suspects);
         self.missing.extend(other.missing);
     }
+}
+
+/// A remote call that has not returned, and what it waits for.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct WaitingCall {
+    /// The path of the called function.
+    pub function: String,
+    /// The wait chain that begins with the thread or task that runs the function.
+    pub chain: WaitChain,
 }
 
 /// A wait cycle: threads and tasks that each wait for the next.

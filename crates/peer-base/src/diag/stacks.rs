@@ -68,8 +68,17 @@ pub enum InspectionBudget {
 pub struct RemoteFunctionPaths {
     /// The paths of all remote functions.
     pub remote: Vec<String>,
-    /// The node name and function path of each call that has not returned.
-    pub in_flight: Vec<(String, String)>,
+    /// The calls that have not returned.
+    pub in_flight: Vec<UnfinishedCall>,
+}
+
+/// A remote call that has not returned.
+#[derive(Debug)]
+pub struct UnfinishedCall {
+    /// The name of the called node.
+    pub node: String,
+    /// The path of the called function.
+    pub function: String,
 }
 
 /// The observed state of a TCP connection from this process to a node.
@@ -83,4 +92,13 @@ pub struct ObservedConnection {
     pub seen: [Instant; 2],
     /// When the connection's last request was sent, if that request was not answered.
     pub unanswered_since: Option<Instant>,
+}
+
+/// Replies of a node to calls or requests, such as those of one connection.
+#[derive(Clone, Copy, Debug)]
+pub struct ReplyBatch {
+    /// A time after which the whole batch was sent.
+    pub sent_after: Instant,
+    /// The number of replies.
+    pub count: usize,
 }

@@ -21,7 +21,7 @@ pub use fields::ProcFields;
 pub use maps::{MapsEntry, mappings};
 pub use run_state::RunState;
 pub use stat::ProcStat;
-pub use tcp::{TcpRow, TcpState};
+pub use tcp::{ClosedConnection, TcpRow, TcpState};
 
 /// The path of the running executable.
 pub const OWN_EXECUTABLE: &str = "/proc/self/exe";
@@ -145,7 +145,7 @@ impl ProcDir {
 
     /// Lists the TCP connections of the network namespace that were closed in the last minute, each
     /// with a time after which it was closed.
-    pub fn closed_connections(self) -> Vec<tcp::ClosedConnection> {
+    pub fn closed_connections(self) -> Vec<ClosedConnection> {
         let read_table =
             |name| tcp::closed_connections(|| File::open(self.path(name)), std::time::Instant::now);
         ["net/tcp", "net/tcp6"].map(read_table).concat()

@@ -6,6 +6,7 @@ use peer_base::util::timeouts::Deadline;
 use peer_harness::event::RunNote;
 use peer_harness::outcome::AttemptOutcome;
 use peer_harness::run::nemesis::AttemptContext;
+use peer_runtime::scope::BundleAttachment;
 
 use super::evidence::add_replay;
 use super::rerun::{Ran, Voice};
@@ -94,11 +95,13 @@ pub(super) fn conclude(mut ran: Ran, attempting: &AttemptContext<'_>) -> Attempt
         }
         let shrunk = shrinking.result();
         ran.outcome.attempt.add_shrunk(&shrunk);
-        ran.outcome.bundle_contents.attachments.extend(
-            shrunk
-                .files()
-                .map(|(name, text)| (name.into(), text.as_bytes().into())),
-        );
+        ran.outcome
+            .bundle_contents
+            .attachments
+            .extend(shrunk.files().map(|(name, text)| BundleAttachment {
+                name: name.into(),
+                content: text.as_bytes().into(),
+            }));
     }
     ran.outcome
 }

@@ -6,7 +6,7 @@ use peer_harness::private::Test;
 use peer_report::campaign::counted;
 use peer_report::facts::replay::{NEMESIS, Replay};
 use peer_report::problem::Problem;
-use peer_runtime::scope::Scope;
+use peer_runtime::scope::{BundleAttachment, Scope};
 
 use crate::histories;
 use crate::nemesis::{PLAYED_FILE, Plan, SCHEDULE_FILE, Schedule, Trial};
@@ -79,10 +79,10 @@ pub(super) fn add_trial(outcome: &mut AttemptOutcome, trial: &Trial) -> Option<&
 }
 
 fn attach(outcome: &mut AttemptOutcome, file: &str, schedule: &Schedule) {
-    outcome
-        .bundle_contents
-        .attachments
-        .push((file.to_owned(), schedule.to_string().as_bytes().into()));
+    outcome.bundle_contents.attachments.push(BundleAttachment {
+        name: file.to_owned(),
+        content: schedule.to_string().as_bytes().into(),
+    });
 }
 
 /// Adds the command that replays `file` of the bundle.

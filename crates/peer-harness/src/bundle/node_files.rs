@@ -213,14 +213,14 @@ impl StagedNodeFiles {
     ) -> io::Result<Vec<FileToCopy>> {
         let unavailable_error =
             |why| io::Error::other(format!("the files of this node are on another host, {why}"));
-        let (lease, directory) = node
+        let directory = node
             .remote_directory
             .as_ref()
             .ok_or_else(|| unavailable_error("reached through a command prefix"))?;
         let download_dir = run_directory::create_unique_dir(&run_directory::create()?, ".fetched")?;
         self.download_dirs.push(download_dir.clone());
 
-        let fetch = io_thread::within(deadline, lease.fetch_files(directory));
+        let fetch = io_thread::within(deadline, directory.lease.fetch_files(&directory.path));
         let fetched = threads::block_on(fetch)
             .flatten()
             .ok_or_else(|| unavailable_error("which did not send them in time"))?;
@@ -228,7 +228,7 @@ impl StagedNodeFiles {
         let mut found = Vec::new();
         for file in fetched {
             let relative_path = PathBuf::from(file.path);
-            let source = directory.join(&relative_path);
+            let source = directory.path.join(&relative_path);
             if relative_path.ancestors().any(has_secret_name) {
                 self.leave_out(source, file.size, "may hold a secret");
                 continue;

@@ -83,7 +83,7 @@ impl Bundle<'_> {
             files.move_to(directory)?;
         }
 
-        for (name, content) in self.attachments {
+        for BundleAttachment { name, content } in self.attachments {
             let masked = secrets::known().mask_file(content, 0..content.len());
             fs::write(directory.join(name), masked)?;
         }

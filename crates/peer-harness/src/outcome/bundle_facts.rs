@@ -42,7 +42,7 @@ pub(super) fn add(
             .extend(describe_connection(connection, started_at));
     }
 
-    facts.attachments = attachments.iter().map(|(name, _)| name.clone()).collect();
+    facts.attachments = attachments.iter().map(|file| file.name.clone()).collect();
     facts.files = files.map(|files| files.entries.clone()).unwrap_or_default();
     let seen_cores = files.map(|files| &files.core_files[..]).unwrap_or_default();
 

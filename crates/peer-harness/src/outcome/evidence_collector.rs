@@ -391,7 +391,9 @@ impl EvidenceCollector<'_> {
                 chain: find_wait_chain(hang, &node, &function)
                     .cloned()
                     .unwrap_or_default(),
-                is_awaited: in_flight.contains(&(node.clone(), function.clone())),
+                is_awaited: in_flight
+                    .iter()
+                    .any(|call| call.node == node && call.function == function),
                 is_named: mentions(failure_text, &function),
                 node: self.peers.node_id(&node),
                 function,
@@ -414,11 +416,11 @@ fn find_wait_chain<'a>(
             .first()
             .is_some_and(|party| *party.node.name == *node)
     };
-    let (_, chain) = hang
+    let call = hang
         .calls
         .iter()
-        .find(|(called, chain)| called == function && begins_in_node(chain))?;
-    Some(chain)
+        .find(|call| call.function == function && begins_in_node(&call.chain))?;
+    Some(&call.chain)
 }
 
 /// Whether this panic is only the standard library's notice that another panic cannot unwind.

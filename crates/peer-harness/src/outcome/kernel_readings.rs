@@ -32,9 +32,9 @@ impl KernelReadings {
 
         let mut names = Vec::new();
         let mut pids = Vec::new();
-        for (name, (pid, _)) in scope.shared_servers().processes {
+        for (name, process) in scope.shared_servers().processes {
             names.push(name);
-            pids.push(pid);
+            pids.push(process.pid);
         }
         for peer in scope
             .shared_peer_snapshots()

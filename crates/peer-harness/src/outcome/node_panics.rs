@@ -15,7 +15,7 @@ use peer_base::diag::location::Location;
 use peer_base::diag::stack_frame::is_user_file;
 use peer_base::util::sort;
 use peer_base::util::timeouts::Deadline;
-use peer_inspect::Stacks;
+use peer_inspect::{ReplyBatch, Stacks};
 use peer_node::diag::panic::{self, LIST_ALL_PANICS, PanicListEntry};
 use peer_report::facts::line::Line;
 use peer_report::facts::timeline::ActivityKind;
@@ -73,9 +73,8 @@ pub(crate) struct NodePanics {
     caught: HashSet<PanicSite>,
     /// For each panic inside a library, the location of the call in the user's code.
     callers: HashMap<PanicSite, Location>,
-    /// The nodes' replies to calls and requests, in batches such as those of one connection. Each
-    /// entry has a time after which the whole batch was sent, and the size of the batch.
-    replies: Vec<(Instant, usize)>,
+    /// The nodes' replies to calls and requests.
+    replies: Vec<ReplyBatch>,
 }
 
 impl NodePanics {
@@ -184,8 +183,8 @@ impl NodePanics {
     pub(super) fn replies_after(&self, time: Instant) -> usize {
         self.replies
             .iter()
-            .filter(|(batch_start, _)| *batch_start >= time)
-            .map(|(_, count)| count)
+            .filter(|batch| batch.sent_after >= time)
+            .map(|batch| batch.count)
             .sum()
     }
 
@@ -295,7 +294,7 @@ fn printed_panics(scope: &Scope) -> Vec<NodePanic> {
 fn count_replies<'a>(
     scope: &Scope,
     peers: impl Iterator<Item = &'a PeerSnapshot> + Clone,
-) -> Vec<(Instant, usize)> {
+) -> Vec<ReplyBatch> {
     let pids: Vec<_> = peers.clone().filter_map(PeerSnapshot::local_pid).collect();
     let client_ports: Vec<_> = peers
         .clone()
@@ -305,7 +304,10 @@ fn count_replies<'a>(
 
     for activity in peers.flat_map(|peer| peer.activities(scope.started_at())) {
         if activity.kind == ActivityKind::Call {
-            replies.push((scope.started_at() + activity.at, 1));
+            replies.push(ReplyBatch {
+                sent_after: scope.started_at() + activity.at,
+                count: 1,
+            });
         }
     }
     replies

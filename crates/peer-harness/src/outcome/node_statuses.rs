@@ -48,7 +48,7 @@ pub(super) fn collect(
         // For this test, a shared server is ready from the moment at which the test got it.
         let ready_at = servers
             .get(&*node.id.name)
-            .map(|(_, received_at)| received_at.saturating_duration_since(since));
+            .map(|server| server.received_at.saturating_duration_since(since));
         statuses.push(Standing {
             // Nextest runs the other tests in other processes.
             is_shared: is_shared || runner::is_nextest(),

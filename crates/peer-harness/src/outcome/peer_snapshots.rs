@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::timeouts::{Deadline, NODE_QUERY_TIMEOUT};
-use peer_inspect::{InspectionBudget, RemoteFunctionPaths, Stacks, Watch};
+use peer_inspect::{InspectionBudget, RemoteFunctionPaths, Stacks, UnfinishedCall, Watch};
 use peer_node::protocol::registry;
 use peer_report::cause::evidence::MissedBarrier;
 use peer_report::facts::description::Description;
@@ -363,8 +363,10 @@ impl PeerSnapshots {
     /// interpret the stacks.
     pub(crate) fn remote_functions(&self) -> RemoteFunctionPaths {
         let in_flight = self.own_and_group_peers().flat_map(|peer| {
-            peer.functions_in_flight()
-                .map(|call| (peer.name().to_owned(), call.to_owned()))
+            peer.functions_in_flight().map(|function| UnfinishedCall {
+                node: peer.name().to_owned(),
+                function: function.to_owned(),
+            })
         });
         RemoteFunctionPaths {
             remote: registry::user_function_paths(),

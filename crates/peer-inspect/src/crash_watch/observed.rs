@@ -163,7 +163,7 @@ impl Site {
         // pid gives no access to the memory.
         let sample = traced::of_crash(tid, CrashNotice { registers })?;
         let is_overflow =
-            fault_address.is_some_and(|address| address.abs_diff(registers[1]) < GUARD);
+            fault_address.is_some_and(|address| address.abs_diff(registers.sp) < GUARD);
         Some(Self {
             sample,
             is_fault: fault_address.is_some(),

@@ -3,6 +3,7 @@
 use std::io;
 
 use crate::os::RegisterSnapshot;
+use crate::os::crash_notice::FrameRegisters;
 
 /// `NT_PRSTATUS` of `elf.h`.
 const GENERAL_REGISTERS: usize = 1;
@@ -10,19 +11,30 @@ const GENERAL_REGISTERS: usize = 1;
 /// Reads the registers of a stopped thread that the caller traces.
 pub(super) fn snapshot(tid: u32) -> io::Result<RegisterSnapshot> {
     let all = read_all(tid)?;
+
     #[cfg(target_arch = "x86_64")]
-    let (frame, call) = ([all.rip, all.rsp, all.rbp, 0], [all.orig_rax, all.rdi]);
+    let frame = FrameRegisters {
+        pc: all.rip,
+        sp: all.rsp,
+        frame: all.rbp,
+        link: 0,
+    };
+    #[cfg(target_arch = "aarch64")]
+    let frame = FrameRegisters {
+        pc: all.pc,
+        sp: all.sp,
+        frame: all.regs[29],
+        link: all.regs[30],
+    };
+
+    #[cfg(target_arch = "x86_64")]
+    let syscall = [all.orig_rax, all.rdi];
     // If a system call will be restarted, the kernel has already restored its first argument in
     // `regs[0]`.
     #[cfg(target_arch = "aarch64")]
-    let (frame, call) = (
-        [all.pc, all.sp, all.regs[29], all.regs[30]],
-        [all.regs[8], all.regs[0]],
-    );
-    Ok(RegisterSnapshot {
-        frame,
-        syscall: call,
-    })
+    let syscall = [all.regs[8], all.regs[0]];
+
+    Ok(RegisterSnapshot { frame, syscall })
 }
 
 /// The registers of a stopped thread that is in a system call, or has just left one.

@@ -117,7 +117,12 @@ impl SignalFrame {
             .filter(|_| is_after_raise);
         Some(Self {
             address,
-            registers: [pc, register(REG_RSP)?, register(REG_RBP)?, 0],
+            registers: FrameRegisters {
+                pc,
+                sp: register(REG_RSP)?,
+                frame: register(REG_RBP)?,
+                link: 0,
+            },
             fault_address: (trap == Some(14)).then_some(accessed),
             alternate_stack: alternate_stack(bytes)?,
             general: bytes.get(40..176)?.to_vec(),
@@ -139,7 +144,12 @@ impl SignalFrame {
             .filter(|_| is_after_raise);
         Some(Self {
             address,
-            registers: [pc, register(31)?, register(29)?, register(30)?],
+            registers: FrameRegisters {
+                pc,
+                sp: register(31)?,
+                frame: register(29)?,
+                link: register(30)?,
+            },
             fault_address: (is_fault && info.address == accessed).then_some(accessed),
             alternate_stack: alternate_stack(context)?,
             general: context.get(184..448)?.to_vec(),

@@ -69,7 +69,14 @@ pub(crate) fn waiting_at(tid: u32) -> Option<FrameRegisters> {
         .trim_end()
         .rsplit(' ')
         .map(|word| u64::from_str_radix(word.strip_prefix("0x")?, 16).ok());
-    Some([last.next()??, last.next()??, 0, 0])
+    let pc = last.next()??;
+    let sp = last.next()??;
+    Some(FrameRegisters {
+        pc,
+        sp,
+        frame: 0,
+        link: 0,
+    })
 }
 
 /// Copies up to `size` bytes at `address` from the process of thread `tid`. Stops at unreadable

@@ -42,7 +42,7 @@ pub(crate) fn in_handler(
     delivered: Option<(i32, FrameRegisters)>,
     is_deep: bool,
 ) -> InHandler {
-    let start = registers[1];
+    let start = registers.sp;
     let mut stack = os::read_memory(tid, start, USUAL_STACK);
     if is_deep
         && stack.len() == USUAL_STACK

@@ -9,7 +9,7 @@ use std::thread;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::THREAD_STOP_TIMEOUT;
 
-use crate::os::crash_notice::CrashNotice;
+use crate::os::crash_notice::{CrashNotice, FrameRegisters};
 use crate::os::procfs::{self, ProcFields};
 use crate::os::stack_copy::{ProcessStackCopy, ThreadSample, UnwindRegisters};
 use crate::os::tracer;
@@ -218,14 +218,13 @@ impl Sample {
 
 /// Copies the stack of a thread that is blocked in a system call.
 pub(super) fn read_blocked(memory: &File, tid: u32, size: usize) -> Option<ThreadSample> {
-    let [pc, sp, ..] = waiting_at(tid)?;
+    let registers = FrameRegisters {
+        frame: UNKNOWN_FRAME,
+        ..waiting_at(tid)?
+    };
     Some(ThreadSample {
         tid: Some(tid),
-        ..read_stack(
-            memory,
-            UnwindRegisters::from_frame([pc, sp, UNKNOWN_FRAME, 0]),
-            size,
-        )
+        ..read_stack(memory, UnwindRegisters::from_frame(registers), size)
     })
 }
 

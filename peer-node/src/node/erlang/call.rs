@@ -239,7 +239,10 @@ fn find_with_arity(
     let definition = registry::find(function)?;
     if definition.arity != arity {
         let text = format!("it is defined as {}", definition.signature);
-        return Err((CallRefusal::Undef, text));
+        return Err(RefusedCall {
+            refusal: CallRefusal::Undef,
+            text,
+        });
     }
     Ok(definition)
 }
@@ -248,7 +251,7 @@ fn find_with_arity(
 /// a message, so their explanation is printed as a note.
 fn refuse(
     node: Option<&NodeRuntime>,
-    (refusal, text): RefusedCall,
+    RefusedCall { refusal, text }: RefusedCall,
     function: &FunctionRef<'_>,
     arguments: &[u8],
 ) -> EncodedException {
@@ -311,7 +314,7 @@ fn spawn_call(
         let outcome = match (raised, result_or_panic) {
             (Some(raise), _) => Err(raise.encode(&function, &arguments)),
             (None, Ok(Ok(result))) => Ok(result),
-            (None, Ok(Err((refusal, text)))) => {
+            (None, Ok(Err(RefusedCall { refusal, text }))) => {
                 Err(encode_refusal(refusal, &text, &function, &arguments))
             }
             (None, Err(panic)) => Err(encode_panic(&panic, &function, &arguments)),

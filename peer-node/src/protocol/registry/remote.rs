@@ -171,8 +171,14 @@ pub struct EncodedCall<'a> {
     pub out: Vec<u8>,
 }
 
-/// Why a call has no result, and the text that explains it to the user.
-pub(crate) type RefusedCall = (CallRefusal, String);
+/// Why a call has no result.
+#[derive(Debug)]
+pub struct RefusedCall {
+    /// The kind of the problem.
+    pub refusal: CallRefusal,
+    /// The explanation for the user.
+    pub text: String,
+}
 
 /// On success, the request's `out` buffer with the encoded result appended.
 pub(crate) type CallResult = Result<Vec<u8>, RefusedCall>;
@@ -214,7 +220,10 @@ fn decode_arguments<A: Arguments>(request: &EncodedCall<'_>) -> Result<A, Refuse
         Encoding::Term => codec::from_term(bytes),
         _ => value::decode(bytes).map_err(CodecError::Value),
     };
-    arguments.map_err(|problem| (CallRefusal::BadArg, problem.to_string()))
+    arguments.map_err(|problem| RefusedCall {
+        refusal: CallRefusal::BadArg,
+        text: problem.to_string(),
+    })
 }
 
 /// Appends a function's result to `out`. The `Err` of a `peer::Result` cannot be encoded, so it is
@@ -226,7 +235,10 @@ fn encode_result<R: RemoteResult<M>, M>(
 ) -> CallResult {
     let result = result.sent().map_err(|failure| {
         let text = format!("it returned an error: {failure:?}");
-        (CallRefusal::Returned, text)
+        RefusedCall {
+            refusal: CallRefusal::Returned,
+            text,
+        }
     })?;
 
     let encoded = match encoding {
@@ -236,10 +248,10 @@ fn encode_result<R: RemoteResult<M>, M>(
     };
     match encoded {
         Ok(()) => Ok(out),
-        Err(problem) => Err((
-            CallRefusal::Codec,
-            format!("cannot encode its result: {problem}"),
-        )),
+        Err(problem) => Err(RefusedCall {
+            refusal: CallRefusal::Codec,
+            text: format!("cannot encode its result: {problem}"),
+        }),
     }
 }
 

@@ -7,7 +7,7 @@ use peer_base::util::timeouts::{
     DESCENDANTS_EXIT_TIMEOUT, Deadline, EXIT_REPORT_TIMEOUT, SIGKILL_TIMEOUT, format_duration,
 };
 use peer_base::util::{interrupt, io_thread};
-use peer_keeper::wire::LeakedProcess;
+use peer_keeper::wire::{LeakedAncestor, LeakedProcess};
 use peer_report::facts::leak::Leak;
 
 use crate::options::peer_kind::PeerKind;
@@ -94,7 +94,9 @@ fn describe_leak(leaked: &LeakedProcess, node_pid: u32) -> String {
     let ancestors: String = leaked
         .ancestors
         .iter()
-        .map(|(pid, command)| format!(", below os pid {pid} `{}`", truncate_command(command)))
+        .map(|LeakedAncestor { pid, command }| {
+            format!(", below os pid {pid} `{}`", truncate_command(command))
+        })
         .collect();
     let fate = if leaked.alive {
         "`peer` could not kill it, perhaps because another user owns it"

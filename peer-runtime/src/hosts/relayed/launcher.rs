@@ -22,6 +22,7 @@ use tokio::task::JoinHandle;
 
 use crate::hosts::command::REMOVAL_FAILURE_PREFIX;
 use crate::options::Signal;
+use crate::output::tail::OutputTail;
 use crate::process::client::{self, SpawnRequest, SpawnedProcess, SupervisedProcess};
 
 /// How many bytes of a launcher's most recent output are kept.
@@ -140,15 +141,19 @@ impl Drop for LauncherProcess {
 }
 
 /// The most recent output of the launcher and of the host's shell.
-#[derive(Clone, Debug, Default)]
-pub(super) struct LauncherOutput(Arc<Mutex<Vec<u8>>>);
+#[derive(Clone, Debug)]
+pub(super) struct LauncherOutput(Arc<Mutex<OutputTail>>);
+
+impl Default for LauncherOutput {
+    fn default() -> Self {
+        let tail = OutputTail::with_limit(MAX_LAUNCHER_OUTPUT_BYTES);
+        Self(Arc::new(Mutex::new(tail)))
+    }
+}
 
 impl LauncherOutput {
     pub(super) fn append(&self, text: &[u8]) {
-        let mut output = self.0.lock();
-        output.extend_from_slice(text);
-        let excess = output.len().saturating_sub(MAX_LAUNCHER_OUTPUT_BYTES);
-        output.drain(..excess);
+        self.0.lock().push(text);
     }
 
     pub(super) fn clear(&self) {
@@ -156,7 +161,7 @@ impl LauncherOutput {
     }
 
     pub(super) fn text(&self) -> String {
-        String::from_utf8_lossy(&self.0.lock()).trim().to_owned()
+        self.0.lock().text().trim().to_owned()
     }
 
     async fn read_from(self, stderr: OwnedFd, stderr_drained_tx: watch::Sender<bool>) {

@@ -8,7 +8,7 @@ use peer_node::api::barrier::{BarrierMembers, BarrierParticipant, BrokenBarrier}
 use peer_node::diag::error::BarrierBreakCause;
 
 use super::table::{BarrierWaitSummary, PendingBarrier};
-use crate::snapshot::PeerSnapshot;
+use crate::snapshot::{PeerBarrierWait, PeerSnapshot};
 
 pub(super) struct BarrierTimeoutReport<'a> {
     pub(super) timed_out_label: &'a str,
@@ -97,7 +97,10 @@ fn describe_missing_node(node: &PeerSnapshot, waits: &[BarrierWaitSummary]) -> S
     let node_waits = waits
         .iter()
         .filter(|wait| wait.participant.is_node(node.name()))
-        .map(|wait| (wait.name.clone(), wait.waited))
+        .map(|wait| PeerBarrierWait {
+            name: wait.name.clone(),
+            waited: wait.waited,
+        })
         .collect();
     let node = node.clone().with_barriers(node_waits);
     format!("`{}`: {}", node.node_name(), node.activity_summary())

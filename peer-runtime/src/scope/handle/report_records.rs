@@ -25,9 +25,14 @@ const MAX_COMMENT_BYTES: usize = 1 << 20;
 /// oldest are dropped first.
 const MAX_FAULT_BANDS: usize = 2_000;
 
-/// The name and the content of a file for the bundle, which is the set of diagnostic files that a
-/// failed test leaves.
-pub type BundleAttachment = (String, Arc<[u8]>);
+/// A file for the bundle, which is the set of diagnostic files that a failed test leaves.
+#[derive(Clone, Debug)]
+pub struct BundleAttachment {
+    /// The file's name in the bundle.
+    pub name: String,
+    /// The file's content. Secrets in it are masked when the bundle is written.
+    pub content: Arc<[u8]>,
+}
 
 /// A file that is made only when a test fails.
 #[derive(Clone)]
@@ -229,8 +234,11 @@ impl Scope {
     /// this name.
     pub fn attach(&self, name: &str, content: impl Into<Vec<u8>>) {
         let mut attachments = self.0.records.attachments.lock();
-        attachments.retain(|(earlier, _)| earlier != name);
-        attachments.push((name.to_owned(), content.into().into()));
+        attachments.retain(|earlier| earlier.name != name);
+        attachments.push(BundleAttachment {
+            name: name.to_owned(),
+            content: content.into().into(),
+        });
     }
 
     pub(crate) fn add_dump(&self, dump: FailureDump) {
@@ -284,13 +292,22 @@ impl Scope {
     }
 }
 
+/// The process of a shared server that a test uses.
+#[derive(Clone, Copy, Debug)]
+pub struct SharedServerProcess {
+    /// The server's process id.
+    pub pid: u32,
+    /// When the test got the server.
+    pub received_at: Instant,
+}
+
 /// The servers of shared functions and shared hooks.
 #[derive(Clone, Debug, Default)]
 pub struct SharedServers {
     /// The directories of those functions and hooks.
     pub directories: BTreeSet<PathBuf>,
-    /// By name, the process id of each server on this machine, and when the test got the server.
-    pub processes: BTreeMap<String, (u32, Instant)>,
+    /// The servers on this machine, by name.
+    pub processes: BTreeMap<String, SharedServerProcess>,
     /// The texts that mark the test's own lines in the output of the servers.
     pub output_claims: Vec<String>,
 }

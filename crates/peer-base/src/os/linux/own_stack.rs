@@ -138,7 +138,7 @@ pub fn copy_own_stack() -> Option<ThreadSample> {
     let mut stack = vec![0; MAX_STACK_BYTES];
 
     let registers = frame_registers(&own_context());
-    let [_, stack_pointer, ..] = registers;
+    let stack_pointer = registers.sp;
     let size = memory.read_at(&mut stack, stack_pointer).ok()?;
     stack.truncate(size);
     Some(new_sample(UnwindRegisters::from_frame(registers), stack))
@@ -163,7 +163,7 @@ unsafe extern "C" fn handle_copy_signal(_: c_int, _: *mut libc::siginfo_t, conte
         let saved_errno = *libc::__errno_location();
         (*request).registers = RegisterSnapshot::from_signal_context(&*context.cast());
 
-        let [_, stack_pointer, ..] = (*request).registers.frame;
+        let stack_pointer = (*request).registers.frame.sp;
         let offset = libc::off_t::try_from(stack_pointer).unwrap_or_default();
         let stack = &mut (*request).stack;
         let size = libc::pread(

@@ -71,25 +71,27 @@ pub(super) fn own_context() -> libc::ucontext_t {
 #[cfg(target_arch = "x86_64")]
 pub(super) fn frame_registers(context: &libc::ucontext_t) -> FrameRegisters {
     let register = |index: libc::c_int| context.uc_mcontext.gregs[index as usize].cast_unsigned();
-    let no_link_register = 0;
-    [
-        register(libc::REG_RIP),
-        register(libc::REG_RSP),
-        register(libc::REG_RBP),
-        no_link_register,
-    ]
+    FrameRegisters {
+        pc: register(libc::REG_RIP),
+        sp: register(libc::REG_RSP),
+        frame: register(libc::REG_RBP),
+        link: 0,
+    }
 }
 
 /// Extracts the registers needed for unwinding from a signal context.
 #[cfg(target_arch = "aarch64")]
 pub(super) fn frame_registers(context: &libc::ucontext_t) -> FrameRegisters {
     let machine = &context.uc_mcontext;
-    let frame_pointer = machine.regs[29];
-    let link_register = machine.regs[30];
-    [machine.pc, machine.sp, frame_pointer, link_register]
+    FrameRegisters {
+        pc: machine.pc,
+        sp: machine.sp,
+        frame: machine.regs[29],
+        link: machine.regs[30],
+    }
 }
 
 #[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
 pub(super) fn frame_registers(_: &libc::ucontext_t) -> FrameRegisters {
-    [0; 4]
+    FrameRegisters::default()
 }

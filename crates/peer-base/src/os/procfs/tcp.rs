@@ -24,8 +24,14 @@ const STATE_CLOSE: &str = "07";
 const STATE_CLOSE_WAIT: &str = "08";
 const STATE_LISTEN: &str = "0A";
 
-/// Both addresses of a connection, and a time after which it was closed.
-pub(super) type ClosedConnection = ([SocketAddr; 2], Instant);
+/// A closed connection that the kernel still remembers.
+#[derive(Clone, Copy, Debug)]
+pub struct ClosedConnection {
+    /// The local address and the remote address.
+    pub addresses: [SocketAddr; 2],
+    /// A time after which the connection was closed.
+    pub closed_after: Instant,
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TcpState {
@@ -100,19 +106,28 @@ pub(super) fn closed_connections<R: Read>(
             .unwrap_or_default()
     };
 
-    let mut closing_times: HashMap<_, _> = read().into_iter().collect();
+    let mut closing_times: HashMap<_, _> = read()
+        .into_iter()
+        .map(|connection| (connection.addresses, connection.closed_after))
+        .collect();
     if closing_times.is_empty() {
         return Vec::new();
     }
 
     for _ in 1..READINGS {
-        for (addresses, closed_at) in read() {
-            if let Some(latest) = closing_times.get_mut(&addresses) {
-                *latest = closed_at.max(*latest);
+        for connection in read() {
+            if let Some(latest) = closing_times.get_mut(&connection.addresses) {
+                *latest = connection.closed_after.max(*latest);
             }
         }
     }
-    closing_times.into_iter().collect()
+    closing_times
+        .into_iter()
+        .map(|(addresses, closed_after)| ClosedConnection {
+            addresses,
+            closed_after,
+        })
+        .collect()
 }
 
 /// Lists the closed connections in one reading of a table. A long table takes many calls of `read`,
@@ -125,9 +140,12 @@ fn read_closed(table: impl Read, now: impl Fn() -> Instant) -> Vec<ClosedConnect
 
     while let Ok(1..) = table.read_line(&mut line) {
         if let Some((addresses, age)) = parse_closed_row(&line)
-            && let Some(closed_at) = read_at.checked_sub(age)
+            && let Some(closed_after) = read_at.checked_sub(age)
         {
-            connections.push((addresses, closed_at));
+            connections.push(ClosedConnection {
+                addresses,
+                closed_after,
+            });
         }
 
         line.clear();
@@ -229,7 +247,7 @@ mod tests {
         assert_eq!(
             connections
                 .iter()
-                .map(|(_, time)| *time)
+                .map(|connection| connection.closed_after)
                 .collect::<Vec<_>>(),
             [closed_at; 3]
         );

@@ -19,9 +19,18 @@ const MARK: &str = "\x1epeer looks at ";
 /// digits.
 const MAX_LINE_LENGTH: usize = 96;
 
-/// The program counter, the stack pointer, the frame pointer, and the link register if the
-/// processor has one.
-pub type FrameRegisters = [u64; 4];
+/// The registers that locate a thread's innermost stack frame.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct FrameRegisters {
+    /// The program counter.
+    pub pc: u64,
+    /// The stack pointer.
+    pub sp: u64,
+    /// The frame pointer.
+    pub frame: u64,
+    /// The link register, or 0 if the processor has none.
+    pub link: u64,
+}
 
 /// The registers of a crashing thread. After sending this notice, the node waits for
 /// `ToPeer::CrashSeen`.
@@ -56,7 +65,12 @@ impl Write for NoticeLine {
 
 impl CrashNotice {
     pub fn line(&self) -> NoticeLine {
-        let [pc, sp, frame, link] = self.registers;
+        let FrameRegisters {
+            pc,
+            sp,
+            frame,
+            link,
+        } = self.registers;
         let mut line = NoticeLine {
             bytes: [0; MAX_LINE_LENGTH],
             length: 0,
@@ -82,7 +96,12 @@ impl CrashNotice {
         // Servers of earlier releases omit the link register.
         let link = next_number().unwrap_or_default();
 
-        let registers = [pc, sp, frame, link];
+        let registers = FrameRegisters {
+            pc,
+            sp,
+            frame,
+            link,
+        };
         Some((start..newline + 1, Self { registers }))
     }
 }
@@ -133,10 +152,17 @@ fn unfinished_notice(printed: &[u8]) -> Option<usize> {
 mod tests {
     use super::*;
 
+    const LARGEST_REGISTERS: FrameRegisters = FrameRegisters {
+        pc: u64::MAX,
+        sp: u64::MAX,
+        frame: u64::MAX,
+        link: u64::MAX,
+    };
+
     #[test]
     fn a_notice_is_joined_wherever_it_is_split() {
         let notice = CrashNotice {
-            registers: [u64::MAX; 4],
+            registers: LARGEST_REGISTERS,
         };
         let printed = [b"\x1elistening\x1e", notice.line().bytes(), b"bye\x1epeer"].concat();
 
@@ -180,7 +206,7 @@ mod tests {
     #[test]
     fn a_notice_is_found_between_other_output() {
         let notice = CrashNotice {
-            registers: [u64::MAX; 4],
+            registers: LARGEST_REGISTERS,
         };
         let printed = [b"\x1elistening\n", notice.line().bytes(), b"bye"].concat();
         assert_eq!(
@@ -192,7 +218,12 @@ mod tests {
                 .unwrap()
                 .1
                 .registers,
-            [1, 2, 3, 0]
+            FrameRegisters {
+                pc: 1,
+                sp: 2,
+                frame: 3,
+                link: 0
+            }
         );
 
         let others = [

@@ -25,11 +25,22 @@ impl UnwindRegisters {
     pub fn to_frame(&self) -> FrameRegisters {
         let [link_or_pc, _, frame] = self.unwind;
         let link = if HAS_LINK_REGISTER { link_or_pc } else { 0 };
-        [self.pc, self.sp, frame, link]
+        FrameRegisters {
+            pc: self.pc,
+            sp: self.sp,
+            frame,
+            link,
+        }
     }
 
     /// Builds the registers of a thread that is not blocked on a futex, such as a crashing thread.
-    pub fn from_frame([pc, sp, frame, link]: FrameRegisters) -> Self {
+    pub fn from_frame(registers: FrameRegisters) -> Self {
+        let FrameRegisters {
+            pc,
+            sp,
+            frame,
+            link,
+        } = registers;
         let link_or_pc = if HAS_LINK_REGISTER { link } else { pc };
         Self {
             pc,

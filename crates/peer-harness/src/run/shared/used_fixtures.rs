@@ -12,10 +12,10 @@ use std::time::{Instant, SystemTime};
 use peer_base::util::mutex::Mutex;
 use peer_report::facts::line::Line;
 use peer_report::report::Attempt;
-use peer_runtime::scope::{self, Scope, SharedServers};
+use peer_runtime::scope::{self, Scope, SharedServerProcess, SharedServers};
 
 use super::client::FixtureClient;
-use super::wire::{CheckReply, FixtureAddress, FixtureRequest, FixtureResources};
+use super::wire::{CheckReply, FixtureAddress, FixtureRequest, FixtureResources, FixtureServer};
 use crate::context::selection::TestFilter;
 
 type FixtureClients = BTreeMap<FixtureAddress, Arc<FixtureClient>>;
@@ -43,13 +43,17 @@ pub(crate) fn add(scope: &Scope, client: Arc<FixtureClient>) {
 
     // The scope records each server with its pid, and with the time from which it has used it.
     let resources = &client.resources;
+    let mut processes = BTreeMap::new();
+    for server in &resources.processes {
+        let process = SharedServerProcess {
+            pid: server.pid,
+            received_at: Instant::now(),
+        };
+        processes.insert(server.name.clone(), process);
+    }
     scope.add_shared_servers(SharedServers {
         directories: resources.directories.iter().cloned().collect(),
-        processes: resources
-            .processes
-            .iter()
-            .map(|(name, pid)| (name.clone(), (*pid, Instant::now())))
-            .collect(),
+        processes,
         output_claims: Vec::new(),
     });
 
@@ -142,11 +146,17 @@ pub(crate) fn hand_over_resources(scope: &Scope) -> FixtureResources {
     let mut processes = Vec::new();
     for peer in scope.peer_snapshots() {
         if let Some(pid) = peer.local_pid() {
-            processes.push((peer.name().to_owned(), pid));
+            processes.push(FixtureServer {
+                name: peer.name().to_owned(),
+                pid,
+            });
         }
     }
-    for (name, (pid, _)) in used_servers.processes {
-        processes.push((name, pid));
+    for (name, process) in used_servers.processes {
+        processes.push(FixtureServer {
+            name,
+            pid: process.pid,
+        });
     }
 
     let mut directories = Vec::from_iter(scope.directory());

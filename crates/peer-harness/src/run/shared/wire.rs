@@ -80,10 +80,19 @@ pub(crate) enum FixtureRequest {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct FixtureResources {
     pub(crate) directories: Vec<PathBuf>,
-    /// The name and the process id of each server on this machine.
-    pub(crate) processes: Vec<(String, u32)>,
+    /// The servers on this machine.
+    pub(crate) processes: Vec<FixtureServer>,
     /// The shared functions that it has called, directly or not.
     pub(crate) functions: Vec<FixtureAddress>,
+}
+
+/// A server on this machine that the users of a fixture process can reach.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct FixtureServer {
+    /// The server's peer name.
+    pub(crate) name: String,
+    /// The server's process id.
+    pub(crate) pid: u32,
 }
 
 #[derive(Default, Serialize, Deserialize)]

@@ -6,13 +6,15 @@
 
 use std::collections::HashMap;
 
-use peer_base::diag::hang::{HangEvidence, PartyActivity, UnansweredRequest, WaitChain};
+use peer_base::diag::hang::{
+    HangEvidence, PartyActivity, UnansweredRequest, WaitChain, WaitingCall,
+};
 
 use super::chains::{Chains, Followed};
 use super::graph::{ActorId, Graph, NodeState};
 use super::requests::Clients;
 use crate::traced::actor::{Actor, Progress, WaitKind};
-use crate::view::RemoteFunctionPaths;
+use crate::view::{RemoteFunctionPaths, UnfinishedCall};
 
 #[cfg(test)]
 mod tests;
@@ -55,7 +57,7 @@ impl Findings {
                 age: None,
             });
         }
-        for (node, function) in &functions.in_flight {
+        for UnfinishedCall { node, function } in &functions.in_flight {
             let runs_it = |(id, actor): &(ActorId, &Actor)| {
                 *nodes[id.0].id.name == **node
                     && actor.frames.iter().any(|frame| frame.is_part_of(function))
@@ -74,7 +76,10 @@ impl Findings {
                 actors.min_by_key(|(_, actor)| (is_spawned(actor), actor.is_in_block_on()))
             {
                 let chain = findings.of_request(chains.behind_actor(id));
-                findings.hang.calls.push((function.clone(), chain));
+                findings.hang.calls.push(WaitingCall {
+                    function: function.clone(),
+                    chain,
+                });
             }
         }
         findings.add_stalls_and_suspects(&chains);

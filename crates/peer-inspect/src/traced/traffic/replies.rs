@@ -5,11 +5,11 @@
 //! then blame a panic that the server survived just before that reply.
 
 use std::collections::{HashMap, HashSet};
-use std::time::Instant;
 
 use super::unanswered;
 use crate::os::ProcDir;
 use crate::traced::sockets::{Endpoint, Sockets};
+use crate::view::ReplyBatch;
 
 /// Reads the counters of this process's connections, so that [`replies`] can tell earlier replies
 /// from later ones, and knows those on connections that are about to close.
@@ -19,13 +19,12 @@ pub fn count_replies() {
     }
 }
 
-/// Returns numbers of replies of these running processes, each with a time after which they were
-/// sent.
+/// Returns the replies of these running processes, in batches.
 ///
 /// A connection that this process has kept open counts with its exchanges. A closed connection of
 /// any client counts as one reply, for as long as the kernel remembers it. Nodes also connect to
 /// each other, so closed connections count only on the `client_ports`, if any are known.
-pub fn replies(pids: &[u32], client_ports: &[u16]) -> Vec<(Instant, usize)> {
+pub fn replies(pids: &[u32], client_ports: &[u16]) -> Vec<ReplyBatch> {
     let sockets = Sockets::of_all(pids);
     let is_served = |address| sockets.values().any(|it| it.listener(address).is_some());
     let namespaces: HashMap<_, _> = pids
@@ -41,18 +40,22 @@ pub fn replies(pids: &[u32], client_ports: &[u16]) -> Vec<(Instant, usize)> {
         .iter()
         .flat_map(|(endpoint, ..)| [*endpoint, endpoint.other()])
         .collect();
-    let closed = closed.filter_map(|([local, remote], since)| {
+    let closed = closed.filter_map(|connection| {
+        let [local, remote] = connection.addresses;
         let endpoint =
             Some(Endpoint::new(local, remote)).filter(|endpoint| !counted.contains(endpoint))?;
         let server = [endpoint.local, endpoint.remote]
             .into_iter()
             .find(|address| is_served(*address))?;
-        (client_ports.is_empty() || client_ports.contains(&server.port())).then_some((since, 1))
+        (client_ports.is_empty() || client_ports.contains(&server.port())).then_some(ReplyBatch {
+            sent_after: connection.closed_after,
+            count: 1,
+        })
     });
     closed
-        .chain(
-            open.into_iter()
-                .map(|(_, since, count)| (since, count as usize)),
-        )
+        .chain(open.into_iter().map(|(_, sent_after, count)| ReplyBatch {
+            sent_after,
+            count: count as usize,
+        }))
         .collect()
 }

@@ -37,11 +37,19 @@ pub struct LeakedProcess {
     pub command: String,
     /// Whether the process was still in the peer's process group.
     pub in_group: bool,
-    /// The pids and command lines of the process's ancestors that also outlived the peer, nearest
-    /// first.
-    pub ancestors: Vec<(u32, String)>,
+    /// The process's ancestors that also outlived the peer, nearest first.
+    pub ancestors: Vec<LeakedAncestor>,
     /// Whether the process survived SIGKILL.
     pub alive: bool,
+}
+
+/// An ancestor of a [`LeakedProcess`] that also outlived the peer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LeakedAncestor {
+    /// The ancestor's process id.
+    pub pid: u32,
+    /// The ancestor's command line.
+    pub command: String,
 }
 
 /// Ends a subtree of processes in steps. Each step searches for the processes again.
@@ -260,7 +268,10 @@ fn describe_leak(
         if ancestor.is_keeper {
             return None;
         }
-        ancestors.push((pid, ancestor.text.clone()));
+        ancestors.push(LeakedAncestor {
+            pid,
+            command: ancestor.text.clone(),
+        });
     }
 
     Some(LeakedProcess {
