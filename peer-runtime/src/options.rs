@@ -788,6 +788,7 @@ impl<S: Into<OsString>> From<Vec<S>> for StartOptions {
 /// ```
 impl From<&Command> for StartOptions {
     fn from(command: &Command) -> Self {
+        // These settings are visible only in the `Debug` output of the `Command`.
         let hidden = command::HiddenCommandSettings::parse(command);
         let input = if hidden.pipes_input {
             Input::Fed

@@ -290,6 +290,8 @@ fn read_message(operation: u64, parts: &mut Reader<'_>) -> Result<Option<DistMes
     Ok(Some(message))
 }
 
+/// Reads the elements of a `SPAWN_REQUEST` after its operation code:
+/// `ReqId, From, GroupLeader, {Module, Function, Arity}, OptList`.
 fn read_spawn_request(parts: &mut Reader<'_>) -> Result<DistSpawnRequest, Problem> {
     let request = read_reference(parts)?;
     let from = read_pid(parts)?;

@@ -85,6 +85,8 @@ impl<'a> GenServerRequest<'a> {
         Self::read_call_or_cast(message).unwrap_or(Self::Message(message))
     }
 
+    /// Reads the Erlang term `{'$gen_call', {From, Tag}, Request}` or `{'$gen_cast', Request}`. The
+    /// tag and the request stay encoded: `skip` returns the bytes of the term that it passes.
     fn read_call_or_cast(message: &'a [u8]) -> Result<Self, Problem> {
         let mut reader = Reader::new(message);
         let tuple_size = reader.tuple()?;

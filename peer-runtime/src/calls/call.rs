@@ -251,6 +251,7 @@ impl UntypedCall {
         self.state = CallState::Done;
 
         if let Err(error) = self.peer.check_running(|| self.operation()) {
+            // This error may tell the test that the peer is down, which can excuse a crash.
             self.peer.observe(Observation::Error);
             return Err(error);
         }
@@ -344,6 +345,8 @@ impl UntypedCall {
         Poll::Ready(Ok(received))
     }
 
+    /// Returns the encoded reply, or the error for the caller. Also records if the test thereby
+    /// learns of a panic or an exit, because the verdict may then treat that as expected.
     fn answer_to_result(&self, answer: CallAnswer) -> Result<Vec<u8>, Error> {
         match answer {
             CallAnswer::Reply(payload) => Ok(payload),

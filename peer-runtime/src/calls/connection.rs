@@ -406,6 +406,8 @@ fn handle_frame(context: &ConnectionContext, frame: &[u8]) -> Result<ReaderStep,
     handle_message(context, message, payload)
 }
 
+/// Handles one message from a node. `payload` is the rest of the frame after `message`. An error
+/// means that the node has violated the protocol.
 fn handle_message(
     context: &ConnectionContext,
     message: ToOrigin<'_>,

@@ -389,6 +389,7 @@ async fn apply_pause_change(peer: &Incarnation, change: PauseChange) -> Result<(
             Ok(())
         }
         Some(Err(error)) => Err(pause_error(peer, operation, &error)),
+        // The peer went down before the change was confirmed.
         None => Err(wait_for_down_error(peer, operation).await),
     }
 }

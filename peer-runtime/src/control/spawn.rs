@@ -432,6 +432,8 @@ async fn spawn_process(
     })
 }
 
+/// Builds the error for a failed spawn on this machine. `access_problem` describes a directory
+/// above the program that the peer's user cannot enter.
 fn local_spawn_error(
     kind: PeerKind,
     program: String,

@@ -135,6 +135,8 @@ async fn wait_for_job(job: &mut Option<EventFuture>) -> LifecycleEvent {
 }
 
 impl ControlTask {
+    /// Supervises one process of a peer from its boot to its exit. Then reads its remaining output,
+    /// and publishes how it has ended.
     pub(crate) async fn run(mut self, setup: ConnectionSetup) {
         let peer = Arc::clone(&self.peer);
         self.log_boot_step(&format!("spawned as os pid {}", peer.identity.os_pid()));
@@ -313,6 +315,8 @@ impl ControlTask {
                 && identity.launcher().is_none(),
             has_shutdown_option: options.given.has_shutdown,
             usual_stop_exits: stopping::usual_exits(identity),
+            // A server may close all its descriptors, as a daemon does, and fail only later. Its
+            // timeout leaves time to see that exit status.
             exit_after_disconnect: if options.exec.is_some() {
                 SERVER_EXIT_TIMEOUT
             } else {

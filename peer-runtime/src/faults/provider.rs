@@ -57,6 +57,8 @@ pub trait FaultProvider: Sync {
         request: &'a mut SpawnRequest,
     ) -> FaultFuture<'a, Result<InterceptionAttached, Error>>;
 
+    /// Starts a network and its switch. `on_lost` receives the reason if the switch exits
+    /// unexpectedly. `seed` overrides `PEER_SEED` for random effects such as packet loss.
     fn start_network(
         &self,
         on_lost: OnSwitchLost,
@@ -71,6 +73,7 @@ pub trait FaultProvider: Sync {
         request: &'a mut SpawnRequest,
     ) -> FaultFuture<'a, Result<(), Error>>;
 
+    /// Connects to `to` from inside the network of `from`. Call it on the I/O thread.
     fn connect(
         &self,
         from: Endpoint,

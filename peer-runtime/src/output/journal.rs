@@ -216,6 +216,8 @@ impl Journal {
         self.segments.swap(OLDER, NEWER);
     }
 
+    /// Appends the older segment to the file, which is created on first use. An error tells the
+    /// user why the output is lost.
     fn write_older_segment(&mut self) -> Result<(), String> {
         let segment = &self.segments[OLDER];
         if segment.output_bytes > self.file_bytes_left {

@@ -423,6 +423,7 @@ impl LogReplay {
     fn add_entry(&mut self, entry: TranscriptEntry) {
         let mut bytes = Vec::new();
         if let TranscriptContent::Output(excerpt) = &entry.content {
+            // The entry only refers to the bytes in the peer's journal, which may have lost them.
             let Some(output) = excerpt.read() else {
                 self.record_lost_output(entry.node, excerpt.source);
                 return;
@@ -431,6 +432,7 @@ impl LogReplay {
             self.continue_stream(&entry, excerpt);
         }
 
+        // Every line counts as missing until it has been replayed.
         self.missing_lines -= entry.line_count;
         if self.gap_end.is_none() {
             self.gap_end = Some(entry.at);

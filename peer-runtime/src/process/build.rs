@@ -48,6 +48,8 @@ pub(crate) async fn run_to_completion(request: SpawnRequest) -> Result<FinishedB
         .ok_or("the I/O thread has finished")?
 }
 
+/// Runs a build command, and kills it after `limit`. Returns `Err` only if it cannot start or times
+/// out. An unsuccessful exit is `Ok`, with `failure` set.
 async fn run_within(request: SpawnRequest, limit: Duration) -> Result<FinishedBuild, String> {
     let spawned = client::spawn(request, None)
         .await

@@ -72,6 +72,8 @@ impl SpawnProblem {
             return shortage_hint(Errno::MFILE); // `Listen` is a shortage of descriptors.
         };
 
+        // The keeper's client reports `NotConnected` if it has no usable keeper. `BrokenPipe` means
+        // that the keeper died during the request.
         let is_keeper_unavailable = matches!(
             kind,
             io::ErrorKind::NotConnected | io::ErrorKind::BrokenPipe

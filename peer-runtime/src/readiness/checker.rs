@@ -273,6 +273,8 @@ impl ReadinessChecker {
         self.connection_failure_status(error)
     }
 
+    /// Sends `request` once. The peer is ready if the HTTP status is `awaited`, or any 2xx status
+    /// if that is `None`.
     async fn check_url(&self, request: &HttpRequest, awaited: Option<u16>) -> ReadyStatus {
         let (address, stream) = match http::connect(self.options.endpoint(), request).await {
             Ok(connected) => connected,

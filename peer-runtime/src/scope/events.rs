@@ -47,6 +47,8 @@ impl PeerEventSink for Scope {
                 observations,
             } => {
                 self.0.teardown.record_peer_down(name, Instant::now());
+                // This runs only if a broken barrier tells the test of the exit. That observation
+                // can excuse a crash.
                 let observe_exit = || observations.add(Observation::Error);
                 self.barriers()
                     .on_node_down(name, node, reason, output, observe_exit);

@@ -177,6 +177,8 @@ impl Incidents {
 
     fn insert(&self, incident: Incident, check_warning: Option<WarningReason>) {
         let mut list = self.list.lock();
+        // Deferred warnings stay out of this scope's verdict. The caller of `defer_fault_warnings`
+        // judges them.
         if let Some(deferred) = &mut list.deferred
             && let Some(warning) = as_fault_warning(&incident)
         {
@@ -184,6 +186,7 @@ impl Incidents {
             return;
         }
 
+        // A panic can reach the test as the error of a call before its printed report is read.
         if let Incident::Printed(printed) = &incident {
             list.apply_early_receipt(printed);
         }

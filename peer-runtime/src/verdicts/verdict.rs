@@ -377,6 +377,7 @@ fn judge_unread_failure(facts: ExitFacts<'_>, crashes: Crashes) -> IncidentJudge
     }
 }
 
+/// Judges the crash of a peer that a node has started.
 fn judge_nested_crash(
     crash: NestedCrashFacts<'_>,
     context: VerdictContext,
@@ -387,6 +388,8 @@ fn judge_nested_crash(
         return IncidentJudgement::Expected;
     }
 
+    // The end of the test may itself have caused the exit, but it does not excuse a processor trap
+    // such as SIGSEGV. `follows_teardown` comes from a heuristic, so strict mode ignores it.
     let may_follow_stop = crash.follows_scope_end && !crash.exit.is_trap();
     let may_follow_teardown =
         crash.follows_teardown && !policy.is_strict && !crash.exit.shows_crash_signal();
@@ -426,6 +429,7 @@ fn judge_printed_crash(
         return FAILS;
     }
 
+    // If the process died of this crash, its exit is judged as a separate incident.
     if printed.is_received || printed.is_fatal || crashes == Crashes::Ignore {
         IncidentJudgement::Expected
     } else if printed.is_rust_panic && printed.may_follow_broken_barrier {

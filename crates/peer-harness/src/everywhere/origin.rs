@@ -81,6 +81,8 @@ pub(crate) async fn run(test: &'static Test, nodes: &[Peer]) -> Result<(), Probl
 }
 
 impl RankTracker {
+    /// Sets up the call that runs the body of `test` on each node. A node's rank is its index in
+    /// `nodes`.
     fn start(test: &'static Test, nodes: &[Peer], scope: Scope) -> Self {
         let messages = peer_node::node::route::mailbox::<RankMessage>(RANK_MAILBOX);
         let names: Vec<String> = nodes.iter().map(Peer::node).collect();

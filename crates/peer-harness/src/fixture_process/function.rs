@@ -168,6 +168,7 @@ impl FunctionFixtureProcess {
                 }
                 wire::send(stream, &())
             }
+            // Only the fixture process of a group's hook accepts this request.
             FixtureRequest::Close(_) => Err(io::ErrorKind::InvalidInput.into()),
         }
     }
@@ -186,6 +187,8 @@ impl FunctionFixtureProcess {
     }
 
     fn run_function(&self, arguments: EncodedArguments) -> FunctionResult {
+        // The servers of an earlier run may still hold a port, a name or a directory that this
+        // function needs.
         roster::wait_for_ended_runs(self.function);
         let result = self
             .worker
@@ -195,6 +198,8 @@ impl FunctionFixtureProcess {
             Ok(value) => OpenReply::Ready(value, IncidentPolicy::default()),
             Err(problem) => OpenReply::Refused(Box::new(problem.into())),
         };
+        // Record this before any caller gets the result, so that the roster lists this function
+        // before those that depend on it.
         roster::record_function_returned();
         self.scope.make_directory_disposable();
 

@@ -194,6 +194,8 @@ impl Supervisor {
         })
     }
 
+    /// Spawns a child and returns its pid. A peer's name stays reserved across processes for as
+    /// long as its entry is in `children`.
     fn spawn_and_track(
         &mut self,
         message: &SpawnMessage,

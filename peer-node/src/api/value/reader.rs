@@ -416,6 +416,8 @@ impl<'de> Deserializer<'de> for &mut ValueReader<'de> {
         self.visit(token, visitor)
     }
 
+    /// Reads a struct. With `Presentation::ByPosition`, the written fields are matched with
+    /// `fields` by their order instead of their names.
     fn deserialize_struct<V: Visitor<'de>>(
         self,
         name: &str,

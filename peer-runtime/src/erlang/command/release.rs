@@ -68,6 +68,8 @@ fn read_file(path: &Path) -> Result<Vec<u8>, ErlangSetupError> {
 }
 
 impl OtpRelease {
+    /// Reads the release in `root`. Its file `start_erl.data` names the version of the Erlang
+    /// runtime system (ERTS), and then the version of the release to boot.
     pub(super) fn read(root: PathBuf) -> Result<Self, ErlangSetupError> {
         let versions_path = root.join("releases/start_erl.data");
         let bytes = read_file(&versions_path)

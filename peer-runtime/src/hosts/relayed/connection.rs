@@ -85,6 +85,8 @@ pub(crate) struct HostConnection {
 }
 
 impl HostConnection {
+    /// Starts a relay on `host`, and serves its connection on the I/O thread. `peer` is the name
+    /// with which the host is labelled if it is created for a single peer.
     pub(super) async fn start(host: &Host, peer: &str) -> Result<Arc<Self>, HostFailure> {
         let StartedRelay {
             launcher,

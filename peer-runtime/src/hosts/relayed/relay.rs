@@ -217,6 +217,8 @@ impl Relay {
                     multiplexer.send_control(FromRelay::Fetched { number, files });
                 });
             }
+            // The relay exits when the origin closes the connection, which it does next. Without
+            // this mark, the connection would count as lost, and the files would be left behind.
             ToRelay::Shutdown => {
                 if let Some(directory) = &mut *self.directory.lock() {
                     directory.mark_clean_shutdown();
@@ -395,6 +397,7 @@ async fn spawn_process(spawn: RelaySpawnRequest) -> io::Result<SpawnedProcess> {
                 "cannot create its directory `{}`: {error}",
                 directory.display()
             );
+            // `to_spawn_failure` recognizes a problem with the working directory by this kind.
             io::Error::new(io::ErrorKind::NotADirectory, message)
         })?;
     }

@@ -195,6 +195,8 @@ impl CrashScanner {
         self.begin_report(start, emit);
     }
 
+    /// Handles the first line of a crash report. Emits the report at once, unless later lines must
+    /// first confirm or complete it. The report stays open if later lines may belong to it.
     fn begin_report(&mut self, start: ReportStart, emit: &mut dyn FnMut(CrashScanEvent)) {
         if let Some(open) = &self.open_report
             && open.suppresses(&start)

@@ -212,6 +212,7 @@ impl KeeperClient {
         spawned_rx.await.map_err(|_| self.lost_error())?
     }
 
+    /// Handles the keeper's messages. Returns only when the keeper is lost.
     async fn receive(&self) {
         let mut stream = FrameStream::frames(KEEPER_FRAME_LIMIT);
         while let Some(message) = self.socket.next_message(&mut stream).await {

@@ -61,6 +61,8 @@ struct OrphanSweep {
 }
 
 impl OrphanSweep {
+    /// Kills the lost keeper and the processes that it has left behind. Then reports each
+    /// supervised process as gone, in place of the keeper. Blocks the calling thread.
     fn run(mut self) {
         // Errors are ignored, since they only mean that the keeper has already exited.
         let _ = self.keeper.kill();

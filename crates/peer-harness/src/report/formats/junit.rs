@@ -44,6 +44,8 @@ impl JUnitReporter {
         })
     }
 
+    /// Prepares the report at `path`. A regular file gets a failing report at once, which remains
+    /// if this process dies. A stream gets none, because it could not be replaced later.
     fn open(path: &Path) -> io::Result<Self> {
         // Resolve a symbolic link, so that the report replaces its target. That fails for a new
         // file.
