@@ -19,7 +19,7 @@ use crate::calls::connection::{self, ConnectionContext, ConnectionEvent, FrameRe
 use crate::link::handshake::NodeHello;
 use crate::link::tcp::ControlListener;
 use crate::options::Connection;
-use crate::state::erlang_peer::ControlProcess;
+use crate::state::erlang_peer::DistControlEnd;
 
 /// Attaches the origin's ends of the node's pipes, and starts to read its control connection.
 ///
@@ -65,7 +65,7 @@ pub(crate) fn attach(
 
     let decoder = OtpDecoder::new(framing, read_to_origin).with_substitute(substitute_oversized);
     let stream = FrameStream::translated(decoder, peer.link.frame_limit);
-    if let Some(ControlProcess {
+    if let Some(DistControlEnd {
         local_node,
         process: erlang_process,
     }) = peer.erlang.take_control()

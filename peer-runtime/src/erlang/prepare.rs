@@ -13,7 +13,7 @@ use crate::link::tcp::ControlListener;
 use crate::options::resolved::ResolvedOptions;
 use crate::options::{Connection, Erlang};
 use crate::process::client::SpawnRequest;
-use crate::state::erlang_peer::{ControlProcess, ErlangPeer};
+use crate::state::erlang_peer::{DistControlEnd, ErlangPeer};
 use crate::state::handle::LaunchSpec;
 
 /// Whether the options ask for a distributed node, other than by naming its cluster.
@@ -65,7 +65,7 @@ pub(crate) async fn prepare(
     // origin to which it can send its messages.
     let control = match &cluster {
         Some(local_node) if options.connection == Connection::Distribution => {
-            Some(ControlProcess {
+            Some(DistControlEnd {
                 local_node: local_node.clone(),
                 process: local_node.create_process(),
             })
@@ -86,7 +86,7 @@ pub(crate) async fn prepare(
     }
 
     let origin = match &control {
-        Some(ControlProcess { process, .. }) => {
+        Some(DistControlEnd { process, .. }) => {
             let encoded_pid = distribution::origin_flag_value(process.pid());
             Some(OriginFlag::Process(encoded_pid))
         }

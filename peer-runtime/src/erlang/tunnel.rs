@@ -21,7 +21,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::calls::connection::{ConnectionContext, FrameReader};
-use crate::state::erlang_peer::ControlProcess;
+use crate::state::erlang_peer::DistControlEnd;
 use crate::state::incarnation::Incarnation;
 
 /// Spawns a task that forwards a node's frames through Erlang distribution. The task finishes when
@@ -32,7 +32,7 @@ pub(crate) fn attach(
 ) -> io::Result<()> {
     let peer = Arc::clone(&context.peer);
     // `prepare` has created the Erlang process to which the node sends its messages.
-    let Some(ControlProcess {
+    let Some(DistControlEnd {
         local_node,
         process: erlang_process,
     }) = peer.erlang.take_control()

@@ -26,7 +26,7 @@ const DUMP_HEADER_LINES: usize = 10;
 
 /// The Erlang process in the origin that controls a node through Erlang distribution.
 #[derive(Debug)]
-pub(crate) struct ControlProcess {
+pub(crate) struct DistControlEnd {
     /// The origin's Erlang node, to which the process belongs.
     pub(crate) local_node: LocalNodeHandle,
     /// The process to which the controlled node sends its messages.
@@ -48,20 +48,20 @@ pub(crate) struct ErlangPeer {
     pub(crate) problem: OnceLock<String>,
     /// The Erlang process in the origin that controls the node through Erlang distribution. It is
     /// stored here until the connection is attached.
-    pub(crate) control: Mutex<Option<ControlProcess>>,
+    pub(crate) control: Mutex<Option<DistControlEnd>>,
     /// The path to which the node writes its crash dump.
     pub(crate) crash_dump_path: Option<PathBuf>,
 }
 
 impl ErlangPeer {
-    pub(crate) fn take_control(&self) -> Option<ControlProcess> {
+    pub(crate) fn take_control(&self) -> Option<DistControlEnd> {
         self.control.lock().take()
     }
 
     /// If a Rust node's control connection is Erlang distribution, adds the connection details to
     /// its boot specification.
     pub(crate) fn complete_boot_spec(&self, spec: BootSpec) -> BootSpec {
-        let Some(ControlProcess {
+        let Some(DistControlEnd {
             local_node,
             process,
         }) = &*self.control.lock()
