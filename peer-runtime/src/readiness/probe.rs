@@ -107,6 +107,10 @@ fn hint_if_permanent(error: &io::Error) -> Option<&'static str> {
         io::ErrorKind::PermissionDenied => {
             "set the probe's program to a file that this user may execute"
         }
+        // Only the error of `execve` has an errno. The other one is about the working directory.
+        io::ErrorKind::NotADirectory if error.raw_os_error().is_some() => {
+            "correct the path of the probe's program, which uses a file as a directory"
+        }
         io::ErrorKind::NotADirectory => {
             "do not remove the program's working directory before the program is ready"
         }
@@ -150,5 +154,22 @@ impl<'a> ProbeOutput<'a> {
         while self.is_open {
             self.read_chunk().await;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_in_the_path_of_a_probe_is_not_blamed_on_the_working_directory() {
+        let bad_program = hint_if_permanent(&Errno::NOTDIR.into()).unwrap();
+        assert!(bad_program.contains("probe's program"), "{bad_program}");
+
+        let bad_directory = hint_if_permanent(&io::ErrorKind::NotADirectory.into()).unwrap();
+        assert!(
+            bad_directory.contains("working directory"),
+            "{bad_directory}"
+        );
     }
 }

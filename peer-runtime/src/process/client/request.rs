@@ -230,8 +230,8 @@ pub(super) fn spawn_error(SpawnFailure { step, errno }: SpawnFailure) -> io::Err
 }
 
 pub(super) fn working_directory_error(error: &io::Error) -> io::Error {
-    // `execve` never fails with this error kind, so callers can tell this error from a failure to
-    // execute the program.
+    // Callers recognize this error by its kind and its lack of an errno. A failure to execute the
+    // program may have the same kind, but has an errno.
     io::Error::new(
         io::ErrorKind::NotADirectory,
         format!("cannot enter its directory: {error}"),
