@@ -33,7 +33,7 @@ pub fn attach_lazy_backtrace(peer: &Arc<Incarnation>, panic: &mut RemotePanic) {
 }
 
 /// Asks the peer for the backtrace of a panic, as returned by
-/// [`backtrace`](crate::diag::panic::backtrace).
+/// [`backtrace`](peer_node::diag::panic::backtrace).
 pub(crate) fn fetch_backtrace(peer: &Incarnation, panic: u64, deadline: Deadline) -> String {
     let reply = query_node(peer, deadline, &|seq| ToPeer::Backtrace { seq, panic });
     String::from_utf8_lossy(&reply).into_owned()
