@@ -2,7 +2,7 @@
 //! background work.
 
 use peer::prelude::*;
-use peer_base::diag::hang::{Activity, WaitKind};
+use peer_base::diag::hang::{PartyActivity, WaitKind};
 use servers::DEPOT_PORTS;
 
 use crate::clients::{IMPATIENT, PATIENT, Server};
@@ -222,7 +222,7 @@ case!(
     slow_work_is_no_cause,
     time_out_beside_slow_work(),
     |report: Report| {
-        assert!(report.head() == Head::Unknown && !report.suspects(Activity::Spins));
+        assert!(report.head() == Head::Unknown && !report.suspects(PartyActivity::Spins));
         assert!(Report::has_line(report.first_block(), "producer"));
         for node in 0..3 {
             assert_eq!(

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::{Condvar, Mutex};
 
-use peer_base::diag::hang::{Activity, WaitKind};
-use peer_base::diag::libraries::{Loss, Unrecognised};
+use peer_base::diag::hang::{PartyActivity, WaitKind};
+use peer_base::diag::libraries::{EvidenceLoss, UnrecognisedItem};
 use serde_json::Value;
 
 /// Lets a run find its source code.
@@ -46,8 +46,13 @@ impl Report {
     pub fn with(module: &str, variables: &[(&str, &str)]) -> Self {
         let report = Self::of_unknown_libraries(module, variables);
         for path in ["tokio::", "hyper::", "h2::"] {
-            for loss in [Loss::Tasks, Loss::Waits, Loss::Requests, Loss::Workers] {
-                let note = Unrecognised { loss, path }.to_string();
+            for loss in [
+                EvidenceLoss::Tasks,
+                EvidenceLoss::Waits,
+                EvidenceLoss::Requests,
+                EvidenceLoss::Workers,
+            ] {
+                let note = UnrecognisedItem { loss, path }.to_string();
                 assert!(
                     !report.notes().contains(note.split(path).next().unwrap()),
                     "{note}"
@@ -166,7 +171,7 @@ impl Report {
     }
 
     /// Whether a thread or a task of any node is suspected of this.
-    pub fn suspects(&self, activity: Activity) -> bool {
+    pub fn suspects(&self, activity: PartyActivity) -> bool {
         let stacks = list(&self.summary["nodes"]).flat_map(|node| list(&node["stacks"]));
         stacks
             .flat_map(|stack| list(&stack["evidence"]))
@@ -180,21 +185,21 @@ impl Report {
 
     pub fn head(&self) -> Head {
         let cause = &self.summary["first_cause"];
-        let is = |activity: Activity| {
+        let is = |activity: PartyActivity| {
             self.field("/first_cause/summary")
                 .contains(&format!(" {}", activity.words()))
         };
         match cause["class"].as_str() {
             Some("proof") if cause["at"].is_number() => Head::Event,
             Some("proof")
-                if is(Activity::Spins)
+                if is(PartyActivity::Spins)
                     || self
                         .field("/first_cause/summary")
                         .contains(" has computed for ") =>
             {
                 Head::Spin
             }
-            Some("proof") if is(Activity::BlocksRuntime) => Head::BlockedRuntime,
+            Some("proof") if is(PartyActivity::BlocksRuntime) => Head::BlockedRuntime,
             Some("proof") => Head::Deadlock,
             Some("path") if cause["node"].is_string() => Head::Node,
             Some("path")
@@ -287,7 +292,7 @@ impl Report {
 
 /// How a report names a kind of wait.
 pub fn waits(kind: WaitKind) -> &'static str {
-    Activity::Waits(Some(kind)).words()
+    PartyActivity::Waits(Some(kind)).words()
 }
 
 pub fn list(value: &Value) -> impl Iterator<Item = &Value> {
