@@ -175,7 +175,7 @@ impl Report {
         let stacks = list(&self.summary["nodes"]).flat_map(|node| list(&node["stacks"]));
         stacks
             .flat_map(|stack| list(&stack["evidence"]))
-            .any(|evidence| evidence == activity.words())
+            .any(|evidence| evidence == activity.verb_phrase())
     }
 
     /// Whether the marked line is among the findings that may be unrelated.
@@ -187,7 +187,7 @@ impl Report {
         let cause = &self.summary["first_cause"];
         let is = |activity: PartyActivity| {
             self.field("/first_cause/summary")
-                .contains(&format!(" {}", activity.words()))
+                .contains(&format!(" {}", activity.verb_phrase()))
         };
         match cause["class"].as_str() {
             Some("proof") if cause["at"].is_number() => Head::Event,
@@ -292,7 +292,7 @@ impl Report {
 
 /// How a report names a kind of wait.
 pub fn waits(kind: WaitKind) -> &'static str {
-    PartyActivity::Waits(Some(kind)).words()
+    PartyActivity::Waits(Some(kind)).verb_phrase()
 }
 
 pub fn list(value: &Value) -> impl Iterator<Item = &Value> {
