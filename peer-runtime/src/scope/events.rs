@@ -79,8 +79,8 @@ impl Scope {
         self.0.transcript.add_note(name, &note);
         self.keep_directory();
 
-        let is_already_exiting = !root_cleanup::may_exit_after_crash();
-        if !is_already_exiting {
+        let may_exit = root_cleanup::may_exit_after_crash();
+        if may_exit {
             #[expect(
                 clippy::disallowed_methods,
                 reason = "the program exits with its linked peer"

@@ -80,7 +80,7 @@ impl UnexpectedExit {
         self.explanation.as_ref()?.location.as_ref()
     }
 
-    /// Whether the process has done anything else than finish by itself with status 0.
+    /// Whether the process has done anything other than finish by itself with status 0.
     pub fn is_crash(&self) -> bool {
         self.ending.cause() != ExitCause::Finished
     }

@@ -193,7 +193,8 @@ impl Scope {
             .iter()
             .flat_map(|scope| scope.0.peers.with_start_intervals(survivors))
             .collect();
-        // End the faults of the simulated disks, which could keep a peer from stopping.
+        // A disk fault could keep a peer from stopping, and what a stopping peer reads from its
+        // clock must not count as the effect of a clock fault.
         for (peer, _) in &peers {
             peer.handle.before_final_stop();
         }
