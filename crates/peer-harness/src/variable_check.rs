@@ -198,6 +198,7 @@ fn describe_selected_tests() -> String {
 }
 
 fn print_line(line: String) {
+    // This kind of note is also shown under nextest. Printing it records no warning.
     report::print_note("", &RunNote::Warning(line));
 }
 

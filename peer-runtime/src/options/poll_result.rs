@@ -78,7 +78,7 @@ pub(crate) fn is_in_attempt() -> bool {
 
 /// Tells the current attempt, if there is one, how many nodes have answered `false`, `None` or
 /// `Err` to a call with the result type `R`. [`run_attempt`] needs this because it cannot look into
-/// a returned list.
+/// a returned list. So a list from anywhere else counts only as data.
 pub(crate) fn record_negative_answers<R>(negative_count: usize, total_count: usize) {
     let list = NegativeList {
         result_type: type_name::<Result<Vec<R>, Error>>(),

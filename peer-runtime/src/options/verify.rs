@@ -399,8 +399,8 @@ impl StartOptions {
 
     /// Validates `longnames` for a peer without the option `host`.
     fn verify_default_host_name(&self) -> Result<(), Error> {
-        // Only a node of this executable is checked. `exec` may lead to another machine, and an
-        // Erlang node has its own default host.
+        // Two kinds of peers are not checked: `exec` may lead to another machine, and an Erlang
+        // node has its own default host.
         let needs_domain = self.longnames == Some(true) && self.exec.is_none() && !self.is_erlang();
         if !needs_domain {
             return Ok(());

@@ -160,7 +160,7 @@ fn read_head(path: &Path, max_bytes: u64) -> io::Result<Vec<u8>> {
     Ok(head)
 }
 
-/// Returns the absolute path of `program`, which is first looked up in `PATH`.
+/// Returns the absolute path of `program`. A name without a directory is first looked up in `PATH`.
 fn program_path(program: &Path) -> PathBuf {
     let found = search_path::find_file(&search_path::current(), program);
     std::path::absolute(found.as_deref().unwrap_or(program)).unwrap_or_default()
