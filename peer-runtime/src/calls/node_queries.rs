@@ -93,7 +93,7 @@ fn query_node<'a>(
         return Vec::new();
     }
 
-    match threads::block_on(answer).map(|arrival| arrival.answer) {
+    match threads::block_on(answer).map(|received| received.answer) {
         Ok(CallAnswer::Reply(reply)) => reply,
         _ => Vec::new(),
     }

@@ -1,5 +1,5 @@
 //! A reference to the output of one read in the *journal*, which stores all output of a peer. A
-//! journal loses output if it cannot write its file.
+//! journal loses output if its file is full or cannot be written.
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -77,7 +77,7 @@ impl LineReader {
         &mut self,
         journal: &Mutex<Journal>,
         end: u64,
-        output: OutputProgress,
+        progress: OutputProgress,
     ) -> LineReaderStep {
         if let Some(line) = self.lines.pop_front() {
             return LineReaderStep::Line(line);
@@ -94,7 +94,7 @@ impl LineReader {
             }
         }
 
-        if output == OutputProgress::Complete {
+        if progress == OutputProgress::Complete {
             self.lines.extend(self.splitter.finish());
         }
         self.lines

@@ -144,7 +144,7 @@ pub(crate) fn split_lines(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 /// Returns the length of `bytes` without an incomplete UTF-8 character at its end.
-pub(crate) fn complete_utf8_len(bytes: &[u8]) -> usize {
+fn complete_utf8_len(bytes: &[u8]) -> usize {
     const MAX_INCOMPLETE_BYTES: usize = 3;
 
     let earliest_start = bytes.len().saturating_sub(MAX_INCOMPLETE_BYTES);
