@@ -40,8 +40,8 @@ pub(super) fn handle_request(peer: &Arc<Incarnation>, payload: &[u8]) {
         return;
     };
 
-    // Fast path: most requests only print text, which does not need a separate task. The lock is
-    // taken while an earlier request is printing, which this one must not overtake.
+    // Fast path: most requests only print text, which does not need a separate task. If an earlier
+    // request still holds the lock, this request takes the slow path and waits for its turn.
     if let Ok(_printing) = peer.erlang.io.print_lock.try_lock()
         && let Some(Printed::Text(chars)) = Printed::of(reader.rest())
         && let Some(text) = term::characters(chars)

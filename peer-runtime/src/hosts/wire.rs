@@ -96,8 +96,7 @@ pub(crate) enum ToRelay {
     Fetch { number: u64, directory: OsString },
     /// The last message. It tells the relay that the connection is being closed on purpose.
     Shutdown,
-    /// Spawns a process, which the origin identifies by `number`. Answered with
-    /// `Spawned`.
+    /// Spawns a process, which the origin identifies by `number`. Answered with `Spawned`.
     Spawn {
         number: u64,
         spawn: RelaySpawnRequest,
