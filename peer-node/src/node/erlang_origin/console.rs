@@ -181,8 +181,8 @@ impl ErlangConsole {
         self.waiting.lock().insert(number, sender);
 
         let mut payload = Vec::new();
-        // The pid and the number identify the request. OTP's origin returns both unchanged in its
-        // reply.
+        // OTP's origin returns the pid and the number unchanged in its reply. The number alone
+        // identifies the request, so the pid is an arbitrary one.
         writer::pid(&mut payload, "nonode@nohost", [1, 0, 0]);
         writer::integer(&mut payload, number.into());
         request.append(&mut payload);

@@ -107,8 +107,10 @@ impl<'a> FunctionRef<'a> {
         }
     }
 
-    /// The encoding of the payload of a `Call` or a `Cast`. By name, they use MessagePack, which
-    /// older releases know. Builds that know the value encoding get [`ToPeer::Apply`] instead.
+    /// The encoding of the payload of a `Call` or a `Cast` from a Rust origin.
+    ///
+    /// A function by name gets MessagePack, which older releases know. If both builds know the
+    /// value encoding, the origin sends [`ToPeer::Apply`] instead of a `Call` by name.
     pub(crate) fn encoding(&self) -> Encoding {
         match self {
             Self::Typed(_) => Encoding::TypedValue,
