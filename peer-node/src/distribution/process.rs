@@ -286,8 +286,14 @@ impl Process {
     /// `node`.
     ///
     /// # Errors
-    /// Fails if `node` is unreachable.
+    /// Fails if `node` is unreachable, or if `name` is too long for an atom
+    /// ([`is_badarg`](Error::is_badarg)).
     pub async fn monitor_name(&self, node: &str, name: &str) -> Result<Reference, Error> {
+        // The other node would reject the request as invalid, and close the connection.
+        if let Some(problem) = term::too_long(name) {
+            return Err(Error::new(ErrorKind::BadArg, "monitoring a name", problem));
+        }
+
         self.watch(
             &Atom::new(node.to_owned()),
             PidOrName::Name(Atom::new(name.to_owned())),
@@ -450,4 +456,26 @@ pub(super) fn encode_term<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, E
     term::append(value, &mut bytes)
         .map_err(|problem| Error::new(ErrorKind::Codec, "encoding a term", problem.to_string()))?;
     Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use peer_base::util::{io_thread, threads};
+
+    use crate::distribution::node_options::node;
+
+    #[test]
+    fn a_monitored_name_must_fit_in_an_atom() {
+        let test = async {
+            let watcher = node().start().await.unwrap();
+            let other = node().cookie(watcher.cookie()).start().await.unwrap();
+            let process = watcher.process();
+
+            let name = "a".repeat(256);
+            let result = process.monitor_name(other.name().as_str(), &name).await;
+            assert!(result.unwrap_err().is_badarg());
+            assert!(watcher.ping(other.name().as_str()).await);
+        };
+        threads::block_on(io_thread::run(test)).unwrap();
+    }
 }
