@@ -69,8 +69,7 @@ impl OrphanSweep {
         let _ = self.keeper.wait();
 
         let search = SubtreeSearch::default();
-        // Search and kill repeatedly. With `None`, the killed processes are not reported as leaks.
-        SubtreeKill::new(None).finish(|| {
+        SubtreeKill::without_leak_report().finish(|| {
             let mut remaining = search.find_subtrees(&self.tags);
             remaining.extend(search.find_subtrees(&SearchRoots::Pids(self.survivor_pids())));
             // This must precede the kill, because it reads the tag of each segment's creator.

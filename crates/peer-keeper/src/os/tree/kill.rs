@@ -71,7 +71,7 @@ pub struct SubtreeKill {
 
 impl SubtreeKill {
     /// With the process `group` of a peer, the killed processes are recorded as leaks of that peer.
-    pub fn new(group: Option<u32>) -> Self {
+    fn new(group: Option<u32>) -> Self {
         let deadline = Deadline::after(SIGKILL_TIMEOUT);
         Self {
             found: HashSet::new(),
@@ -87,7 +87,7 @@ impl SubtreeKill {
         Self::new(Some(peer_group))
     }
 
-    pub(crate) fn without_leak_report() -> Self {
+    pub fn without_leak_report() -> Self {
         Self::new(None)
     }
 
