@@ -1,7 +1,7 @@
 //! The arguments of attributes: `key = value`, `key(list)` or `flag`, separated by commas.
 //!
-//! Each attribute declares the arguments that it accepts by a list of *examples*, such as `nodes =
-//! 4`. An example gives the name and the form of an argument, and error messages quote it.
+//! Each attribute declares the arguments that it accepts by a list of *examples*, such as
+//! `nodes = 4`. An example gives the name and the form of an argument, and error messages quote it.
 
 use proc_macro2::{Delimiter, Ident, TokenStream, TokenTree};
 use quote::{ToTokens, quote};

@@ -91,8 +91,8 @@ impl BeforeMain {
         unsafe {
             let mut argv = std::ptr::null_mut();
             if environ.addr() >= address_in_this_frame {
-                // Walk back from the null pointer, until the next word is the number of pointers
-                // that were passed.
+                // Walk back from the null pointer, and count the argument pointers. The first word
+                // that equals the count so far is `argc`, because no pointer is that small.
                 argv = environ.sub(1);
                 while argv.sub(1).read().addr() != count {
                     argv = argv.sub(1);
