@@ -20,7 +20,7 @@ pub use hook::{
     set_after_print_hook,
 };
 pub use list::{LIST_ALL_PANICS, PanicListEntry};
-pub(crate) use payload::ignore_drop_panic;
+pub(crate) use payload::ignore_panic;
 pub use payload::{SkipPayload, message};
 pub use remote::{
     REMOTE_BACKTRACE_HEADING, RemoteBacktrace, RemotePanic, from_payload, from_payload_with_time,

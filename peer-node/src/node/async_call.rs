@@ -138,7 +138,7 @@ fn poll_catching_panic(
     match polled {
         Ok(poll) => poll.map(Ok),
         Err(payload) => {
-            panic::ignore_drop_panic(|| *slot = None);
+            panic::ignore_panic(|| *slot = None);
             Poll::Ready(Err(panic::from_payload(payload)))
         }
     }

@@ -134,7 +134,7 @@ fn start(
     let runtime = match async_runtime::get_or_start() {
         Ok(runtime) => runtime,
         Err(reason) => {
-            panic::ignore_drop_panic(|| drop(future));
+            panic::ignore_panic(|| drop(future));
             return Err(RefusedCall {
                 refusal: CallRefusal::NotRun,
                 text: reason,

@@ -247,7 +247,7 @@ pub(super) fn shut_down(node: &NodeRuntime, mut status: i32) {
         // hooks still run.
         if let Err(payload) = catch_unwind(AssertUnwindSafe(hook)) {
             status = PANIC_EXIT_STATUS;
-            panic::ignore_drop_panic(|| drop(payload));
+            panic::ignore_panic(|| drop(payload));
         }
     }
 

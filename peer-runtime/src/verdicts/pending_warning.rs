@@ -436,7 +436,7 @@ impl PendingWarning {
 
 impl fmt::Debug for PendingWarning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Caveat")
+        f.debug_tuple("PendingWarning")
             .field(&self.active_message())
             .finish()
     }

@@ -3,10 +3,9 @@
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-/// Calls `drop_value`, a closure that drops a value after a panic. If the value's destructor panics
-/// too, that panic is ignored.
-pub(crate) fn ignore_drop_panic(drop_value: impl FnOnce()) {
-    if let Err(payload) = catch_unwind(AssertUnwindSafe(drop_value)) {
+/// Runs `action`, such as the drop of a user's value, and ignores a panic in it.
+pub(crate) fn ignore_panic(action: impl FnOnce()) {
+    if let Err(payload) = catch_unwind(AssertUnwindSafe(action)) {
         // The destructor of this payload could panic as well.
         std::mem::forget(payload);
     }

@@ -10,7 +10,7 @@ use peer_base::os::true_time;
 use serde::{Deserialize, Serialize};
 
 use super::hook::{self, UNKNOWN_LOCATION};
-use super::payload::{ignore_drop_panic, message};
+use super::payload::{ignore_panic, message};
 
 /// The line before the backtrace in the text of a remote panic.
 pub const REMOTE_BACKTRACE_HEADING: &str = "remote backtrace:";
@@ -135,7 +135,7 @@ pub fn from_payload(payload: Box<dyn Any + Send>) -> RemotePanic {
 /// Like [`from_payload`], but also returns the time of the panic.
 pub fn from_payload_with_time(payload: Box<dyn Any + Send>) -> (RemotePanic, SystemTime) {
     let message = message(&*payload);
-    ignore_drop_panic(|| drop(payload));
+    ignore_panic(|| drop(payload));
 
     let Some(record) = hook::mark_caught(&message) else {
         // There is no record after `resume_unwind`, which runs no hook.

@@ -106,7 +106,7 @@ impl ReaderThreads {
 
             if let Some(call) = DEFERRED.take() {
                 // Run the call. A panic in it must not end this reader.
-                panic::ignore_drop_panic(call);
+                panic::ignore_panic(call);
             }
             if has_ended {
                 return;
