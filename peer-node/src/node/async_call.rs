@@ -14,6 +14,7 @@ use tokio::runtime::Handle;
 use crate::diag::panic::{self, RemotePanic};
 use crate::node::await_location;
 use crate::protocol::registry::{BoxedCallFuture, CallResult};
+use crate::protocol::wire::message::WaitingFunction;
 
 /// The result of a called function, or its panic.
 pub(super) type ResultOrPanic = Result<CallResult, RemotePanic>;
@@ -145,15 +146,18 @@ fn poll_catching_panic(
 }
 
 /// If this node is a rank whose test body is waiting, returns the test's path and where it waits.
-fn rank_await_location() -> Option<(String, String)> {
+fn rank_await_location() -> Option<WaitingFunction> {
     let RankBodyLocator { test_path, locate } = RANK_BODY.get()?;
     let location = locate()?;
-    Some((test_path.clone(), location))
+    Some(WaitingFunction {
+        name: test_path.clone(),
+        location,
+    })
 }
 
 /// Returns the name of each waiting async function, and where it waits. `runtime` is the runtime
 /// that runs these functions.
-pub(super) fn await_locations(runtime: &Handle) -> Vec<(String, String)> {
+pub(super) fn await_locations(runtime: &Handle) -> Vec<WaitingFunction> {
     // The futures are polled on this thread, and tokio's timers and sockets need their runtime.
     let _entered = runtime.enter();
     let running: Vec<_> = RUNNING_CALLS
@@ -166,7 +170,10 @@ pub(super) fn await_locations(runtime: &Handle) -> Vec<(String, String)> {
     let mut locations = Vec::new();
     for call in &running {
         if let Some(location) = call.await_location() {
-            locations.push((call.name.clone(), location));
+            locations.push(WaitingFunction {
+                name: call.name.clone(),
+                location,
+            });
         }
     }
     locations.extend(rank_location);

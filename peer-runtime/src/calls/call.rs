@@ -297,6 +297,7 @@ impl UntypedCall {
         Poll::Ready(completion)
     }
 
+    /// Turns the node's answer into the result of the call, with the facts that a report needs.
     fn complete(&self, received: ReceivedAnswer) -> CallCompletion<Vec<u8>> {
         let completed_at = match received.answer {
             // A crash is reported late, and the errors that it causes in other nodes may overtake

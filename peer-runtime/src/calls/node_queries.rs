@@ -10,7 +10,7 @@ use peer_base::util::timeouts::{BACKTRACE_TIMEOUT, Deadline};
 use peer_base::util::{io_thread, threads};
 use peer_node::api::codec;
 use peer_node::diag::panic::RemotePanic;
-use peer_node::protocol::wire::message::{self, ToPeer};
+use peer_node::protocol::wire::message::{self, ToPeer, WaitingFunction};
 use tokio::sync::oneshot;
 
 use crate::link::pending_calls::{CallAnswer, CallName, CallerKind, INTERNAL_QUERY};
@@ -39,12 +39,11 @@ pub(crate) fn fetch_backtrace(peer: &Incarnation, panic: u64, deadline: Deadline
     String::from_utf8_lossy(&reply).into_owned()
 }
 
-/// Asks the peer where its running async functions are waiting. Returns the name and the source
-/// location of each function.
+/// Asks the peer where its running async functions are waiting.
 pub(crate) fn fetch_await_locations(
     peer: &Incarnation,
     deadline: Deadline,
-) -> Vec<(String, String)> {
+) -> Vec<WaitingFunction> {
     let reply = query_node(peer, deadline, &|seq| ToPeer::AwaitLocations { seq });
     codec::from_postcard(&reply).unwrap_or_default()
 }

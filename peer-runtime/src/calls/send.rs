@@ -112,7 +112,7 @@ pub(crate) fn named_call_encoding(peer: &Incarnation) -> Encoding {
         PeerKind::Erlang => Encoding::Term,
         PeerKind::Node => Encoding::Value,
         // Another executable may have been built with a release that knows only MessagePack.
-        _ => match peer.link.hello.get() {
+        PeerKind::Server | PeerKind::Program | PeerKind::Tool => match peer.link.hello.get() {
             Some(hello) if os::knows_value_encoding(hello.build) => Encoding::Value,
             _ => Encoding::MessagePack,
         },

@@ -7,6 +7,7 @@ use std::os::fd::OwnedFd;
 
 use peer_base::util::timeouts::Deadline;
 use peer_node::diag::error::Error;
+use peer_node::protocol::wire::message::WaitingFunction;
 use tokio::task::JoinHandle;
 
 use crate::calls::connection::ConnectionContext;
@@ -45,7 +46,7 @@ pub(crate) fn attach_tunnel(_: ConnectionContext, _: &mut Vec<JoinHandle<()>>) -
     Err(io::ErrorKind::Unsupported.into())
 }
 
-pub(crate) fn blocked_call_stacks(_: &Incarnation, _: Deadline) -> Vec<(String, String)> {
+pub(crate) fn blocked_call_stacks(_: &Incarnation, _: Deadline) -> Vec<WaitingFunction> {
     Vec::new()
 }
 

@@ -5,6 +5,7 @@ use std::collections::{HashMap, VecDeque};
 
 use peer_base::util::threads;
 use peer_base::util::timeouts::{Deadline, PORT_CONNECT_TIMEOUT};
+use peer_node::protocol::wire::message::WaitingFunction;
 use peer_node::term::{Atom, Charlist, Pid, Term};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -135,7 +136,7 @@ impl ErlangProcessInfo {
 
 /// Returns the name of each call in flight, and where the call is waiting. The result is empty if
 /// the node does not answer.
-pub(crate) fn blocked_call_stacks(peer: &Incarnation, deadline: Deadline) -> Vec<(String, String)> {
+pub(crate) fn blocked_call_stacks(peer: &Incarnation, deadline: Deadline) -> Vec<WaitingFunction> {
     // A stopped node cannot answer, so do not wait for the deadline.
     if peer.pause.is_paused() || peer.process.is_stopped() {
         return Vec::new();
@@ -178,7 +179,7 @@ impl ErlangInspector<'_> {
         self.call("erpc", "call", erpc_args).await
     }
 
-    async fn blocked_call_stacks(&self) -> Option<Vec<(String, String)>> {
+    async fn blocked_call_stacks(&self) -> Option<Vec<WaitingFunction>> {
         let pids = self.list_call_processes().await?;
         let mut calls = self.peer.link.calls.in_flight();
         // Processes can be matched to calls only by their order, so the two counts must be equal.
@@ -191,7 +192,10 @@ impl ErlangInspector<'_> {
         let mut stacks = Vec::new();
         for (call, pid) in calls.iter().zip(pids).take(MAX_DESCRIBED) {
             if let Some(chain) = self.describe_wait_chain(pid).await {
-                stacks.push((call.name.function.to_string(), chain));
+                stacks.push(WaitingFunction {
+                    name: call.name.function.to_string(),
+                    location: chain,
+                });
             }
         }
         Some(stacks)

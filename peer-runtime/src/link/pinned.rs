@@ -8,7 +8,7 @@ use peer_node::api::barrier::{BarrierMembers, BarrierOutcome};
 use peer_node::api::codec::Encoding;
 use peer_node::api::mailbox::MessageTarget;
 use peer_node::protocol::wire::message::{
-    self, BootSpec, CallRefusal, ControlTransport, FunctionRef, ToOrigin, ToPeer,
+    self, BootSpec, CallRefusal, ControlTransport, FunctionRef, ToOrigin, ToPeer, WaitingFunction,
 };
 use peer_node::protocol::wire::{MAGIC, PROTOCOL_VERSION};
 use serde::{Deserialize, Serialize};
@@ -28,6 +28,15 @@ fn frame(bytes: &[u8]) -> Vec<u8> {
 fn pin<'a, M: Serialize + Deserialize<'a> + PartialEq + Debug>(message: M, bytes: &'a [u8]) {
     assert_eq!(message::to_frame(&message), frame(bytes));
     assert_eq!(message::decode::<M>(bytes).unwrap(), (message, &[][..]));
+}
+
+#[test]
+fn the_list_of_waiting_functions_is_unchanged() {
+    let function = WaitingFunction {
+        name: "f".into(),
+        location: "a:1".into(),
+    };
+    pin(vec![function], b"\x01\x01f\x03a:1");
 }
 
 #[test]

@@ -139,8 +139,8 @@ impl Journal {
     }
 
     /// Records a start or restart of the peer. Returns the position at which the output of the new
-    /// process begins, and the number of that process, counted from 1.
-    pub(crate) fn begin_process(&mut self) -> (u64, u64) {
+    /// process begins.
+    pub(crate) fn begin_process(&mut self) -> u64 {
         let end = self.end_position();
         self.is_within_line = [false; 2];
         // A previous process that printed nothing has the same position.
@@ -148,9 +148,10 @@ impl Journal {
             self.process_starts.push(end);
         }
         self.process_count += 1;
-        (end, self.process_count)
+        end
     }
 
+    /// How often the peer has started, which is also the number of its latest process.
     pub(crate) fn process_count(&self) -> u64 {
         self.process_count
     }

@@ -21,6 +21,13 @@ pub struct RemoteDirectory {
     pub path: PathBuf,
 }
 
+/// The paths of a file in a peer's directory, and of the file from which it was copied.
+#[derive(Debug)]
+pub struct CopyAndOriginal {
+    pub copy: PathBuf,
+    pub original: PathBuf,
+}
+
 pub struct FileSearchInfo {
     pub name: String,
     /// The process id, or `None` if the peer runs on another host.
@@ -74,13 +81,15 @@ impl FileSearchInfo {
         }
     }
 
-    /// The files that the option `files` has copied into the peer's directory, each with its
-    /// original.
-    pub fn copied_files(&self) -> impl Iterator<Item = (PathBuf, PathBuf)> {
+    /// The files that the option `files` has copied into the peer's directory.
+    pub fn copied_files(&self) -> impl Iterator<Item = CopyAndOriginal> {
         files::list(&self.files)
             .into_iter()
             .flat_map(|listing| listing.files)
-            .map(|file| (self.directory.join(file.to), file.from))
+            .map(|file| CopyAndOriginal {
+                copy: self.directory.join(file.to),
+                original: file.from,
+            })
     }
 }
 

@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::timeouts::Deadline;
+use peer_node::protocol::wire::message::WaitingFunction;
 
 use super::PeerSnapshot;
 use crate::calls::node_queries;
@@ -22,9 +23,8 @@ pub struct InspectableProcess {
 }
 
 impl PeerSnapshot {
-    /// Asks the peer where its running async functions are waiting. Returns the name and the source
-    /// location of each function.
-    pub fn query_await_locations(&self, deadline: Deadline) -> Vec<(String, String)> {
+    /// Asks the peer where its running async functions are waiting.
+    pub fn query_await_locations(&self, deadline: Deadline) -> Vec<WaitingFunction> {
         // A cast has no reply, so its function may still run although no call is in flight.
         let may_run_functions =
             !self.calls.is_empty() || self.peer.activities.has_cast.load(Ordering::Relaxed);

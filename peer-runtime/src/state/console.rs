@@ -94,7 +94,11 @@ impl ProcessConsole {
         journal: Arc<Mutex<Journal>>,
         announcements: CrashAnnouncements,
     ) -> Self {
-        let (start, process_number) = journal.lock().begin_process();
+        let mut locked_journal = journal.lock();
+        let start = locked_journal.begin_process();
+        let process_number = locked_journal.process_count();
+        drop(locked_journal);
+
         let end = OutputEnd {
             position: start,
             undelivered_from: None,

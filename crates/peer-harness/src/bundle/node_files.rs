@@ -178,8 +178,9 @@ impl StagedNodeFiles {
             .filter(|node| node.remote_directory.is_none())
             .flat_map(FileSearchInfo::copied_files);
         let originals: HashMap<_, _> = copies
-            .filter_map(|(copy, original)| {
-                Some((device_and_inode(&copy.metadata().ok()?), original))
+            .filter_map(|file| {
+                let metadata = file.copy.metadata().ok()?;
+                Some((device_and_inode(&metadata), file.original))
             })
             .collect();
 
@@ -591,6 +592,8 @@ fn take_excess_files(found: &mut Vec<FileToCopy>) -> Vec<FileToCopy> {
         keyed_files.push((sort_key, file));
     }
 
+    // This order takes one file of each series in turn, so the end of the list has only the old
+    // files of long series.
     sort::by_key(&mut keyed_files, |(sort_key, _)| *sort_key);
     found.extend(keyed_files.into_iter().map(|(_, file)| file));
     found.split_off(MAX_COPIED_FILES.min(found.len()))

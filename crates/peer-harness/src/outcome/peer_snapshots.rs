@@ -328,11 +328,11 @@ impl PeerSnapshots {
                 continue;
             }
 
-            for (function, place) in peer.query_await_locations(deadline) {
+            for function in peer.query_await_locations(deadline) {
                 functions.push(RunningFunction {
                     node: peer.name().to_owned(),
-                    function,
-                    place: Place::of_reply(place),
+                    function: function.name,
+                    place: Place::of_reply(function.location),
                 });
             }
         }

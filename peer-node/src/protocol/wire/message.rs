@@ -137,6 +137,14 @@ impl fmt::Display for FunctionRef<'_> {
     }
 }
 
+/// A function that is running in a node, and the place at which it waits.
+#[derive(Clone, Debug, Serialize, Deserialize, PartialEq, Eq)]
+pub struct WaitingFunction {
+    pub name: String,
+    /// The source location of an `await`, or the stacks of the processes of an Erlang call.
+    pub location: String,
+}
+
 #[derive(Clone, Debug, Serialize, Deserialize, PartialEq, Eq)]
 pub enum ToPeer<'a> {
     /// The first message.
@@ -174,8 +182,8 @@ pub enum ToPeer<'a> {
     /// Asks for the backtrace of the panic with the number `panic`. The reply's payload is the
     /// backtrace as text.
     Backtrace { seq: u64, panic: u64 },
-    /// Asks where async functions are waiting. The reply's payload holds the name and source
-    /// location of each function.
+    /// Asks where async functions are waiting. The reply's payload is a list of
+    /// [`WaitingFunction`], encoded with postcard.
     AwaitLocations { seq: u64 },
     /// Asks whether the node's code caught the most recent panic at `location`. The reply's payload
     /// is non-empty if the panic was caught.

@@ -137,7 +137,8 @@ fn spawn_file_writer(multiplexer: Arc<PipeMultiplexer>) -> io::Result<mpsc::Send
 }
 
 /// Moves the connection from standard input and output to new descriptors, and redirects both
-/// streams to `/dev/null`. Fails if standard input is a terminal.
+/// streams to `/dev/null`. Returns the input and the output, in that order. Fails if standard input
+/// is a terminal.
 fn take_descriptors() -> io::Result<(OwnedFd, OwnedFd)> {
     if io::stdin().is_terminal() {
         return Err(io::Error::other(

@@ -102,7 +102,7 @@ fn a_reader_meets_a_loss_once_and_continues_with_whole_lines() {
         );
         assert!(after.len() > 1_000);
 
-        let (next, _) = journal.lock().begin_process();
+        let next = journal.lock().begin_process();
         print(&journal, 0..3);
         let end = journal.lock().end_position();
         assert!(LineReader::read_all(&journal, &[0, next]).is_err());

@@ -230,7 +230,8 @@ impl ResolvedFeatures<'_> {
         Some(tree.unwrap_or_default())
     }
 
-    /// Returns a flag that selects examples, but as few as possible.
+    /// Returns a flag that selects one example if possible, or else all of them. The example is
+    /// built only because cargo then enables the features of dev-dependencies, as it does for tests.
     fn example_flag(&self, selected: &[BuiltMember<'_>], owner: &CargoPackage) -> String {
         let mut packages = Vec::from_iter(&self.workspace.members);
         packages.retain(|package| selected.iter().any(|member| member.name == package.name));
