@@ -4,6 +4,7 @@ use std::ffi::{CString, c_char};
 use std::os::fd::{BorrowedFd, RawFd};
 use std::{io, ptr};
 
+use rustix::fs::{Mode, RawMode};
 use serde::{Deserialize, Serialize};
 
 use super::process_tag::ProcessTag;
@@ -89,8 +90,7 @@ impl SpawnPlan<'_> {
         // This cannot raise the priority above the keeper's, so it needs no permission.
         let _ = rustix::process::setpriority_process(None, self.nice);
         if let Some(mask) = self.umask {
-            // SAFETY: `umask` accepts any number.
-            unsafe { libc::umask(mask as libc::mode_t) };
+            rustix::process::umask(Mode::from_bits_truncate(mask as RawMode));
         }
     }
 }
