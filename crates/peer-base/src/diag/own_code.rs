@@ -10,7 +10,7 @@
 /// In a server that was built with an earlier release, all modules are in `peer_runtime`. Their
 /// paths within the crate are the same.
 const CRATES: &[(&str, &[&str])] = &[
-    ("peer_base", &["diag", "os", "util"]),
+    ("peer_base", &["diag", "os", "text", "util"]),
     ("peer_clock", &[]),
     ("peer_disk", &[]),
     ("peer_etf", &[]),
@@ -82,6 +82,20 @@ mod tests {
             "node::lead"
         ));
         assert!(!mentions("peer_node::node::serve::serve", "node::lead"));
+    }
+
+    #[test]
+    fn every_module_of_this_crate_is_ours() {
+        let modules: Vec<_> = include_str!("../lib.rs")
+            .lines()
+            .filter_map(|line| line.strip_prefix("pub mod ")?.strip_suffix(';'))
+            .collect();
+        assert!(!modules.is_empty());
+
+        for module in modules {
+            let file = format!("/peer/crates/peer-base/src/{module}.rs");
+            assert!(is_own_file(&file), "{file}");
+        }
     }
 
     #[test]
