@@ -183,7 +183,7 @@ impl ReadinessMonitor {
                 return;
             };
             let is_found = active_search.search_chunk(bytes);
-            self.update_findings(|findings| findings.has_printed = true);
+            self.with_open_findings(|findings| findings.has_printed = true);
             if is_found {
                 search = None;
                 context.report(ConnectionEvent::Ready);
@@ -200,7 +200,7 @@ impl ReadinessMonitor {
         .await;
         let is_text_still_awaited = search.is_some();
         if is_text_still_awaited {
-            self.update_findings(|findings| {
+            self.with_open_findings(|findings| {
                 findings.last_failure = Some(NotReadyReason::new("it has closed its output"))
             });
         }
@@ -213,9 +213,10 @@ impl ReadinessMonitor {
         let mut checks = OpenChecks::new();
 
         loop {
-            // Once the findings are concluded, no step is due.
-            let next = self.update_findings(|findings| findings.schedule.next_step());
-            let due = Deadline::at(next.and_then(|next| self.started_at().checked_add(next.due)));
+            let next = self.with_open_findings(|findings| findings.schedule.next_step());
+            // Once the findings are concluded, there is no next step, and so no deadline.
+            let due_at = next.and_then(|next| self.started_at().checked_add(next.due));
+            let step_deadline = Deadline::at(due_at);
 
             tokio::select! {
                 biased;
@@ -229,7 +230,7 @@ impl ReadinessMonitor {
                         break;
                     }
                 }
-                () = due.wait() => {
+                () = step_deadline.wait() => {
                     if let Some(next) = next {
                         self.take_step(next.step, &mut checks);
                     }
@@ -246,7 +247,7 @@ impl ReadinessMonitor {
     fn take_step(self: &Arc<Self>, step: ReadinessStep, checks: &mut OpenChecks) {
         let now = self.elapsed();
         let begin = |number| self.begin_check(number, checks);
-        self.update_findings(|findings| findings.schedule.take_step(step, now, begin));
+        self.with_open_findings(|findings| findings.schedule.take_step(step, now, begin));
     }
 
     /// Gives a program that has exited successfully a last chance to count as ready.
@@ -351,19 +352,19 @@ impl ReadinessMonitor {
         }
     }
 
-    /// Calls `update` on the findings. Returns `None` without calling it if they are concluded.
-    fn update_findings<T>(&self, update: impl FnOnce(&mut ReadinessFindings) -> T) -> Option<T> {
+    /// Calls `action` on the findings. Returns `None` without calling it if they are concluded.
+    fn with_open_findings<T>(&self, action: impl FnOnce(&mut ReadinessFindings) -> T) -> Option<T> {
         let mut findings = self.findings.lock();
         if findings.is_concluded {
             return None;
         }
-        Some(update(&mut findings))
+        Some(action(&mut findings))
     }
 
     /// Ends the search. Call it before acting on a program that is not ready, because anything that
     /// is observed afterwards may be an effect of that action.
     pub(crate) fn conclude(&self) {
-        self.update_findings(|findings| findings.conclude(self.elapsed(), &self.checker));
+        self.with_open_findings(|findings| findings.conclude(self.elapsed(), &self.checker));
     }
 
     pub(crate) fn is_concluded(&self) -> bool {

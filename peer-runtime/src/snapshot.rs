@@ -72,7 +72,7 @@ impl PeerSnapshot {
 
     /// Returns the state at the time of the snapshot. If the origin has since learned that the peer
     /// was already exiting then, the state is `Down`.
-    fn state(&self) -> PeerState {
+    pub fn state(&self) -> PeerState {
         match self.peer.lifecycle.own_exit_before(self.taken_at) {
             Some(reason) => PeerState::Down(reason),
             None => self.state.clone(),

@@ -23,7 +23,7 @@ use crate::protocol::link::blocking::ConnectionEnds;
 use crate::term::Term;
 
 struct OpenTunnel {
-    node: Arc<distribution::Node>,
+    cluster_node: Arc<distribution::Node>,
     /// The sending end of the control connection.
     node_write_end: OwnedFd,
     /// The operating system's id of the process that connected. The exit handler checks it, because
@@ -38,11 +38,11 @@ static CLOSED: Condvar = Condvar::new();
 
 /// The cluster node that carries the tunnel, if this process has a tunnel.
 pub(super) fn node() -> Option<Arc<distribution::Node>> {
-    TUNNEL.get().map(|tunnel| Arc::clone(&tunnel.node))
+    TUNNEL.get().map(|tunnel| Arc::clone(&tunnel.cluster_node))
 }
 
 /// Joins the cluster of the Erlang process whose encoded pid is `origin`, and opens the control
-/// connection to that process.
+/// connection to that process. Registers an exit handler that waits for the last frames to arrive.
 pub(super) fn connect(
     name: &str,
     cookie: &str,
@@ -57,9 +57,11 @@ pub(super) fn connect(
         return Err(io::Error::other("the origin sent no pid"));
     };
 
-    let node = Arc::new(threads::block_on(options.start()).map_err(io::Error::other)?);
-    let local_node = node.member();
-    let process = node.process();
+    let cluster_node = threads::block_on(options.start()).map_err(io::Error::other)?;
+    let cluster_node = Arc::new(cluster_node);
+    let local_node = cluster_node.member();
+    let process = cluster_node.process();
+    // The monitor's `DOWN` message ends the tunnel.
     threads::block_on(process.monitor(&origin)).map_err(io::Error::other)?;
 
     // Each direction has its own socket pair. The node gets the first socket of each pair, and a
@@ -77,12 +79,13 @@ pub(super) fn connect(
         let _ = tunnel::send(from_node, &local_node, &origin).await;
     });
 
-    // This cannot fail, because a node connects only once.
-    let _ = TUNNEL.set(OpenTunnel {
-        node,
+    let open_tunnel = OpenTunnel {
+        cluster_node,
         node_write_end: node_write_end.try_clone()?,
         os_pid: std::process::id(),
-    });
+    };
+    // This cannot fail, because a node connects only once.
+    let _ = TUNNEL.set(open_tunnel);
     os::at_exit(close_at_exit);
     Ok(ConnectionEnds {
         read: node_read_end,

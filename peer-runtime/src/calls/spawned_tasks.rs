@@ -102,17 +102,22 @@ impl ErrorWatcher for TaskOutputWatcher {
 
 impl Drop for TaskOutputWatcher {
     fn drop(&mut self) {
+        let has_left_task = TokioTaskId::current() != Some(self.task);
+        if has_left_task {
+            *self.record.receipt.lock() = ErrorReceipt::Received;
+            return;
+        }
+
+        // If the body runs while the task is current, the body is dropping the task's `JoinHandle`,
+        // unless it polls the task itself.
         let is_dropped_with_handle =
             PollingCode::current() == PollingCode::Body && self.poller != PollingCode::Body;
-        let must_be_read = self.was_handed_over
+        let is_lost_if_unread = self.was_handed_over
             || is_dropped_with_handle
             || self.record.kind == LostErrorKind::Panic;
 
         let mut receipt = self.record.receipt.lock();
-        let has_left_task = TokioTaskId::current() != Some(self.task);
-        if has_left_task {
-            *receipt = ErrorReceipt::Received;
-        } else if *receipt == ErrorReceipt::Unknown && must_be_read {
+        if *receipt == ErrorReceipt::Unknown && is_lost_if_unread {
             *receipt = ErrorReceipt::Lost;
         }
     }

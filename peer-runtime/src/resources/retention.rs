@@ -62,10 +62,12 @@ fn is_running(identity: &str) -> bool {
     let Some((pid, start_time)) = identity.split_once('-') else {
         return false;
     };
-    start_time != "0"
-        && pid
-            .parse()
-            .is_ok_and(|pid| process_identity(pid) == identity)
+    // The identity of a process that had already ended would match as long as its pid is unused.
+    if start_time == "0" {
+        return false;
+    }
+    pid.parse()
+        .is_ok_and(|pid| process_identity(pid) == identity)
 }
 
 pub(super) fn read_xattr(path: &Path, name: &str) -> Option<String> {

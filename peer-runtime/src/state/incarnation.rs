@@ -102,6 +102,8 @@ impl Incarnation {
     /// note. Returns `false` if the process exited for another reason first.
     pub async fn kill(&self, operation: &str) -> bool {
         self.observe(Observation::EndAttempt);
+        // Unlike `record_end_request`, this still counts later crash reports as announcements,
+        // because SIGKILL cannot make a process print one.
         self.lifecycle.end_requested_at.get_or_init(Instant::now);
         let was_running = !self.process.has_ended();
         if was_running {

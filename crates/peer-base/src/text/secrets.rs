@@ -66,8 +66,8 @@ pub fn mask(text: &str) -> Cow<'_, str> {
     known().mask(text)
 }
 
-/// Returns the secret that a cut of `bytes` at the offset `cut` would split, or separate from the
-/// adjacent character by which it is recognized.
+/// Returns the range of a secret in `bytes` that contains or touches the offset `cut`. Touching
+/// counts, because the password of a URL is recognized only by the `:` and the `@` around it.
 pub(super) fn find_at_cut(bytes: &[u8], cut: usize) -> Option<Range<usize>> {
     let start = cut.saturating_sub(CUT_CONTEXT_BYTES);
     let end = bytes.len().min(cut + CUT_CONTEXT_BYTES);

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use peer_base::text::secrets;
-use peer_report::campaign::{Campaign, SHRUNK_FILE};
+use peer_report::campaign::{Campaign, CampaignFinding, SHRUNK_FILE};
 use peer_report::page;
 
 use super::error::BundleWriteError;
@@ -32,21 +32,32 @@ pub(crate) fn write_summary(
 
 fn write_files(campaign: &Campaign, directory: &Path) -> io::Result<()> {
     for finding in &campaign.findings {
-        // Add the schedule once its shrinking has finished, unless an earlier call has added it or
-        // the user has removed the bundle. `page` is the bundle's HTML file.
-        if let Some(shrunk) = finding.settled()
-            && let Some(page) = &finding.bundle
-            && !page.with_file_name(SHRUNK_FILE).exists()
-            && page.exists()
-        {
-            for (name, text) in &shrunk.files() {
-                write_atomically(&page.with_file_name(name), &secrets::mask(text))?;
-            }
-        }
+        add_shrunk_schedule(finding)?;
     }
 
     write_atomically(&directory.join(JSON_FILE), &campaign.json().line())?;
     write_atomically(&directory.join(page::FILE), &page::of_campaign(campaign))
+}
+
+/// Adds the schedule of `finding` to its bundle, if the shrinking has finished.
+fn add_shrunk_schedule(finding: &CampaignFinding) -> io::Result<()> {
+    let Some(shrunk) = finding.settled() else {
+        return Ok(());
+    };
+    let Some(bundle_page) = &finding.bundle else {
+        return Ok(());
+    };
+
+    let is_already_added = bundle_page.with_file_name(SHRUNK_FILE).exists();
+    let is_removed_by_user = !bundle_page.exists();
+    if is_already_added || is_removed_by_user {
+        return Ok(());
+    }
+
+    for (name, text) in &shrunk.files() {
+        write_atomically(&bundle_page.with_file_name(name), &secrets::mask(text))?;
+    }
+    Ok(())
 }
 
 /// Replaces `file`. A reader finds the old text or the new one, even if this process is killed.

@@ -69,14 +69,14 @@ pub(super) fn serve(
     roster::wait_for_turn();
 
     // Check this before the stop. Until then, a peer that is down has ended by itself.
-    let has_only_prepared = process.has_only_prepared();
+    let ran_only_setup_peers = process.ran_only_setup_peers();
     process.stop_peers();
 
     // The cleanup has a thread of its own, so that the wait for it has a limit. If it hangs, the
     // keeper still ends all peers.
     let (done_sender, done) = mpsc::channel::<()>();
     threads::spawn("peer-end", move || {
-        process.kill_peers_and_clean_up(has_only_prepared);
+        process.kill_peers_and_clean_up(ran_only_setup_peers);
         drop(done_sender);
     })?;
     let _ = done.recv_timeout(roster::CLEANUP_TIMEOUT);
@@ -135,7 +135,7 @@ impl FunctionFixtureProcess {
                 evidence::claim_output(test, text);
                 wire::send(stream, &())
             }
-            FixtureRequest::Diagnose { .. } if self.has_only_prepared() => {
+            FixtureRequest::Diagnose { .. } if self.ran_only_setup_peers() => {
                 wire::send(stream, &FixtureEvidence::default())
             }
             FixtureRequest::Diagnose {
@@ -163,7 +163,7 @@ impl FunctionFixtureProcess {
             }
             FixtureRequest::KeepDirectory => {
                 self.has_failed_user.store(true, Ordering::SeqCst);
-                if !self.has_only_prepared() {
+                if !self.ran_only_setup_peers() {
                     self.scope.keep_directory();
                 }
                 wire::send(stream, &())
@@ -269,8 +269,8 @@ impl FunctionFixtureProcess {
     }
 
     /// Whether the function has passed, and has started peers that have all ended as planned. Such
-    /// peers have only prepared something, so they cannot explain the failure of a test.
-    fn has_only_prepared(&self) -> bool {
+    /// *setup peers*, as a migration tool is, cannot explain the failure of a test.
+    fn ran_only_setup_peers(&self) -> bool {
         let peers = self.scope.peer_snapshots();
         let has_passed = self
             .result
@@ -282,7 +282,7 @@ impl FunctionFixtureProcess {
 
         let are_all_down = peers
             .iter()
-            .all(|peer| matches!(peer.file_search_info().state, PeerState::Down(_)));
+            .all(|peer| matches!(peer.state(), PeerState::Down(_)));
         if !are_all_down {
             return false;
         }
@@ -303,9 +303,9 @@ impl FunctionFixtureProcess {
 
     /// Kills the peers that are left, also if the function is still running. The directories stay
     /// only for a user that has failed.
-    fn kill_peers_and_clean_up(&self, has_only_prepared: bool) {
+    fn kill_peers_and_clean_up(&self, ran_only_setup_peers: bool) {
         let has_passed = !self.has_failed_user.load(Ordering::SeqCst);
-        let removes_directories = has_passed || has_only_prepared;
+        let removes_directories = has_passed || ran_only_setup_peers;
         let scopes = [&self.scope, scope::root()];
         io_thread::handle().block_on(async {
             for peer in scopes.into_iter().flat_map(Scope::peer_handles) {

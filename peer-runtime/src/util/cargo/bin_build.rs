@@ -231,11 +231,13 @@ impl<'a> BinBuild<'a> {
         run: &BuildSelection,
         workspace: &CargoWorkspace<'_>,
     ) -> Option<PathBuf> {
-        let has_runner_built_it = self.extra_args.is_empty()
-            && self.runner.includes_this_process
-            && run.is_from_runner
-            && workspace.builds_with_test(self.name.to_str()?);
-        if !has_runner_built_it {
+        let is_runners_build_known = self.runner.includes_this_process && run.is_from_runner;
+        let wants_other_build = !self.extra_args.is_empty();
+        if !is_runners_build_known || wants_other_build {
+            return None;
+        }
+        let name = self.name.to_str()?;
+        if !workspace.builds_with_test(name) {
             return None;
         }
 
@@ -248,12 +250,12 @@ impl<'a> BinBuild<'a> {
         }
 
         // Another cargo may have replaced the file since the run began.
-        let is_from_this_run = private_layout::is_built_like_this_test(
+        let has_same_build_settings = private_layout::is_built_like_this_test(
             &program,
             self.build_profile_dir.path(),
             &workspace.tested_package,
         )?;
-        is_from_this_run.then_some(program)
+        has_same_build_settings.then_some(program)
     }
 
     fn directories(&self) -> BuildDirs {

@@ -220,8 +220,8 @@ pub(super) struct VariantReader<'a, 'de> {
 
 impl<'a, 'de> VariantReader<'a, 'de> {
     /// Makes the identifier of the variant that begins with `token` the reader's next value.
-    /// Returns `None` if `token` cannot begin a variant. As in JSON, a string and a map with one
-    /// entry also count as variants.
+    /// Returns `None` if `token` cannot begin a variant. As in JSON, a string, a char or an index
+    /// counts as a unit variant, and a map or a struct with one entry as a variant with a value.
     pub(super) fn begin(
         reader: &'a mut ValueReader<'de>,
         token: ValueToken<'de>,
@@ -254,9 +254,9 @@ impl<'a, 'de> VariantReader<'a, 'de> {
             _ => return Ok(None),
         };
 
+        reader.pending = Some(identifier);
         // Even if the enum is the key of a map, the reader must not convert its parts like JSON
         // keys.
-        reader.pending = Some(identifier);
         reader.is_json_key = false;
         Ok(Some(Self { reader, has_value }))
     }
