@@ -271,11 +271,12 @@ impl FunctionFixtureProcess {
     /// Whether the function has passed, and has started peers that have all ended as planned. Such
     /// *setup peers*, as a migration tool is, cannot explain the failure of a test.
     fn ran_only_setup_peers(&self) -> bool {
-        let peers = self.scope.peer_snapshots();
         let has_passed = self
             .result
             .get()
             .is_some_and(|result| matches!(result.reply, OpenReply::Ready(..)));
+        // List the peers only now, because a running function could still start its server.
+        let peers = self.scope.peer_snapshots();
         if !has_passed || peers.is_empty() {
             return false;
         }
