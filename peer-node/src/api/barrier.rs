@@ -337,8 +337,10 @@ impl Future for Barrier {
                 BarrierWaitState::Waiting { outcome_rx, .. } => {
                     break ready!(Pin::new(outcome_rx).poll(cx));
                 }
-                // The first poll arrives, and the next iteration then finds the state `Waiting`.
-                _ => self.arrive()?,
+                // `arrive` changes `NotArrived` to `Waiting`, and fails in the other two states.
+                BarrierWaitState::NotArrived(_)
+                | BarrierWaitState::Failed(_)
+                | BarrierWaitState::Done => self.arrive()?,
             }
         };
 

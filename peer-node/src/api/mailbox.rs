@@ -72,6 +72,8 @@ impl MailboxMessage {
             format!("the message is a `{sent_type}`, not a `{wanted_type}` ({problem})")
         };
 
+        // These encodings may match fields by position, so another type could decode without an
+        // error, but to a wrong value.
         let needs_same_type = matches!(self.encoding, Encoding::Postcard | Encoding::TypedValue);
         if needs_same_type && sent_type != wanted_type {
             return Err(describe_mismatch("it was sent as another type"));

@@ -149,10 +149,9 @@ fn read<T: DeserializeOwned>(
             continue;
         }
 
-        return Ok(DecodedValue {
-            value: result?,
-            ambiguities: reader.finish()?,
-        });
+        let value = result?;
+        let ambiguities = reader.finish()?;
+        return Ok(DecodedValue { value, ambiguities });
     }
 }
 

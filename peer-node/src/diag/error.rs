@@ -547,6 +547,8 @@ impl ErrorDetails {
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let details = self.watched_details();
+        // Unlike `unwatched_text`, this shows a panic with its backtrace, and may have to fetch it
+        // from the node.
         let description = match &details.kind {
             ErrorKind::Panic(panic) => &format!("{panic}{}", details.description),
             ErrorKind::Raised(exception) => &exception.to_string(),

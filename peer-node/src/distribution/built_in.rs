@@ -30,6 +30,7 @@ pub(super) struct BuiltInFunctions {
 impl RpcHandler for BuiltInFunctions {
     fn run(&self, call: RpcCall, responder: RpcResponder) {
         let Some(local_node) = self.local_node.upgrade() else {
+            // The node is gone. Dropping `responder` ends the call with the reason `killed`.
             return;
         };
         let module = call.module.as_str();
@@ -55,7 +56,7 @@ impl RpcHandler for BuiltInFunctions {
 }
 
 /// Runs a built-in node function, such as `erlang:nodes/0`, and yields its encoded result. Returns
-/// `None` if the call is not to such a function.
+/// `None` if the call is not to such a function, or if that function does not accept `arguments`.
 pub(super) fn run_node_function(
     local_node: &Arc<LocalNode>,
     module: &str,
@@ -67,10 +68,14 @@ pub(super) fn run_node_function(
         ("erlang", "is_alive", []) => boolean(true),
         ("erlang", "get_cookie", []) => atom(&local_node.identity.cookie),
         ("net_kernel", "get_net_ticktime", []) => {
-            term(&Term::new(&local_node.ticktime.as_secs()).ok()?)
+            let seconds = Term::new(&local_node.ticktime.as_secs()).ok()?;
+            term(&seconds)
         }
 
-        ("erlang", "nodes", []) => term(&Term::new(&local_node.connected_nodes()).ok()?),
+        ("erlang", "nodes", []) => {
+            let nodes = Term::new(&local_node.connected_nodes()).ok()?;
+            term(&nodes)
+        }
         ("erlang", "nodes", [kinds]) => {
             let connected = local_node.connected_nodes();
             let nodes = nodes_of_kinds(kinds, &local_node.identity.name, connected)?;
@@ -119,7 +124,8 @@ pub fn nodes_of_kinds(kinds: &Term, own_name: &Atom, connected: Vec<Atom>) -> Op
     let mut includes_self = false;
     let mut includes_connected = false;
     for kind in kinds {
-        match kind.get::<Atom>().ok()?.as_str() {
+        let kind = kind.get::<Atom>().ok()?;
+        match kind.as_str() {
             "this" => includes_self = true,
             "hidden" | "connected" => includes_connected = true,
             "known" => {
@@ -155,7 +161,7 @@ pub(super) fn start_servers(local_node: &Arc<LocalNode>) {
 
     let local_node = local_node.clone();
     io_thread::spawn(async move {
-        // The loop ends when the node stops.
+        // The loop ends when the node stops, because only its process table holds the senders.
         while let Some(event) = inbox_rx.recv().await {
             if let InboxEvent::Message(message) = event {
                 // A message that is not understood is ignored, as in Erlang.

@@ -122,20 +122,20 @@ async fn find_port(
     address: IpAddr,
     lookup: epmd::PortLookup,
 ) -> Result<u16, Error> {
-    let epmd = SocketAddr::new(address, lookup.epmd_port);
-    let answer = epmd::find_port(epmd, name).await;
+    let epmd_address = SocketAddr::new(address, lookup.epmd_port);
+    let answer = epmd::find_port(epmd_address, name).await;
 
     match (answer, lookup.node_port) {
         (Ok(Some(port)), _) => Ok(port),
         (_, Some(fixed_port)) => Ok(fixed_port),
         (Ok(None), None) => {
-            let message = format!("EPMD at {epmd} does not know it");
+            let message = format!("EPMD at {epmd_address} does not know it");
             let hint = "check that the other node is running, and that its ERL_EPMD_PORT is the \
                         port of this EPMD";
             Err(unreachable_error(node, message).hint(hint))
         }
         (Err(error), None) => {
-            let message = format!("EPMD at {epmd} did not answer: {error}");
+            let message = format!("EPMD at {epmd_address} did not answer: {error}");
             let hint = "both nodes need the same EPMD: start the other node with ERL_EPMD_PORT \
                         set to the value of `Node::epmd_port`";
             Err(unreachable_error(node, message).hint(hint))
@@ -218,6 +218,7 @@ impl OutgoingHandshake<'_> {
     /// Proves that this node knows the cookie, and checks the proof of the other node.
     async fn exchange_digests(&self, remote: &NameMessage) -> Result<(), Error> {
         let cookie = self.identity.cookie_for(&remote.name);
+        // The name message of an accepting node always has a challenge.
         let their_challenge = remote.challenge.unwrap_or_default();
         let our_challenge = handshake::random_challenge();
 

@@ -189,32 +189,33 @@ fn read_pid_or_name(parts: &mut Reader<'_>) -> Result<PidOrName, Problem> {
 /// without the version byte. Returns `None` for a message that concerns no local process, such as a
 /// message to an alias.
 pub(crate) fn decode(frame: &[u8]) -> Result<Option<(DistMessage, Vec<u8>)>, Problem> {
-    let [PASS_THROUGH, tag::VERSION, rest @ ..] = frame else {
+    let [PASS_THROUGH, tag::VERSION, body @ ..] = frame else {
         return Err(Problem::Other("a control message"));
     };
 
-    let mut rest = Reader::new(rest);
-    let mut parts = Reader::new(rest.skip()?);
-    let payload = match rest.rest() {
+    let mut body = Reader::new(body);
+    let control_tuple = body.skip()?;
+    let payload_after_tuple = match body.rest() {
         [] => &[],
         [tag::VERSION, payload @ ..] => payload,
         _ => return Err(Problem::Other("a payload")),
     };
 
+    let mut parts = Reader::new(control_tuple);
     parts.tuple()?;
     let operation = parts.unsigned()?;
     let Some(control) = read_message(operation, &mut parts)? else {
         return Ok(None);
     };
 
-    // The older exit operations carry the reason inside the control tuple, not in the payload.
+    // The older exit operations carry the reason inside the control tuple, not after it.
     let payload = match operation {
         op::EXIT | op::EXIT2 | op::MONITOR_P_EXIT => parts.skip()?.to_vec(),
         op::EXIT_TT | op::EXIT2_TT => {
             let _trace_token = parts.skip()?;
             parts.skip()?.to_vec()
         }
-        _ => buffers::copy(payload),
+        _ => buffers::copy(payload_after_tuple),
     };
     Ok(Some((control, payload)))
 }
@@ -307,7 +308,8 @@ fn read_spawn_request(parts: &mut Reader<'_>) -> Result<DistSpawnRequest, Proble
     let mut options = Reader::new(parts.skip()?);
     if let Token::List(option_count) = options.next()? {
         for _ in 0..option_count {
-            match read_option_name(options.skip()?)? {
+            let option = options.skip()?;
+            match read_option_name(option)? {
                 Token::Atom(name) if name == "link" => is_linked = true,
                 Token::Atom(name) if name == "monitor" => is_monitored = true,
                 _ => {}

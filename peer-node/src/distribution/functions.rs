@@ -183,7 +183,8 @@ impl SpawnTask {
             None => exit_reason(outcome),
         };
 
-        // The other node could not read an oversized reason, so send `system_limit` instead.
+        // The reason must fit into one frame, together with its control message. Half of the limit
+        // leaves ample room for that message.
         if reason.len() < MAX_FRAME_BYTES / 2 {
             reason
         } else {

@@ -59,6 +59,7 @@ fn alias_in_tag(tag: &Term) -> Option<&Reference> {
     match tag {
         Term::ImproperList(items, tail) => match (&items[..], &**tail) {
             ([Term::Atom(name)], Term::Reference(alias)) if name == "alias" => Some(alias),
+            // The tag may be the second form, whose first item is the list with the alias.
             _ => alias_in_tag(items.first()?),
         },
         Term::List(items) => alias_in_tag(items.first()?),

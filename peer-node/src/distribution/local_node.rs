@@ -223,6 +223,8 @@ impl LocalNode {
             self.disconnect(node, "the node has connected again");
         }
 
+        // `disconnect` takes this lock itself, so it was free until now. Another attempt may have
+        // become current meanwhile, which is why `complete_attempt` checks again.
         let mut remote_nodes = self.remote_nodes.lock();
         let is_registered = remote_nodes.complete_attempt(node, attempt, connection);
         if is_registered {
@@ -427,7 +429,8 @@ impl LocalNode {
         let mut processes = self.processes.lock();
         let pid = processes.create(closed_inbox);
 
-        // Act as if the requester had sent these signals, which have no payload.
+        // Act as if the requester had sent these signals, which have no payload. They cause a reply
+        // only if the process does not exist, that is, if this node has stopped.
         if spawn.is_linked {
             let link = DistMessage::Link {
                 from: spawn.from.clone(),

@@ -74,7 +74,7 @@ impl Node {
     #[doc(alias = "net_kernel")]
     pub async fn stop(self) {
         // If another node is not reading, the wait times out, and the remaining messages to that
-        // node are discarded.
+        // node are discarded. Dropping `self` then stops the node.
         let _ = io_thread::within(Deadline::after(HALT_FLUSH_TIMEOUT), self.cluster.flush()).await;
     }
 

@@ -276,23 +276,23 @@ fn start_error(step: &str, error: io::Error) -> Error {
     Error::new(ErrorKind::Io, START_OPERATION, format!("{step}: {error}"))
 }
 
-/// Registers a node with EPMD. A node with a fixed port needs no EPMD, so for such a node a failed
-/// registration returns `None` instead of an error.
+/// Registers the node that listens at `address` with EPMD. A node with a fixed port needs no EPMD,
+/// so for such a node a failed registration returns `None` instead of an error.
 async fn register_with_epmd(
     name: &str,
     address: SocketAddr,
     lookup: epmd::PortLookup,
 ) -> Result<Option<Registration>, Error> {
-    let epmd = SocketAddr::from((Ipv4Addr::LOCALHOST, lookup.epmd_port));
+    let epmd_address = SocketAddr::from((Ipv4Addr::LOCALHOST, lookup.epmd_port));
     // Other nodes look for EPMD at this node's address, which may be another loopback address than
     // 127.0.0.1.
     if address.ip().is_loopback() {
-        server::also_listen_on(epmd.port(), address.ip())
+        server::also_listen_on(lookup.epmd_port, address.ip())
             .await
             .map_err(|error| start_error("EPMD cannot listen", error))?;
     }
 
-    match epmd::register(epmd, name, address.port()).await {
+    match epmd::register(epmd_address, name, address.port()).await {
         Ok(Some(registration)) => Ok(Some(registration)),
         _ if lookup.node_port.is_some() => Ok(None),
         Ok(None) => Err(Error::new(
@@ -301,8 +301,8 @@ async fn register_with_epmd(
             format!("another node has the name `{name}`"),
         )),
         Err(error) => {
-            let step = format!("EPMD at {epmd} did not answer");
-            let hint = format!("start EPMD with `epmd -daemon -port {}`", epmd.port());
+            let step = format!("EPMD at {epmd_address} did not answer");
+            let hint = format!("start EPMD with `epmd -daemon -port {}`", lookup.epmd_port);
             Err(start_error(&step, error).hint(hint))
         }
     }

@@ -231,6 +231,7 @@ impl Process {
                 reference,
                 reason: decode_or_binary(reason),
             }),
+            // `is_signal` selects no other event, so nothing has arrived.
             _ => Err(self.nothing_received_error(timeout, "exit")),
         }
     }
@@ -390,7 +391,9 @@ impl Process {
         }
 
         loop {
-            let event = io_thread::within(deadline, self.events.recv()).await??;
+            let received_in_time = io_thread::within(deadline, self.events.recv()).await?;
+            // The channel closes when the process ends.
+            let event = received_in_time?;
             if wanted(&event) {
                 return Some(event);
             }
@@ -429,6 +432,7 @@ impl Process {
         let call_error = |kind, text| Error::new(kind, "calling a server", text).on(node.as_str());
         match answer {
             Some(InboxEvent::Message(message)) => {
+                // `is_answer` has already seen that the message matches.
                 let reply = gen_server::match_reply(&monitor, &message).unwrap_or_default();
                 Ok(reply.to_vec())
             }
@@ -436,6 +440,7 @@ impl Process {
                 let text = format!("the server is gone: {}", display_term(&reason));
                 Err(call_error(ErrorKind::NoConnection(None), text))
             }
+            // `is_answer` selects no other event, so nothing has arrived.
             _ => {
                 let text = format!("no reply within {}", timeouts::format_duration(timeout));
                 Err(call_error(ErrorKind::Timeout, text))

@@ -71,8 +71,8 @@ pub(super) async fn write_all(stream: &TcpStream, mut bytes: &[u8]) -> io::Resul
     Ok(())
 }
 
-/// Writes a message of at most [`MAX_MESSAGE_BYTES`] bytes, preceded by its length. Only a node
-/// name in it can make a message too long.
+/// Writes a message, preceded by its length. Fails if that length does not fit into the prefix,
+/// which only a node name in the message can cause.
 pub(super) async fn write_message(stream: &TcpStream, message: &[u8]) -> io::Result<()> {
     let length =
         u16::try_from(message.len()).map_err(|_| io::Error::other("the name is too long"))?;

@@ -112,7 +112,7 @@ fn try_prepare(args: Vec<OsString>) -> io::Result<PreparedNode> {
 
     let frame_output = match spec.transport {
         ControlTransport::StandardIo => Some(descriptors::take_stdout()?),
-        _ => None,
+        ControlTransport::Tcp { .. } | ControlTransport::Distribution { .. } => None,
     };
     let input = replace_stdin(&spec)?;
     incoming.stream.set_limit(spec.frame_limit as usize);
@@ -165,7 +165,8 @@ impl PreparedNode {
         &self.spec.name
     }
 
-    /// Connects to the origin, and sends the `Hello` message.
+    /// Connects to the origin, and sets the node name of this process. Sends `Hello` to a Rust
+    /// origin. With an Erlang origin, a named node joins the cluster instead.
     pub(super) fn connect(mut self) -> io::Result<(NodeRuntime, ControlReader)> {
         let local_host = if self.spec.longnames {
             name::full_host_name()
@@ -192,12 +193,12 @@ impl PreparedNode {
         log_boot_step(&self.spec, "hello said");
 
         let host = self.spec.host.as_ref().unwrap_or(&local_host);
-        let name = format!("{}@{host}", self.spec.name);
-        name::set_node_name(&name);
+        let full_name = format!("{}@{host}", self.spec.name);
+        name::set_node_name(&full_name);
 
         let node = NodeRuntime {
             spec: self.spec,
-            name,
+            name: full_name,
             args: self.args,
             out,
             input: self.input,

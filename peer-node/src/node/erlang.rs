@@ -179,6 +179,9 @@ pub fn prepare(args: &[OsString], before_main: &BeforeMain) -> Option<PreparedNo
 
 /// Whether an Erlang node started this process, directly or through a shell. The arguments alone do
 /// not prove this, because other programs may have similar arguments.
+///
+/// If no ancestor is Erlang's, [`OTP_PARENT_VARIABLE`] decides. An invalid value of that variable
+/// ends the process.
 fn is_child_of_erlang() -> bool {
     let mut ancestor = std::os::unix::process::parent_id();
     while ancestor > INIT_PID {

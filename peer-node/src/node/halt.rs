@@ -159,11 +159,12 @@ fn kill_rest_of_process_group() {
     }
 
     let own_pid = rustix::process::getpid();
-    // The node moves to its parent's group. It kills its old group only if it leads that group,
-    // whose id is then its own pid. Any other group may hold processes that it did not start.
     let Ok(parent_group) = rustix::process::getpgid(rustix::process::getppid()) else {
         return;
     };
+
+    // The node kills its group only if it leads that group, whose id is then its own pid. Any other
+    // group may hold processes that it did not start.
     let is_group_leader = rustix::process::getpgrp() == own_pid;
     if !is_group_leader {
         return;

@@ -123,6 +123,8 @@ impl Lead {
         // taken, and go back to sleep.
         drop(lead_guard);
         self.wakeups.wake_on_input();
+        // Set the flag last. Otherwise a new leader could clear it before the wake-ups are enabled,
+        // and no later leader would know that it has to disable them.
         self.wakes_on_input.store(true, Ordering::Relaxed);
     }
 

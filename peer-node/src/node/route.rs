@@ -53,7 +53,9 @@ pub fn deliver(mailboxes: &Mailboxes, message: MailboxMessage) -> Result<(), Del
     match &message.to {
         MessageTarget::Name(_) => mailboxes.put(message),
         // This thread reads the control connection, so it must not wait.
-        _ => send(message, Backpressure::Ignore),
+        MessageTarget::Address { .. } | MessageTarget::Term(_) => {
+            send(message, Backpressure::Ignore)
+        }
     }
 }
 
@@ -131,6 +133,7 @@ fn encode_and_send<M: Serialize>(to: MessageTarget, reader_build: u128, message:
     let is_local = matches!(to, MessageTarget::Address { home, .. } if home == own_home_id());
     let forwarder_build = match runtime::get() {
         Some(node) if !is_local && !node.has_erlang_origin() => node.spec.build,
+        // No Rust origin passes the message on, so only the reader's build counts.
         _ => reader_build,
     };
     let encoding = Encoding::for_message(reader_build, forwarder_build);

@@ -51,7 +51,8 @@ pub(super) enum Presentation {
 /// The reasons why another presentation could give another value.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Ambiguities {
-    /// The type has left it to the reader which kind of value comes next.
+    /// The type has left it to the reader which kind of value comes next, or the reader has dropped
+    /// the `Some` of a flat option.
     pub(super) has_untyped_read: bool,
     /// The type could not identify a field or a variant by its name.
     pub(super) has_unknown_name: bool,

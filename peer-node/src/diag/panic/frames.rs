@@ -35,7 +35,8 @@ impl PanicFrames {
     /// The backtrace in the style that `RUST_BACKTRACE` requests, or `None` if the variable does
     /// not request one.
     pub fn format_if_requested(&self) -> Option<String> {
-        let style = if requested_backtrace_style()? == "full" {
+        let requested_style = requested_backtrace_style()?;
+        let style = if requested_style == "full" {
             BacktraceStyle::Full
         } else {
             BacktraceStyle::Short

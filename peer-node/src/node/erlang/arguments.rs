@@ -147,6 +147,7 @@ fn count_values(flag: &str, following: &[OsString]) -> Option<usize> {
         "-kernel" => {
             // The values are pairs of a parameter's name and its value.
             let pairs = words_before_flag(following).count() / 2;
+            // The first two words are always values, even if one of them looks like a flag.
             Some(2 * pairs.max(1))
         }
         "-pa" | "-pz" => {

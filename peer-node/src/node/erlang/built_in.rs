@@ -265,10 +265,13 @@ fn become_distributed(
     name: &str,
     name_kind: NameKind,
 ) -> Result<Term, ClusterJoinError> {
-    let erlang = match &node.erlang {
-        Some(erlang) if erlang.cluster.get().is_none() => erlang,
-        _ => return Err(ClusterJoinError::AlreadyJoined),
+    // Only a node with an Erlang origin runs emulated functions, so `erlang` is always set.
+    let Some(erlang) = &node.erlang else {
+        return Err(ClusterJoinError::AlreadyJoined);
     };
+    if erlang.cluster.get().is_some() {
+        return Err(ClusterJoinError::AlreadyJoined);
+    }
 
     let origin_name = None;
     let name = full_name(name, name_kind, origin_name)?;
@@ -292,6 +295,7 @@ fn io_format(node: &'static NodeRuntime, args: &[Term]) -> EmulationResult {
         [_device, format, Term::List(values)] => (format, values.clone()),
         _ => return Err(EmulationError::NotEmulated),
     };
+    // Only a node with an Erlang origin runs emulated functions, so `erlang` is always set.
     let Some(erlang) = &node.erlang else {
         return Ok(atom("ok"));
     };
@@ -375,12 +379,12 @@ pub(super) fn resolve_apply(
         _ => return None,
     };
 
-    let mut arguments = Vec::new();
-    applied_arguments.append(&mut arguments);
+    let mut encoded_arguments = Vec::new();
+    applied_arguments.append(&mut encoded_arguments);
     Some(Ok(ResolvedApply {
         module,
         name,
-        arguments,
+        arguments: encoded_arguments,
     }))
 }
 

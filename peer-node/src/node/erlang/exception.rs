@@ -151,8 +151,8 @@ pub(super) fn encode_refusal(
     };
 
     // As for Erlang's own `undef` and `badarg`, the frame shows the arguments instead of the arity.
-    let arguments = Term::decode(arguments).unwrap_or_else(|_| arity_term(arguments));
+    let arguments_or_arity = Term::decode(arguments).unwrap_or_else(|_| arity_term(arguments));
     let no_location = Vec::new();
-    let frame = stack_frame(function, arguments, no_location);
+    let frame = stack_frame(function, arguments_or_arity, no_location);
     encode_exception(Class::Error, reason, frame)
 }

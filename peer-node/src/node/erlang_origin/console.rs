@@ -111,7 +111,9 @@ impl ErlangConsole {
             let mut poll_fds = [PollFd::new(pipe, PollFlags::IN)];
             // Fails only if a signal interrupts it.
             let _ = poll(&mut poll_fds, None);
-            if poll_fds[0].revents() == PollFlags::HUP {
+            // While a closed pipe still has output, `poll` also reports `IN`.
+            let is_closed_and_empty = poll_fds[0].revents() == PollFlags::HUP;
+            if is_closed_and_empty {
                 return;
             }
 

@@ -147,7 +147,8 @@ impl ErlSettings {
         let Some(flag) = flag else {
             return Ok(None);
         };
-        if self.value("start_distribution")? == Some(false) {
+        let starts_distribution: Option<bool> = self.value("start_distribution")?;
+        if starts_distribution == Some(false) {
             return Ok(None);
         }
 
@@ -167,6 +168,7 @@ impl ErlSettings {
     ) -> Result<NodeOptions, ClusterJoinError> {
         self.require_default("-proto_dist", "inet_tcp")?;
         self.require_default("-epmd_module", "erl_epmd")?;
+        // The EPMD module can also be set as a kernel parameter, whose name has no `-`.
         self.require_default("epmd_module", "erl_epmd")?;
         if self.has_flag("-no_epmd") {
             return Err(ClusterJoinError::NoEpmd(name.to_owned()));
@@ -233,7 +235,8 @@ impl ErlSettings {
 
     /// The cookie for all nodes that have none of their own.
     fn cookie(&self) -> Result<String, ClusterJoinError> {
-        // The last `-setcookie` wins, and the command line wins over the other sources.
+        // The last `-setcookie` wins, and the command line wins over the other sources. A flag
+        // with two values sets the cookie of one node only.
         let cookie_flag = self
             .flags
             .iter()

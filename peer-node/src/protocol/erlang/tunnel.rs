@@ -47,7 +47,8 @@ async fn send_binary(bytes: &[u8], local_node: &LocalNodeHandle, to: &Pid) {
 }
 
 /// Writes the binaries that `process` receives to `socket`, until the other side closes this
-/// direction of the tunnel. Fails if the remote process that `process` monitors goes down.
+/// direction of the tunnel. Fails if the remote process that `process` monitors goes down, if
+/// `process` itself ends, or if it receives anything but a binary.
 pub async fn receive(socket: &StdUnixStream, process: &mut Process) -> io::Result<()> {
     let socket = UnixStream::from_std(socket.try_clone()?)?;
 

@@ -233,7 +233,7 @@ fn encode_result<R: RemoteResult<M>, M>(
     mut out: Vec<u8>,
     result: R,
 ) -> CallResult {
-    let result = result.sent().map_err(|failure| {
+    let returned = result.sent().map_err(|failure| {
         let text = format!("it returned an error: {failure:?}");
         RefusedCall {
             refusal: CallRefusal::Returned,
@@ -241,10 +241,11 @@ fn encode_result<R: RemoteResult<M>, M>(
         }
     })?;
 
+    // Calls never use postcard, so the last arm has only the two encodings of `value`.
     let encoded = match encoding {
-        Encoding::MessagePack => codec::to_message_pack(&result, &mut out),
-        Encoding::Term => term::append_owned(&result, &mut out).map_err(CodecError::Term),
-        _ => value::append(&result, &mut out).map_err(CodecError::Value),
+        Encoding::MessagePack => codec::to_message_pack(&returned, &mut out),
+        Encoding::Term => term::append_owned(&returned, &mut out).map_err(CodecError::Term),
+        _ => value::append(&returned, &mut out).map_err(CodecError::Value),
     };
     match encoded {
         Ok(()) => Ok(out),

@@ -138,6 +138,7 @@ impl FrameStream {
             Some(prefix) if self.content == FrameStreamContent::Frames => {
                 (u32::from_be_bytes(*prefix) as usize).saturating_add(PREFIX_BYTES)
             }
+            // Text has no length prefix, and an incomplete prefix announces nothing yet.
             _ => 0,
         };
 

@@ -73,7 +73,10 @@ impl<'a, 'de> CompoundReader<'a, 'de> {
             CompoundLayout::Items | CompoundLayout::Bytes(_) | CompoundLayout::FieldValues(_) => {
                 visitor.visit_seq(&mut self)
             }
-            _ => visitor.visit_map(&mut self),
+            CompoundLayout::Entries
+            | CompoundLayout::Fields
+            | CompoundLayout::RenamedFields(_)
+            | CompoundLayout::Variant(_) => visitor.visit_map(&mut self),
         };
         self.reader.depth -= 1;
 

@@ -175,6 +175,8 @@ impl DialectDecoder for OtpDecoder {
         buffers::clear(&mut self.item);
         match self.framing {
             OtpFraming::LengthPrefixed => {
+                // Discard the rest of an oversized term. If more of it is still to come, no bytes
+                // are left to decode.
                 let skipped = self.bytes_to_skip.min(bytes.len());
                 self.bytes_to_skip -= skipped;
 
@@ -228,7 +230,7 @@ impl OtpDecoder {
             let Some(term) = rest.get(..length) else {
                 return Ok((0, None));
             };
-            self.translate(term);
+            self.translate_into_item(term);
             return Ok((U32_BYTES + length, Some(StreamItem::Frame(&self.item))));
         }
 
@@ -237,7 +239,7 @@ impl OtpDecoder {
             let Some(head) = rest.get(..HEAD_BYTES) else {
                 return Ok((0, None));
             };
-            if let Some(substitute) = self.substitute(head, length, limit) {
+            if let Some(substitute) = self.make_substitute(head, length, limit) {
                 self.item = substitute;
                 self.bytes_to_skip = length;
                 return Ok((U32_BYTES, Some(StreamItem::Frame(&self.item))));
@@ -413,7 +415,7 @@ impl OtpDecoder {
     /// neither the head of an oversized message, nor a term with its checksum.
     fn verify<'a>(&self, bytes: &'a [u8], length: usize, limit: usize) -> Option<VerifiedTerm<'a>> {
         if length > limit
-            && let Some(substitute) = self.substitute(bytes, length, limit)
+            && let Some(substitute) = self.make_substitute(bytes, length, limit)
         {
             return Some(VerifiedTerm::Oversized { substitute });
         }
@@ -432,7 +434,7 @@ impl OtpDecoder {
         self.clear_if_consumed();
 
         match term {
-            VerifiedTerm::Whole(term) => self.translate(term),
+            VerifiedTerm::Whole(term) => self.translate_into_item(term),
             VerifiedTerm::Oversized { substitute } => {
                 self.item = substitute;
                 // Each nibble takes one byte of the stream.
@@ -461,7 +463,7 @@ impl OtpDecoder {
 
     /// Returns the message that replaces an oversized term. Returns `None` if there is no
     /// substitute function, or if `head` is not the beginning of a message that it knows.
-    fn substitute(&self, head: &[u8], length: usize, limit: usize) -> Option<Vec<u8>> {
+    fn make_substitute(&self, head: &[u8], length: usize, limit: usize) -> Option<Vec<u8>> {
         let append_substitute = self.substitute?;
         let mut message = Vec::new();
         append_substitute(head, length, limit, &mut message).ok()?;
@@ -470,7 +472,7 @@ impl OtpDecoder {
 
     /// Translates `term` into a message in `self.item`. A term that is not a valid message is
     /// copied unchanged, and is rejected later when the frame is decoded.
-    fn translate(&mut self, term: &[u8]) {
+    fn translate_into_item(&mut self, term: &[u8]) {
         self.item.clear();
         let translated = (self.translate)(term, &mut self.item);
         if translated.is_err() {
