@@ -23,9 +23,9 @@ const FORMAT_EXCEPTION_TIMEOUT: Duration = Duration::from_secs(2);
 /// Starts the applications of a node that has booted, connects it to its cluster, and records the
 /// name that it has reported. The node counts as started only after this step. Returns `false` if
 /// an application fails to start, or if the node exits.
-pub(super) async fn complete_start(peer: &Incarnation, node_name: String) -> bool {
+pub(super) async fn complete_start(peer: &Incarnation, reported_name: String) -> bool {
     // This cannot fail, because a node starts only once.
-    let _ = peer.erlang.node.set(node_name);
+    let _ = peer.erlang.node.set(reported_name);
 
     match ensure_applications_run(peer).await {
         Ok(()) => {}
@@ -52,12 +52,12 @@ pub(super) async fn complete_start(peer: &Incarnation, node_name: String) -> boo
     }
 
     // Every non-distributed node is named `nonode@nohost`, so reports use the peer's name instead.
-    let name = if node_name.starts_with("nonode@") {
+    let name_in_reports = if node_name.starts_with("nonode@") {
         peer.identity.node()
     } else {
         node_name
     };
-    *peer.identity.node.lock() = name;
+    *peer.identity.node.lock() = name_in_reports;
     true
 }
 
@@ -72,6 +72,7 @@ enum ApplicationError {
 /// options. The calls need no deadline, because `wait_boot` limits the whole start.
 async fn ensure_applications_run(peer: &Incarnation) -> Result<(), ApplicationError> {
     let Some(erlang) = &peer.identity.options.erlang else {
+        // This cannot happen, because every Erlang node has this option.
         return Err(ApplicationError::NodeExiting);
     };
 
@@ -99,7 +100,12 @@ async fn check_boot_applications(peer: &Incarnation) -> Result<(), ApplicationEr
         CallAnswer::Reply(info) => info,
         // The application controller has answered, but the answer exceeds a small `frame_limit`.
         CallAnswer::Refused(..) => return Ok(()),
-        _ => return Err(ApplicationError::NodeExiting),
+        CallAnswer::Raised(_)
+        | CallAnswer::Panic(_)
+        | CallAnswer::TimedOut
+        | CallAnswer::Down(_) => {
+            return Err(ApplicationError::NodeExiting);
+        }
     };
     let Ok(Applications { running }) = term::decode(&info) else {
         return Ok(());
@@ -127,8 +133,11 @@ async fn start_application(peer: &Incarnation, app: &str) -> Result<(), Applicat
         no_deadline,
     )
     .await;
+    let Some(answer) = answer else {
+        return Err(ApplicationError::NodeExiting);
+    };
 
-    let problem = match answer.ok_or(ApplicationError::NodeExiting)? {
+    let problem = match answer {
         Ok(result) => match result.get::<Result<Term, Term>>() {
             Ok(Ok(_started_apps)) => return Ok(()),
             Ok(Err(reason)) => reason.to_string(),

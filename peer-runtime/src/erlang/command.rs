@@ -151,8 +151,8 @@ fn erl_command(erlang: &Erlang, options: &ResolvedOptions) -> Result<Exec, Erlan
         args.extend(release.boot_flags());
     }
     for directory in &erlang.code_paths {
-        args.push("-pa".into());
-        args.push(resolve_code_path(directory, options)?.into());
+        let code_path = resolve_code_path(directory, options)?;
+        args.extend(["-pa".into(), code_path.into()]);
     }
     args.extend(erlang.flags.iter().cloned());
 

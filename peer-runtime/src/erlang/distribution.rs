@@ -171,8 +171,8 @@ impl DistributionBridge {
         }
     }
 
-    /// Handles a message from the Erlang node. Returns the message to forward to the origin's end
-    /// of the socket, if any.
+    /// Handles a message from the Erlang node. A `gen_server` call is answered here, and an unknown
+    /// message is dropped. Returns any other message, which is for the origin's end of the socket.
     async fn handle_node_message(
         &mut self,
         process: &Process,
@@ -182,7 +182,7 @@ impl DistributionBridge {
             let mut answer = Vec::new();
             match Reader::new(request).atom() {
                 // The node asks for its group leader, the process that prints its output.
-                Ok(request) if request == "group_leader" => process.pid().append(&mut answer),
+                Ok(name) if name == "group_leader" => process.pid().append(&mut answer),
                 // The request is `{starting, Node}`, which OTP 27 and later send.
                 _ => writer::atom(&mut answer, "ok"),
             }
@@ -195,8 +195,10 @@ impl DistributionBridge {
         let mut parts = Reader::new(&message);
         parts.tuple().ok()?;
         match &*parts.atom().ok()? {
+            // `{started, Node}`
             "started" => {
-                self.node = Some(Atom::new(parts.atom().ok()?.into_owned()));
+                let node_name = parts.atom().ok()?.into_owned();
+                self.node = Some(Atom::new(node_name));
                 Some(message)
             }
             "io_request" | "message" => Some(message),

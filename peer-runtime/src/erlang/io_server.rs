@@ -123,9 +123,12 @@ async fn format_in_node(
     match call_encoded(peer, module, function, arguments, deadline).await {
         CallAnswer::Reply(chars) => term::characters(&chars),
         CallAnswer::Raised(_) => None,
-        // The node has exited and cannot format the text, so print the function name and its
-        // arguments instead.
-        _ => {
+        // The node has not formatted the text, usually because it has exited. Print the function
+        // name and its arguments instead.
+        CallAnswer::Down(_)
+        | CallAnswer::TimedOut
+        | CallAnswer::Refused(..)
+        | CallAnswer::Panic(_) => {
             let arguments = Term::decode(arguments).ok()?;
             Some(format!("{module}:{function}{arguments}\n"))
         }

@@ -110,7 +110,9 @@ async fn choose_cluster(options: &ResolvedOptions) -> Result<Option<LocalNodeHan
 
     let erlang = options.erlang.as_ref();
     let cookie = erlang.and_then(|erlang| erlang.cookie.as_deref());
-    let name_type = if erlang.is_some() && setup::has_long_name(options) == Some(true) {
+    // A Rust node joins a cluster with short names, whatever its options say.
+    let is_erlang_node = erlang.is_some();
+    let name_type = if is_erlang_node && setup::has_long_name(options) == Some(true) {
         NameType::Long
     } else {
         NameType::Short

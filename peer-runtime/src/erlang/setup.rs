@@ -230,9 +230,13 @@ impl ErlangNodeSetup<'_> {
         Ok(())
     }
 
-    /// Returns the address on which the node listens. Returns `None` if the cluster listens on all
-    /// interfaces and the node has no `host` option. With that option, also makes the cluster's
-    /// EPMD listen on the address. That option must name an IPv4 address of this machine.
+    /// Returns the only address on which the node may listen, or `None` for no restriction. `host`
+    /// is the host in the node's name.
+    ///
+    /// If it comes from the option `host`, it must name an IPv4 address of this machine, and the
+    /// cluster's EPMD is made to listen there too. Otherwise it is the cluster's host, which
+    /// restricts the node only if it resolves to a loopback address. With any other host, the
+    /// cluster listens on all interfaces.
     async fn prepare_listen_address(
         &self,
         host: &str,

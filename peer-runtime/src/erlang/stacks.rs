@@ -250,19 +250,21 @@ impl ErlangInspector<'_> {
         blockers
     }
 
-    /// Describes the process that runs a call, and then the processes that it monitors,
-    /// transitively.
+    /// Describes the process that runs a call, and then the processes that it monitors. Continues
+    /// from each of those that is itself waiting for a reply. Returns `None` if the call's process
+    /// cannot be inspected.
     async fn describe_wait_chain(&self, call_pid: Pid) -> Option<String> {
         let call_info = self.process_info(&call_pid).await?;
         let mut text = call_info.format_stack();
 
-        // The search is breadth-first. `names` has all processes that `text` already describes.
-        let mut names = HashMap::from([(call_pid.clone(), "the call".to_owned())]);
+        // The search is breadth-first. Both collections have the name by which `text` refers to a
+        // process.
+        let mut described = HashMap::from([(call_pid.clone(), "the call".to_owned())]);
         let mut waiters = VecDeque::from([("the call".to_owned(), call_info)]);
         // A cycle proves a deadlock only while each process waits for exactly one other.
         let mut are_all_waits_certain = true;
 
-        while let Some((waiter, waiter_info)) = waiters.pop_front() {
+        while let Some((waiter_name, waiter_info)) = waiters.pop_front() {
             let is_wait_certain = waiter_info.is_calling() && waiter_info.monitors.len() == 1;
             are_all_waits_certain &= is_wait_certain;
             let verb = if is_wait_certain {
@@ -271,13 +273,13 @@ impl ErlangInspector<'_> {
                 "monitors"
             };
 
-            let max_count = MAX_DESCRIBED.saturating_sub(names.len());
+            let max_count = MAX_DESCRIBED.saturating_sub(described.len());
             let blockers = self.likely_blockers(&waiter_info, max_count).await;
             let omitted = waiter_info.monitors.len() - blockers.len();
 
             for (pid, info) in blockers {
-                text += &format!("\n  {waiter} {verb} ");
-                if let Some(name) = names.get(&pid) {
+                text += &format!("\n  {waiter_name} {verb} ");
+                if let Some(name) = described.get(&pid) {
                     text += name;
                     if are_all_waits_certain {
                         text += ": a deadlock";
@@ -285,7 +287,7 @@ impl ErlangInspector<'_> {
                 } else if let Some(info) = info {
                     let name = info.display_name(&pid, &call_pid.node);
                     text += &format!("{name}, {}", info.format_stack());
-                    names.insert(pid, name.clone());
+                    described.insert(pid, name.clone());
                     if info.is_calling() {
                         waiters.push_back((name, info));
                     }
@@ -294,7 +296,7 @@ impl ErlangInspector<'_> {
                 }
             }
             if omitted > 0 {
-                text += &format!("\n  {waiter} has {omitted} more monitors");
+                text += &format!("\n  {waiter_name} has {omitted} more monitors");
             }
         }
         Some(text)

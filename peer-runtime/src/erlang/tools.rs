@@ -112,11 +112,11 @@ async fn run_for_path(
     Ok(OsStr::from_bytes(last_line).into())
 }
 
-/// Runs a shell script in the environment of `node`, and returns the variables that the script
-/// changes.
+/// Runs a shell script in the environment that `node_request` gives a node. Returns the variables
+/// that the script adds or changes.
 pub(super) async fn exported_variables(
     script: &Path,
-    node: &SpawnRequest,
+    node_request: &SpawnRequest,
 ) -> Result<Vec<(String, OsString)>, ErlangSetupError> {
     // The shell sources the script `$0`, whose output goes to standard error. Then it prints the
     // environment, with a NUL byte after each entry. The script sees `REL_VSN_DIR` and the argument
@@ -125,14 +125,14 @@ pub(super) async fn exported_variables(
     let request = SpawnRequest {
         program: "/bin/sh".into(),
         args: vec!["-ec".into(), COMMAND.into(), script.into(), "start".into()],
-        ..node.clone()
+        ..node_request.clone()
     };
     let environment = run_tool(request, script).await?;
 
     let mut changed = Vec::new();
     for entry in environment.split(|byte| *byte == 0) {
         if let Some((name, value)) = split_env_entry(entry)
-            && node_env_var(&node.env, name).as_deref() != Some(value)
+            && node_env_var(&node_request.env, name).as_deref() != Some(value)
         {
             changed.push((name.to_owned(), value.to_owned()));
         }

@@ -38,23 +38,24 @@ impl ScopeNetwork {
         *self.0.lock() = Some(started);
     }
 
-    /// Starts a network for a scope that is already running. On failure, the scope is left
-    /// unchanged.
+    /// Starts a network for a scope that is already running, and makes it reachable from this
+    /// thread. Fails if the scope has one already. On failure, the scope is left unchanged.
     pub async fn create(&self, on_lost: OnSwitchLost) -> Result<(), Error> {
         let session = start_network(on_lost, None).await?;
 
         // Check only after the start, because the lock cannot be held across its `await`.
         let mut current = self.0.lock();
-        let redirected = match *current {
-            None => session.redirect_thread(),
-            Some(_) => Err(Error::new(
+        if current.is_some() {
+            let error = Error::new(
                 ErrorKind::BadOption,
                 "creating a network",
                 "this scope has one already",
             )
-            .hint("use `Net::current()`")),
-        };
-        if let Err(error) = redirected {
+            .hint("use `Net::current()`");
+            session.end();
+            return Err(error);
+        }
+        if let Err(error) = session.redirect_thread() {
             session.end();
             return Err(error);
         }
@@ -93,11 +94,14 @@ impl ScopeNetwork {
         match options.network {
             // The peer has opted out with `network: None`.
             Some(None) => {}
+            // The peer already has an endpoint.
             Some(Some(_endpoint)) => verify_member_options(options)?,
+            // The option is not set, so the peer joins the scope's network, if there is one.
             None => {
                 if let Some(session) = session {
                     verify_member_options(options)?;
-                    options.network = Some(Some(session.reserve_endpoint()?));
+                    let endpoint = session.reserve_endpoint()?;
+                    options.network = Some(Some(endpoint));
                 }
             }
         }

@@ -87,32 +87,39 @@ pub(crate) fn sets_variable(host: &Host, name: &str) -> bool {
 }
 
 /// Builds the spawn request for the local launcher process that starts the relay on `host`. If the
-/// launcher creates a host, such as a container, that host belongs to a single peer. The parameter
-/// `peer` is that peer's name.
+/// launcher creates a host, such as a container, that host belongs to the single peer `peer_name`.
 pub(crate) fn launcher_request(
     host: &Host,
     executable: RelayExecutable<'_>,
-    peer: &str,
+    peer_name: &str,
 ) -> SpawnRequest {
     // A unique name for a newly created host. It also serves as the host name on the network.
-    let name = format!("peer-{:08x}", UnwrapErr(SysRng).random::<u32>());
+    let new_host_name = format!("peer-{:08x}", UnwrapErr(SysRng).random::<u32>());
     let script = relay_start_script(executable);
     let user_args = host.args.clone();
 
+    // The parts add up to one command line. A guard's script, such as `pod.sh`, documents the order
+    // of the arguments that follow it.
     let parts = match &host.launcher {
         Launcher::Here | Launcher::Placed => {
             unreachable!("`assign_host` has removed this host from the options")
         }
         Launcher::Ssh(destination) => vec![ssh_command(host, destination, &script), user_args],
         Launcher::Container(engine, image) => vec![
-            guard_command(include_str!("command/container.sh"), &name),
+            guard_command(include_str!("command/container.sh"), &new_host_name),
             vec![image.clone(), engine.into()],
-            container::run_args(host, image, executable.portable_folder, &name, peer),
+            container::run_args(
+                host,
+                image,
+                executable.portable_folder,
+                &new_host_name,
+                peer_name,
+            ),
         ],
         Launcher::Srun => vec![
-            guard_command(include_str!("command/job.sh"), &name),
+            guard_command(include_str!("command/job.sh"), &new_host_name),
             to_args(&["srun"]),
-            slurm::srun_args(host, &name, &script),
+            slurm::srun_args(host, &new_host_name, &script),
         ],
         Launcher::Kubectl(pod) => vec![
             to_args(&["kubectl", "exec", "--stdin"]),
@@ -121,7 +128,7 @@ pub(crate) fn launcher_request(
             to_args(&["--", "sh", "-c", &script]),
         ],
         Launcher::PodTemplate(template) => vec![
-            guard_command(include_str!("command/pod.sh"), &name),
+            guard_command(include_str!("command/pod.sh"), &new_host_name),
             vec![template.clone(), script.into()],
             user_args,
         ],
@@ -158,6 +165,7 @@ fn launcher_environment(launcher: &Launcher) -> Vec<(OsString, EnvValue)> {
 }
 
 /// Returns the command line that runs `script` at `destination`, without the user's arguments.
+/// `script` must not contain a single quote.
 fn ssh_command(host: &Host, destination: &OsStr, script: &str) -> Vec<OsString> {
     // With 0, `ssh` sets no time-out of its own, so the user's time-out for the host applies.
     let connect_timeout_secs = if host.configured_timeout().is_some() {

@@ -294,7 +294,8 @@ impl HostFailure {
         Some(error)
     }
 
-    /// How many times to retry the connection before this failure is reported.
+    /// How many times to retry the connection before this failure is reported. Only an `ssh` whose
+    /// connection was dropped or refused is retried.
     #[cfg(hosts)]
     pub(crate) fn max_retries(&self) -> u32 {
         const RETRIES_IF_DROPPED: u32 = 12;

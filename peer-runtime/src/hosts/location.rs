@@ -44,7 +44,7 @@ impl HostLocation {
         match &options.on {
             Some(host) if placement::may_be_placed(host) => None,
             Some(host) => Some(Self::from_host(host)),
-            None => Self::from_exec_prefix(options.exec.as_ref()?),
+            None => options.exec.as_ref().and_then(Self::from_exec_prefix),
         }
     }
 
@@ -85,12 +85,12 @@ impl HostLocation {
         }
 
         if launcher == "ssh"
-            && let Some(destination) = ssh_destination_index(&words)
+            && let Some(destination_index) = ssh_destination_index(&words)
         {
             // The words after the destination are the remote command, which selects no host.
             return Some(Self::BehindLauncher {
-                shown: without_user(&words[destination]),
-                command: format!("{launcher} {:?}", &words[..=destination]),
+                shown: without_user(&words[destination_index]),
+                command: format!("{launcher} {:?}", &words[..=destination_index]),
             });
         }
 
@@ -130,8 +130,9 @@ fn without_user(destination: &str) -> String {
         .to_owned()
 }
 
-/// Returns the host name that the arguments of `docker run` set. Only the first such flag counts,
-/// because a later `-h` may be an argument of the program in the container.
+/// Returns the location with the host name that the arguments of `docker run` set. Returns `None`
+/// if they set none, or a name of this machine. Only the first such flag counts, because a later
+/// `-h` may be an argument of the program in the container.
 fn location_from_hostname_flag(words: &[Cow<'_, str>]) -> Option<HostLocation> {
     let mut words = words.iter();
     while let Some(word) = words.next() {

@@ -29,6 +29,7 @@ const PANIC_TAG: u8 = 3;
 /// wrapper command.
 pub(crate) fn is_spoken_by(exec: &Exec) -> bool {
     let words = std::iter::once(&*exec.program).chain(exec.args.iter().map(Path::new));
+    // The server is the first word that names an executable with this library.
     let server = words
         .filter_map(Elf::open)
         .find(|elf| elf.has(FUNCTIONS_TABLE));

@@ -182,18 +182,22 @@ impl PendingCall {
         self.caller.as_ref()?.deadline.instant()
     }
 
-    /// Extends the deadline to `later`. An internal query keeps its deadline, because the report of
-    /// a failed test waits for it.
+    /// Extends the deadline to `later`, but never shortens it. An internal query keeps its
+    /// deadline, because the report of a failed test waits for it.
     fn postpone(&mut self, later: Deadline) {
         if self.is_internal_query() {
             return;
         }
+        let Some(caller) = &mut self.caller else {
+            return;
+        };
 
-        if let Some(caller) = &mut self.caller
-            && let Some(current) = caller.deadline.instant()
-            && let Some(extended) = later.instant()
-            && current < extended
-        {
+        let is_extension = match (caller.deadline.instant(), later.instant()) {
+            (Some(current), Some(extended)) => current < extended,
+            // A deadline without an instant is unlimited.
+            (None, _) | (_, None) => false,
+        };
+        if is_extension {
             caller.deadline = later;
         }
     }

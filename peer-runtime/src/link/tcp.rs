@@ -90,6 +90,7 @@ impl ControlListener {
                 biased;
                 Some(handshake) = handshakes.next() => match handshake {
                     Some(peer) => return split_connection(peer, frame_limit),
+                    // The handshake has failed.
                     None => continue,
                 },
                 accepted = self.accept_socket_after(retry_delay), if !handshakes.is_full() => {

@@ -99,7 +99,8 @@ async fn spawn_once(
         // keeper.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe || keeper.is_lost() => {
             keeper.until_lost().await;
-            spawn_with_keeper(&KeeperClient::current()?, request, name, role).await
+            let new_keeper = KeeperClient::current()?;
+            spawn_with_keeper(&new_keeper, request, name, role).await
         }
         spawned => spawned,
     }
@@ -116,10 +117,11 @@ async fn spawn_with_keeper(
     // keeper holds it stopped until `watch_and_release` has begun the tracing.
     let is_peer = name.is_some();
     let tracing = is_peer.then(|| tracing::choose_mode(request, role));
+    let base_message = request.to_wire(keeper.unused_tag(), name)?;
     let message = SpawnMessage {
         is_guard: role == SpawnRole::Guard,
         stops_at_exec: tracing == Some(Tracing::Lasting),
-        ..request.to_wire(keeper.unused_tag(), name)?
+        ..base_message
     };
 
     // If the keeper spawns the process after this deadline, the process is killed.

@@ -46,6 +46,7 @@ pub(crate) async fn build(options: &mut ResolvedOptions) -> Result<(), Error> {
 /// and in release mode if this executable was built that way.
 fn build_request(release: &str, program: &OsStr) -> SpawnRequest {
     let profile_dir = cargo::ProfileDir::own();
+    // An empty argument tells the script that there is no cache, or no profile flag.
     let cache = cargo::target_dir()
         .map(|target| target.join(RELEASES_FOLDER))
         .unwrap_or_default();

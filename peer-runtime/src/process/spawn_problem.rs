@@ -164,9 +164,11 @@ fn find_program_file(program: &str) -> Option<PathBuf> {
     search_path::candidates(&path, Path::new(program)).find(|file| file.exists())
 }
 
+/// Returns the hint for `ENOENT`. The start option that names `program` is `option`: `exec`,
+/// `program` or `erlang`.
 fn not_found_hint(option: &str, program: &str) -> String {
-    let may_mean_workspace_binary =
-        option != "erlang" && find_program_file(program).is_none() && !Path::new(program).is_file();
+    let has_file = || find_program_file(program).is_some() || Path::new(program).is_file();
+    let may_mean_workspace_binary = option != "erlang" && !has_file();
     if may_mean_workspace_binary && let Some(name) = cargo::workspace_binary_name(program) {
         return format!(
             "`{name}` is a binary of this workspace: write `{option}: peer::cargo_bin(\"{name}\")?`"
@@ -217,6 +219,7 @@ fn missing_file_hint(option: &str, program: &str) -> String {
              \"7000\"]`"
         }
         "program" => "install the program, or set the option `program` to its path",
+        // An Erlang node, too, can get its command from the option `exec`.
         _ if has_arguments => {
             "write the arguments of `exec` as a list: `exec: (\"ssh\", [\"host\", \"mydb\"])`"
         }
@@ -225,6 +228,7 @@ fn missing_file_hint(option: &str, program: &str) -> String {
              `Erlang::install`"
         }
         "erlang" => &format!("install `{program}`, or correct its path"),
+        // The option is `exec`.
         _ => {
             "set `exec` to the path of the executable; for a binary of this package, write `exec: \
              env!(\"CARGO_BIN_EXE_name\")`"

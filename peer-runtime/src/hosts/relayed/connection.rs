@@ -147,6 +147,7 @@ impl HostConnection {
             MultiplexerEnd::Closed => self.launcher.ended_within(self.launcher_grace()).await,
         };
         self.launcher.terminate();
+        // A waiting `try_shut_down` needs standard error, to learn whether the host was removed.
         if !self.awaits_launcher_output.load(Ordering::Acquire) {
             self.launcher.stop_reading_stderr();
         }
@@ -349,9 +350,10 @@ impl HostConnection {
     ) -> io::Result<SpawnedProcess> {
         // Take one number for the process, and the next one for the file of its program.
         let number = self.next_number.fetch_add(2, Ordering::Relaxed);
+        let program_file_number = number + 1;
         let transfer = self.files.begin_transfer(&self.multiplexer);
         self.programs
-            .copy_to_host(&mut request, transfer, number + 1, &self.hello)
+            .copy_to_host(&mut request, transfer, program_file_number, &self.hello)
             .await?;
 
         open_files::raise_if_needed();
@@ -496,9 +498,11 @@ impl HostConnection {
     }
 
     fn handle_spawned(self: &Arc<Self>, number: u64, pid: u32) {
-        // This connection stands in for the keeper on the host, and the number for the tag.
+        // The handle sends its requests through this connection instead of to a keeper. So its tag,
+        // which identifies the process in those requests, is the number that the relay knows.
         let keeper = Arc::clone(self);
-        let process = Arc::new(SupervisedProcess::new(number, pid, keeper));
+        let tag: ProcessTag = number;
+        let process = Arc::new(SupervisedProcess::new(tag, pid, keeper));
 
         let mut entries = self.processes.lock();
         let Some(entry) = entries
@@ -508,10 +512,10 @@ impl HostConnection {
             return;
         };
         let running = SpawnState::Running(Arc::clone(&process));
-        let request = mem::replace(&mut entry.state, running);
+        let requested = mem::replace(&mut entry.state, running);
         drop(entries);
 
-        request.answer(Ok(process));
+        requested.answer(Ok(process));
     }
 
     fn handle_spawn_failure(&self, number: u64, failure: RelaySpawnFailure) {

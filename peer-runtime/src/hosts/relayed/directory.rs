@@ -53,6 +53,7 @@ impl RelayDirectory {
             Ok(directory) => directory,
             // A directory that the user has chosen gets no fallback.
             Err(error) if std::env::var_os("TMPDIR").is_some() => return Err(error),
+            // If the fallback fails too, report the error of the usual directory.
             Err(error) => Self::create_in(Path::new(FALLBACK_TEMP_DIR)).map_err(|_| error)?,
         };
 
@@ -117,10 +118,10 @@ impl RelayDirectory {
             resources::remove(&programs.path)?;
         }
 
-        let is_empty = fs::read_dir(&self.path)?
+        let has_only_lock_file = fs::read_dir(&self.path)?
             .flatten()
             .all(|entry| entry.file_name() == OsStr::new(LOCK_FILE));
-        if !self.is_clean_shutdown && !is_empty {
+        if !self.is_clean_shutdown && !has_only_lock_file {
             return Ok(());
         }
         if self.kept_subdirectories.is_empty() {

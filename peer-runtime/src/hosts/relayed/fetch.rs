@@ -64,7 +64,8 @@ impl DirectoryListing {
     }
 }
 
-/// Lists up to [`MAX_ENTRIES`] entries, breadth first.
+/// Lists up to [`MAX_ENTRIES`] entries, breadth first. Each listed folder that has further entries
+/// is recorded as skipped.
 fn list_recursively(directory: &Path) -> DirectoryListing {
     let mut listing = DirectoryListing::default();
     let mut entry_count = 0;
@@ -100,7 +101,8 @@ fn list_recursively(directory: &Path) -> DirectoryListing {
 /// Reads the whole file if it fits into `limit` bytes. Otherwise reads the last `limit` bytes of a
 /// log, and fails for any other file.
 fn read_within_limit(path: &Path, size: u64, limit: u64) -> io::Result<Vec<u8>> {
-    if size > limit && (limit == 0 || !is_log(path)) {
+    let can_read_tail = limit > 0 && is_log(path);
+    if size > limit && !can_read_tail {
         return Err(io::Error::other(format!(
             "too large: the file exceeds the limit of {limit} bytes"
         )));

@@ -113,7 +113,8 @@ pub(super) fn read_files(folder: &str) -> io::Result<Vec<(OsString, Vec<u8>)>> {
 }
 
 /// Patches a 64-bit ELF executable to use the dynamic loader in `folder`. Returns the path of the
-/// previous loader, or `None` if the executable has no loader.
+/// previous loader. Returns `None`, and changes nothing, if `elf` has no loader or is not such a
+/// file.
 pub(super) fn set_loader(elf: &mut Vec<u8>, folder: &str) -> Option<PathBuf> {
     let file = FileHeader64::<Endianness>::parse(&**elf).ok()?;
     let endian = file.endian().ok()?;
@@ -121,7 +122,10 @@ pub(super) fn set_loader(elf: &mut Vec<u8>, folder: &str) -> Option<PathBuf> {
     let index = headers
         .iter()
         .position(|header| header.p_type(endian) == PT_INTERP)?;
-    let previous = OsStr::from_bytes(headers[index].interpreter(endian, &**elf).ok()??).into();
+    let Ok(Some(interpreter)) = headers[index].interpreter(endian, &**elf) else {
+        return None;
+    };
+    let previous_loader = PathBuf::from(OsStr::from_bytes(interpreter));
 
     // Parse the program headers again, this time for writing.
     let headers_offset = usize::try_from(file.e_phoff(endian)).ok()?;
@@ -138,5 +142,5 @@ pub(super) fn set_loader(elf: &mut Vec<u8>, folder: &str) -> Option<PathBuf> {
     headers[index].p_offset.set(endian, end_of_file as u64);
     headers[index].p_filesz.set(endian, path.len() as u64);
     elf.extend_from_slice(path.as_bytes());
-    Some(previous)
+    Some(previous_loader)
 }

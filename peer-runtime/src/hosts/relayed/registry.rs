@@ -160,8 +160,9 @@ pub extern "C" fn disconnect_all() {
     let start = Instant::now();
     for launcher in launcher_pids.into_iter().flat_map(ProcessHandle::open) {
         let remaining = DISCONNECT_TIMEOUT.saturating_sub(start.elapsed());
+        let no_descriptors = Vec::new();
         // After an error or a time-out, the keeper kills the launcher.
-        let _ = ProcessHandle::poll(&[&launcher], Vec::new(), remaining);
+        let _ = ProcessHandle::poll(&[&launcher], no_descriptors, remaining);
     }
 }
 

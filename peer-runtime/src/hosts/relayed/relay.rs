@@ -54,11 +54,13 @@ struct Relay {
 }
 
 /// Runs this process as a relay if its arguments request that. The relay serves the origin over
-/// standard input and output, and exits when the origin disconnects.
+/// standard input and output, and exits when the origin disconnects. This function returns only if
+/// the arguments are none of a relay's flags.
 pub(crate) fn run_relay_if_asked(args: &[OsString]) {
     let served = match args {
         [_, flag] if flag == RELAY_FLAG => {
             os::ignore_sigpipe();
+            // A task that did not finish has no result, and so no error to report.
             io_thread::handle()
                 .block_on(io_thread::run(run()))
                 .unwrap_or(Ok(()))
@@ -85,6 +87,7 @@ pub(crate) fn run_relay_if_asked(args: &[OsString]) {
     os::exit_now(0)
 }
 
+/// Greets the origin, serves it until the connection ends, and then cleans up the host.
 async fn run() -> io::Result<()> {
     let (input, output) = take_descriptors()?;
     let network = network::describe()?;

@@ -80,11 +80,13 @@ impl SymbolTable {
 
         let mut start = 0;
         loop {
-            let index = start + find_word(&words[start..], first_word)?;
+            let distance = find_word(&words[start..], first_word)?;
+            let index = start + distance;
             let byte_offset = index * size_of::<u32>();
             let symbol = &self.symbols[byte_offset / SYMBOL_SIZE];
 
-            if byte_offset % SYMBOL_SIZE == VALUE_OFFSET
+            let is_in_value_field = byte_offset % SYMBOL_SIZE == VALUE_OFFSET;
+            if is_in_value_field
                 && symbol.st_type() == object::elf::STT_FUNC
                 && symbol.st_value(NativeEndian) as usize == value
             {

@@ -44,6 +44,7 @@ impl MemoryHierarchy {
         let read_text = |file| fs::read_to_string(directory.join(file)).unwrap_or_default();
         let read_number = |file| read_text(file).trim().parse::<u64>().ok();
 
+        // Without a limit, cgroup v2 has the word `max` here, and cgroup v1 a huge number.
         let limit = read_number(self.limit_file)?;
         if limit >= CGROUP_V1_UNLIMITED {
             return None;
@@ -75,6 +76,7 @@ fn cgroup_memory_usage(mount: &Path, membership: &str) -> Option<Usage> {
         let (controllers, group) = rest.split_once(':')?;
         let hierarchy = match controllers {
             "memory" => MemoryHierarchy::v1(mount),
+            // The line of cgroup v2 names no controllers.
             "" => MemoryHierarchy::v2(mount),
             _ => return None,
         };

@@ -41,6 +41,7 @@ fn read_process(pid: u32, namespaces: &mut HashMap<PathBuf, ConnectionsByInode>)
     let mut connections = Vec::new();
     if let Ok(namespace) = proc_dir.network_namespace() {
         for (_, inode) in proc_dir.sockets() {
+            // The lookup is inside the loop, so that a process without sockets reads no table.
             let in_namespace = namespaces
                 .entry(namespace.clone())
                 .or_insert_with(|| connections_by_inode(proc_dir));

@@ -10,6 +10,8 @@ use crate::os::listed_children;
 use crate::os::procfs::ProcDir;
 
 /// Whether the other end of `socket` belongs to the process `pid` or to one of its descendants.
+///
+/// This never fails. It returns a `Result` because the portable back end does not support it.
 pub(crate) fn is_connected_to(socket: &OwnedFd, pid: u32) -> io::Result<bool> {
     let socket = SockRef::from(socket);
     let Some(ours) = socket.local_addr().ok().and_then(without_scope_id) else {

@@ -49,12 +49,13 @@ pub(crate) fn find_user(user: &str) -> Option<UserEntry> {
     let name = unsafe { CStr::from_ptr(entry.pw_name) };
     // SAFETY: the same holds for this field.
     let home = unsafe { CStr::from_ptr(entry.pw_dir) };
+    let groups = list_groups(name, entry.pw_gid)?;
 
     Some(UserEntry {
         credentials: UserCredentials {
             uid: entry.pw_uid,
             gid: entry.pw_gid,
-            groups: list_groups(name, entry.pw_gid)?,
+            groups,
         },
         name: OsStr::from_bytes(name.to_bytes()).to_owned(),
         home: OsStr::from_bytes(home.to_bytes()).to_owned(),

@@ -109,6 +109,7 @@ impl SupervisedProcess {
         let oom_kills_at_spawn = if keeper.is_local() {
             oom_kills::cached_count()
         } else {
+            // The value is not used, because the relay reports such a kill.
             0
         };
 
@@ -177,6 +178,7 @@ impl SupervisedProcess {
             return Condition::Healthy;
         }
         if !processes::can_inspect(self.pid) {
+            // The caller is out of descriptors, so only what the tracer has seen is known.
             return if self.has_fatal_crash() {
                 Condition::Ending
             } else {
@@ -380,7 +382,8 @@ impl SupervisedProcess {
     }
 
     /// Sends a request and waits for its answer. `request` gets the *turn*, a sequence number that
-    /// the keeper repeats, so that a late answer to an earlier request is ignored.
+    /// the keeper repeats, so that a late answer to an earlier request is ignored. Fails with
+    /// `ESRCH` if the process ends first.
     async fn pause_or_resume(&self, request: impl FnOnce(u32) -> ProcessRequest) -> io::Result<()> {
         let mut turn = self.last_pause_turn.lock().await;
         *turn = turn.wrapping_add(1);
@@ -395,7 +398,7 @@ impl SupervisedProcess {
         tokio::select! {
             answer = errno_rx => match answer {
                 Ok(Some(errno)) => Err(io::Error::from_raw_os_error(errno)),
-                _ => Ok(()),
+                Ok(None) | Err(_) => Ok(()),
             },
             _ = self.ended() => Err(Errno::SRCH.into()),
             () = deadline.wait() => Err(self.keeper.timeout_error()),

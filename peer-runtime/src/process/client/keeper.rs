@@ -228,6 +228,7 @@ impl KeeperClient {
                 }
                 FromKeeper::Failed { why } => self.handle_failure(why),
                 FromKeeper::Process { tag, event } => {
+                    // Get the handle first, because `Gone` removes its entry.
                     let process = self.running_process(tag);
                     if matches!(event, ProcessEvent::Gone { .. }) {
                         self.remove_process(tag);
@@ -345,9 +346,10 @@ pub extern "C" fn end_keeper() {
         .and_then(|current| current.clone());
     let Some(keeper) = current else { return };
     let process = match keeper.process.try_lock() {
-        Some(mut process) => process.take(),
+        Some(mut slot) => slot.take(),
         None => return,
     };
+    // The slot is empty after `handle_loss` or an earlier call of this function.
     let Some(mut process) = process else { return };
 
     // In a forked child, `try_wait` fails: the keeper is not its child.

@@ -102,9 +102,13 @@ impl OrphanSweep {
     fn claim_segments(&self) {
         for row in segments::list() {
             let creator = row.segment.creator_pid;
+            // Only the pid of an orphan identifies a supervised process. The pid of one that had
+            // ended before the loss of the keeper may have been reused.
+            let is_creator_an_orphan = self.orphan_pids.contains(&creator);
+
             for process in &self.supervised {
-                let is_of_process = self.orphan_pids.contains(&creator)
-                    && row.was_created_by(process.pid, process.spawned_at);
+                let is_of_process =
+                    is_creator_an_orphan && row.was_created_by(process.pid, process.spawned_at);
                 let is_of_descendant = || {
                     process.shares_tag_with(creator)
                         && row.was_created_by(creator, processes::start_time(creator))

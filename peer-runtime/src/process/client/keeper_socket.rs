@@ -111,8 +111,10 @@ impl KeeperSocket {
     pub(super) fn shut_down(&self) -> io::Result<bool> {
         let keeper = ProcessHandle::open(self.keeper_pid)?;
         rustix::net::shutdown(self.socket.get_ref(), Shutdown::Write)?;
-        let have_exited = ProcessHandle::poll(&[&keeper], Vec::new(), SIGKILL_TIMEOUT)?;
-        Ok(have_exited == [true])
+
+        let no_descriptors = Vec::new();
+        let exit_flags = ProcessHandle::poll(&[&keeper], no_descriptors, SIGKILL_TIMEOUT)?;
+        Ok(exit_flags == [true])
     }
 
     /// Sends a frame after all earlier ones. Fails if this frame cannot be sent, or if the keeper
@@ -168,7 +170,8 @@ impl KeeperSocket {
     }
 
     /// Sends queued frames until the keeper is gone. If a single frame fails, for example for lack
-    /// of memory, passes the error to `on_spawn_error`.
+    /// of memory, drops that frame. If it was a spawn request, passes the error to
+    /// `on_spawn_error`.
     pub(super) async fn send_queued(&self, on_spawn_error: impl Fn(ProcessTag, io::Error)) {
         loop {
             self.queued.notified().await;

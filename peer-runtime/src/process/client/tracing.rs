@@ -46,6 +46,7 @@ fn variable(request: &SpawnRequest, name: &str) -> Option<String> {
         Some((_, EnvValue::Set(value))) if !value.is_empty() => {
             Some(value.to_string_lossy().into_owned())
         }
+        // The request removes the variable, or sets it to an empty value.
         Some(_) => None,
         None => setting::read_text(name),
     }
