@@ -121,6 +121,7 @@ fn check_known_variables(
         }
     }
 
+    // This variable takes a duration, but is easily mistaken for a switch.
     if has_feature("faults") && read_variable("PEER_CAMPAIGN").is_some_and(|text| text == "1") {
         lines.push(
             "PEER_CAMPAIGN=1 means one second; write a time with its unit, such as 10m".to_owned(),

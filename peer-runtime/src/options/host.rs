@@ -374,7 +374,7 @@ impl Host {
         host.args(&placeholder.args)
     }
 
-    /// The program that connects to the host.
+    /// The program that connects to the host. It is empty for `here` and `placed`, which have none.
     pub(crate) fn launcher_program(&self) -> &OsStr {
         match &self.launcher {
             Launcher::Here | Launcher::Placed => OsStr::new(""),
@@ -425,6 +425,7 @@ pub(crate) fn parse_host_list(list: &str) -> Result<Vec<Host>, InvalidHost> {
         let (kind, name) = match entry.split_once(':') {
             Some((kind, name)) if is_host_kind(kind) => (kind, name),
             None if is_host_kind(entry) => (entry, ""),
+            // The entry has no kind. A colon may be a part of its name, as in `debian:stable`.
             _ => (previous_kind, entry),
         };
         hosts.push(format!("{kind}:{name}").parse()?);
@@ -473,6 +474,7 @@ impl FromStr for Host {
             ("docker", image) if !image.is_empty() => Ok(Self::docker(image)),
             ("podman", image) if !image.is_empty() => Ok(Self::podman(image)),
             ("kubectl", pod) if !pod.is_empty() => Ok(Self::kubectl(pod)),
+            // `parse_host_list` always adds a colon, which the error should not show.
             _ => Err(InvalidHost(text.trim_matches(':').to_owned())),
         }
     }

@@ -17,14 +17,16 @@ pub(crate) struct HostAddress {
 }
 
 /// Returns the peer's IP address if its options determine it. That is the case if the option `env`
-/// sets or removes `PEER_IP`, or if the peer is in a test network.
+/// sets or removes `PEER_IP`, or if the peer is in a test network. An empty or removed variable
+/// means the loopback address.
 pub(crate) fn from_options(options: &StartOptions) -> Result<Option<IpAddr>, Error> {
+    // Of several entries for one variable, the last one takes effect.
     let Some((_, value)) = options.env.iter().rfind(|(name, _)| name == VARIABLE) else {
         return Ok(options.endpoint().map(|endpoint| endpoint.ip()));
     };
     let text = match value {
         EnvValue::Set(text) if !text.is_empty() => text,
-        _ => return Ok(Some(LOOPBACK)),
+        EnvValue::Set(_) | EnvValue::Remove => return Ok(Some(LOOPBACK)),
     };
 
     match parse(&text.to_string_lossy()) {

@@ -117,6 +117,7 @@ pub(crate) async fn run_attempt<L: Look>(
 
 /// Whether the type `name` is `inner`, possibly inside `Ok` or `Some`.
 fn is_or_wraps(name: &str, inner: &str) -> bool {
+    // Only the beginning is compared, because `strip_wrapper` leaves the wrapper's end in place.
     name.starts_with(inner) || strip_wrapper(name).is_some_and(|rest| is_or_wraps(rest, inner))
 }
 
@@ -184,6 +185,7 @@ fn may_hide_negative_answer(name: &str) -> bool {
     let Some(inner) = strip_wrapper(name) else {
         return false;
     };
+    // A `bool` is followed by `,` in a `Result`, and by `>` in an `Option`.
     ["bool,", "bool>", RESULT_TYPE_PREFIX, OPTION_TYPE_PREFIX]
         .iter()
         .any(|prefix| inner.starts_with(prefix))

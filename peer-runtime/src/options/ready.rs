@@ -294,11 +294,14 @@ impl ReadyCondition {
     pub(super) fn needs_this_machine(&self) -> bool {
         // 127.0.0.1 is an exception: for a peer on another host, the check uses the peer's address
         // instead.
-        let is_local = |ip: IpAddr| ip.is_loopback() && ip != Ipv4Addr::LOCALHOST;
+        let is_other_loopback = |ip: IpAddr| ip.is_loopback() && ip != Ipv4Addr::LOCALHOST;
         match self {
-            Self::Tcp(address) => is_local(address.ip()),
+            Self::Tcp(address) => is_other_loopback(address.ip()),
             Self::Http(url, _) => {
-                matches!(url.request, Ok(HttpRequest { host: UrlHost::Ip(ip), .. }) if is_local(ip))
+                let Ok(request) = &url.request else {
+                    return false;
+                };
+                matches!(request.host, UrlHost::Ip(ip) if is_other_loopback(ip))
             }
             Self::File(_) | Self::Unix(_) => true,
             Self::Spawned | Self::Line(_) | Self::Probe(_) | Self::Check(_) => false,
@@ -319,6 +322,7 @@ impl ReadyCondition {
             Self::File(path) | Self::Unix(path) if path.as_os_str().is_empty() => {
                 Some("the path is empty")
             }
+            // This precedes the check for NUL bytes, because an abstract name may begin with one.
             Self::Unix(path) if abstract_socket_name(path).is_some() => {
                 if cfg!(target_os = "linux") {
                     None

@@ -16,7 +16,7 @@ use super::resolved::ResolvedOptions;
 use super::{Host, Launcher, NamedPorts, StartOptions, peer_ip};
 
 /// Returns the options for a restart: `new`, plus the peer's original values of the options that
-/// persist across restarts.
+/// persist across restarts. Fails if `new` changes one of them. The caller adds the peer's name.
 pub(crate) fn inherit_options(
     mut new: StartOptions,
     old: &ResolvedOptions,
@@ -65,7 +65,8 @@ pub(crate) fn inherit_options(
 /// The defaults would be wrong here: the restart would run the test executable instead of the
 /// server, and would not wait until the server is ready.
 fn inherit_program(new: &mut StartOptions, written: &StartOptions) {
-    if new.exec.is_none() && new.program.is_none() && new.erlang.is_none() {
+    let omits_program = new.exec.is_none() && new.program.is_none() && new.erlang.is_none();
+    if omits_program {
         new.exec = written.exec.clone();
         new.program = written.program.clone();
         new.erlang = written.erlang.clone();
@@ -147,6 +148,7 @@ fn require_same_switches(new: &StartOptions, current: &StartOptions) -> Result<(
         require_unchanged(option, Some(is_on), Some(was_on))
     };
 
+    // An option comes before those that it implies, so that the error names the one in `new`.
     require_same("fillable", new.fillable, current.fillable)?;
     require_same(
         "incremental_syncs",

@@ -126,10 +126,8 @@ impl StartOptions {
             return refuse("exec", exec, problem);
         }
 
-        if self.exec.is_none()
-            && !self.is_erlang()
-            && let Some(release) = &self.release
-        {
+        let accepts_release = self.exec.is_some() || self.is_erlang();
+        if !accepts_release && let Some(release) = &self.release {
             return refuse(
                 "release",
                 format!("{release:?}"),
@@ -353,7 +351,8 @@ impl StartOptions {
         };
         let Ready(condition) = ready;
 
-        if self.is_erlang() || (self.program.is_none() && self.exec.is_none()) {
+        let names_executable = self.program.is_some() || self.exec.is_some();
+        if self.is_erlang() || !names_executable {
             let problem = "this option applies only with `program` or `exec`; this node reports by \
                            itself when it has started";
             return refuse("ready", ready, problem);

@@ -57,7 +57,7 @@ pub fn cluster<'a>(
 fn plan_boots(
     count: usize,
     ports: &[&str],
-    options: &mut dyn FnMut(&Member) -> Result<StartOptions, Failure>,
+    options_of: &mut dyn FnMut(&Member) -> Result<StartOptions, Failure>,
 ) -> Result<Vec<BootProgress>, Error> {
     let scope = scope::require_open(OPERATION)?;
     let name = scope.reserve_cluster_name();
@@ -66,9 +66,10 @@ fn plan_boots(
     let mut boots = Vec::new();
     for member in &members {
         let label = format!("{name}[{}]", member.rank());
-        let options = options(member).map_err(|failure| options_error(&label, &failure))?;
+        let options = options_of(member).map_err(|failure| options_error(&label, &failure))?;
         let options = member.add_ports_and_endpoint(options);
 
+        // Reports call a member by its `name` if it has one.
         let label = options.name.is_none().then_some(label);
         let start = scope::ct_peer_labelled(&name, options, label);
         boots.push(BootProgress::Pending(start));

@@ -44,8 +44,10 @@ pub(crate) fn find(node: &FileSearchInfo, seen: &[PathBuf]) -> Option<Core> {
     let pid = node.pid?;
     let pattern = &os::core_pattern()?;
 
+    // The kernel resolves a relative pattern against the working directory of the process.
     let pattern_folder = Path::new(pattern).parent().unwrap_or(Path::new(""));
-    let path = files_modified_since(&node.directory.join(pattern_folder), node.modified_since)
+    let core_folder = node.directory.join(pattern_folder);
+    let path = files_modified_since(&core_folder, node.modified_since)
         .chain(seen.iter().cloned())
         .find(|path| is_core_of(path, pid));
 

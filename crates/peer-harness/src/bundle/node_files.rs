@@ -428,9 +428,9 @@ impl StagedNodeFiles {
                 core_files::COPY_CORES_VARIABLE
             )));
         }
-        if has_secret_name(&file.source)
-            || String::from_utf8_lossy(&head).contains("PRIVATE KEY-----")
-        {
+        let has_private_key = String::from_utf8_lossy(&head).contains("PRIVATE KEY-----");
+        // `list_files` checks names, too, but the files for `other-files/` do not come from it.
+        if has_secret_name(&file.source) || has_private_key {
             return Err(io::Error::other("may hold a secret"));
         }
         let part = choose_part(&head, file.metadata.len(), limit)?;
@@ -578,13 +578,13 @@ fn take_excess_files(found: &mut Vec<FileToCopy>) -> Vec<FileToCopy> {
         std::cmp::Reverse(file.metadata.modified().ok())
     });
 
-    // The newest file of each series has position 1.
-    let mut series_lengths = HashMap::new();
+    // The files are now ordered from new to old, so the newest of each series gets position 1.
+    let mut last_positions = HashMap::new();
     let mut keyed_files = Vec::new();
     for file in found.drain(..) {
         let (folder, name) = file.bundle_path.rsplit_once('/').unwrap_or_default();
         let series = (folder.to_owned(), name.replace(char::is_numeric, ""));
-        let position = series_lengths.entry(series).or_insert(0);
+        let position = last_positions.entry(series).or_insert(0);
         *position += 1;
 
         // Among files with the same position, logs come first.

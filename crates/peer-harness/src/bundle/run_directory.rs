@@ -39,6 +39,7 @@ pub(super) static NAME: LazyLock<String> = LazyLock::new(|| {
     format!("{started}-{runner}").replace(':', ".")
 });
 
+/// Whether bundles are written, which is the default. [`DUMP_DIR_VARIABLE`] can turn them off.
 pub(crate) fn is_enabled() -> bool {
     std::env::var_os(DUMP_DIR_VARIABLE).is_none() || setting::is_on(DUMP_DIR_VARIABLE)
 }
@@ -51,7 +52,7 @@ pub(super) fn parent() -> Option<PathBuf> {
         .filter(|text| setting::parse_switch(text).is_err())
         .map(PathBuf::from);
     let Some(target) = cargo::target_dir() else {
-        return std::path::absolute(chosen?).ok();
+        return chosen.and_then(|chosen| std::path::absolute(chosen).ok());
     };
 
     let chosen = chosen.unwrap_or_else(|| "peer-dumps".into());
@@ -151,17 +152,18 @@ fn remove_old_runs(parent: &Path) -> io::Result<()> {
             runs.push((started, name.to_owned()));
         }
     }
+    // `expired_runs` needs the oldest run first.
     sort::by_key(&mut runs, Clone::clone);
 
     // Keep a run whose index has changed recently: a long run may still be adding bundles.
-    let changed = |(started, name): &(SystemTime, String)| {
+    let last_changed = |(started, name): &(SystemTime, String)| {
         fs::metadata(parent.join(name).join(page::FILE))
             .and_then(|index| index.modified())
             .unwrap_or(*started)
     };
-    for (_, old) in retention::expired_runs(&runs, changed) {
+    for (_started, name) in retention::expired_runs(&runs, last_changed) {
         // Ignore errors: another run may be removing the same directory.
-        let _ = fs::remove_dir_all(parent.join(old));
+        let _ = fs::remove_dir_all(parent.join(name));
     }
     Ok(())
 }
@@ -170,6 +172,7 @@ fn remove_old_runs(parent: &Path) -> io::Result<()> {
 /// Returns `None` for any other name.
 pub(super) fn parse_start_time(name: &str) -> Option<SystemTime> {
     let (time, pid) = name.rsplit_once('-')?;
+    // The time would also parse with colons, but `NAME` never has any.
     if name.contains(':') || pid.parse::<u32>().is_err() {
         return None;
     }

@@ -52,7 +52,8 @@ pub(crate) fn append_entry(entry: &IndexEntry<'_>) -> io::Result<()> {
     let journal = lock_journal();
     if !secure_dir::is_own(&run) {
         // The run has no directory yet, so the row waits in the journal.
-        return journal?.file.write_all(render_row(entry, &run).as_bytes());
+        let mut journal = journal?;
+        return journal.file.write_all(render_row(entry, &run).as_bytes());
     }
 
     let mut index = File::options()
@@ -60,7 +61,8 @@ pub(crate) fn append_entry(entry: &IndexEntry<'_>) -> io::Result<()> {
         .create(true)
         .open(run.join(page::FILE))?;
     let mut text = String::new();
-    if index.metadata()?.len() == 0 {
+    let is_new_index = index.metadata()?.len() == 0;
+    if is_new_index {
         let started =
             run_directory::parse_start_time(&run_directory::NAME).unwrap_or_else(SystemTime::now);
         text = page::of_run(&humantime::format_rfc3339_seconds(started).to_string());

@@ -94,7 +94,7 @@ impl RankTracker {
             .collect();
 
         let mut calls: PendingFutures<_> = Vec::new();
-        for (rank, node) in nodes.iter().enumerate() {
+        for (rank, peer) in nodes.iter().enumerate() {
             let assignment = RankAssignment {
                 module: test.module.to_owned(),
                 name: test.name.to_owned(),
@@ -108,7 +108,7 @@ impl RankTracker {
                 rank: Some(rank),
             };
             let arguments = (codec::to_postcard_vec(&assignment),);
-            let call = node
+            let call = peer
                 .call_as(call_name, node::run_rank, arguments)
                 .timeout(UNLIMITED);
             calls.push(Box::pin(async move { (rank, call.await) }));
@@ -165,23 +165,23 @@ impl RankTracker {
     /// Records that `rank` has ended. If it has passed, the barriers that still wait for it break.
     fn record_result(&mut self, rank: usize, result: RankResult) {
         self.running.retain(|other| *other != rank);
-        let node = &self.nodes[rank];
+        let peer = &self.nodes[rank];
 
         let failed = match result.map(|encoded| node::decode_result(&encoded)) {
             Ok(Ok(())) => {
                 let barriers = self.scope.barriers();
-                barriers.on_rank_finished(&node.handle.id().name, &node.node());
+                barriers.on_rank_finished(&peer.handle.id().name, &peer.node());
                 return;
             }
-            Ok(Err(error)) => FailedRank::from_body_error(rank, node, error),
-            Err(error) => FailedRank::from_call_error(rank, node, &error),
+            Ok(Err(error)) => FailedRank::from_body_error(rank, peer, error),
+            Err(error) => FailedRank::from_call_error(rank, peer, &error),
         };
         self.failed.push(failed);
     }
 
     /// After the first failure, waits for ranks that may have failed earlier but report later. Asks
-    /// each running rank whether it is failing, and waits only for those that say yes or do not
-    /// answer.
+    /// each running rank whether it is failing, and waits for those that say yes or do not answer.
+    /// Then waits for the ranks whose nodes seem to crash.
     async fn wait_for_earlier_failures(&mut self) {
         if self.failed.is_empty() {
             return;
@@ -191,10 +191,11 @@ impl RankTracker {
         let mut questions = self.ask_running_ranks();
         let mut suspects = Vec::new();
         // The loop ends at the deadline, or when all ranks have answered.
-        while let Some(Some((rank, is_failing))) =
+        while let Some(Some((rank, answer))) =
             io_thread::within(deadline, io_thread::next_completed(&mut questions)).await
         {
-            if is_failing.unwrap_or(true) {
+            let may_be_failing = matches!(answer, Ok(true) | Err(_));
+            if may_be_failing {
                 suspects.push(rank);
             }
         }

@@ -176,7 +176,8 @@ pub(super) fn add_comments(report: &mut Report, comments: impl IntoIterator<Item
     }
 }
 
-/// Writes the bundle of the last attempt, and adds its page to the report.
+/// Writes the bundle of the last attempt. Adds its page to the report, and also the source excerpts
+/// and the commands that open its core files, load its dumps and replay it.
 pub(super) fn write(
     finished: &mut FinishedUnit,
     kind: AttemptKind,
@@ -186,13 +187,13 @@ pub(super) fn write(
     let Some(last) = report.attempts.last_mut() else {
         return Ok(());
     };
-    let facts = &mut last.bundle;
+    let bundle_facts = &mut last.bundle;
     // The comments and the replay command are part of the bundle's texts, so add them first. The
     // `command` of a core file opens it in a debugger.
-    for Core { node, command, .. } in &facts.cores {
+    for Core { node, command, .. } in &bundle_facts.cores {
         if let Ok(command) = command {
             let comment = format!("core file of `{node}`: {command}");
-            facts.comments.push(comment);
+            bundle_facts.comments.push(comment);
         }
     }
 
@@ -202,12 +203,12 @@ pub(super) fn write(
     };
     let directory = Bundle::create_directory(&report.name, retried_attempt)?;
 
-    facts.sources = sources;
+    bundle_facts.sources = sources;
     for dump in &finished.bundle_contents.dumps {
         let path = directory.join(&dump.file_name).display().to_string();
         let quoted_path = shlex::try_quote(&path).unwrap_or_default();
         let comment = format!("load the dump: {} {quoted_path}", dump.load_command);
-        facts.comments.push(comment);
+        bundle_facts.comments.push(comment);
     }
     add_replay_command(finished, &directory);
 
@@ -265,7 +266,8 @@ fn add_replay_command(finished: &mut FinishedUnit, directory: &Path) {
     let Some(replay) = last.and_then(|last| last.bundle.replay.clone()) else {
         return;
     };
-    let rerun_command = if replay.is_rerun {
+    let no_seed_repeats_it = replay.is_rerun;
+    let rerun_command = if no_seed_repeats_it {
         finished.rerun_command(Some(&directory.join(replay.file)))
     } else {
         None

@@ -96,6 +96,7 @@ impl CampaignReporter {
         let mut results = Vec::new();
         for tracked in self.by_test.values_mut() {
             for (index, held) in tracked.findings.iter_mut().enumerate() {
+                // This is `None` until a summary has listed the finding.
                 let finding = tracked.last.findings.get(index);
                 let is_settled = finding.is_some_and(|finding| !finding.is_shrinking);
                 if !is_settled && !self.is_stopped {
@@ -181,16 +182,18 @@ fn final_lines(campaign: &Campaign, summary_note: Option<String>) -> Vec<String>
 /// Adds the shrunk schedule to a result and its bundle. Returns a line to print, with a write error
 /// or with the command that reruns that schedule.
 fn add_shrunk_schedule(result: &mut FinishedUnit, shrunk: &Shrunk) -> Option<String> {
-    result.report.attempts.last_mut()?.add_shrunk(shrunk);
+    let attempt = result.report.attempts.last_mut()?;
+    attempt.add_shrunk(shrunk);
     #[cfg(feature = "harness")]
     if let Err(problem) = super::bundle::rewrite_after_shrinking(result) {
         return Some(problem.to_string());
     }
 
     // The rerun command has a note only if it replays the schedule from the bundle.
-    let has_rerun_note = result.report.attempts.last()?.bundle.rerun_note.is_some();
+    let attempt = result.report.attempts.last()?;
+    let reruns_schedule = attempt.bundle.rerun_note.is_some();
     match &result.report.rerun {
-        Some(command) if has_rerun_note => Some(format!("rerun: {command}")),
+        Some(command) if reruns_schedule => Some(format!("rerun: {command}")),
         _ => None,
     }
 }
@@ -211,6 +214,7 @@ impl TrackedCampaign {
         let mut lines = self.update_findings(&mut campaign.findings);
         let summary_note = self.write(campaign);
 
+        // Before the first summary, `last` is a default value, whose state is `Running`.
         let was_running = self.last.state == State::Running;
         if was_running {
             if campaign.state != State::Running {

@@ -58,7 +58,9 @@ fn is_explained_by_libtest(report: &Report) -> bool {
     let problem = report
         .decisive()
         .and_then(|attempt| attempt.problem.as_ref());
-    expects_panic && problem.is_none_or(|problem| problem.panic_message().is_some())
+    let is_panic_missing = problem.is_none();
+    let has_panicked = problem.is_some_and(|problem| problem.panic_message().is_some());
+    expects_panic && (is_panic_missing || has_panicked)
 }
 
 /// Where the reports go.
@@ -173,9 +175,10 @@ impl LibtestReporter {
     }
 
     fn print_live_line(&mut self, line: &str) {
-        // While a node is being debugged, write directly to standard error, because libtest may
-        // capture `eprintln!`. A line that went into a `Text` would not be live either.
-        if debugged_node().is_some() || matches!(self.destination, ReportDestination::Text(_)) {
+        // Libtest may capture `eprintln!`, and a `Text` is printed only later. So write directly to
+        // standard error while a node is being debugged, and instead of adding to a `Text`.
+        let collects_text = matches!(self.destination, ReportDestination::Text(_));
+        if debugged_node().is_some() || collects_text {
             stderr::print(line);
         } else {
             self.print(Palette::colored_if(io::stderr().is_terminal()), line);
@@ -192,8 +195,8 @@ impl LibtestReporter {
     fn print_result(&mut self, finished: &FinishedUnit) {
         let report = &finished.report;
         let fails = report.verdict.fails();
-        // The report of a failure includes the output. Any other result still has its output only
-        // with `--show-output`.
+        // The report of a failure includes the output. For any other result, the run has discarded
+        // the output unless `--show-output` asks for it.
         if !fails && let Some(last) = report.attempts.last() {
             self.print_unshown_output(last);
         }
@@ -222,7 +225,8 @@ impl LibtestReporter {
         }
     }
 
-    /// Prints the report of a failure, and keeps its reason for the final `Error:` line.
+    /// Prints the report of a failure, and keeps its reason for the final `Error:` line. If libtest
+    /// explains the failure itself, prints only the round and the path of the bundle.
     fn print_failure(&mut self, result: &Rendered<'_>) {
         if let Some(round) = round(result.report) {
             self.print(Palette::Plain, &round);
@@ -236,7 +240,7 @@ impl LibtestReporter {
 
         let palette = match self.destination {
             ReportDestination::Captured => palette_of_reports(),
-            _ => Palette::Plain,
+            ReportDestination::Uncaptured | ReportDestination::Text(_) => Palette::Plain,
         };
         let follows_live_output = result.last.output.iter().any(|line| line.is_shown);
         let separator = if follows_live_output {

@@ -137,8 +137,8 @@ impl RunReporter {
                         RunEvent::RunFinished(_) | RunEvent::ProcessExits { .. }
                     );
                     if is_last || matches!(event, RunEvent::Interrupted) {
-                        // Hide the progress line, because after an interrupt the shell may take the
-                        // terminal back at any time.
+                        // An interrupt ends the progress line, too, because the shell may then take
+                        // the terminal back at any time.
                         self.terminal.hide_bar();
                     }
 
@@ -171,6 +171,7 @@ impl RunReporter {
     fn handle_event(&mut self, event: RunEvent) {
         let reports_output_as_json = matches!(self.format_reporter, FormatReporter::Json);
         match event {
+            // With `--format json`, the last arm passes the output on as an event.
             RunEvent::Output { label, line, .. } if !reports_output_as_json => {
                 let line = notes::render_live_line(label.as_deref(), &line);
                 self.terminal.print_to_stderr(&line);

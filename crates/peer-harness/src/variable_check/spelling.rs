@@ -22,11 +22,15 @@ const UNRELATED_VARIABLES: [&str; 6] = [
 /// Returns the variable that the unknown `name` probably stands for.
 pub(super) fn suggest_correction(name: &str) -> Option<&'static str> {
     let typed = name.to_ascii_uppercase();
+    if !typed.starts_with(PREFIX) || UNRELATED_VARIABLES.contains(&&*typed) {
+        return None;
+    }
     // A numbered name, such as `PEER_SEED1`, is more likely a server's variable than a typo.
-    let is_foreign = !typed.starts_with(PREFIX)
-        || UNRELATED_VARIABLES.contains(&&*typed)
-        || name.ends_with(char::is_numeric);
-    if is_foreign || KNOWN_VARIABLES.iter().any(|known| known.name == name) {
+    if name.ends_with(char::is_numeric) {
+        return None;
+    }
+    // This compares `name` and not `typed`, so that `peer_seed` counts as misspelled.
+    if KNOWN_VARIABLES.iter().any(|known| known.name == name) {
         return None;
     }
 

@@ -90,6 +90,7 @@ fn is_scheme(text: &str) -> bool {
 }
 
 fn build_request(url: &UrlParts<'_>) -> Result<HttpRequest, &'static str> {
+    // The host may be left out only before a port, as in `:8080/health`.
     if url.host.is_empty() && url.port.is_none() {
         return Err(URL_FORMAT_HINT);
     }

@@ -163,12 +163,12 @@ impl<'a> BinBuild<'a> {
         }
 
         let caller = self.caller_selection();
-        let mut selection = whole_workspace_flags(&caller, &package_dir);
+        let mut selection_flags = whole_workspace_flags(&caller, &package_dir);
         let inherits_features = caller.features.is_empty() && caller.manifest.is_none();
         // This also applies to a run without flags, because a dev-dependency may enable features.
         if inherits_features && let Some(run) = &run {
             match self.flags_with_features_of_run(run, workspace.as_ref(), &caller) {
-                Some(flags) => selection = flags,
+                Some(flags) => selection_flags = flags,
                 // The run names no features, so the default ones will do.
                 None if run.features.is_empty() => {}
                 None => return Err(self.unknown_features_error(run)),
@@ -176,7 +176,7 @@ impl<'a> BinBuild<'a> {
         }
 
         let run = run.unwrap_or_default();
-        let args = self.cargo_arguments(&selection, &run);
+        let args = self.cargo_arguments(&selection_flags, &run);
         // The caller's paths are relative to the tested package.
         let has_caller_paths = caller.manifest.is_some() || !caller.config_flags.is_empty();
         let directory = if has_caller_paths {
@@ -243,10 +243,11 @@ impl<'a> BinBuild<'a> {
 
         let program = self.output_profile_dir.path().join(self.name);
         let program = program.canonicalize().ok()?;
-        if let Some(runner_path) = self.path_from_runner()
-            && runner_path.canonicalize().ok()? != program
-        {
-            return None;
+        if let Some(runner_path) = self.path_from_runner() {
+            let named_by_runner = runner_path.canonicalize().ok()?;
+            if named_by_runner != program {
+                return None;
+            }
         }
 
         // Another cargo may have replaced the file since the run began.
@@ -314,6 +315,7 @@ impl<'a> BinBuild<'a> {
             ("debug", Some("dev")) => "dev",
             ("debug", _) => "test",
             ("release", Some("bench")) => "bench",
+            // Any other profile, including `release`, has the name of its directory.
             (directory, _) => directory,
         }
     }

@@ -94,10 +94,10 @@ fn profile_dir_of_test(executable: &Path) -> Option<&Path> {
 
 /// The hash that cargo appends to the name of a test executable.
 pub(super) fn hash_of_test(executable: &Path) -> Option<&str> {
-    executable
-        .file_name()?
-        .to_str()?
-        .strip_prefix(&name::from_program_path(executable))?
+    let file_name = executable.file_name()?.to_str()?;
+    let name_without_hash = name::from_program_path(executable);
+    file_name
+        .strip_prefix(&name_without_hash)?
         .strip_prefix('-')
 }
 
@@ -157,12 +157,12 @@ pub(super) fn is_built_like_this_test(
 
     let (binary, _) = serde_json_core::from_slice::<Fingerprint<'_>>(&binary_json).ok()?;
     let (test, _) = serde_json_core::from_slice::<Fingerprint<'_>>(&test_json).ok()?;
-    Some(
-        binary.rustc == test.rustc
-            && binary.rustflags == test.rustflags
-            && binary.config == test.config
-            && binary.features == test.features
-            // The test has further dependencies: the dev-dependencies.
-            && binary.deps.iter().all(|dep| test.deps.contains(dep)),
-    )
+
+    let has_same_compiler_settings = binary.rustc == test.rustc
+        && binary.rustflags == test.rustflags
+        && binary.config == test.config;
+    let has_same_features = binary.features == test.features;
+    // The test has further dependencies: the dev-dependencies.
+    let shares_all_dependencies = binary.deps.iter().all(|dep| test.deps.contains(dep));
+    Some(has_same_compiler_settings && has_same_features && shares_all_dependencies)
 }

@@ -37,7 +37,8 @@ fn path_in_archive(program: &Path) -> Option<PathBuf> {
     let (_, after_key) = metadata.split_once("\"target-directory\"")?;
     let original_target_dir = after_key.split('"').nth(1)?;
 
-    let relocated = archive.join(program.strip_prefix(original_target_dir).ok()?);
+    let below_target_dir = program.strip_prefix(original_target_dir).ok()?;
+    let relocated = archive.join(below_target_dir);
     relocated.exists().then_some(relocated)
 }
 
@@ -72,6 +73,7 @@ pub(crate) fn build_command(program: &Path) -> Option<String> {
     let mut flags = match profile_dir.file_name()?.to_str()? {
         "debug" if is_in_target => String::new(),
         "release" if is_in_target => " --release".to_owned(),
+        // For another name, `is_in_target` is not enough: `target/tmp` is no profile.
         profile if is_profile_dir(profile_dir) => format!(" --profile {profile}"),
         _ => return None,
     };
@@ -95,6 +97,7 @@ pub(crate) fn outdated_warning(command_line: &[OsString]) -> Option<String> {
         .iter()
         .find(|source| modified_time(source).is_some_and(|changed_at| changed_at > built_at));
 
+    // The entry has the flags for the features that the program may lack, if there are any.
     let prebuilt_entry = PREBUILT_PROGRAMS.lock().get(program).cloned();
     let is_from_cargo_bin = prebuilt_entry.is_some();
     let program = program.display();
@@ -112,7 +115,9 @@ pub(crate) fn outdated_warning(command_line: &[OsString]) -> Option<String> {
         ));
     }
 
-    let flags = prebuilt_entry.flatten()?;
+    let Some(Some(flags)) = prebuilt_entry else {
+        return None;
+    };
     Some(format!(
         "`{program}` may lack the features of this run (`{flags}`), and cannot be built here: \
          build it with them first, and pass its path"

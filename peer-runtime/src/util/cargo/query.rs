@@ -86,8 +86,8 @@ pub(super) fn cargo_command(directory: &Path) -> Command {
 
 /// Returns the standard output of cargo, which is empty if the command fails. Returns `None` if
 /// cargo cannot start, or if its output cannot be read within `limit`.
-pub(super) fn capture_stdout(cargo: &mut Command, limit: Duration) -> Option<String> {
-    let mut cargo = cargo
+pub(super) fn capture_stdout(command: &mut Command, limit: Duration) -> Option<String> {
+    let mut cargo = command
         .env("CARGO_TERM_COLOR", "never")
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
@@ -104,7 +104,7 @@ pub(super) fn capture_stdout(cargo: &mut Command, limit: Duration) -> Option<Str
         // The send fails only after the deadline.
         let _ = sender.send(text);
     });
-    let text = receiver.recv_timeout(limit);
+    let received = receiver.recv_timeout(limit);
 
     // A wrapper of cargo may close its output and stay. The process is signalled only while it is
     // our child, since the test may have reaped it. Both calls fail only in that case.
@@ -114,5 +114,6 @@ pub(super) fn capture_stdout(cargo: &mut Command, limit: Duration) -> Option<Str
         let _ = cargo.wait();
     }
 
-    text.ok()?.ok()
+    let read_result = received.ok()?;
+    read_result.ok()
 }

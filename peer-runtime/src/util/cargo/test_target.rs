@@ -94,6 +94,7 @@ fn find_target_flags(executable: &Path, package: &str) -> Option<Vec<String>> {
 fn target_flags(kind: &str, name: &str) -> Vec<String> {
     match kind {
         "bin" | "test" | "example" | "bench" => vec![format!("--{kind}"), name.to_owned()],
+        // The kind of a library is its crate type, such as `lib`, `cdylib` or `proc-macro`.
         _ => vec!["--lib".to_owned()],
     }
 }

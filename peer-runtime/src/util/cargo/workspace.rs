@@ -60,7 +60,11 @@ impl<'a> CargoWorkspace<'a> {
         let root_source = sources.first();
         let tested_package = match setting::read_text("CARGO_PKG_NAME") {
             Some(package) => package,
-            None => member_with_source(&members, root_source?)?.name.clone(),
+            None => {
+                let root_source = root_source?;
+                let member = member_with_source(&members, root_source)?;
+                member.name.clone()
+            }
         };
 
         let name = name::from_program_path(&executable);
@@ -188,6 +192,7 @@ impl ResolvedFeatures<'_> {
     pub(super) fn reusing_flags(&self, binary: &str) -> Option<Vec<String>> {
         let (owner, _) = self.workspace.find_binary(binary)?;
         let plain_tree = self.plain_tree(binary)?;
+        // This is `None` if the tree does not show the binary's package, as when cargo has failed.
         let plain_variants = dependency_closure(&owner.name, &plain_tree);
         if let Some(plain_variants) = &plain_variants
             && have_same_features(plain_variants, &variants_in(&self.tree))

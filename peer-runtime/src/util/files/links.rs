@@ -6,20 +6,23 @@ use std::path::{Component, Path, PathBuf};
 /// Returns the target for the copy of the link `from`, which is at `to` in the peer's directory.
 /// Returns `None` if the link leads outside of all `copied_paths`.
 pub(super) fn target_of_copy(from: &Path, to: &Path, copied_paths: &[PathBuf]) -> Option<PathBuf> {
-    let target = from.parent()?.join(from.read_link().ok()?);
+    let link_dir = from.parent()?;
+    let written_target = from.read_link().ok()?;
+    let target = link_dir.join(written_target);
+    let copy_dir = to.parent()?;
 
     // Prefer the direct target, even if that is another link, because the peer may replace that
     // link.
     if let Some(direct_target) = canonicalize_parent(&target)
         && let Some(destination) = destination_of(&direct_target, to, copied_paths)
     {
-        return Some(relative_path(to.parent()?, &destination));
+        return Some(relative_path(copy_dir, &destination));
     }
 
     // The direct target is not copied, but it may be a link that leads back into the copied paths.
     let final_target = canonicalize_existing(&target)?;
     let destination = destination_of(&final_target, to, copied_paths)?;
-    Some(relative_path(to.parent()?, &destination))
+    Some(relative_path(copy_dir, &destination))
 }
 
 /// Returns where the copy of `original` is in the peer's directory, or `None` if it is outside of
@@ -37,7 +40,8 @@ fn destination_of(
         .filter(|root| link_destination.starts_with(root.file_name().unwrap_or_default()));
 
     preferred_roots.chain(copied_paths).find_map(|root| {
-        let below_root = original.strip_prefix(root.canonicalize().ok()?).ok()?;
+        let canonical_root = root.canonicalize().ok()?;
+        let below_root = original.strip_prefix(canonical_root).ok()?;
         Some(Path::new(root.file_name().unwrap_or_default()).join(below_root))
     })
 }

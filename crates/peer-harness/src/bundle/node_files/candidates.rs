@@ -69,14 +69,17 @@ pub(super) fn files_written_by(node: &FileSearchInfo, pid: u32) -> Vec<FileToCop
 }
 
 /// Whether a file that the node's options name is its output. The test may have written an input
-/// file just before it started the node. So a file counts only if it is a log, or was modified more
-/// than [`FILE_TIME_TOLERANCE`] after the node started.
+/// file just before it started the node. So a file counts only if it is a log, or was modified
+/// after the node started.
 fn seems_output_of(node: &FileSearchInfo, path: &Path) -> bool {
     if is_log(path) {
         return true;
     }
+
+    // `modified_since` lies before the start by this tolerance.
+    let started_at = node.modified_since + FILE_TIME_TOLERANCE;
     let modified = path.metadata().and_then(|metadata| metadata.modified());
-    modified.is_ok_and(|modified| modified > node.modified_since + FILE_TIME_TOLERANCE)
+    modified.is_ok_and(|modified| modified > started_at)
 }
 
 /// Returns the file for `other-files/`, if it is a regular file that has changed since the node
@@ -91,7 +94,11 @@ fn file_if_written(
     let is_virtual = ["/proc/", "/sys/", "/memfd:"]
         .iter()
         .any(|prefix| text.starts_with(prefix));
-    if is_virtual || !metadata.is_file() || metadata.modified().ok()? < node.modified_since {
+    if is_virtual || !metadata.is_file() {
+        return None;
+    }
+    let modified = metadata.modified().ok()?;
+    if modified < node.modified_since {
         return None;
     }
 
