@@ -149,7 +149,9 @@ impl ReadinessMonitor {
         } else {
             OutputSource::Console
         };
-        for (source, pipe) in [(OutputSource::Console, stdout), (console_source, console)] {
+        // Standard output counts as the console, whichever pipe carries it.
+        let stdout_source = OutputSource::Console;
+        for (source, pipe) in [(stdout_source, stdout), (console_source, console)] {
             if let Some(pipe) = pipe {
                 let reader = AsyncFdReader::new(pipe)?;
                 let forwarding = Arc::clone(self).forward_output(context.clone(), source, reader);
@@ -243,7 +245,8 @@ impl ReadinessMonitor {
         while io_thread::next_completed(&mut checks).await.is_some() {}
     }
 
-    /// Begins the check that is due. The schedule numbers it, and keeps its handle.
+    /// Begins the check that is due; `ReadinessStep::Replace` first cancels the open ones. The
+    /// schedule numbers the check, and keeps its handle.
     fn take_step(self: &Arc<Self>, step: ReadinessStep, checks: &mut OpenChecks) {
         let now = self.elapsed();
         let begin = |number| self.begin_check(number, checks);

@@ -83,6 +83,9 @@ impl ReadinessChecker {
     ///
     /// A probe or a closure cannot tell which server has answered it, so a leftover server would
     /// pass for the new one. `holder_hint` is the hint that names that server, if it is known.
+    ///
+    /// A file or a socket file that already exists is recorded, so that later checks can tell it
+    /// from that of the new program.
     pub(super) async fn rule_out_earlier_server(
         &mut self,
         host: Option<&Arc<HostConnection>>,
@@ -90,7 +93,7 @@ impl ReadinessChecker {
         interrupt: ReadyCheckInterrupt<'_>,
     ) -> Result<(), Error> {
         let limit = self.boot_limit().min(MIN_ANSWER_WAIT);
-        let interrupt = pin!(async {
+        let interrupt_or_timeout = pin!(async {
             io_thread::within(Deadline::after(limit), interrupt).await;
         });
 
@@ -124,7 +127,10 @@ impl ReadinessChecker {
             }
             ReadyCondition::Probe(command) => {
                 let spawned = self.spawn_probe_before_peer(command, host).await;
-                match probe::wait_for_result(command, spawned, &Mutex::default(), interrupt).await {
+                let unused_output = Mutex::default();
+                let result =
+                    probe::wait_for_result(command, spawned, &unused_output, interrupt_or_timeout);
+                match result.await {
                     // The probe cannot be executed yet. That is not an error, because the program
                     // may create the probe's executable.
                     ReadyStatus::Never(_) => {}
@@ -132,7 +138,7 @@ impl ReadinessChecker {
                 }
             }
             ReadyCondition::Check(check) => {
-                let status = unless_interrupted(interrupt, closure::call(check)).await;
+                let status = unless_interrupted(interrupt_or_timeout, closure::call(check)).await;
                 self.expect_not_ready(status, holder_hint)?;
             }
         }
@@ -329,10 +335,12 @@ impl ReadinessChecker {
     /// address. Two cases are detected. A server that binds `localhost` often listens on `::1`. A
     /// peer in a test network may listen on its own loopback address, which the rest of the network
     /// cannot reach. `ipv6_option` is what the user should write to wait for `::1`.
+    ///
+    /// Call this after each failed connection. It counts them, and searches only after some.
     async fn search_other_listener(&self, address: SocketAddr, ipv6_option: &str) {
         let earlier_failures = self.failed_connections.fetch_add(1, Ordering::Relaxed);
-        let is_due = earlier_failures % LISTENER_SEARCH_PERIOD == LISTENER_SEARCH_PERIOD - 1;
-        if !is_due || self.other_listener_hint.get().is_some() {
+        let is_search_due = earlier_failures % LISTENER_SEARCH_PERIOD == LISTENER_SEARCH_PERIOD - 1;
+        if !is_search_due || self.other_listener_hint.get().is_some() {
             return;
         }
 

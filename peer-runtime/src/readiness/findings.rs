@@ -86,7 +86,7 @@ impl ReadinessFindings {
     }
 
     /// Stops the search at `now`. If a check is still unanswered, the description of the last
-    /// failure begins with that check.
+    /// failure begins with that check. A very young one is named only if no check has failed.
     pub(super) fn conclude(&mut self, now: Duration, checker: &ReadinessChecker) {
         self.is_concluded = true;
         let Some((started_at, check)) = self.schedule.oldest_unanswered() else {
@@ -94,20 +94,20 @@ impl ReadinessFindings {
         };
 
         let age = now.saturating_sub(started_at);
-        let is_overdue = age >= MIN_REPORTED_CHECK_AGE;
+        let is_old_enough_to_report = age >= MIN_REPORTED_CHECK_AGE;
         let mut unanswered = NotReadyReason::new(format!(
             "{} after {}{}",
             checker.describe_unanswered(),
             format_tenths(age),
             probe::quote_output(&check.probe_output)
         ));
-        if is_overdue && matches!(checker.condition, ReadyCondition::Http(..)) {
+        if is_old_enough_to_report && matches!(checker.condition, ReadyCondition::Http(..)) {
             unanswered.hint = Some(NO_ANSWER_HINT.to_owned());
         }
 
         match &mut self.last_failure {
             None => self.last_failure = Some(unanswered),
-            Some(failure) if is_overdue => {
+            Some(failure) if is_old_enough_to_report => {
                 failure.description = format!(
                     "{}\nbefore that, {}",
                     unanswered.description, failure.description

@@ -89,12 +89,15 @@ pub(crate) fn parse_status(received: &[u8]) -> Result<Option<HttpStatus>, HttpSt
     let mut expects_status_line = true;
     for line in head.split_inclusive(|byte| *byte == b'\n') {
         if matches!(line, b"\n" | b"\r\n") {
+            // An empty line ends the headers of an interim response.
             expects_status_line = true;
         } else if expects_status_line {
             match parse_status_line(line)? {
                 Some(status) if status.is_final() => return Ok(Some(status)),
                 // Skip the headers of an interim response, whatever their form.
-                _ => expects_status_line = false,
+                Some(_interim) => expects_status_line = false,
+                // The line is incomplete, so it is the last one.
+                None => expects_status_line = false,
             }
         }
     }

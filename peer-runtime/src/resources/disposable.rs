@@ -63,6 +63,7 @@ fn remove_abandoned(parent: &Path) {
         if !is_marked(&path) || !secure_dir::is_own(&path) || belongs_to_active_run(&path) {
             continue;
         }
+        // The owning process holds the lock for as long as it runs.
         let Some(_lock) = try_lock(&path) else {
             continue;
         };

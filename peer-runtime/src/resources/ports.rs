@@ -129,6 +129,7 @@ fn is_free(port: u16) -> io::Result<bool> {
     let kinds: &[Type] = match os::is_udp_port_bound(port) {
         Ok(true) => return Ok(false),
         Ok(false) => &[Type::STREAM],
+        // The UDP sockets cannot be listed, so only a bind can tell.
         Err(_) => &[Type::STREAM, Type::DGRAM],
     };
     let addresses = [
@@ -141,9 +142,9 @@ fn is_free(port: u16) -> io::Result<bool> {
             match probe_bind(address, kind) {
                 Ok(()) => {}
                 Err(error) if name::is_out_of_descriptors(&error) => return Err(error),
-                Err(error) if error.kind() == io::ErrorKind::AddrInUse || address.is_ipv4() => {
-                    return Ok(false);
-                }
+                Err(error) if error.kind() == io::ErrorKind::AddrInUse => return Ok(false),
+                // Any other failure with IPv4 would also keep a server from binding the port.
+                Err(_) if address.is_ipv4() => return Ok(false),
                 // This machine has no IPv6.
                 Err(_) => {}
             }

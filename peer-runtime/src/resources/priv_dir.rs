@@ -32,8 +32,8 @@ pub(crate) struct PrivDir {
     /// The name of the test or the group. `None` for the root scope, which belongs to the whole
     /// process.
     owner: Option<String>,
-    /// Set only in a node: the path that the origin chose for this directory, inside the directory
-    /// of the scope that owns the node.
+    /// In a node, the path that the origin chose for this directory, inside the directory of the
+    /// scope that owns the node. In a nested scope, a path inside its parent's directory.
     assigned_path: OnceLock<PathBuf>,
     state: Mutex<PrivDirState>,
     keep: AtomicBool,
@@ -67,8 +67,8 @@ impl PrivDir {
         }
     }
 
-    /// Makes a node use the directory that the origin chose. The origin is responsible for removing
-    /// that directory.
+    /// Uses a directory that another owner has chosen and will remove: the origin of this node, or
+    /// the creator of a nested scope.
     pub(crate) fn assign_path(&self, path: &Path) {
         // Setting fails on a repeated call, which is harmless because the path is the same.
         let _ = self.assigned_path.set(path.to_owned());
@@ -79,6 +79,7 @@ impl PrivDir {
     pub(crate) fn planned_path(&self) -> Option<PathBuf> {
         let mut state = self.state.lock();
         if matches!(*state, PrivDirState::Unnamed) {
+            // The state stays `Unnamed`, because `create` may yet fail to use the assigned path.
             if let Some(assigned) = self.assigned_path.get() {
                 return Some(assigned.clone());
             }

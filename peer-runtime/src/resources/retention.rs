@@ -82,17 +82,18 @@ pub(super) fn keeps_all_dirs() -> bool {
     setting::is_on("PEER_KEEP_DIRS")
 }
 
-/// Marks a directory as owned by `process`, in the run of the process `runner`.
-pub(super) fn mark_owner(directory: &Path, process: u32, runner: u32) {
+/// Marks a directory as owned by the process `owner_pid`, in the run of the process `runner_pid`.
+/// With `PEER_KEEP_DIRS`, it removes the mark instead, so that no run prunes the directory.
+pub(super) fn mark_owner(directory: &Path, owner_pid: u32, runner_pid: u32) {
     if keeps_all_dirs() {
         // There is a mark only if a node without `PEER_KEEP_DIRS` has created the directory.
         let _ = lremovexattr(directory, RUN_XATTR);
         return;
     }
 
-    let process = process_identity(process);
+    let process = process_identity(owner_pid);
     let host = name::short_host_name();
-    let runner = process_identity(runner);
+    let runner = process_identity(runner_pid);
     let dir_name = directory.file_name().unwrap_or_default().display();
     let mark = format!("{host}/{runner}/{process}/{dir_name}");
 
@@ -144,7 +145,8 @@ impl RetainedDir {
             host != name::short_host_name() && !is_older(changed, INVISIBLE_RUN_LIFETIME);
         let is_in_use = may_run_elsewhere || is_running(runner) || is_running(process);
 
-        if path.file_name()? != dir_name || !secure_dir::is_own(&path) {
+        let is_renamed = path.file_name()? != dir_name;
+        if is_renamed || !secure_dir::is_own(&path) {
             return None;
         }
         Some(Self {

@@ -120,6 +120,7 @@ impl ScopeTempDir {
             return Ok(());
         }
 
+        // Allocate a path even if the named one is used, because that creates the temp directory.
         let numbered_path = self.allocate_path(&mut state)?;
         let new_path = self.named_path(usual_path).unwrap_or(numbered_path);
 
@@ -164,7 +165,8 @@ impl ScopeTempDir {
             }
         }
 
-        if state.entry_count > 0 {
+        let was_created = state.entry_count > 0;
+        if was_created {
             // This can fail while the peers of an exiting program still run. The keeper then
             // removes the rest.
             let _ = directory::remove(self.planned_path());
@@ -208,6 +210,7 @@ fn remove_abandoned(base: &Path) {
 
     for entry in entries.flatten() {
         let path = entry.path();
+        // A directory that was never locked may belong to a process that is just creating it.
         if is_scope_temp_dir(&path) && was_locked(&path) && is_unlocked(&path) {
             // Another process may be removing the same directory.
             let _ = directory::remove(&path);
@@ -235,10 +238,13 @@ fn base_dir() -> PathBuf {
 }
 
 fn is_usable_base(path: &Path) -> bool {
-    path.as_os_str().len() <= MAX_BASE_PATH_BYTES
-        && rustix::fs::access(path, Access::WRITE_OK).is_ok()
-        && is_reachable_by_peers(path)
-        && !ignores_modes(path)
+    let leaves_room_for_sockets = path.as_os_str().len() <= MAX_BASE_PATH_BYTES;
+    if !leaves_room_for_sockets {
+        return false;
+    }
+
+    let is_writable = rustix::fs::access(path, Access::WRITE_OK).is_ok();
+    is_writable && is_reachable_by_peers(path) && !ignores_modes(path)
 }
 
 fn is_reachable_by_peers(path: &Path) -> bool {

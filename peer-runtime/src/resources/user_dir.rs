@@ -46,6 +46,7 @@ fn create_in_runtime_dir(runtime_dir: &Path) -> Option<PathBuf> {
         return Some(path);
     }
 
+    // The creation also fails if the directory exists. It is then usable if this user owns it.
     let owner = path.symlink_metadata().ok()?.uid();
     (owner == geteuid().as_raw()).then_some(path)
 }

@@ -288,7 +288,8 @@ impl ScopeBarriers {
             .filter(|node| !barrier.has_node(node.name()))
             .map(PeerSnapshot::id)
             .collect();
-        // If the barrier did not need all missing nodes, it is unknown which were meant to arrive.
+        // If fewer arrivals were lacking than nodes are missing, it is unknown which of those nodes
+        // were meant to arrive, so none is blamed.
         if let BarrierMembers::Count(parties) = barrier.members
             && barrier.waiters.len() + missing.len() > parties as usize
         {

@@ -117,7 +117,10 @@ fn build_or_find(name: &Path, args: &[OsString], key: &str) -> Result<PathBuf, E
     };
 
     let folder = plan.bins_dir();
-    let build = || build_and_store(name, plan.choose_source()?, &cargo, &runner, &folder);
+    let build = || {
+        let source = plan.choose_source()?;
+        build_and_store(name, source, &cargo, &runner, &folder)
+    };
     match build_once_per_run(&folder, key, build) {
         Ok(result) => result.map_err(|why| build_error(name, why)),
         Err(error) => Err(build_error(
@@ -159,7 +162,8 @@ fn build_error(name: &Path, text: String) -> Error {
 /// Describes the cargo or nextest that runs the tests. A wrapper script or rustdoc may stand in
 /// between.
 fn describe_runner() -> RunnerInvocation {
-    // The leader is the process whose lifetime is that of the run.
+    // The leader is the process whose lifetime is that of the run. That is the runner itself if
+    // this process is a part of its run. Otherwise the runner may be an ancestor of the leader.
     let leader_pid = RunIdentity::whole_invocation().leader_pid;
     let runner_pid = pid_and_ancestors(leader_pid).find(|pid| is_runner(*pid));
     let rustdoc_pid = pid_and_ancestors(RunIdentity::current().leader_pid)
@@ -273,12 +277,12 @@ fn build_and_store(
         }
         BinSource::NeedsBuild { args, directory } => (args, directory),
     };
-    let folder = folder.join(hex_hash(&args));
+    let folder_for_args = folder.join(hex_hash(&args));
 
     // Replace the whole environment of the test with that of the runner.
-    let removed = std::env::vars_os().map(|(name, _)| (name, EnvValue::Remove));
+    let removed = std::env::vars_os().map(|(variable, _)| (variable, EnvValue::Remove));
     let of_runner = runner.environment.iter().cloned();
-    let set = of_runner.map(|(name, value)| (name, EnvValue::Set(value)));
+    let set = of_runner.map(|(variable, value)| (variable, EnvValue::Set(value)));
     let request = SpawnRequest {
         env: removed.chain(set).collect(),
         current_dir: Some(directory),
@@ -288,9 +292,11 @@ fn build_and_store(
     let build::FinishedBuild { output, failure } =
         threads::block_on(build::run_to_completion(request))?;
     match (cargo::parse_built_executable(&output.text()), failure) {
-        (Some(built), None) => store_executable(&built, &folder),
+        (Some(built), None) => store_executable(&built, &folder_for_args),
         // Only another target has failed, such as an example.
-        (Some(built), Some(_)) if built.ends_with(name) => store_executable(&built, &folder),
+        (Some(built), Some(_)) if built.ends_with(name) => {
+            store_executable(&built, &folder_for_args)
+        }
         (_, Some(failure)) => Err(failure),
         (None, None) => Err("cargo has reported no executable".to_owned()),
     }

@@ -103,6 +103,7 @@ where
     let mut wait = PollingWait::new(name, limit, location);
     let mut pause = FIRST_INTERVAL;
     let mut previous_failure = None;
+    // Describes the last attempt that has finished.
     let mut was_quick = false;
 
     loop {
@@ -127,7 +128,7 @@ where
                 // previous one was quick, then no peer has blocked the wait.
                 wait.record_attempt(started_at, Some(UNFINISHED_TEXT));
                 if was_quick && started_at.elapsed() < QUICK_ATTEMPT_LIMIT {
-                    record_polling_timeout();
+                    record_unblocked_timeout();
                 }
                 return Err(wait.unfinished_error(previous_failure));
             }
@@ -137,8 +138,9 @@ where
 
         // Give up at once if the next attempt would begin after the deadline.
         if deadline.remaining() <= pause {
+            // Even a quick attempt may have been blocked, if its own short time limit ended it.
             if was_quick && !client_errors::mentions_timeout(&failure) {
-                record_polling_timeout();
+                record_unblocked_timeout();
             }
             return Err(wait.timeout_error(&failure));
         }
@@ -217,7 +219,7 @@ impl<'a> PollingWait<'a> {
 }
 
 /// Tells the report of the calling test that a wait has timed out although no attempt was blocked.
-fn record_polling_timeout() {
+fn record_unblocked_timeout() {
     if let Some(test) = current::test_scope() {
         test.activity_log().record_polling_timeout();
     }

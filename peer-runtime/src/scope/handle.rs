@@ -117,6 +117,8 @@ impl Scope {
         )
     }
 
+    /// Creates the root scope if `listener` is `None`, and otherwise that of a test or a group.
+    /// `groups` are the enclosing scopes, outermost first.
     fn new(
         name: String,
         mailboxes: Arc<Mailboxes>,

@@ -119,9 +119,11 @@ impl ScopePeers {
 
         // Check while holding the lock, to avoid a race with the end of the scope. Either the
         // ending scope finds this peer, or this check sees that the scope has ended.
-        if !known.is_some_and(|known| known.survives) {
+        let is_restart_of_survivor = known.is_some_and(|known| known.survives);
+        if !is_restart_of_survivor {
             ensure_open()?;
         }
+        // A restarting peer keeps its entry.
         if known.is_some() {
             return Ok(());
         }
@@ -344,9 +346,9 @@ impl ScopePeers {
             .collect()
     }
 
-    /// Finds the linked peers, or all peers, that have already begun to exit by themselves. The
-    /// peers are queried immediately; the future completes once the processes of the exiting peers
-    /// are gone.
+    /// Finds the peers that have already begun to exit by themselves. `Survivors::Excluded` leaves
+    /// out only the unlinked peers, and not the linked ones that survive. The peers are queried
+    /// immediately; the future completes once the processes of the exiting peers are gone.
     pub(super) fn find_exiting(
         &self,
         survivors: Survivors,

@@ -14,11 +14,11 @@ static PEERS: Mutex<Vec<Weak<PeerHandle>>> = Mutex::new(Vec::new());
 
 pub(super) fn add_peer(peer: &Peer) {
     let mut peers = PEERS.lock();
-    peers.retain(|peer| peer.strong_count() > 0);
-    let peer = peer.downgrade();
+    peers.retain(|known| known.strong_count() > 0);
+    let added = peer.downgrade();
     // A restarted peer is in the list already.
-    if !peers.iter().any(|known| known.ptr_eq(&peer)) {
-        peers.push(peer);
+    if !peers.iter().any(|known| known.ptr_eq(&added)) {
+        peers.push(added);
     }
 }
 

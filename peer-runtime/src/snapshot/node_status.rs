@@ -26,7 +26,8 @@ impl PeerSnapshot {
         let first_ready_at = *self.peer.activities.first_ready_at.lock();
         let ready_at = match first_ready_at {
             Some(time) if !self.peer.identity.is_tool() => time.saturating_duration_since(since),
-            _ => Duration::ZERO,
+            // A tool, or a peer that has never been ready, counts as ready from the beginning.
+            Some(_) | None => Duration::ZERO,
         };
 
         Standing {

@@ -66,8 +66,9 @@ impl PeerSnapshot {
     pub fn inspectable_process(&self) -> Option<InspectableProcess> {
         let is_local = self.peer.process.is_local();
         let can_read_stacks = if is_local {
-            // This fails behind a command such as `ssh`. The name only goes into the unused error.
-            address::check_process_accessible(&self.peer, "look").is_ok()
+            // The check fails behind a command such as `ssh`. Only its error names the operation.
+            let operation = "look";
+            address::check_process_accessible(&self.peer, operation).is_ok()
         } else {
             // The node sends a copy of its stacks, which the origin reads with its own executable.
             self.peer.link.is_same_build()
@@ -89,16 +90,16 @@ impl PeerSnapshot {
         Some(pid)
     }
 
-    /// Whether this peer is named `name`, and the process that it was running at `time` has
+    /// Whether this peer is named `name`, and the process that it was running at `since` has
     /// crashed. If that process is the peer's current one, it must have crashed by time `until`.
-    pub fn crashed_between(&self, name: &str, time: Instant, until: Instant) -> bool {
+    pub fn crashed_between(&self, name: &str, since: Instant, until: Instant) -> bool {
         if self.name() != name {
             return false;
         }
 
-        let is_earlier_process = time < self.peer.identity.spawned_at;
+        let is_earlier_process = since < self.peer.identity.spawned_at;
         if is_earlier_process {
-            return self.peer.activities.crashed_after(time);
+            return self.peer.activities.crashed_after(since);
         }
 
         let unexpected_exit = &self.peer.lifecycle.unexpected;

@@ -183,14 +183,20 @@ impl CrashAnnouncements {
     fn record_crash_signs(&mut self, report: &PrintedCrashReport, printed: &Arc<PrintedCrash>) {
         // The site of a traceback is known only with its last line.
         let has_site = report.location.is_some() || !report.message.is_empty();
+        // A process that has survived this many sites is assumed to survive any other, too.
+        let has_survived_too_many = self.survived_sites.len() >= MAX_SURVIVED_SITES;
         let is_new_site = has_site
-            && self.survived_sites.len() < MAX_SURVIVED_SITES
+            && !has_survived_too_many
             && !self.survived_sites.contains(&report.dedup_key());
 
         if is_new_site && report.kind == PrintedCrashKind::Panic {
             self.panic = Some(Arc::clone(printed));
         }
-        if (is_new_site || report.is_follow_up()) && report.fatality != CrashFatality::Survives {
+
+        // A follow-up counts at any site, because it says that the previous panic cannot unwind.
+        let is_announcement = is_new_site || report.is_follow_up();
+        if is_announcement && report.fatality != CrashFatality::Survives {
+            // A revised report can be older than the latest announcement.
             self.end_announced_at = self.end_announced_at.max(Some(printed.at));
         }
     }
@@ -220,8 +226,8 @@ impl CrashAnnouncements {
             .is_some_and(|since| since.elapsed() < SERVER_RESET_TIMEOUT)
     }
 
-    /// Whether a thread has recently panicked. Its hook may still be printing the backtrace, and
-    /// abort afterwards.
+    /// Whether a thread has recently panicked, and the test has not received that panic from a
+    /// call. Its hook may still be printing the backtrace, and abort afterwards.
     pub(crate) fn may_be_panicking(&self) -> bool {
         self.panic
             .as_ref()
@@ -252,7 +258,8 @@ impl CrashAnnouncements {
         self.is_end_requested
     }
 
-    /// Returns the newest report, if a process that dies of it ends with `exit`.
+    /// Returns the newest report, if `exit` fits it or if it says that this process ends. A panic
+    /// that the test has received from a call explains no exit.
     pub(crate) fn report_explaining(&self, exit: &Reason) -> Option<PrintedCrashReport> {
         let printed = &self.newest_report.as_ref()?.printed;
         if printed.is_received.load(Ordering::Acquire) {

@@ -168,6 +168,7 @@ impl PrintedCrash {
             kind: Warning::for_crash_report(kind),
             is_received: self.is_received.load(Ordering::Acquire),
             is_fatal: self.is_fatal.load(Ordering::Acquire),
+            // For a report, `scope_end` says that the ending scope had failed a wait of this node.
             follows_broken_barrier: follows.scope_end,
             may_follow_broken_barrier: follows.broken_wait,
             is_rust_panic: kind == PrintedCrashKind::Panic,

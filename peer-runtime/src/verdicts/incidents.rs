@@ -356,6 +356,7 @@ impl Incidents {
         user_for: impl Fn(Option<&str>, &[SharingTest]) -> Option<SharingTest>,
     ) {
         let mut list = self.list.lock();
+        // The entries are ordered by `added_at`.
         for entry in list.entries.iter_mut().rev() {
             if entry.added_at < since {
                 break;
@@ -559,6 +560,7 @@ impl IncidentList {
 
         match &self.end.handover {
             Some(handover) => handover.covers(entry.incident.node(), entry.added_at),
+            // The owner of the scope has not ended yet, so any of its peers can get more users.
             None => true,
         }
     }
@@ -600,6 +602,7 @@ impl IncidentList {
         })
     }
 
+    /// Returns `None` if the incident is silent, or has already been reported.
     fn judge_if_unreported(
         &self,
         entry: &IncidentEntry,
@@ -616,7 +619,7 @@ impl IncidentList {
     }
 
     /// Removes the silent entries that cannot explain a failure, and the middle of each long series
-    /// of warnings.
+    /// of warnings, or of silent reports and lost errors.
     fn prune(&mut self) {
         let now = Instant::now();
         let classes: Vec<_> = self
@@ -629,9 +632,9 @@ impl IncidentList {
             *totals.entry(*class).or_insert(0) += 1;
         }
 
-        let mut visited = HashMap::new();
+        let mut seen_counts = HashMap::new();
         for (entry, class) in mem::take(&mut self.entries).into_iter().zip(classes) {
-            let ordinal = visited.entry(class).or_insert(0);
+            let ordinal = seen_counts.entry(class).or_insert(0);
             *ordinal += 1;
             let is_among_oldest = *ordinal <= RETENTION_LIMIT;
             let is_among_newest = *ordinal + RETENTION_LIMIT > totals[&class];
@@ -648,7 +651,10 @@ impl IncidentList {
                     Incident::Exit(exit) => {
                         exit.may_explain_failure_at(now) && !exit.is_tool_result()
                     }
-                    _ => false,
+                    Incident::ChildCrash { .. }
+                    | Incident::NestedCrash { .. }
+                    | Incident::Leak(_)
+                    | Incident::PendingWarning(_) => false,
                 },
             };
             if is_kept {

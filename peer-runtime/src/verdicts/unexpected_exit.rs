@@ -62,7 +62,7 @@ impl UnexpectedExit {
 
     fn was_unobserved_crash_at(&self, time: Instant) -> bool {
         // By default, a crash fails the test only until the test has observed it.
-        self.default_verdict_at(time) == IncidentJudgement::Fails(None)
+        self.default_verdict_at(time).fails_as_crash()
     }
 
     /// Whether this is the exit of a tool that has simply finished, or whose output the test reads.
@@ -126,7 +126,8 @@ impl UnexpectedExit {
             return self.was_unobserved_crash_at(time);
         }
 
-        // These observations do not tell the test that the process has finished.
+        // The process has finished with status 0. The test is unaware of that if it has at most
+        // read the output or tried to end the process.
         self.observations
             .until(time)
             .iter()

@@ -144,6 +144,11 @@ pub enum IncidentJudgement {
 }
 
 impl IncidentJudgement {
+    /// Whether the incident fails the test as a crash, and not as a forbidden warning.
+    pub(crate) fn fails_as_crash(self) -> bool {
+        self == FAILS
+    }
+
     /// Returns the reason for a warning, even if the policy has turned it into a failure.
     pub(super) fn warning_reason(self) -> Option<WarningReason> {
         match self {
@@ -333,8 +338,9 @@ fn judge_exit(
     crashes: Crashes,
 ) -> IncidentJudgement {
     let is_crash = facts.ending.cause() == ExitCause::Crash;
-    // Neither a reading nor the option `crashes` excuses these.
-    if (context == VerdictContext::Nemesis && is_crash) || facts.takes_scope_down() {
+    let is_crash_under_nemesis = context == VerdictContext::Nemesis && is_crash;
+    // These fail even if the test has read the exit, or has set the option `crashes`.
+    if is_crash_under_nemesis || facts.takes_scope_down() {
         return FAILS;
     }
 
@@ -430,7 +436,11 @@ fn judge_printed_crash(
     }
 
     // If the process died of this crash, its exit is judged as a separate incident.
-    if printed.is_received || printed.is_fatal || crashes == Crashes::Ignore {
+    if printed.is_fatal {
+        return IncidentJudgement::Expected;
+    }
+
+    if printed.is_received || crashes == Crashes::Ignore {
         IncidentJudgement::Expected
     } else if printed.is_rust_panic && printed.may_follow_broken_barrier {
         IncidentJudgement::Warns(WarningReason::AfterBrokenBarrier)
@@ -470,11 +480,12 @@ impl ExitFacts<'_> {
     /// The verdict if the test has not read the end, and has set no policy. The first matching rule
     /// wins.
     fn verdict_if_unread(&self) -> IncidentJudgement {
-        let is_finishing_normal =
+        // Exit status 0 needs no request from a tool, or once the end of the test has begun.
+        let may_finish_unasked =
             self.peer.is_tool || self.follows_scope_end || self.follows_teardown;
         match self.ending.cause() {
             ExitCause::Requested => IncidentJudgement::Expected,
-            ExitCause::Finished if is_finishing_normal => IncidentJudgement::Expected,
+            ExitCause::Finished if may_finish_unasked => IncidentJudgement::Expected,
             _ if self.peer.linkage == ScopeLinkage::Starting => self.verdict_in_first_boot(),
             ExitCause::Finished => IncidentJudgement::Warns(WarningReason::UnreadExit),
             ExitCause::UnusualStop => IncidentJudgement::Warns(WarningReason::UnusualStop),
@@ -485,8 +496,8 @@ impl ExitFacts<'_> {
         }
     }
 
-    /// The error of the start has told the test of this end. A test may expect that error, but
-    /// hardly a crash behind it.
+    /// Judges an end during the first boot, of which the test learns through the error of the
+    /// start. A test may expect that error, but hardly a crash behind it.
     fn verdict_in_first_boot(&self) -> IncidentJudgement {
         let exit = &self.ending.exit;
         let has_crashed = self.ending.is_announced
@@ -552,8 +563,8 @@ impl ExitFacts<'_> {
             .iter()
             .take_while(|observation| **observation != Observation::EndAttempt)
             .any(|observation| match observation {
-                // Code that restarts whatever is down also reads the state first, and expects no
-                // crash signal.
+                // Code that restarts every peer that is down reads `state()` first. That does not
+                // show that the test expects a death by a crash signal.
                 Observation::State if self.ending.exit.shows_crash_signal() => false,
                 _ => self.is_shown_by(*observation),
             })

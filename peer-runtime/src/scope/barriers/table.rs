@@ -183,11 +183,12 @@ impl BarrierTable {
             return Some(refused(text).with_hint(hint));
         }
 
-        if !matches!(members, BarrierMembers::Count(_))
-            && let Some(barrier) = self.get(name)
-            && barrier.members == members
-            && barrier.has_participant(participant)
-        {
+        let counts_each_arrival = matches!(members, BarrierMembers::Count(_));
+        // An arrival with other `members` is not refused here, because it must break the barrier.
+        let is_already_waiting = |barrier: &PendingBarrier| {
+            barrier.members == members && barrier.has_participant(participant)
+        };
+        if !counts_each_arrival && self.get(name).is_some_and(is_already_waiting) {
             let text = "this participant is already waiting at this barrier, and counts only once";
             let hint = "to count each arrival separately, use `.parties(n)`";
             return Some(refused(text).with_hint(hint));

@@ -14,7 +14,7 @@ use crate::faults::network_session::NetworkDetail;
 use crate::scope::handle::Scope;
 use crate::scope::handle::stop::{StopCause, StopDeadlineFuture, run_until_deadline};
 use crate::verdicts::incident::JudgedIncident;
-use crate::verdicts::verdict::{IncidentJudgement, VerdictContext};
+use crate::verdicts::verdict::VerdictContext;
 use crate::verdicts::warning::IncidentPolicy;
 
 /// Why scopes end.
@@ -132,13 +132,13 @@ impl Scope {
             })
             .collect();
 
-        // Another test may still read the end of a peer that outlives this scope, or allow its
-        // warning. The crash of a peer on loan may be that of another test. Both are left to the
-        // exit of the executable.
+        // Two kinds of incidents are judged only at the exit of the executable. Any incident of a
+        // peer on loan may belong to another test. And for the warning about a survivor, another
+        // test may still read that peer's end, or allow the warning.
         let survivors = self.needed_survivor_names();
         let is_left_to_exit = |judged: &JudgedIncident| {
             let node = judged.incident.node();
-            let is_crash = judged.verdict == IncidentJudgement::Fails(None);
+            let is_crash = judged.verdict.fails_as_crash();
             is_among(node, &loaned_peers) || (!is_crash && is_among(node, &survivors))
         };
 

@@ -40,8 +40,8 @@ pub fn sync_with_peers(scope: &Scope) {
         .flat_map(|scope| scope.0.peers.running_linked());
     drain_output_and_wait_for_exits(linked.chain(survivors::running_peers()), BRIEF_EXIT_TIMEOUT);
 
-    // A report counts the replies after a printed panic. Read the counters of the connections
-    // before the test closes them.
+    // A report says how many requests a peer has answered since it printed a panic. The counters
+    // for that belong to the test's connections, so read them before the test closes those.
     let has_printed_crash = scope
         .self_and_enclosing()
         .any(|scope| !scope.incidents().printed_crashes().is_empty());

@@ -13,7 +13,6 @@ use crate::scope::current;
 use crate::scope::handle::Scope;
 use crate::verdicts::incident::NestedPeerCrash;
 use crate::verdicts::lost_error::LostError;
-use crate::verdicts::verdict::IncidentJudgement;
 use crate::verdicts::warning::Warning;
 
 /// How many crashes are reported. One is enough for the verdict.
@@ -26,13 +25,12 @@ pub(crate) fn send_crashes(scope: &Scope) {
         return;
     }
 
-    let is_crash = |verdict| verdict == IncidentJudgement::Fails(None);
     let mut sent = SENT.lock();
     let crashes: Vec<_> = scope
         .incidents()
         .unsettled()
         .iter()
-        .filter(|judged| is_crash(judged.verdict))
+        .filter(|judged| judged.verdict.fails_as_crash())
         .take(MAX_REPORTED_CRASHES)
         .filter_map(NestedPeerCrash::from_failure)
         .collect();
@@ -43,7 +41,8 @@ pub(crate) fn send_crashes(scope: &Scope) {
     }
 }
 
-/// Passes on a lost error, if `scope` is the root scope of a node.
+/// Passes on a lost error, if `scope` is the root scope and does not allow that warning. Outside a
+/// node there is no origin, and nothing is sent.
 pub(crate) fn send_lost_error(scope: &Scope, lost: &LostError) {
     if !scope.is_test() && !scope.incidents().policy().allows(Warning::Lost) {
         let peer = lost.node.as_deref().unwrap_or_default();

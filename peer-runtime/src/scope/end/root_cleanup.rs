@@ -97,7 +97,11 @@ extern "C" fn remove_directory_at_exit() {
         return;
     };
     // A forked child must not remove its parent's directory.
-    if root.owner_pid != std::process::id() || is_ended_by_harness() {
+    if root.owner_pid != std::process::id() {
+        return;
+    }
+    // The harness removes the directory itself, after it has stopped the peers.
+    if is_ended_by_harness() {
         return;
     }
 

@@ -113,7 +113,7 @@ impl Scope {
         for group in self.enclosing_scopes() {
             group
                 .incidents()
-                .add_sharing_test(since, |_, earlier_users| {
+                .add_sharing_test(since, |_node, earlier_users| {
                     kind.counts_after(earlier_users).then(|| user.clone())
                 });
         }
@@ -122,7 +122,7 @@ impl Scope {
     /// Adds a user to the incidents of this scope's peers with these `names`.
     fn add_user_of_own_peers(&self, names: &[Arc<str>], make_user: impl Fn() -> SharingTest) {
         self.incidents()
-            .add_sharing_test(self.started_at(), |node, _| {
+            .add_sharing_test(self.started_at(), |node, _earlier_users| {
                 is_among(node, names).then(&make_user)
             });
     }
@@ -134,7 +134,8 @@ impl Scope {
     /// a pool.
     fn add_user_of_survivors(&self, user: &SharingTest, since: Instant, kind: UserKind) {
         let peers = self.0.peers.processes();
-        let is_running_test = self.is_test() && !self.has_ended();
+        let is_root_scope = !self.is_test();
+        let is_running_test = !is_root_scope && !self.has_ended();
 
         let user_of_incident = |node: Option<&str>, earlier_users: &[SharingTest]| {
             let linked_peer = peers
@@ -144,14 +145,15 @@ impl Scope {
                 .find(|peer| Some(&*peer.name) == node);
 
             // A running test shares only its unlinked peers and those on loan.
-            let is_private = is_running_test
-                && (node.is_none() || linked_peer.is_some_and(|peer| peer.loan.is_none()));
+            let concerns_no_peer = node.is_none();
+            let is_linked_without_loan = linked_peer.is_some_and(|peer| peer.loan.is_none());
+            let is_private = is_running_test && (concerns_no_peer || is_linked_without_loan);
             if is_private || !kind.counts_after(earlier_users) {
                 return None;
             }
 
             let may_be_started_for_user =
-                !self.is_test() && linked_peer.is_some_and(|peer| peer.spawned_at >= since);
+                is_root_scope && linked_peer.is_some_and(|peer| peer.spawned_at >= since);
             let policy = IncidentPolicy {
                 is_strict: user.policy.is_strict && may_be_started_for_user,
                 ..user.policy.inherited()

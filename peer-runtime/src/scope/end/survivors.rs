@@ -176,7 +176,13 @@ impl Scope {
         let Some(exit) = peer.unexpected_exit() else {
             return false;
         };
-        peer.is_held || (peer.is_still_relevant() && exit.at >= self.started_at())
+        if peer.is_held {
+            return true;
+        }
+
+        // A peer that is down and has no handle is relevant only for its unobserved crash.
+        let has_exited_during_this_test = exit.at >= self.started_at();
+        peer.is_still_relevant() && has_exited_during_this_test
     }
 
     /// Whether this test or one of its groups has a peer with the same short name in reports as
@@ -197,16 +203,18 @@ impl Scope {
     }
 
     /// Returns what the survivors of other tests have printed since this test began, if it may
-    /// depend on them. Lines from before this scope get the time 0, except that those of a boot are
-    /// left out.
+    /// depend on them. The times count from the start of this scope, and earlier lines get 0.
     pub fn shared_output(&self) -> Vec<Line> {
         let mut lines = Vec::new();
         for SharedSurvivor { owner, peer } in self.survivors_of_other_tests() {
             let logged_lines = owner.0.transcript.logged_lines();
             // A plain test may have begun before its scope. Lines from that time count only if the
-            // peer was ready by then.
+            // peer was ready by then, which leaves out those of its boot.
             let earliest = match peer.incarnation.lifecycle.ready_at.get() {
-                Some(ready_at) => self.test_started_at().max(*ready_at).min(self.started_at()),
+                Some(ready_at) => {
+                    let ready_during_test_at = self.test_started_at().max(*ready_at);
+                    ready_during_test_at.min(self.started_at())
+                }
                 None => self.started_at(),
             };
 
@@ -268,10 +276,10 @@ impl Scope {
         self.network().end();
 
         // The scope stays registered while the exit handler has anything to stop, report or remove.
-        if self.0.peers.survivors().is_empty()
-            && self.incidents().unsettled().is_empty()
-            && !self.are_resources_needed()
-        {
+        let is_needed_at_exit = !self.0.peers.survivors().is_empty()
+            || !self.incidents().unsettled().is_empty()
+            || self.are_resources_needed();
+        if !is_needed_at_exit {
             SCOPES_WITH_SURVIVORS
                 .lock()
                 .retain(|scope| scope.id() != self.id());

@@ -125,8 +125,9 @@ impl Scope {
         // The directories on the hosts are named after the local one.
         let directory = &self.0.resources.priv_dir;
         let local_path = directory.planned_path()?;
-        let keep =
-            (!has_passed || directory.is_kept()) && leases.iter().any(HostLease::has_own_dir);
+        let is_local_one_kept = !has_passed || directory.is_kept();
+        // The remote directories are worth keeping only if a peer has had its own directory there.
+        let keep = is_local_one_kept && leases.iter().any(HostLease::has_own_dir);
 
         let mut first_kept = None;
         for lease in &leases {
@@ -232,7 +233,8 @@ impl Scope {
         self.0.mailboxes.close(&self.ended_message());
 
         // A node may panic or fail because its wait at a barrier breaks. Record each such wait
-        // first, so that this consequence is attributed to the end of the scope.
+        // first, so that this consequence is attributed to the end of the scope. The waits are
+        // counted, because each can explain one panic or error.
         let barriers = &self.0.barriers;
         for node in self.0.peers.running_nodes() {
             let name = &node.identity.name;

@@ -82,6 +82,8 @@ struct BrokenWait {
 }
 
 impl ScopeEndSteps {
+    /// Records that a wait of `node` fails because the scope has ended. Before the handover, each
+    /// such wait can explain one later incident of the node.
     pub(super) fn record_broken_wait(&mut self, node: &str) {
         let wait = self
             .broken_waits
@@ -167,17 +169,22 @@ impl ScopeEndSteps {
             .find(|server| time < server.at + MAX_TEARDOWN_GAP && server.may_explain(node, time))
     }
 
-    /// Whether the test that owns the peers returned at about `time`.
+    /// Whether `time` lies just before or soon after the return of the test that owns the peers.
     fn is_near_test_return(&self, time: Instant) -> bool {
         if self.is_open_to_tests {
             return false;
         }
-        self.returned_at.is_some_and(|returned_at| {
-            returned_at < time + TEST_RETURN_WINDOW && time < returned_at + MAX_TEARDOWN_GAP
-        })
+        let Some(returned_at) = self.returned_at else {
+            return false;
+        };
+
+        // The test drops its variables before it returns, so their effect may come first.
+        let is_late_enough = returned_at < time + TEST_RETURN_WINDOW;
+        is_late_enough && time < returned_at + MAX_TEARDOWN_GAP
     }
 
-    /// Returns what the test dropped just before a peer exited with a status of its own.
+    /// Returns what the test dropped just before the exit in `incident`. A dropped server can
+    /// explain any exit but a trap; dropped variables explain only an exit status outside a stop.
     pub(super) fn dropped_before(&self, incident: &Incident) -> Option<PrecedingDrop> {
         let Incident::Exit(exit) = incident else {
             return None;
@@ -194,8 +201,9 @@ impl ScopeEndSteps {
             return Some(PrecedingDrop::Server(Arc::clone(&server.node)));
         }
 
-        let is_own_exit = !exit.was_stopping() && matches!(exit.ending.exit, Reason::Exited(_));
-        if is_own_exit && self.is_near_test_return(exit.at) {
+        let is_unasked_exit_status =
+            !exit.was_stopping() && matches!(exit.ending.exit, Reason::Exited(_));
+        if is_unasked_exit_status && self.is_near_test_return(exit.at) {
             return Some(PrecedingDrop::Variables);
         }
         None
@@ -258,7 +266,8 @@ impl ScopeEndSteps {
             return policy;
         }
 
-        if !self.is_open_to_tests && handover.covers(node, time) {
+        let is_shared_peer_of_test = !self.is_open_to_tests && handover.covers(node, time);
+        if is_shared_peer_of_test {
             // The test is only one of the users of this peer, so its excuses do not apply here.
             return handover.policy.merge(IncidentPolicy {
                 is_strict: scope_policy.is_strict,
