@@ -248,6 +248,7 @@ impl UntypedCall {
         };
         let seq = *seq;
         let frame = std::mem::take(frame);
+        // The frame is used up, so the call must not stay `Unsent` if the check below fails.
         self.state = CallState::Done;
 
         if let Err(error) = self.peer.check_running(|| self.operation()) {
@@ -451,6 +452,7 @@ impl Drop for UntypedCall {
             Ok(received) if self.caller == CallerKind::Test => {
                 lost_errors::record_abandoned_answer(&self.peer, &self.name, &received)
             }
+            // No answer has arrived yet, or the result was not meant for the test.
             _ => self.peer.link.calls.stop_waiting(*seq),
         }
     }

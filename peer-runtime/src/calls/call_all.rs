@@ -169,8 +169,9 @@ impl<R> CallBatch<R> {
         self.sent
             .drain(..)
             .filter_map(|sent| {
+                let completion = sent.completion?;
                 Some(EndedCall {
-                    completion: sent.completion?,
+                    completion,
                     call: sent.call,
                 })
             })

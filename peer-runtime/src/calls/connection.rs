@@ -83,7 +83,9 @@ type MessageInterceptor = fn(&ConnectionContext, &ToOrigin<'_>, &[u8]) -> bool;
 
 impl ConnectionContext {
     /// Attaches the origin's ends of the peer's pipes, and sends the boot specification as the
-    /// first frame. `frames` is `None` if the control connection does not use the pipes.
+    /// first frame. `frames` is `None` if the control connection does not use the pipes. `stdin`
+    /// then carries only that frame, and the node connects to `listener`, if there is one. The
+    /// spawned readers are added to `tasks`.
     pub(crate) fn attach(
         self,
         stdin: OwnedFd,
@@ -262,7 +264,8 @@ impl FrameReader {
             // The process has exited, so go on without yielding to the control task.
             loop {
                 let next = self.handle_buffered()?;
-                if next != ReaderStep::YieldToControlTask {
+                let is_buffer_handled = next != ReaderStep::YieldToControlTask;
+                if is_buffer_handled {
                     break;
                 }
             }

@@ -37,6 +37,7 @@ impl<R> EndedCall<R> {
         }
     }
 
+    /// Whether both calls have panicked, and at the same source location.
     fn has_same_panic(&self, other: &Self) -> bool {
         self.panic_location().is_some() && self.panic_location() == other.panic_location()
     }
@@ -62,15 +63,16 @@ pub(super) fn first_failure<R>(mut calls: Vec<EndedCall<R>>) -> EndedCall<R> {
         }
     }
 
-    let position = calls
+    let first_index = calls
         .iter()
         .enumerate()
         .filter(|(_, ended)| ended.completion.result.is_err())
         .min_by_key(|(_, ended)| ended.completion.at)
-        .map_or(0, |(position, _)| position);
-    let panics_at_first_location = record_panics(&calls, &calls[position]);
-    let mut first = calls.remove(position);
+        .map_or(0, |(index, _)| index);
+    let panics_at_first_location = record_panics(&calls, &calls[first_index]);
+    let mut first = calls.remove(first_index);
 
+    // This always matches, because at least one call has failed.
     if let Err(mut error) = first.completion.result {
         for other in &calls {
             if let Some(text) = other.failure_text() {
@@ -84,15 +86,17 @@ pub(super) fn first_failure<R>(mut calls: Vec<EndedCall<R>>) -> EndedCall<R> {
     first
 }
 
-/// Makes incidents of the panics, unless a panic at one source location is all that went wrong. A
-/// test that expects the error of one node would otherwise miss the panic of another. Returns those
-/// of the new incidents that have the same location as `first`.
+/// Makes incidents of the panics, because a test that expects the error of one node would otherwise
+/// miss the panic of another. Returns those of the new incidents that have the same source location
+/// as the panic of `first`.
+///
+/// Records nothing if every error, apart from time-outs, is a panic at that location.
 fn record_panics<R>(calls: &[EndedCall<R>], first: &EndedCall<R>) -> PanicsAtFirstLocation {
-    let is_one_panic = calls
+    let all_errors_repeat_first_panic = calls
         .iter()
         .filter(|ended| ended.has_non_timeout_error())
         .all(|ended| ended.has_same_panic(first));
-    if is_one_panic {
+    if all_errors_repeat_first_panic {
         return PanicsAtFirstLocation(Vec::new());
     }
 

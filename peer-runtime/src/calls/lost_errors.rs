@@ -26,15 +26,16 @@ pub(super) fn record_from_node(peer: &Incarnation, text: &str) {
 /// test or a fault has ended it, the loss is expected, and only the console notes it.
 pub(crate) fn record_unsent(peer: &Incarnation, error: &Error) {
     let status = peer.lifecycle.status();
-    let is_down = error.is_noconnection() && status.state != PeerState::Booting;
-    let is_ended_by_test = status.is_stopping
+    // A booting peer refuses with the same kind of error as one that is stopping or down.
+    let is_down_or_stopping = error.is_noconnection() && status.state != PeerState::Booting;
+    let is_ended_on_purpose = status.is_stopping
         || peer.lifecycle.exit_allowance.is_allowed()
         || peer.lifecycle.has_allowed_exit();
 
     let lost_error = |kind| LostError::new(kind, &error.unwatched_summary());
-    if !is_down {
+    if !is_down_or_stopping {
         record(peer, lost_error(LostErrorKind::Error));
-    } else if !is_ended_by_test {
+    } else if !is_ended_on_purpose {
         record(peer, lost_error(LostErrorKind::NodeDown));
     }
 

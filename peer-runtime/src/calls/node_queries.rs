@@ -65,18 +65,18 @@ pub(crate) fn is_panic_caught(peer: &Incarnation, location: &str, deadline: Dead
 /// or is not a Rust node. The wait does not use tokio, because this function may block a runtime
 /// thread. `build_query` receives the sequence number for the query.
 ///
-/// A node that is paused or stopped, or that speaks the legacy protocol, is not asked.
+/// A node that a pause or a signal has suspended, or that speaks the legacy protocol, is not asked.
 fn query_node<'a>(
     peer: &Incarnation,
     deadline: Deadline,
     build_query: &dyn Fn(u64) -> ToPeer<'a>,
 ) -> Vec<u8> {
     let is_rust = peer.identity.kind.dialect() == Some(Dialect::Rust);
-    let may_answer = is_rust
-        && !peer.link.is_legacy_protocol
-        && !peer.pause.is_paused()
-        && !peer.process.is_stopped();
-    if !may_answer || deadline.remaining().is_zero() {
+    if !is_rust || peer.link.is_legacy_protocol {
+        return Vec::new();
+    }
+    let is_suspended = peer.pause.is_paused() || peer.process.is_stopped();
+    if is_suspended || deadline.remaining().is_zero() {
         return Vec::new();
     }
 

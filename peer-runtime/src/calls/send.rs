@@ -45,7 +45,8 @@ pub(crate) fn encode_typed_call(
     Ok(EncodedCall { seq, frame })
 }
 
-/// Encodes a call to a function that the node looks up by module and name.
+/// Encodes a call to a function that the node looks up by module and name. `encoding` comes from
+/// [`named_call_encoding`], so it is `Term`, `Value` or `MessagePack`.
 pub(crate) fn encode_named_call<A: Serialize>(
     peer: &Incarnation,
     function: FunctionRef<'_>,
@@ -143,7 +144,7 @@ pub(crate) fn message<M: Serialize>(
 ) -> Result<(), Error> {
     let Destination { target: to, build } = to.0;
     let operation = format!("message to mailbox `{}`", to.name());
-    // The build id is unknown until the node's hello has arrived.
+    // The build id is unknown until the node's hello has arrived. The id 0 counts as an old build.
     let peer_build = peer.link.hello.get().map_or(0, |hello| hello.build);
 
     let encoded = if peer.identity.kind == PeerKind::Erlang {
@@ -155,7 +156,7 @@ pub(crate) fn message<M: Serialize>(
         let encoding = Encoding::for_message(recipient_build, peer_build);
         MailboxMessage::new(to, encoding, message)
     };
-    let message = encoded.map_err(|problem| {
+    let mailbox_message = encoded.map_err(|problem| {
         peer.error(
             ErrorKind::Codec,
             operation,
@@ -163,7 +164,7 @@ pub(crate) fn message<M: Serialize>(
         )
     })?;
 
-    encoded_message(peer, &message)
+    encoded_message(peer, &mailbox_message)
 }
 
 /// Sends a message that is already encoded.
@@ -278,13 +279,14 @@ fn encode_frame(
     operation: &dyn Fn() -> String,
 ) -> Result<Vec<u8>, Error> {
     let mut frame = Vec::with_capacity(INITIAL_FRAME_CAPACITY);
-    let mut encoded = Ok(());
+    // The closure of `frame::append` cannot return an error, so it leaves its result here.
+    let mut encode_result = Ok(());
     let size_check = frame::append(&mut frame, peer.link.frame_limit, |out| {
         message::append_header(header, out);
-        encoded = encode(out);
+        encode_result = encode(out);
     });
 
-    encoded.map_err(|problem| {
+    encode_result.map_err(|problem| {
         peer.error(
             ErrorKind::Codec,
             operation(),

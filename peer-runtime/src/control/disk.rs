@@ -372,8 +372,10 @@ impl Disk {
         // the descendants, so only read the result.
         let leaked =
             io_thread::within(Deadline::after(Duration::ZERO), current.process.gone()).await;
-        let has_survivor = leaked.is_none_or(|leaked| leaked.iter().any(|process| process.alive));
-        if has_survivor {
+        // `None` means that the keeper has not confirmed the end of all processes.
+        let may_still_write =
+            leaked.is_none_or(|leaked| leaked.iter().any(|process| process.alive));
+        if may_still_write {
             return Err(refusal(
                 ErrorKind::Timeout,
                 "one of its processes has survived SIGKILL",
@@ -445,8 +447,9 @@ impl PeerHandle {
     }
 
     /// Calls `edit` with the peer's own directory, on a thread that may block. No restart can begin
-    /// meanwhile. Returns `None` without a call if the peer is running or restarting, or if its
-    /// scope has ended.
+    /// meanwhile. Returns `None` without a call if the peer is running or restarting, if it has no
+    /// own directory on this machine, or if its scope has ended. Also returns `None` if `edit`
+    /// panics.
     pub async fn edit_while_down<T: Send + 'static>(
         self: &Arc<Self>,
         edit: impl FnOnce(&Path) -> T + Send + 'static,

@@ -394,7 +394,8 @@ async fn apply_pause_change(peer: &Incarnation, change: PauseChange) -> Result<(
     }
 }
 
-/// Suspends or resumes the processes of the peer. Returns `None` if the peer goes down first.
+/// Suspends or resumes the processes of the peer. Returns `None` if the peer goes down first,
+/// unless its exit shows that a resume has worked. The caller must hold `pause.transition`.
 async fn signal_pause_change(peer: &Incarnation, change: PauseChange) -> Option<io::Result<()>> {
     let ends_pause = change == PauseChange::Resume && peer.pause.is_paused();
     let signal = async {
@@ -452,6 +453,7 @@ impl PeerHandle {
 
 fn pause_error(peer: &Incarnation, operation: &str, error: &io::Error) -> Error {
     match error.raw_os_error().map(Errno::from_raw_os_error) {
+        // The keeper has given up waiting for a process to stop.
         Some(Errno::TIMEDOUT) => {
             let limit = timeouts::format_duration(PAUSE_TIMEOUT);
             let message = format!("one of the peer's processes did not pause within {limit}");
@@ -461,6 +463,7 @@ fn pause_error(peer: &Incarnation, operation: &str, error: &io::Error) -> Error 
             let message = "another user owns one of the peer's processes";
             peer.error(ErrorKind::Io, operation, message)
         }
+        // The keeper or the host has not answered, and the error says which.
         _ if error.kind() == io::ErrorKind::TimedOut => {
             peer.error(ErrorKind::Timeout, operation, error.to_string())
         }

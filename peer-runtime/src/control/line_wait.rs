@@ -65,7 +65,8 @@ impl LinePattern {
     }
 
     /// Whether a match begins in the previous piece of a very long line and ends in the piece
-    /// `line`. Also remembers the tail of `line`, if another piece follows it.
+    /// `line`. Also remembers the tail of `line`, if another piece follows it. A closure never
+    /// matches here, because its `text_length` of 0 keeps no tail.
     fn match_across_pieces(&mut self, line: &Line) -> bool {
         let bytes = line.bytes();
         let tail = if line.is_stderr() {
@@ -75,7 +76,8 @@ impl LinePattern {
         };
 
         let previous_tail = std::mem::take(tail);
-        if !bytes.ends_with(b"\n") {
+        let may_continue = !bytes.ends_with(b"\n");
+        if may_continue {
             let tail_start = bytes.len().saturating_sub(self.text_length);
             tail.extend_from_slice(&bytes[tail_start..]);
         }

@@ -152,7 +152,7 @@ pub(crate) async fn for_restart(
         old.owner.assign_endpoint(&mut options, None)?;
     }
 
-    let (_, mut options) = validate_and_resolve(given, options, old.linked).await?;
+    let (_same_name, mut options) = validate_and_resolve(given, options, old.linked).await?;
     options.serial = old.options.serial;
     options.current_dir.clone_from(&old.options.current_dir);
     options.tmp_dir.clone_from(&old.options.tmp_dir);

@@ -79,20 +79,22 @@ pub(super) async fn spawn_incarnation(
         variables::mark_used("PEER_DEBUG");
     }
 
-    let mut node = provisional_node_name(options, name);
+    let mut full_name = provisional_node_name(options, name);
     let reservation =
         NameReservation::take(&launch_spec.reserved_name()).map_err(|_| name_in_use_error(name))?;
-    let host = connect_to_host(launch_spec, &node).await?;
+    let host = connect_to_host(launch_spec, &full_name).await?;
     let host = host.as_ref();
+    // Only the connection tells the host's name. The option `host` overrides that name.
     if let Some(host) = host
         && options.given.host.is_none()
     {
-        node = node_name_on_host(options, name, host);
+        full_name = node_name_on_host(options, name, host);
     }
-    let listener = listen(options.connection, &node)?;
-    let on_node = |error: Error| error.on(&*node);
+    let listener = listen(options.connection, &full_name)?;
+    let on_node = |error: Error| error.on(&*full_name);
 
     let directory = planned_directory(launch_spec, host);
+    // The request of a peer on this machine already has the directory of `own_dir`.
     if host.is_some() && options.own_dir {
         request.current_dir.clone_from(&directory);
     }
@@ -127,23 +129,24 @@ pub(super) async fn spawn_incarnation(
 
     let access_problem = peer_dirs::describe_inaccessible_ancestor(&request);
     let access_problem = access_problem.as_deref();
-    let spawned = spawn_process(request, launch_spec, &node, host, access_problem).await?;
+    let spawned = spawn_process(request, launch_spec, &full_name, host, access_problem).await?;
     let process = &spawned.process;
     // The System V shared memory of the process belongs to its scope.
     process.transfer_segments_to(&launch_spec.owner.owned_resources().segments);
+    // Without the interception, the disk or the clock would not work, so the start fails.
     if let Some(attached) = interception_attached
         && let Err(error) = attached.await
     {
         process.kill();
         io_thread::within(Deadline::after(SIGKILL_TIMEOUT), process.gone()).await;
-        return Err(error.on(node));
+        return Err(error.on(full_name));
     }
     // The tracer sees the crash of a traced process without an announcement.
     if boot_spec.announces_crashes && process.is_traced() {
         boot_spec.announces_crashes = false;
     }
 
-    let identity = build_identity(launch_spec, &boot_spec, process, node, command_line);
+    let identity = build_identity(launch_spec, &boot_spec, process, full_name, command_line);
     let (lifecycle, requests) = LifecycleState::new();
     let peer = build_incarnation(
         launch_spec,

@@ -117,6 +117,7 @@ impl ControlWaits {
             if queued.request == LifecycleRequest::Confirm {
                 self.confirmations.push_back(done);
             } else if self.stop_waiter.is_none() {
+                // Apart from a confirmation, only a `Stop` or an `Abandon` has a waiting caller.
                 self.stop_waiter = Some(done);
             }
         }
@@ -260,8 +261,9 @@ impl ControlTask {
         }
 
         // The machine has ended, so it only counts the reports of the boot, and returns no actions.
-        while let Ok(event) = events.try_recv() {
-            if let Some(event) = self.handle_connection_event(event, &mut ControlWaits::default()) {
+        while let Ok(connection_event) = events.try_recv() {
+            let mut unused_waits = ControlWaits::default();
+            if let Some(event) = self.handle_connection_event(connection_event, &mut unused_waits) {
                 machine.handle(event);
             }
         }
@@ -271,8 +273,9 @@ impl ControlTask {
     }
 
     /// Completes `ending` with whether the process had *announced* its end, for example by printing
-    /// a panic, before the origin asked it to end. No request excuses such an end. Also marks the
-    /// printed report of which the process has died.
+    /// a panic, before the origin asked it to end. No request excuses such an end. Also withdraws a
+    /// stop that has not reached a crashed process, and marks the printed report of which the
+    /// process has died.
     fn apply_announcements(&self, ending: &mut ProcessEnding) {
         let is_started_server = self.peer.identity.kind != PeerKind::Tool
             && self.peer.lifecycle.state() == PeerState::Running;
@@ -415,6 +418,7 @@ impl ControlTask {
                     self.readiness = None;
                     Some(LifecycleEvent::Booted)
                 }
+                // The peer is ready already, or the origin has stopped waiting for that.
                 _ => None,
             },
             ConnectionEvent::HeartbeatsMissed => Some(LifecycleEvent::Failed(Reason::Silent)),

@@ -51,6 +51,7 @@ pub(crate) fn prepare_options(mut options: StartOptions) -> Result<StartOptions,
 pub(crate) async fn wait_for_output(start: Start) -> Result<String, Error> {
     let peer = start.await?;
     let tool = peer.current();
+    // The tool must not run on if this future is dropped during the wait.
     let mut guard = AbandonOnDrop::new(peer);
     let reason = tool.lifecycle.wait_gone().await;
     guard.disarm();

@@ -74,17 +74,17 @@ impl JournalExcerpt {
 
     /// Returns `None` if the journal has lost the bytes.
     pub(super) fn read(&self) -> Option<Vec<u8>> {
-        let (journal, mut rest) = match &self.storage {
+        let (journal, mut unread) = match &self.storage {
             ExcerptStorage::Journal(journal, range) => (journal, range.clone()),
             ExcerptStorage::Owned(bytes) => return Some(bytes.to_vec()),
             ExcerptStorage::Lost => return None,
         };
 
         let mut bytes = Vec::new();
-        while !rest.is_empty() {
-            let records = journal.lock().read(rest.clone()).ok()?;
+        while !unread.is_empty() {
+            let records = journal.lock().read(unread.clone()).ok()?;
             for record in records.iter() {
-                rest.start += record.size();
+                unread.start += record.size();
                 bytes.extend_from_slice(record.bytes);
             }
         }

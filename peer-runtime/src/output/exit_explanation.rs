@@ -56,6 +56,7 @@ impl ExitMessage {
             return Some(error);
         }
 
+        // Trim only now, because the details of a multi-line error are recognized by their indent.
         let lines: Vec<&str> = lines.into_iter().map(str::trim).collect();
         let line = match *reason {
             // Each C library has its own wording for a failed assertion, with `A` or with `a`.

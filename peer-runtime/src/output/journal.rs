@@ -273,7 +273,8 @@ impl Journal {
         (self.memory_start, self.segments[OLDER].is_within_line)
     }
 
-    /// Copies the first batch of records in `range`.
+    /// Copies the first batch of records in `range`, which must begin at a record and must not be
+    /// empty. Fails if that record is lost or cannot be read.
     pub(crate) fn read(&self, range: Range<u64>) -> Result<JournalBatch, OutputLoss> {
         let max_bytes = (range.end - range.start).min(MAX_BATCH_BYTES as u64);
         let batch = if range.start >= self.memory_start {
@@ -306,6 +307,7 @@ impl Journal {
     fn read_from_file(&self, position: u64, max_bytes: u64) -> Result<JournalBatch, OutputLoss> {
         let file = match &self.file {
             Some(file) if position < self.file_end => file,
+            // The position is in the gap between the file and the memory.
             _ => return Err(self.loss.clone().expect("only a loss leaves a gap")),
         };
 
@@ -375,13 +377,15 @@ impl JournalBatch {
         let mut rest = &self.0[..];
         std::iter::from_fn(move || {
             let (header, after_header) = rest.split_first_chunk::<HEADER_BYTES>()?;
-            let [source, time @ .., length_low, length_high] = header;
+            let [source_number, time @ .., length_low, length_high] = header;
             let length = u16::from_le_bytes([*length_low, *length_high]);
             let (bytes, after_record) = after_header.split_at_checked(length.into())?;
             rest = after_record;
 
+            // Only a damaged file has an unknown source.
+            let source = *OutputSource::ALL.get(usize::from(*source_number))?;
             Some(JournalRecord {
-                source: *OutputSource::ALL.get(usize::from(*source))?,
+                source,
                 time: Duration::from_nanos(u64::from_le_bytes(*time)),
                 bytes,
             })

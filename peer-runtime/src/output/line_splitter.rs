@@ -55,7 +55,7 @@ impl LineSplitter {
     }
 
     /// Calls `emit` for each line that `bytes` completes, with the time at which the line's first
-    /// byte arrived.
+    /// byte arrived. `source` must not be [`OutputSource::Note`].
     pub(super) fn push(
         &mut self,
         source: OutputSource,

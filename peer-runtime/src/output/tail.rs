@@ -62,8 +62,13 @@ impl OutputTail {
         let (earlier, last) = lines.split_at(lines.len().saturating_sub(count));
 
         // One search in all lines is much faster than one in each line.
+        if !crashes::may_have_report(&text) {
+            return last.join("\n");
+        }
+
         let begins_report = |line: &&str| crashes::begins_report(line);
-        if !crashes::may_have_report(&text) || last.iter().any(begins_report) {
+        let shows_newest_report = last.iter().any(begins_report);
+        if shows_newest_report {
             return last.join("\n");
         }
         let Some(report_start) = earlier.iter().rposition(begins_report) else {

@@ -272,6 +272,7 @@ impl Transcript {
                 return;
             }
             TranscriptDestination::Live(show) => {
+                // Split even while muted, to keep track of the incomplete lines.
                 splitters.push(node, &content, bytes, &mut |node, _, line| {
                     if is_shown {
                         let label = state.labels.get(node).cloned();
@@ -287,6 +288,7 @@ impl Transcript {
             TranscriptContent::OriginLine(_, text) => (1, text.len()),
             _ => (line_splitter::count_line_breaks(bytes), bytes.len()),
         };
+        // An entry that completes no line costs as much as one line.
         let overhead_bytes = line_count.max(1) * (LINE_OVERHEAD_BYTES + node.len());
 
         let entry = TranscriptEntry {
@@ -335,7 +337,7 @@ impl Transcript {
     }
 
     /// Makes the lines from the time `since` on, and counts their times from there. May leave out
-    /// all but the newest `min_lines` lines.
+    /// all but the newest `min_lines` lines. `since` counts from the start of this transcript.
     fn read_lines(&self, since: Duration, access: LogAccess, min_lines: usize) -> Vec<Line> {
         let mut state = self.state.lock();
         let mut replay = LogReplay::new(&state, since);
@@ -343,7 +345,7 @@ impl Transcript {
             LogAccess::Copy => state.log.iter().cloned().collect(),
             LogAccess::Take => {
                 state.total_lines = 0;
-                let (entries, _) = state.log.take();
+                let (entries, _dropped_count) = state.log.take();
                 entries
             }
         };
@@ -434,6 +436,7 @@ impl LogReplay {
 
         // Every line counts as missing until it has been replayed.
         self.missing_lines -= entry.line_count;
+        // A gap, if there is one, ends at the first entry that is replayed after it.
         if self.gap_end.is_none() {
             self.gap_end = Some(entry.at);
         }
@@ -472,6 +475,7 @@ impl LogReplay {
         if is_start_lost && entry.line_count > 0 {
             let splitter = self.splitters.for_node(&entry.node);
             splitter.is_start_lost[excerpt.source as usize] = true;
+            // `add_entry` counts all lines of the entry as replayed, but this one is left out.
             self.missing_lines += 1;
         }
     }

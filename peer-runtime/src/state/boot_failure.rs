@@ -131,10 +131,12 @@ impl DownInBoot {
         if self.by_kill || self.reason == Reason::ScopeEnded {
             return None;
         }
+        // If it is known why the program could never become ready, no general hint applies.
         if let BootPhase::AwaitingReady {
-            problem, advice, ..
+            problem: Some(_),
+            advice,
+            ..
         } = &self.phase
-            && problem.is_some()
         {
             return advice.clone();
         }

@@ -156,8 +156,8 @@ impl ProcessConsole {
         };
 
         // The report of a failed test counts the replies that were sent after a panic. Take the
-        // count only at the first panic, because counting at each of many would slow the I/O
-        // thread.
+        // count only at the first crash report, because counting at each of many would slow the
+        // I/O thread.
         if !new_reports.is_empty() {
             let is_first_crash = !self.has_printed_crash.swap(true, Ordering::Relaxed);
             if is_first_crash {
@@ -280,8 +280,8 @@ impl ProcessConsole {
         while !unread.is_empty() {
             let batch = self.journal.lock().read(unread.clone());
             let Ok(records) = batch else {
-                // Continue behind the part that is lost.
-                let (after_loss, _) = self.journal.lock().position_after_loss();
+                // Continue behind the part that is lost, or give up if that makes no progress.
+                let (after_loss, _is_within_line) = self.journal.lock().position_after_loss();
                 if after_loss <= unread.start {
                     break;
                 }

@@ -81,6 +81,7 @@ impl CrashSite {
 
     /// Waits until the lookup of the crash location has finished, for at most `limit`.
     pub(crate) async fn wait_until_resolved(&self, limit: Duration) {
+        // Check first, because the `take` below would erase any other state.
         if !self.is_resolving() {
             return;
         }
@@ -144,8 +145,9 @@ impl CrashSite {
                 } else {
                     line
                 };
+                let text = join_with_comma(cause, report.place.as_deref())?;
                 Some(ExitExplanation {
-                    text: join_with_comma(cause, report.place.as_deref())?,
+                    text,
                     location: report.location.clone(),
                     is_crash_site: cause.is_none(),
                 })

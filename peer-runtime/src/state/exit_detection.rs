@@ -64,6 +64,7 @@ pub(crate) async fn wait_until_idle(peers: &[&Incarnation]) {
         .collect();
 
     for (peer, cpu_time_before) in cpu_times {
+        // A process that was idle has no CPU time here.
         if let Some(cpu_time) = cpu_time_before {
             wait_while_busy(peer, cpu_time + IDLE_WAIT_CPU_LIMIT, idle_deadline).await;
         }
@@ -178,7 +179,8 @@ pub(crate) async fn examine(peer: &Incarnation, depth: CheckDepth) -> Condition 
         // inspect it.
         let deserves_retry =
             has_seen_handler && os_condition == Condition::Suspect && extra_checks_left > 0;
-        if !seems_to_exit(condition) || (is_overdue && !deserves_retry) {
+        let gives_up = is_overdue && !deserves_retry;
+        if !seems_to_exit(condition) || gives_up {
             warn_if_inconclusive(peer, os_condition, condition);
             return condition;
         }
@@ -209,6 +211,7 @@ fn warn_if_inconclusive(peer: &Incarnation, os_condition: Condition, condition: 
         (_, Condition::Suspect) if !has_announced_end(peer) => {
             "it showed signs of a crash for 5 s, but did not exit"
         }
+        // The check was conclusive, or a printed report explains the suspicion.
         _ => return,
     };
 
@@ -298,22 +301,27 @@ fn is_crashing_or_exiting(pid: u32) -> bool {
 /// Whether there is any sign of a crash. None of these signs is proof: a server may survive a
 /// fault, and a child process may have printed the panic or written the dump.
 fn shows_crash_signs(peer: &Incarnation) -> bool {
-    peer.crash_site
-        .announced_within(CRASH_INSPECTION_TIMEOUT)
-        .is_some()
-        || peer.erlang.existing_crash_dump().is_some()
-        // The console has closed, and the node has not answered the ping that followed.
-        || peer.link.probe.lock().is_awaiting_reply()
-        || peer
-            .link
-            .pid_behind_prefix
-            .lock()
-            .is_some_and(is_crashing_or_exiting)
-        || has_announced_end(peer)
+    let crash_notice_at = peer.crash_site.announced_within(CRASH_INSPECTION_TIMEOUT);
+    if crash_notice_at.is_some() || peer.erlang.existing_crash_dump().is_some() {
+        return true;
+    }
+
+    // The console has closed, and the node has not answered the ping that followed.
+    if peer.link.probe.lock().is_awaiting_reply() {
+        return true;
+    }
+
+    let pid_behind_prefix = &peer.link.pid_behind_prefix;
+    if pid_behind_prefix.lock().is_some_and(is_crashing_or_exiting) {
+        return true;
+    }
+
+    has_announced_end(peer)
 }
 
-/// Whether the process has printed a report that may end it. A panic hook may also abort the
-/// process after any panic, once it has printed the backtrace, and the process is busy until then.
+/// Whether the process has recently printed a report that may end it. Any other recent panic counts
+/// too while the process is busy, because the panic hook may still be printing the backtrace, and
+/// may abort the process afterwards.
 fn has_announced_end(peer: &Incarnation) -> bool {
     let announcements = peer.console.announcements.lock();
     let may_end = announcements.may_end();

@@ -290,6 +290,7 @@ impl StateMachine {
 
     fn on_examined(&mut self, condition: Condition) -> Vec<LifecycleAction> {
         match condition {
+            // The examination has already waited for the exit, so such a process is stuck.
             Condition::Ending => self.kill_stuck_crash(None),
             Condition::InCrashHandler(signal) => {
                 self.kill_stuck_crash(Some(Reason::Killed(signal)))
@@ -301,7 +302,8 @@ impl StateMachine {
         }
     }
 
-    /// Kills a process that has crashed, but has not exited during its examination.
+    /// Kills a process that has crashed, but has not exited during its examination. If `reason` is
+    /// set, it is reported instead of the SIGKILL.
     fn kill_stuck_crash(&mut self, reason: Option<Reason>) -> Vec<LifecycleAction> {
         let mut actions = vec![LifecycleAction::ReportStuckCrash];
         actions.extend(self.kill(reason));
@@ -315,6 +317,7 @@ impl StateMachine {
         };
         let mut actions = self.deliver(request);
 
+        // After SIGKILL, no further request is delivered.
         if let Some(next) = self.queue.front()
             && !matches!(self.phase, LifecyclePhase::Killing { .. })
         {

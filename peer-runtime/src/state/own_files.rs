@@ -40,6 +40,7 @@ impl CopyRecord {
         options: &Arc<ResolvedOptions>,
         host: Option<&Arc<HostConnection>>,
     ) -> Result<Option<CopyListing>, Error> {
+        // An empty `Weak` stands for this machine, and equals every other empty one.
         let host = host.map(Arc::downgrade).unwrap_or_default();
         if !self.host.ptr_eq(&host) {
             *self = Self {
@@ -134,7 +135,8 @@ fn files_option_error(options: &ResolvedOptions, error: &io::Error) -> Error {
 }
 
 /// Copies the files, unless an earlier start with the same options has already copied them. Returns
-/// what was skipped. Runs on the I/O thread.
+/// what was skipped, or `None` if there was nothing to copy or no `directory`. Runs on the I/O
+/// thread.
 pub(crate) async fn copy(
     options: &Arc<ResolvedOptions>,
     record: &Mutex<CopyRecord>,
@@ -148,6 +150,8 @@ pub(crate) async fn copy(
         return Ok(None);
     }
 
+    // The record refers to no options before its first copy. Afterwards, the peer's handle keeps
+    // those options alive.
     let is_first_copy = record.lock().options.strong_count() == 0;
     let Some(listing) = record.lock().plan_copy(options, host)? else {
         return Ok(None);

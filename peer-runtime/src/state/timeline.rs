@@ -97,6 +97,7 @@ impl ActivityLog {
         let mut crashed_lifetimes = old.crashed_lifetimes.lock().clone();
         if let Some(lifetime) = crashed_lifetime {
             crashed_lifetimes.push(lifetime);
+            // The exit of the old process was recorded as an ordinary end, so relabel it.
             let last_end = old_records
                 .iter_mut()
                 .rfind(|record| record.kind == ActivityKind::End);

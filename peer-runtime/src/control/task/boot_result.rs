@@ -100,6 +100,7 @@ fn reached_phase(peer: &Incarnation, readiness: Option<&ReadinessMonitor>) -> Bo
     let kind = peer.identity.kind;
     let has_hello = peer.link.hello.get().is_some();
     let is_program = !peer.identity.is_node();
+    // An unmet `ready` condition is not to blame while a node has not even sent its hello.
     if let Some(readiness) = readiness
         && (has_hello || is_program)
     {

@@ -31,8 +31,12 @@ pub(super) fn linkage_of_linked_peer(peer: &Incarnation, ending: &ProcessEnding)
         Some(PeerDown::Crash) if has_started => ScopeLinkage::Fatal,
         None | Some(PeerDown::Crash) => ScopeLinkage::Linked,
         // `peer_down` says nothing about a stop that the test has required to be graceful.
-        Some(_) if is_graceful && ending.cause() == ExitCause::FailedStop => ScopeLinkage::Linked,
-        Some(_) => ScopeLinkage::Tolerant,
+        Some(PeerDown::Stop | PeerDown::Continue)
+            if is_graceful && ending.cause() == ExitCause::FailedStop =>
+        {
+            ScopeLinkage::Linked
+        }
+        Some(PeerDown::Stop | PeerDown::Continue) => ScopeLinkage::Tolerant,
     }
 }
 

@@ -54,12 +54,14 @@ pub(super) async fn diagnose_exit(
     // The exit status of a command-line tool is a normal result, so do not spend time reading debug
     // information for it.
     let is_tool_result = peer.identity.is_tool() && ending.exit.is_own_status();
+    if site.is_known() || is_tool_result {
+        return;
+    }
+
+    // There is no crash to explain if the origin has killed the process because its stop was
+    // overdue, or if the process has ended as requested.
     let is_stop_overdue = ending.exceeded_stop_limit().is_some();
-    if site.is_known()
-        || is_tool_result
-        || is_stop_overdue
-        || ending.cause() == ExitCause::Requested
-    {
+    if is_stop_overdue || ending.cause() == ExitCause::Requested {
         return;
     }
 
@@ -144,8 +146,8 @@ pub(super) async fn record_hung_stop(peer: &Incarnation) {
 
     let id = peer.identity.id();
     let inspection = async {
-        // The time for the stop is over. Reading the tasks takes time, in which a running process
-        // could still finish and so change the verdict.
+        // Pause the process, because its time for the stop is over. It could otherwise still finish
+        // while its tasks are read, and so change the verdict.
         peer.process.pause().await.ok()?;
         let task = tokio::task::spawn_blocking(move || read_stacks(id, pid));
         task.await.ok()?

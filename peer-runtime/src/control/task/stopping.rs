@@ -43,8 +43,11 @@ pub(super) fn usual_exits(identity: &PeerIdentity) -> Vec<Reason> {
 /// Whether this part of a command line is the path of `program`, or a script that has this path as
 /// a word.
 fn names_program(text: &str, program: &str) -> bool {
-    text.split([' ', '\n', '"', '\''])
-        .any(|word| !word.starts_with('-') && word.rsplit('/').next() == Some(program))
+    text.split([' ', '\n', '"', '\'']).any(|word| {
+        let is_option = word.starts_with('-');
+        let file_name = word.rsplit('/').next();
+        !is_option && file_name == Some(program)
+    })
 }
 
 /// Asks the process to stop for `reason`. Returns whether the request could be sent.
@@ -72,6 +75,7 @@ pub(crate) async fn send_stop_request(peer: &Incarnation, reason: &Reason) -> bo
         Shutdown::Graceful(_) if is_node => {
             return outbox.send(&message::to_frame(&ToPeer::Shutdown));
         }
+        // A program has no control connection, so it gets SIGTERM instead of a message.
         Shutdown::Halt | Shutdown::HaltWithin(_) | Shutdown::Graceful(_) => {
             send_stop_signal(peer, Signal::Term)
         }

@@ -330,6 +330,7 @@ fn parse_rust_panic(line: MarkedLine<'_>) -> Option<ReportStart> {
         });
     }
 
+    // The message is `None` if it follows in the next line.
     let (location, message) = match printed_panic::printed_location(line.whole) {
         Some(location) => (location.to_owned(), None),
         None => logged_panic::logged(line.whole)?,
@@ -362,6 +363,7 @@ fn parse_sanitizer_header(line: MarkedLine<'_>) -> Option<ReportStart> {
     let pid = prefix.rsplit(DELIMITER).nth(1).unwrap_or_default();
     let (level, message) = rest.split_once(": ")?;
 
+    // The marker is `Sanitizer: `, so `line.before` ends with the kind of the sanitizer.
     let fatality = match (pid.parse(), level) {
         // A process checks for leaks when it is exiting anyway.
         (Ok(_), "ERROR") if line.before.ends_with("Leak") => Survives,
@@ -411,6 +413,7 @@ fn is_bash_message(line: MarkedLine<'_>) -> bool {
     }
 
     let is_padded = line.after.starts_with("  ");
+    // A description that fills the column has no padding, so it needs another sign of bash.
     let needs_no_padding = line.marker().len() >= BASH_COLUMN;
     is_padded || (needs_no_padding && line.before.contains(": line "))
 }

@@ -186,6 +186,7 @@ impl CrashScanner {
 
         // Two panic hooks may each print the same panic, which must give only one report.
         if let Some(panic) = SeenPanic::from_first_line(&start.report, text) {
+            // A repetition leaves no last panic, so the next panic at that line counts again.
             let previous = self.last_panic.take();
             if previous.is_some_and(|previous| panic.repeats(&previous)) {
                 return;
@@ -314,7 +315,7 @@ impl OpenReport {
                 is_underline
             }
             CrashParseStage::AfterAbort => other.report.kind == PrintedCrashKind::Abort,
-            _ => false,
+            CrashParseStage::Awaiting(_) | CrashParseStage::Frames => false,
         }
     }
 
@@ -338,7 +339,9 @@ impl OpenReport {
                 self.close();
                 LineEffect::Revised
             }
-            _ => LineEffect::NotConsumed,
+            CrashParseStage::AfterTraceback { .. }
+            | CrashParseStage::AfterSummary(_)
+            | CrashParseStage::AfterAbort => LineEffect::NotConsumed,
         }
     }
 
