@@ -133,8 +133,7 @@ fn entry_field(
     errors: &mut MacroErrors,
 ) -> Option<TokenStream> {
     let private = path::private_alias();
-    let key = &argument.name;
-    let name = key.to_string();
+    let name = argument.name.to_string();
 
     let value = match name.as_str() {
         "nodes" => number_in_range(argument, 1..=MAX_NODES, errors)?,
@@ -197,7 +196,8 @@ fn entry_field(
         _ => return repeat_field(&name, argument, errors),
     };
 
-    Some(quote!(#key: #value,))
+    let field = &argument.name;
+    Some(quote!(#field: #value,))
 }
 
 /// Generates the field `repeat` for the argument `name`, which is one of the [`REPEATS`].
@@ -217,6 +217,7 @@ fn repeat_field(
         "any_fail" => quote!(AnyFail),
         "any_ok" => quote!(AnyOk),
         "all_fail" => quote!(AllFail),
+        // Only `all_ok` remains.
         _ => quote!(AllOk),
     };
     let until = some(&quote!(#private::Until::#variant));
@@ -230,6 +231,7 @@ fn versions_fields(
     nodes: Option<&MacroArgument>,
     errors: &mut MacroErrors,
 ) -> Option<TokenStream> {
+    // A malformed list counts as empty, and so gets the same error.
     let list = Punctuated::<LitStr, Token![,]>::parse_terminated
         .parse2(argument.value.clone())
         .unwrap_or_default();
@@ -324,8 +326,9 @@ fn shuffle_fields(argument: &MacroArgument, errors: &mut MacroErrors) -> Option<
         );
     }
 
-    let seed = some(&quote!(#seed));
-    Some(quote!(shuffle: true, seed: #seed,))
+    // For an invalid seed, this is an empty `Some()`, but the macro then emits no entry.
+    let seed_value = some(&quote!(#seed));
+    Some(quote!(shuffle: true, seed: #seed_value,))
 }
 
 /// Generates `Some(value)`.
@@ -434,6 +437,7 @@ fn duration(text: &str) -> Option<Duration> {
             .ok()
             .flatten(),
     };
+    // The generated code has whole milliseconds, so a shorter limit would become zero.
     duration.filter(|duration| duration.as_millis() > 0)
 }
 

@@ -52,7 +52,9 @@ fn options_expression(input: TokenStream, errors: &mut MacroErrors) -> TokenStre
         let calls = option_calls(pairs, errors);
         return quote!(#default #calls);
     }
-    if single_group_content(&input, Delimiter::Bracket).is_some_and(|list| list.is_empty()) {
+    let is_empty_list =
+        single_group_content(&input, Delimiter::Bracket).is_some_and(|list| list.is_empty());
+    if is_empty_list {
         return default;
     }
     if begins_with_key(&input) {
@@ -159,6 +161,7 @@ fn single_group_content(input: &TokenStream, delimiter: Delimiter) -> Option<Tok
 }
 
 /// Parses the whole input as one expression. Returns `None` for empty input, and after an error.
+/// `usage` says what the macro takes, and begins the message about surplus arguments.
 fn parse_single_expression(
     usage: &str,
     input: TokenStream,

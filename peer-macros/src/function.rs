@@ -256,6 +256,7 @@ impl AnnotatedFunction {
             arguments.push(quote_spanned!(first=> #from_inputs::from_inputs(_inputs)));
         }
 
+        // Make compile errors about the result of the call point to the return type.
         let mut callee = self.callee();
         if self.return_type().is_some() {
             callee.set_span(self.return_type_span());

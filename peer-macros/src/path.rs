@@ -67,7 +67,9 @@ pub(crate) fn crate_path_of(
     // Report a missing dependency only under rustc. Editors also expand macros, in processes that
     // have no `--extern` arguments.
     let is_under_rustc = command_line.iter().any(|argument| argument == "--extern");
-    if dependency.is_none() && is_under_rustc && !arguments.has("crate") {
+    // A valid `crate` argument has returned above, and an invalid one already has its error.
+    let has_invalid_argument = arguments.has("crate");
+    if dependency.is_none() && is_under_rustc && !has_invalid_argument {
         let message = format!(
             "this package does not depend on `{package}`: add the dependency, or write its path, \
              as in `{CRATE_ARGUMENT}`"

@@ -131,6 +131,7 @@ pub(crate) fn expand_suite(input: TokenStream) -> TokenStream {
         return quote!(#errors);
     }
 
+    // The entry leaves `module` empty, which tells the harness that this group is the suite.
     let entry = group_entry(&path::import_private(&crate_path), &fields);
     quote!(#entry #errors)
 }

@@ -62,6 +62,7 @@ pub(crate) fn expand(argument_tokens: TokenStream, item: TokenStream) -> TokenSt
         return quote!(#item #errors);
     };
     if function.attributes.iter().any(makes_cases) {
+        // This drops `errors`, because the expansion for each case checks the arguments again.
         return with_test_attribute_last(&function, &crate_path, &argument_tokens);
     }
 

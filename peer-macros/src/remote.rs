@@ -142,7 +142,7 @@ fn remote_entry(
 fn handler_expression(function: &AnnotatedFunction) -> TokenStream {
     let private = path::private_alias();
     let callee = function.callee();
-    let function_type = inferred_function(function);
+    let function_type = function_type_placeholder(function);
     let argument_types = tuple_of_arguments(function);
     let generics = quote!(<#function_type, #argument_types, _>);
 
@@ -198,7 +198,7 @@ fn tuple_of_arguments(function: &AnnotatedFunction) -> TokenStream {
 /// Generates the `_` placeholder for the function's type in a list of generic arguments. The
 /// placeholder gets the span of the return type, because only an invalid return type can cause an
 /// error there.
-fn inferred_function(function: &AnnotatedFunction) -> TokenStream {
+fn function_type_placeholder(function: &AnnotatedFunction) -> TokenStream {
     let span = function
         .return_type()
         .map_or(function.callee().span(), Spanned::span);

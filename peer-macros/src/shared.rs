@@ -21,6 +21,7 @@ pub(crate) fn expand(arguments: TokenStream, item: TokenStream) -> TokenStream {
     let crate_path = path::peer_crate_path(&arguments, &mut errors);
     let mut timetrap_field = argument_values::entry_fields(&arguments, &mut errors);
     if timetrap_field.is_empty() {
+        // Unlike the entry of a test, that of a shared function must set every field.
         timetrap_field = quote!(timetrap: ::core::option::Option::None,);
     }
 
@@ -75,6 +76,9 @@ fn check_parameter_type(ty: &Type, errors: &mut MacroErrors) {
 
 /// Generates the outer function. It contains the inner function `__shared`, and `__SHARED`, the
 /// entry in the table of shared functions.
+///
+/// The outer function imports the trait `SharedValue`, which supplies `encode` and `decode` for a
+/// function that returns no `Result`.
 fn generate_wrapper(
     function: &AnnotatedFunction,
     crate_path: &TokenStream,

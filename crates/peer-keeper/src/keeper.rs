@@ -59,6 +59,7 @@ const HIGHEST_PRIORITY: i32 = -20;
 /// Runs the keeper. It serves the origin over the socket on standard input, and exits when the
 /// origin exits. `hook_factory` prepares the children that have a simulated disk or a clock.
 pub fn serve(before_main: &BeforeMain, hook_factory: PreExecHookFactory) -> ! {
+    // The setup takes the socket last, so after a failed setup it is still on standard input.
     if let Err(error) = set_up_and_serve(before_main, hook_factory)
         && let Ok(mut socket) = OriginSocket::take_stdin()
     {

@@ -35,6 +35,7 @@ pub(super) fn check_arguments(arguments: &MacroArguments, errors: &mut MacroErro
         reject_other_executables(arguments, errors);
     }
 
+    // `current_thread` is the default flavor.
     let is_current_thread = arguments
         .get("flavor")
         .is_none_or(|flavor| flavor.value.to_string() == "\"current_thread\"");

@@ -15,13 +15,14 @@ const NO_SYMBOLS: &str = "   the executable has no symbols, so its frames have n
 pub fn parse(backtrace: &str, root: &str) -> Vec<StackFrame> {
     let mut frames: Vec<StackFrame> = Vec::new();
     for line in backtrace.lines().map(str::trim) {
-        if let Some(location) = line.strip_prefix("at ")
+        if let Some(location_text) = line.strip_prefix("at ")
             && let Some(frame) = frames.last_mut()
         {
-            if let Some(location) = Location::parse(location.trim_start_matches("./")) {
+            if let Some(location) = Location::parse(location_text.trim_start_matches("./")) {
                 *frame = StackFrame::with_location(frame.function.clone(), location, root);
             }
         } else {
+            // A frame counts as library code until the next line gives its source location.
             let function = without_frame_number(line).to_owned();
             frames.push(StackFrame::in_library(function));
         }

@@ -99,10 +99,10 @@ impl StackFrame {
     /// function.
     pub fn is_part_of(&self, name: &str) -> bool {
         // If the debug information has only line tables, an inlined function has a bare name
-        // without a module path.
-        let is_inlined =
+        // without a module path. That name proves little, so it counts only in user code.
+        let has_same_bare_name =
             !self.function.contains("::") && name.rsplit("::").next() == Some(&self.function);
-        if self.is_user && is_inlined {
+        if self.is_user && has_same_bare_name {
             return true;
         }
 
@@ -140,10 +140,11 @@ fn is_in_user_crate(function: &str, is_dependency: impl Fn(&str) -> bool) -> boo
 /// name shows this, because generated code has the source location of the user's attribute.
 fn is_own_or_generated(function: &str) -> bool {
     // The macros generate a static `ENTRY` in an anonymous constant, and a function `__run`.
-    function.contains("::_::ENTRY")
-        || function.split("::").any(|part| part == "__run")
-        || function.starts_with("peer::")
-        || own_code::starts_with(function.trim_start_matches('<'), own_code::ANY_MODULE)
+    let is_generated =
+        function.contains("::_::ENTRY") || function.split("::").any(|part| part == "__run");
+    let is_own = function.starts_with("peer::")
+        || own_code::starts_with(function.trim_start_matches('<'), own_code::ANY_MODULE);
+    is_generated || is_own
 }
 
 /// Whether `file` is user code: a Rust source file that is not downloaded, vendored or generated.
@@ -163,14 +164,17 @@ pub fn is_user_file(file: &str, root: &str) -> bool {
         return false;
     }
 
-    let is_foreign = path.starts_with("/rustc/")
-        || path.contains(GIT_CHECKOUTS)
-        || own_code::is_own_file(&path)
-        || is_in_versioned_package(&path)
-        || is_in_out_dir(&path)
-        || path.starts_with("/vendor/")
-        || has_vendor_checksums(file, root);
-    !is_foreign
+    let is_from_toolchain = path.starts_with("/rustc/");
+    let is_downloaded = path.contains(GIT_CHECKOUTS) || is_in_versioned_package(&path);
+    if is_from_toolchain || is_downloaded {
+        return false;
+    }
+    if own_code::is_own_file(&path) || is_in_out_dir(&path) {
+        return false;
+    }
+
+    let is_vendored = path.starts_with("/vendor/") || has_vendor_checksums(file, root);
+    !is_vendored
 }
 
 /// Whether `path` is in a folder such as `tokio-1.38.0/src`, which marks a downloaded package.

@@ -46,7 +46,8 @@ pub fn masked(text: &str) -> Cow<'_, str> {
     let mut out = String::with_capacity(text.len());
     for line in text.split_inclusive('\n') {
         match secrets::mask(&escape(line, Colors::Remove)) {
-            Cow::Owned(masked) => out += &masked,
+            Cow::Owned(masked_line) => out += &masked_line,
+            // The line has no secret, so it keeps its colors.
             Cow::Borrowed(_) => out += line,
         }
     }
@@ -70,6 +71,7 @@ pub fn escape_workflow_commands(text: &str) -> Cow<'_, str> {
 }
 
 fn escape_workflow_line(line: &str) -> String {
+    // A command has the form `::name::message`.
     let is_command = line
         .trim_start()
         .strip_prefix("::")

@@ -39,9 +39,9 @@ pub fn prefix(text: &str, max_length: usize) -> &str {
         return text;
     }
 
-    let max_length = byte_prefix(text.as_bytes(), max_length).len();
+    let length_outside_secrets = byte_prefix(text.as_bytes(), max_length).len();
     // From Rust 1.91 on, `str::floor_char_boundary` can replace this search.
-    let end = (0..=max_length)
+    let end = (0..=length_outside_secrets)
         .rev()
         .find(|offset| text.is_char_boundary(*offset));
     &text[..end.unwrap_or_default()]

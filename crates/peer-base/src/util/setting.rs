@@ -100,7 +100,7 @@ pub fn scale_limit(limit: Duration) -> Result<Duration, InvalidVariable> {
 }
 
 /// Like [`scale_limit`], for the limit of a boot or a stop. A factor below 1 is ignored, because it
-/// could make a healthy peer miss the limit.
+/// could make a healthy peer miss the limit. An invalid factor is ignored, too.
 pub fn extend_limit(limit: Duration) -> Duration {
     scale_limit(limit).unwrap_or(limit).max(limit)
 }
@@ -185,8 +185,9 @@ pub fn parse_one_of<T: Copy>(
     Err(ExpectedSetting::OneOf(names))
 }
 
-/// Parses a time limit. A plain number means seconds, and `off` means `Duration::MAX`. The macros
-/// accept the same values.
+/// Parses a time limit. A plain number means seconds. `off`, `no`, `false` and `0` mean
+/// `Duration::MAX`, and any other zero, such as `0s`, is invalid. The macros accept the same
+/// values.
 pub fn parse_duration(text: &str) -> Result<Duration, ExpectedSetting> {
     if is_off(text) {
         return Ok(Duration::MAX);

@@ -338,7 +338,8 @@ impl Supervisor {
                 self.handle_child_exit(tag, pid, exit)?;
             } else {
                 // An orphan has exited. Reap all exited orphans together, which needs only one
-                // search for segments.
+                // search for segments. The list may lack `pid`, because the portable tracker lists
+                // only processes whose tag it knows.
                 let orphans = self.list_orphans();
                 let reaped = self.reap(orphans.into_iter().chain([pid]));
                 exit_count += reaped.len();
@@ -416,7 +417,8 @@ impl Supervisor {
         descendants.is_empty()
     }
 
-    /// Performs one step of ending a child's descendants. After the last step, forgets the child.
+    /// Performs one step of ending a child's descendants. After the last step, forgets the child
+    /// and reports it as gone. The child must be in `children`.
     fn continue_ending(&mut self, tag: ProcessTag) -> io::Result<()> {
         let is_done = self.step_subtree_kill(tag);
         let is_overdue = self.children[&tag]
@@ -443,7 +445,8 @@ impl Supervisor {
         self.handle_subtree_gone(tag, ending.kill.into_leaked())
     }
 
-    /// Sends the last event of a child. `leaked` lists the descendants that had to be killed.
+    /// Sends the last event of a child. `leaked` lists the descendants that had to be killed. After
+    /// the last child, it also kills the remaining orphans.
     fn handle_subtree_gone(
         &mut self,
         tag: ProcessTag,
@@ -501,6 +504,7 @@ impl Supervisor {
     fn list_orphans(&mut self) -> Vec<u32> {
         let mut orphans = self.orphan_tracker.list();
         orphans.retain(|pid| !self.unreaped_children.contains_key(pid));
+        // Read the tags only if there is a guard to spare.
         if !self.spared_guards.is_empty() {
             orphans.retain(|pid| {
                 self.orphan_tracker
@@ -541,15 +545,19 @@ impl Supervisor {
     }
 
     /// Finds the children of this process that `list_roots` returns, and all their descendants.
+    /// It also reaps those roots that are exited orphans, and reports new segments.
     fn find_from_roots(&mut self, list_roots: impl Fn(&mut Self) -> Vec<u32>) -> Vec<FoundProcess> {
         for _ in 0..MAX_BATCH_SIZE {
-            let mut roots = list_roots(self);
+            let roots = list_roots(self);
             let found = self.search.find_subtrees(&SearchRoots::Pids(roots.clone()));
+
+            // A spawned child is left to `handle_child_exit`, which must report its exit.
+            let mut orphans = roots;
+            orphans.retain(|pid| !self.unreaped_children.contains_key(pid));
+            let reaped_orphans = self.reap(orphans);
 
             // If nothing was found but an orphan has just exited, search again. That orphan may
             // have left new orphans.
-            roots.retain(|pid| !self.unreaped_children.contains_key(pid));
-            let reaped_orphans = self.reap(roots);
             if !found.is_empty() || reaped_orphans.is_empty() {
                 self.report_new_segments();
                 return found;

@@ -165,16 +165,17 @@ pub(crate) fn peek_exited_child() -> Option<(u32, ChildExit)> {
 
             let pid = info.si_pid().unsigned_abs();
             // Keep only the low 8 bits, since macOS reports all bits of the argument of `exit`.
-            let status = info.si_status() & 0xff;
+            let status_or_signal = info.si_status() & 0xff;
             match info.si_code {
-                libc::CLD_EXITED => return Some((pid, ChildExit::Status(status))),
+                libc::CLD_EXITED => return Some((pid, ChildExit::Status(status_or_signal))),
                 // macOS may report a stopped child even without `WSTOPPED`, and repeats the report
                 // until a wait consumes it.
                 libc::CLD_STOPPED => {
                     let options = libc::WSTOPPED | libc::WNOHANG;
                     libc::waitid(libc::P_PID, pid, &raw mut info, options);
                 }
-                _ => return Some((pid, ChildExit::Signal(status))),
+                // `CLD_KILLED` or `CLD_DUMPED`.
+                _ => return Some((pid, ChildExit::Signal(status_or_signal))),
             }
         }
     }

@@ -104,7 +104,7 @@ fn replace_action(signal: c_int) -> libc::sigaction {
 
 /// Turns on stack overflow reports. They cover each thread that later calls
 /// [`signal_stack::install_signal_stack`].
-pub(super) fn handle_stack_overflow() {
+pub(super) fn enable_overflow_reports() {
     signal_stack::enable();
     install_handler(&MEMORY_FAULT_SIGNALS);
 }
@@ -215,6 +215,7 @@ pub fn mark_crash_inspected() {
 }
 
 /// Arranges for the origin to inspect this process when it crashes or exits with an error status.
+/// The process then writes its crash notice to `console`.
 pub fn announce_crashes(console: BorrowedFd<'static>) {
     let original_inode = inode(&console);
     CONSOLE.get_or_init(|| ConsoleDescriptor {
@@ -240,7 +241,8 @@ pub fn awaits_inspection_or_disarm() -> bool {
     let pid = std::process::id().cast_signed();
     match WATCHED_PID.compare_exchange(pid, DISARMED, Ordering::Relaxed, Ordering::Relaxed) {
         Err(ANNOUNCED) => !is_inspected(),
-        _ => false,
+        // Announcements are now off, were off already, or this process is a forked child.
+        Ok(_) | Err(_) => false,
     }
 }
 

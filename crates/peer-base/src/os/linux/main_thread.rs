@@ -32,6 +32,8 @@ struct SchedulingCounters {
 
 impl SchedulingCounters {
     fn read() -> Option<Self> {
+        // The main thread's id is the pid. The process's own `stat` would add up the faults of all
+        // threads, while its `status` counts only the switches of the main thread.
         let stat = ProcDir::OwnTask(std::process::id()).stat().ok()?;
         let switches = ProcDir::Own.status().ok()?.voluntary_switches()?;
         Some(Self {

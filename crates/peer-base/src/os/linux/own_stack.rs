@@ -93,7 +93,8 @@ pub fn copy_stack(tid: u32, deadline: Deadline) -> Option<ThreadSample> {
     // removed the unclaimed request from `REQUEST`.
     let completed = unsafe {
         while !(*request).is_done.load(Ordering::Acquire) {
-            if is_sent && !deadline.remaining().is_zero() {
+            let may_still_answer = is_sent && !deadline.remaining().is_zero();
+            if may_still_answer {
                 std::thread::yield_now();
                 continue;
             }

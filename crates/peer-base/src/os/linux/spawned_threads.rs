@@ -15,7 +15,7 @@ use std::ffi::{CStr, c_int, c_void};
 use std::sync::OnceLock;
 use std::{mem, ptr, thread};
 
-use super::crash::handle_stack_overflow;
+use super::crash::enable_overflow_reports;
 use super::dynamic_section::{self, DynamicSection};
 use super::offset_table::{segment_addresses, write_slot};
 use super::signal_stack::install_signal_stack;
@@ -53,7 +53,7 @@ thread_local! {
 /// Without an alternate stack, the kernel cannot run any handler after a stack overflow. The
 /// standard library provides these stacks only after it has called `main`.
 pub fn report_stack_overflow() {
-    handle_stack_overflow();
+    enable_overflow_reports();
     on_thread_spawn(|| Some(Box::new(install_signal_stack)));
 }
 

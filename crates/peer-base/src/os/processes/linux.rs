@@ -65,11 +65,11 @@ impl ProcessTableEntry {
     /// Whether SIGSTOP has taken effect, meaning that no thread of the process runs. A thread in an
     /// uninterruptible wait counts as stopped, since it will stop before it returns to user space.
     pub fn are_all_threads_stopped(&self) -> bool {
-        let counts_as_stopped = |state| {
-            !matches!(
-                state,
-                RunState::Runnable | RunState::Sleeping | RunState::Other
-            )
+        let counts_as_stopped = |state: RunState| match state {
+            RunState::Stopped | RunState::Traced | RunState::Uninterruptible | RunState::Ended => {
+                true
+            }
+            RunState::Runnable | RunState::Sleeping | RunState::Other => false,
         };
 
         if self.threads <= 1 {
@@ -103,8 +103,9 @@ impl ProcessActivity {
 pub fn is_exiting(pid: u32) -> bool {
     match ProcDir::Id(pid).stat() {
         // Check all threads, since the main thread may exit long before the others.
-        Ok(stat) => {
-            is_thread_exiting(&stat) && thread_stats(pid).all(|stat| is_thread_exiting(&stat))
+        Ok(main_thread) => {
+            is_thread_exiting(&main_thread)
+                && thread_stats(pid).all(|thread| is_thread_exiting(&thread))
         }
         // These two errors mean that the process was reaped before or during the read. Any other
         // error says nothing about the process.
@@ -162,7 +163,7 @@ pub fn all_pids() -> impl Iterator<Item = u32> {
 }
 
 /// Returns the start time of a process, in whole seconds. All processes of a run compute the same
-/// value for a given pid.
+/// value for a given pid. For a process that is gone, it is the time when the machine booted.
 pub fn start_time(pid: u32) -> SystemTime {
     let boot_seconds = procfs::counters("stat").number("btime").unwrap_or_default();
     let boot_time = SystemTime::UNIX_EPOCH + Duration::from_secs(boot_seconds);

@@ -61,6 +61,7 @@ pub struct TcpRow {
 
 /// Parses a row such as
 /// `0: 0100007F:1B58 0100007F:D2F0 01 00000000:00000004 00:00000000 00000000 0 0 4711 ..`.
+/// Returns `None` for the heading, and for a closed connection that no process has open.
 pub(super) fn parse_row(line: &str) -> Option<TcpRow> {
     let mut fields = line.split_ascii_whitespace().skip(1);
     let local = fields.next()?;

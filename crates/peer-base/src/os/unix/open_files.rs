@@ -58,6 +58,7 @@ impl SoftLimit {
         while candidate > limits.soft {
             let is_accepted = set(candidate);
             if is_accepted {
+                // If the user's code has set the old limit, remember that as the user's choice.
                 self.chosen = self.chosen(limits.soft);
                 self.known = candidate;
                 return;

@@ -40,10 +40,10 @@ pub(super) fn in_arguments(arguments: &[impl AsRef<OsStr>]) -> Vec<Secret> {
 
 /// Whether `text` is a flag such as `--db-password`, without its value.
 fn is_password_flag(text: &str) -> bool {
-    text.starts_with('-')
-        && !text.starts_with("--no-")
-        && !text.contains('=')
-        && names_password(text)
+    let is_bare_flag = text.starts_with('-') && !text.contains('=');
+    // A switch such as `--no-password` takes no value.
+    let is_negated_switch = text.starts_with("--no-");
+    is_bare_flag && !is_negated_switch && names_password(text)
 }
 
 /// Whether a variable or a flag with this name holds a password. `requirepass` and `masterauth` are

@@ -141,15 +141,17 @@ impl Secrets {
         let mut masked = Vec::new();
         let mut copied_until = part.start;
         // Search all bytes, because a secret may cross an end of `part`.
-        for found in self.find(bytes) {
-            let found = found.start.max(part.start)..found.end.min(part.end);
-            if !found.is_empty() {
-                masked.extend_from_slice(&bytes[copied_until..found.start]);
-                masked.resize(masked.len() + star_count(found.len()), b'*');
-                copied_until = found.end;
+        for secret in self.find(bytes) {
+            let within_part = secret.start.max(part.start)..secret.end.min(part.end);
+            if !within_part.is_empty() {
+                masked.extend_from_slice(&bytes[copied_until..within_part.start]);
+                masked.resize(masked.len() + star_count(within_part.len()), b'*');
+                copied_until = within_part.end;
             }
         }
-        if masked.is_empty() {
+
+        let has_no_secret = masked.is_empty();
+        if has_no_secret {
             return Cow::Borrowed(&bytes[part]);
         }
 

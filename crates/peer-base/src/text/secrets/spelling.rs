@@ -101,6 +101,8 @@ pub(super) fn find_shortened(secret: &[u8], bytes: &[u8]) -> Vec<Range<usize>> {
     }
     let mut ranges = Vec::new();
 
+    // Both searches require only two dots, because the match takes the third one if the secret has
+    // a dot in that place.
     let shortest_prefix = &secret[..MIN_LENGTH];
     for start in find_offsets(bytes, shortest_prefix) {
         let end = start + common_prefix_length(&bytes[start..], secret);
@@ -153,8 +155,8 @@ fn strip_pieces<'a, 'b>(
     for piece in pieces {
         for rest in std::mem::take(&mut rests) {
             for spelling in piece {
-                if let Some(rest) = strip_one(rest, spelling.as_bytes()) {
-                    rests.push(rest);
+                if let Some(shorter_rest) = strip_one(rest, spelling.as_bytes()) {
+                    rests.push(shorter_rest);
                 }
             }
         }
@@ -162,6 +164,7 @@ fn strip_pieces<'a, 'b>(
         if rests.is_empty() {
             return None;
         }
+        // Rests of the same length are the same slice. The shortest one comes first.
         rests.sort_unstable_by_key(|rest| rest.len());
         rests.dedup_by_key(|rest| rest.len());
     }

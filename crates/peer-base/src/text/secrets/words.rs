@@ -31,14 +31,18 @@ pub(super) fn is_password_position(before: &[u8], after: &[u8]) -> bool {
             return true;
         }
     }
-    if after.first().is_some_and(u8::is_ascii_alphanumeric) {
+
+    let is_start_of_longer_word = after.first().is_some_and(u8::is_ascii_alphanumeric);
+    if is_start_of_longer_word {
         return false;
     }
 
     let nearby = String::from_utf8_lossy(&before[before.len().saturating_sub(LABEL_DISTANCE)..]);
     let line = without_colors(nearby.rsplit('\n').next().unwrap_or_default());
+    let is_end_of_longer_word = line.ends_with(char::is_alphanumeric);
     // In a path, such as `auth::postgres`, no word is a label.
-    if line.ends_with(char::is_alphanumeric) || line.ends_with("::") {
+    let is_in_path = line.ends_with("::");
+    if is_end_of_longer_word || is_in_path {
         return false;
     }
 

@@ -39,7 +39,7 @@ impl LeftoverResources {
     /// whose tag the keeper knows: the creator, or one of its ancestors.
     pub(super) fn new_segments(
         &mut self,
-        orphans: &mut OrphanTracker,
+        tracker: &mut OrphanTracker,
     ) -> Vec<(u32, SharedMemorySegment)> {
         let Some(table) = SegmentTable::read() else {
             return Vec::new();
@@ -58,7 +58,7 @@ impl LeftoverResources {
                 continue;
             }
 
-            let owner_pid = find_tagged_owner(&row, orphans);
+            let owner_pid = find_tagged_owner(&row, tracker);
             self.is_from_descendant
                 .insert(row.segment, owner_pid.is_some());
             if let Some(owner_pid) = owner_pid {
@@ -91,14 +91,14 @@ impl LeftoverResources {
 }
 
 /// If a descendant has created the segment, returns a process that has the creator's tag.
-fn find_tagged_owner(row: &SegmentRow, orphans: &mut OrphanTracker) -> Option<u32> {
+fn find_tagged_owner(row: &SegmentRow, tracker: &mut OrphanTracker) -> Option<u32> {
     let creator = row.segment.creator_pid;
     // The search fails if an ancestor exits meanwhile, so it gets a second try.
     let ancestor = ancestor_among_children(creator).or_else(|| ancestor_among_children(creator));
     let owner = match ancestor {
         Some(ancestor) => ancestor,
         // With the portable back end, an orphan is no longer below the keeper.
-        None if orphans.is_escaped_descendant(creator) => creator,
+        None if tracker.is_escaped_descendant(creator) => creator,
         None => return None,
     };
 

@@ -92,14 +92,16 @@ impl Supervisor {
             }
         }
 
-        if !are_all_stopped && errno.is_none() && deadline.remaining().is_zero() {
+        let is_unfinished = !are_all_stopped && errno.is_none();
+        if is_unfinished {
+            if !deadline.remaining().is_zero() {
+                return Ok(());
+            }
             errno = Some(Errno::TIMEDOUT.raw_os_error());
         }
-        if are_all_stopped || errno.is_some() {
-            child.pausing = None;
-            self.answer_request(tag, request_number, errno)?;
-        }
-        Ok(())
+
+        child.pausing = None;
+        self.answer_request(tag, request_number, errno)
     }
 
     /// Tells the origin that a pause or a resume has finished. The event `Paused` answers both.

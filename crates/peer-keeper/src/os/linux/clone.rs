@@ -286,9 +286,10 @@ unsafe fn close_all_but_standard(highest_fd: RawFd) {
     unsafe {
         if highest_fd == 0 {
             libc::syscall(libc::SYS_close_range, FIRST_NON_STDIO_FD, u32::MAX, 0);
-        }
-        for fd in FIRST_NON_STDIO_FD..=highest_fd {
-            libc::close(fd);
+        } else {
+            for fd in FIRST_NON_STDIO_FD..=highest_fd {
+                libc::close(fd);
+            }
         }
     }
 }

@@ -158,8 +158,9 @@ impl OrphanTracker {
 
         let keeper_pid = std::process::id();
         let is_root = |process: &ProcessTableEntry| {
-            process.parent == keeper_pid
-                || (!process.has_ended() && !self.is_running_descendant(process.parent))
+            let is_keepers_child = process.parent == keeper_pid;
+            let has_lost_parent = !self.is_running_descendant(process.parent);
+            is_keepers_child || (has_lost_parent && !process.has_ended())
         };
         self.known
             .values()
@@ -204,6 +205,7 @@ impl OrphanTracker {
                 };
                 let tag = match previously_known.get(&stat.pid) {
                     Some(earlier) if earlier.stat.start_time == stat.start_time => earlier.tag,
+                    // The process is new, even if an earlier one had its pid.
                     _ => self.identify(&stat),
                 };
                 self.known.insert(stat.pid, KnownProcess { stat, tag });

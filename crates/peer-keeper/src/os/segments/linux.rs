@@ -71,7 +71,20 @@ pub(super) fn semaphore_sets() -> Vec<SemaphoreSet> {
 
 fn parse_semaphore_set(line: &str) -> Option<SemaphoreSet> {
     let columns: Vec<_> = line.split_ascii_whitespace().collect();
-    let [_, id, _, count, _, _, cuid, _, _, ctime, ..] = columns[..] else {
+    let [
+        _key,
+        id,
+        _perms,
+        count,
+        _uid,
+        _gid,
+        cuid,
+        _cgid,
+        _otime,
+        ctime,
+        ..,
+    ] = columns[..]
+    else {
         return None;
     };
 

@@ -99,17 +99,18 @@ impl SubtreeKill {
         self.found_new_process = false;
         let mut round = 0;
         loop {
-            let mut found = find();
-            self.add_missed_processes(&mut found);
+            let mut current = find();
+            self.add_missed_processes(&mut current);
 
             let known_count = self.found.len();
-            let were_all_stopped = self.stop(&found);
+            let were_all_stopped = self.stop(&current);
             if were_all_stopped || round >= MAX_SEARCHES_PER_STEP {
-                self.kill(&found);
-                return found;
+                self.kill(&current);
+                return current;
             }
 
             let found_nothing_new = self.found.len() == known_count;
+            // The second search always follows the first one at once.
             if round > 0 && found_nothing_new {
                 // Sleep briefly, because SIGSTOP takes effect only when the process is next
                 // scheduled on a CPU.
@@ -120,12 +121,12 @@ impl SubtreeKill {
         }
     }
 
-    /// Sends SIGSTOP to the processes. Returns whether all of them were already stopped. A process
-    /// that is found for the first time counts as running, so that another search looks for its
-    /// children.
-    fn stop(&mut self, found: &[FoundProcess]) -> bool {
+    /// Sends SIGSTOP to the `current` processes, and adds them to `self.found`. Returns whether all
+    /// of them were already stopped. A process that is found for the first time counts as running,
+    /// so that another search looks for its children.
+    fn stop(&mut self, current: &[FoundProcess]) -> bool {
         let is_new = |process: &FoundProcess| !self.found.contains(&process.key());
-        let running: Vec<_> = found
+        let running: Vec<_> = current
             .iter()
             .filter(|process| is_new(process) || !process.stat.are_all_threads_stopped())
             .collect();
@@ -136,13 +137,17 @@ impl SubtreeKill {
 
         let mut were_all_stopped = true;
         for process in running {
-            match signal(&process.stat, Signal::STOP) {
-                // Another user's process cannot be stopped, so treat it as stopped. The deadline
-                // limits the later wait for its exit.
-                Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
-                _ => were_all_stopped = false,
+            let result = signal(&process.stat, Signal::STOP);
+            // Another user's process cannot be stopped, so treat it as stopped. The deadline limits
+            // the later wait for its exit.
+            let is_unstoppable =
+                result.is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied);
+            if !is_unstoppable {
+                were_all_stopped = false;
             }
-            if self.found.insert(process.key()) {
+
+            let is_first_sighting = self.found.insert(process.key());
+            if is_first_sighting {
                 self.found_new_process = true;
             }
         }
@@ -175,10 +180,11 @@ impl SubtreeKill {
         }
     }
 
-    /// Adds to `found` the running processes that an earlier search found but this search missed. A
-    /// search misses a process once the ancestors that led to it have exited.
-    fn add_missed_processes(&mut self, found: &mut Vec<FoundProcess>) {
-        let found_again: HashSet<_> = found.iter().map(FoundProcess::key).collect();
+    /// Adds to `current` the running processes that an earlier search found but this search missed.
+    /// A search misses a process once the ancestors that led to it have exited. Missed processes
+    /// that have been reaped are removed from `self.found`.
+    fn add_missed_processes(&mut self, current: &mut Vec<FoundProcess>) {
+        let found_again: HashSet<_> = current.iter().map(FoundProcess::key).collect();
         let missed: Vec<_> = self.found.difference(&found_again).copied().collect();
 
         for key in missed {
@@ -187,7 +193,7 @@ impl SubtreeKill {
                 continue;
             };
             if !process.has_ended() {
-                found.push(FoundProcess::without_ancestors(process));
+                current.push(FoundProcess::without_ancestors(process));
             }
         }
     }
@@ -214,7 +220,8 @@ impl SubtreeKill {
         self.deadline.remaining().is_zero() && !self.found_new_process
     }
 
-    /// The killed processes, oldest first.
+    /// The killed processes that count as leaked, oldest first. Checks which of them are still
+    /// alive.
     pub(crate) fn into_leaked(self) -> Vec<LeakedProcess> {
         let mut leaks = Vec::new();
         for (key, leak) in self.killed {
