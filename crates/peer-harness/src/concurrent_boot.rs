@@ -49,7 +49,9 @@ pub(crate) async fn wait_for_all(
         let mut peers = Vec::new();
         for boot in &boots {
             match boot {
-                BootProgress::Ended(result) => peers.push(result.clone()?),
+                BootProgress::Ended(Ok(peer)) => peers.push(peer.clone()),
+                BootProgress::Ended(Err(error)) => return Poll::Ready(Err(error.clone())),
+                // This boot may still fail, and its error would come before those of higher ranks.
                 BootProgress::Pending(_) if error_order == BootErrorOrder::ByRank => break,
                 BootProgress::Pending(_) => {}
             }

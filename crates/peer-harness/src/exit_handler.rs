@@ -132,13 +132,18 @@ extern "C" fn on_exit(requested_status: c_int, _: *mut c_void) {
     let sink = PEER_MAIN_SINK.get();
     let has_peer_main = sink.is_some();
     let has_peer_main_finished = PEER_MAIN_HAS_FAILED.get().is_some();
-    let is_early_exit = !has_peer_main_finished && (has_peer_main || !running_tests.is_empty());
+    let has_peer_main_passed = PEER_MAIN_HAS_FAILED.get() == Some(&false);
+    let is_early_exit = if has_peer_main {
+        !has_peer_main_finished
+    } else {
+        !running_tests.is_empty()
+    };
 
     // Under `peer::main!()`, neither a test nor an abandoned thread can choose the status by
     // calling `exit`.
     let mut status = if !has_peer_main {
         requested_status
-    } else if PEER_MAIN_HAS_FAILED.get() == Some(&false) {
+    } else if has_peer_main_passed {
         0
     } else {
         FAILURE_STATUS.into()
@@ -179,7 +184,7 @@ fn finish_run(status: c_int) {
     if let Some(close_groups) = CLOSE_GROUPS.get() {
         close_groups();
     }
-    let has_failed = is_failure(status);
+    let exits_with_failure = is_failure(status);
 
     // A plain test is still running only if some thread has called `exit`.
     let unfinished_tests = std::mem::take(&mut *RUNNING_PLAIN_TESTS.lock());
@@ -199,6 +204,7 @@ fn finish_run(status: c_int) {
         });
     }
     // Include the root scope even if it has no peers: it can still have warnings about its checks.
+    // `is_test` is true for every other scope, so the root scope is listed once, and last.
     remaining.retain(Scope::is_test);
     remaining.push(scope::root().clone());
 
@@ -213,7 +219,7 @@ fn finish_run(status: c_int) {
     report::flush_live();
 
     // After a failure, only the peers matter, and not the checks that were cut short.
-    let body_status = if has_failed {
+    let body_status = if exits_with_failure {
         BodyStatus::CutShort
     } else {
         BodyStatus::Passed
@@ -227,10 +233,10 @@ fn finish_run(status: c_int) {
     }
 
     // The exit status of a program without tests is no verdict.
-    let is_failed_run = has_failed && runs_tests;
+    let is_failed_run = exits_with_failure && runs_tests;
     let has_passed = !is_failed_run && !HAS_CRASH.load(Ordering::SeqCst);
     ended_tests::report_and_clean_up_all(ended_tests::RunResult {
-        has_failed_test: has_failed,
+        has_failed_test: exits_with_failure,
         has_passed,
     });
     if !has_passed {

@@ -274,7 +274,10 @@ impl Drop for AnnotatedTestGuard {
 /// Calls `act` with the running plain test of the calling thread. Returns `None` if there is none.
 fn with_current_test<T>(act: impl FnOnce(&PlainTest, TestThread) -> T) -> Option<T> {
     match thread_lineage::current_relation() {
-        ThreadRelation::TopLevel(thread) => Some(act(thread.plain_test()?, TestThread::TopLevel)),
+        ThreadRelation::TopLevel(thread) => {
+            let test = thread.plain_test()?;
+            Some(act(test, TestThread::TopLevel))
+        }
         ThreadRelation::Descendant(ThreadOwner::TopLevel(ancestor), _) => {
             let test = ancestor.plain_test()?;
             let has_outlived_test = !test.scope().owns_spawned_threads();

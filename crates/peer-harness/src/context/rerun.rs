@@ -100,7 +100,8 @@ pub(crate) fn command_with_variables(
         assign(name, value);
     }
 
-    Some(assignments + &command(test, ignored)?)
+    let bare_command = command(test, ignored)?;
+    Some(assignments + &bare_command)
 }
 
 /// Returns the command that reruns `test`. Returns `None` if cargo or nextest started an executable

@@ -91,6 +91,7 @@ impl TestFilter {
         let _program = arguments.next()?;
         while let Some(argument) = arguments.next() {
             if argument == "--" {
+                // The remaining arguments have libtest's syntax, and are parsed at the end.
                 break;
             }
 
@@ -100,6 +101,7 @@ impl TestFilter {
                 "--run-ignored" => match take_value()?.as_str() {
                     "all" => selection.with_ignored = true,
                     "default" => selection.only_ignored = false,
+                    // The value is `only`, or its older spelling `ignored-only`.
                     _ => selection.only_ignored = true,
                 },
                 "--config-file" => {
@@ -114,6 +116,7 @@ impl TestFilter {
                 _ if is_among(name, NEXTEST_OPTIONS) => {
                     take_value();
                 }
+                // Compare the whole argument, because `-rE` begins with the flag `-r`, too.
                 _ if is_among(&argument, NEXTEST_FLAGS) => {}
                 _ if name.starts_with('-') => return None,
                 _ => positionals.push(argument),

@@ -81,6 +81,7 @@ impl RunSettings {
                 "multiplies all time limits",
                 problems,
             ),
+            // No flag sets this, so it always comes from the variable.
             campaign_duration: value_or_variable(
                 None,
                 "PEER_CAMPAIGN",

@@ -88,7 +88,8 @@ impl SharedFunction {
 
     /// Decodes the return value in the `reply` of the process that has run the function.
     fn decode<T: Transferable>(&self, reply: Result<Vec<u8>, Error>) -> Result<T, Error> {
-        value::decode(&reply?).map_err(|error| {
+        let bytes = reply?;
+        value::decode(&bytes).map_err(|error| {
             self.error(
                 ErrorKind::Codec,
                 format!("its result cannot be decoded: {error}"),

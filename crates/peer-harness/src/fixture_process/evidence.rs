@@ -100,7 +100,8 @@ pub(super) fn diagnose(
 
     // Date each line by when it was written. Then keep only the time of the test, which is the last
     // `test_duration` of the scope's life.
-    let scope_began = began + test_duration - scope_age;
+    let wall_clock_now = began + test_duration;
+    let scope_began = wall_clock_now - scope_age;
     timestamps::backdate(&mut outcome.attempt.output, scope_began);
     FixtureEvidence::from(outcome.into_attempt()).restrict_to_last(test_duration, scope_age)
 }

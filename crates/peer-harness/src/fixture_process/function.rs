@@ -108,7 +108,17 @@ fn spawn_listener(listener: UnixListener, process: Arc<FunctionFixtureProcess>) 
 impl FunctionFixtureProcess {
     fn new(function: &'static SharedFunction, timetrap_factor: f64) -> Self {
         let name = format!("shared::{}", function.name);
-        let worker = GroupScope::new(&name, None, &CancelToken::default(), &[], None);
+        let live_output = None;
+        let outer_scopes = [];
+        let network = None;
+        let worker = GroupScope::new(
+            &name,
+            live_output,
+            &CancelToken::default(),
+            &outer_scopes,
+            network,
+        );
+
         let timetrap = function.timetrap.unwrap_or(run::DEFAULT_TIMETRAP);
         Self {
             function,
@@ -239,9 +249,12 @@ impl FunctionFixtureProcess {
 
         let mut incidents = Vec::new();
         if began.is_some() {
+            // An earlier crash fails this test even if another test has judged it already.
             let earlier = self.judge_between(scope.started_at(), policy_start);
             incidents.extend(earlier.into_iter().filter(evidence::is_crash));
         }
+        // Add the unjudged warnings from before the test. The crashes of that time are listed
+        // above. For an exiting process, this period is empty.
         for unchecked in self.judge_between(unchecked_since, policy_start) {
             if !evidence::is_crash(&unchecked) {
                 incidents.push(unchecked);
@@ -305,8 +318,8 @@ impl FunctionFixtureProcess {
     /// Kills the peers that are left, also if the function is still running. The directories stay
     /// only for a user that has failed.
     fn kill_peers_and_clean_up(&self, ran_only_setup_peers: bool) {
-        let has_passed = !self.has_failed_user.load(Ordering::SeqCst);
-        let removes_directories = has_passed || ran_only_setup_peers;
+        let have_users_passed = !self.has_failed_user.load(Ordering::SeqCst);
+        let removes_directories = have_users_passed || ran_only_setup_peers;
         let scopes = [&self.scope, scope::root()];
         io_thread::handle().block_on(async {
             for peer in scopes.into_iter().flat_map(Scope::peer_handles) {
@@ -323,7 +336,7 @@ impl FunctionFixtureProcess {
         });
 
         for scope in scopes {
-            let cleanups_result = scope.run_cleanups(CleanupVerdict::passed_if(has_passed));
+            let cleanups_result = scope.run_cleanups(CleanupVerdict::passed_if(have_users_passed));
             let directory_result = scope.clean_up(CleanupVerdict::passed_if(removes_directories));
             match cleanups_result.and(directory_result) {
                 // The report of the failed user has already named the kept directory.

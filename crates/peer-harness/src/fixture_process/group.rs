@@ -184,7 +184,7 @@ impl GroupFixtureProcess<'_> {
     /// Sets `GROUP_SCOPE` for the threads of the clients. Returns the reply with the fixture.
     fn publish_group(&mut self) -> OpenReply {
         let mut encoded = Ok(Vec::new());
-        // The last group is that of `init`. Its `shared` field makes the codec of the fixture.
+        // Both patterns always match: the last group is that of `init`, which is a shared hook.
         if let Some(group) = self.groups.last()
             && let Some(make_codec) = self.init.shared
         {
@@ -241,8 +241,13 @@ impl GroupFixtureProcess<'_> {
                 Duration::MAX
             };
 
-            // A send fails if the client has been killed, which the client's thread reports.
-            match event_receiver.recv_timeout(timeout).ok()? {
+            let Ok(event) = event_receiver.recv_timeout(timeout) else {
+                // The nested groups have not closed in time.
+                return None;
+            };
+
+            // Sending a reply fails if the client has been killed, which its thread reports.
+            match event {
                 GroupFixtureEvent::Connected => self.client_count += 1,
                 GroupFixtureEvent::Open { test, stream } => {
                     match &test {
@@ -399,10 +404,11 @@ impl GroupFixtureProcess<'_> {
             ScopeEndReason::RunEnded,
         ));
 
+        // This is the last check, so no incident can be left for later.
+        let must_wait = |_: &_| false;
         let mut incidents = Vec::new();
         for scope in scope::remaining_scopes() {
-            // This is the last check, so the predicate postpones no incident.
-            incidents.extend(scope.incidents().settle(VerdictContext::Test, |_| false));
+            incidents.extend(scope.incidents().settle(VerdictContext::Test, must_wait));
         }
 
         let summary = IncidentSummary::from_incidents(incidents, BodyStatus::Passed);

@@ -102,6 +102,7 @@ impl AttemptOutcome {
             self.bundle_contents.files = Some(copy_node_files(scope));
             self.bundle_contents.dumps = failure_dumps::create_and_attach(scope);
         }
+        // This comes last, because the network's report and the dumps add attachments.
         self.bundle_contents.attachments = scope.attachments();
     }
 

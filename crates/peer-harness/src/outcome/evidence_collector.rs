@@ -128,16 +128,19 @@ impl EvidenceCollector<'_> {
     /// Whether the failure already says what went wrong in a node: a panic, an exit or a failed
     /// start.
     fn failure_explains_itself(&self, failure_text: &str, barrier: Option<&MissedBarrier>) -> bool {
+        // A node's failure explains nothing if it only passes on a time-out, such as that of
+        // `barrier`. The cause is then whatever the node was waiting for.
         let library_error = self.problem.own_error();
         let reports_node_failure = library_error.is_some_and(|error| error.is_of_node);
         if barrier.is_none() && reports_node_failure {
             return true;
         }
 
-        if let Problem::Rank(failure) = self.problem.innermost()
-            && (failure.is_panic() || failure.cause == RankCause::Down)
-            && !self.problem.is_timeout()
-        {
+        let reports_rank_panic_or_exit = matches!(
+            self.problem.innermost(),
+            Problem::Rank(failure) if failure.is_panic() || failure.cause == RankCause::Down
+        );
+        if reports_rank_panic_or_exit && !self.problem.is_timeout() {
             return true;
         }
 
@@ -276,10 +279,7 @@ impl EvidenceCollector<'_> {
             let is_node_involved = has_exited || symptom.nodes.contains(&node);
             let role = if next_of_node.is_some_and(is_cleanup_notice) {
                 Role::InCleanup
-            } else if let Some(peer) = self.peer_crashed_since(panic)
-                && (peer.inspectable_process().is_some() || !is_node_involved)
-            {
-                // The peer runs again, or the failure has nothing to do with it.
+            } else if self.has_test_outlasted_crash(panic, is_node_involved) {
                 Role::Past
             } else if client_errors::is_consequence(&panic.message) {
                 Role::Consequence
@@ -289,6 +289,16 @@ impl EvidenceCollector<'_> {
             described.extend(self.describe_panic(panic, node, role));
         }
         described
+    }
+
+    /// Whether the process of `panic` has crashed since, and the test has gone on after that: the
+    /// peer runs again, or is not involved in the failure.
+    fn has_test_outlasted_crash(&self, panic: &NodePanic, is_node_involved: bool) -> bool {
+        let Some(peer) = self.peer_crashed_since(panic) else {
+            return false;
+        };
+        let runs_again = peer.inspectable_process().is_some();
+        runs_again || !is_node_involved
     }
 
     /// Returns the peer of `panic`, if its process has crashed between the panic and the failure.

@@ -101,6 +101,7 @@ impl FinishedUnit {
             name: name.to_owned(),
             unit,
             verdict,
+            // The numbers begin at 1, even for a test that was skipped without an attempt.
             attempt: attempts.len().max(1),
             attempts,
             round: 1,

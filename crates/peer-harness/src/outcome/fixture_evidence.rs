@@ -85,11 +85,13 @@ impl FixtureEvidence {
             .retain(|panic| panic.before <= test_age || has_exited(panic));
         self.lost_errors.retain(|lost| lost.before <= test_age);
 
+        // On the output's time scale, the test began at `fixture_age - test_age`. That is negative
+        // if the test is older than the fixture, so `test_age` is added to the lines instead.
+        let is_before_test = |line: &Line| line.at + test_age < fixture_age;
+
         // Of the earlier output, keep only the last lines of the peers that were already down.
-        let (before_test, during_test): (Vec<_>, Vec<_>) = self
-            .output
-            .into_iter()
-            .partition(|line| line.at + test_age < fixture_age);
+        let (before_test, during_test): (Vec<_>, Vec<_>) =
+            self.output.into_iter().partition(is_before_test);
         let was_already_down = |line: &Line| {
             self.exits
                 .iter()

@@ -165,15 +165,22 @@ impl NodePanics {
         for site in sites {
             if peer.has_caught_panic(&site.location, deadline) {
                 self.caught.insert(site);
-            } else if let Some(newest) =
-                listed.iter().rfind(|entry| entry.location == site.location)
-                && is_in_library(&site.location)
-            {
-                let root = cargo::workspace_root().unwrap_or_default();
-                let backtrace = peer.query_panic_backtrace(newest.number, deadline);
-                if let Some(caller) = user_location(&backtrace, &root.to_string_lossy()) {
-                    self.callers.entry(site).or_insert(caller);
-                }
+                continue;
+            }
+
+            // A backtrace is requested by the number of its panic, which only the list has.
+            let newest_listed = listed.iter().rfind(|entry| entry.location == site.location);
+            let Some(newest_listed) = newest_listed else {
+                continue;
+            };
+            if !is_in_library(&site.location) {
+                continue;
+            }
+
+            let root = cargo::workspace_root().unwrap_or_default();
+            let backtrace = peer.query_panic_backtrace(newest_listed.number, deadline);
+            if let Some(caller) = user_location(&backtrace, &root.to_string_lossy()) {
+                self.callers.entry(site).or_insert(caller);
             }
         }
     }

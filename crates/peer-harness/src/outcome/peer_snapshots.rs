@@ -68,20 +68,23 @@ struct SnapshotsBeforeDrop {
 impl SnapshotsBeforeDrop {
     /// Whether these snapshots show the peers as they were when `problem` arose.
     fn shows_failure(&self, scope: &Scope, problem: &Problem) -> bool {
-        // A problem is "seen late" if it is a foreign error, which shows only after the drops. So
-        // in both cases, the test had failed by the time of the snapshots.
-        if problem.is_seen_late() || problem.at() <= self.taken_at {
+        // A foreign error is "seen late": the test drops its guards while it returns that error, so
+        // the failure came before the snapshots, although its recorded time is later.
+        let had_failed_already = problem.is_seen_late() || problem.at() <= self.taken_at;
+        if had_failed_already {
             return true;
+        }
+        if !self.is_inspected {
+            return false;
         }
 
         // A helper that owns the guard may have returned its error to a caller that panics. All
         // peers are then gone, although none has exited by itself.
-        self.is_inspected
-            && scope
-                .peer_snapshots()
-                .iter()
-                .all(|peer| peer.inspectable_process().is_none())
-            && scope.incidents().linked_exits().is_empty()
+        let are_all_peers_gone = scope
+            .peer_snapshots()
+            .iter()
+            .all(|peer| peer.inspectable_process().is_none());
+        are_all_peers_gone && scope.incidents().linked_exits().is_empty()
     }
 }
 

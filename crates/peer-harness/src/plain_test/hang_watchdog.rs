@@ -85,7 +85,8 @@ fn report_if_defective(scope: &Scope, age: Duration) -> bool {
             && scope.incidents().policy().allows(Warning::Panic)
     };
     let cause = outcome.attempt.diagnosis().cause;
-    let has_defect = cause.is_some_and(|cause| !cause.proofs.iter().all(is_allowed_panic));
+    let has_defect =
+        cause.is_some_and(|cause| cause.proofs.iter().any(|proof| !is_allowed_panic(proof)));
 
     if has_defect {
         PlainTestReport::new(scope.name(), outcome).print();

@@ -161,6 +161,7 @@ impl PlainTest {
             return;
         }
 
+        // This panic is now the most recent failure, so an earlier one is not reported any more.
         state.unreported_failure = None;
         let Some(report) = self.build_report(problem) else {
             return;

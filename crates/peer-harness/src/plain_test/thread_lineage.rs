@@ -68,12 +68,13 @@ impl Drop for TopLevelThreadGuard {
         let test = thread.test.get_or_init(|| None);
         if let Some(test) = test {
             test.end();
-        } else if thread.running_guard.lock().is_some()
-            && scope::has_survivors()
-            && runner::has_libtest()
-        {
-            // A test without a scope may still have used a surviving server through its port.
-            scope::record_user_without_scope(thread.started_at);
+        } else {
+            // A `#[peer_test]` removes the guard of its thread.
+            let may_be_plain_test = thread.running_guard.lock().is_some();
+            if may_be_plain_test && scope::has_survivors() && runner::has_libtest() {
+                // A test without a scope may still have used a surviving server through its port.
+                scope::record_user_without_scope(thread.started_at);
+            }
         }
 
         thread.running_guard.lock().take();

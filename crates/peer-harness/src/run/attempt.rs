@@ -129,6 +129,7 @@ pub(super) fn run(
     if let Some(failed_at) = failed_at {
         diagnose_failure(&mut outcome, &scope, failed_at);
     }
+    // The test's own comments come before those that the steps above have added.
     outcome.attempt.comments.splice(0..0, scope.take_comments());
 
     // Do not report an ineffective `skip` call if the test was abandoned. The call might still have
@@ -336,10 +337,12 @@ impl AttemptTeardown<'_> {
             return;
         };
         let hooks = &self.inherited.testcase_hooks[depth];
+        // This always matches, because only an init hook returns a fixture.
         let Some(init) = hooks.init else {
             return;
         };
 
+        // An abandoned body may still refer to the fixtures, so give it time to let go of them.
         self.worker.wait_until_idle();
         let fixtures = Fixtures::default().extended_with(init_results.into_iter().flatten());
         match self.run_on_new_worker(init.path(), hooks.limit, drop_fixtures_job(fixtures)) {
@@ -562,7 +565,6 @@ fn clean_up_scope(
 ) {
     let has_failed = status == BodyStatus::Failed;
 
-    outcome.attempt.directory = None;
     match scope.clean_up_unless_needed(CleanupVerdict::passed_if(!has_failed)) {
         Ok(None) => {}
         Ok(Some(directory)) if has_failed => outcome.attempt.directory = Some(directory),

@@ -79,6 +79,7 @@ impl CancelToken {
     /// Waits until the run is interrupted, and then until the time limit for cleanup has passed.
     pub(super) async fn grace_expired(&self) {
         let mut interrupted_at = self.0.interrupted_at.subscribe();
+        // The wait cannot fail, because `self` holds the sender. After it, there is a limit.
         if interrupted_at.wait_for(Option::is_some).await.is_ok() {
             Deadline::after(self.cleanup_limit().unwrap_or_default())
                 .wait()

@@ -11,6 +11,7 @@ use peer_base::util::{io_thread, timeouts};
 use peer_report::problem::Problem;
 use peer_report::report::Blocked;
 use peer_runtime::scope::{CleanupVerdict, LiveOutputSink, OutputCollection, Scope};
+use peer_runtime::verdicts::incident::JudgedIncident;
 use peer_runtime::verdicts::verdict::VerdictContext;
 use peer_runtime::verdicts::warning::Warning;
 
@@ -74,8 +75,8 @@ impl GroupScope {
         self.worker.crash_flag()
     }
 
-    /// Runs a hook for at most `limit`. On success, returns `fixtures` plus the hook's own fixture.
-    /// On failure, returns the hook's outcome.
+    /// Runs the group's init hook or end hook for at most `limit`. On success, returns `fixtures`
+    /// plus the hook's own fixture. On failure, returns the hook's outcome.
     pub(super) fn run_hook(
         &mut self,
         hook: &'static Hook,
@@ -87,9 +88,11 @@ impl GroupScope {
             fixtures: fixtures.clone(),
             ..Inputs::default()
         };
-        let purpose = match hook.moment {
-            Moment::EndPerSuite | Moment::EndPerGroup => JobPurpose::Cleanup,
-            _ => JobPurpose::Init,
+        let is_end_hook = matches!(hook.moment, Moment::EndPerSuite | Moment::EndPerGroup);
+        let purpose = if is_end_hook {
+            JobPurpose::Cleanup
+        } else {
+            JobPurpose::Init
         };
 
         match self.worker.run(limit, purpose, hook_job(hook, inputs)) {
@@ -163,11 +166,11 @@ impl GroupScope {
         let scope = self.scope();
         io_thread::handle().block_on(scope.wait_for_pending_crashes());
 
-        // Take the new incidents, except those for which the predicate is true. These warn that a
-        // pass proves less than it seems to, and the end hook may still withdraw them.
-        let incidents = scope.incidents().settle(VerdictContext::Test, |incident| {
-            incident.warning_kind().is_some_and(Warning::is_about_pass)
-        });
+        // A warning that a pass proves less than it seems to is left for later, because the end
+        // hook may still withdraw it.
+        let must_wait =
+            |incident: &JudgedIncident| incident.warning_kind().is_some_and(Warning::is_about_pass);
+        let incidents = scope.incidents().settle(VerdictContext::Test, must_wait);
         let summary = IncidentSummary::from_incidents(incidents, BodyStatus::Passed);
         for warning in summary.warnings {
             sink.send_note(hook_path, RunNote::Warning(warning));
@@ -239,7 +242,8 @@ impl GroupScope {
         let scope = self.scope();
         io_thread::handle().block_on(scope.wait_for_pending_crashes());
 
-        // Keep the evidence of a failure that is known already, before the stop changes it.
+        // Keep the evidence of a failure that is known already, before the stop changes it. After a
+        // failed init hook, the incidents add no second failure.
         let mut outcome_before_stop = None;
         if init_status != BodyStatus::Failed && scope.incidents().has_failure() {
             let mut outcome = self.outcome_with_current_peers();

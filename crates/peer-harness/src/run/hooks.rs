@@ -30,7 +30,7 @@ use super::worker::OwnNetwork;
 use crate::context::runner;
 use crate::declare::{Codec, FixtureValue, Fixtures, Hook};
 use crate::event::{EventSink, RunNote, UnitKind, running};
-use crate::outcome::{AttemptOutcome, BodyStatus};
+use crate::outcome::{AttemptOutcome, BodyStatus, PeerSnapshots};
 use crate::plan::GroupPlan;
 
 /// The copies of shared fixtures. They are never dropped, because a `Drop` may remove what other
@@ -204,6 +204,7 @@ impl HookRunner<'_> {
         }
         Ok(OpenGroup {
             reporting_hook: hook_path,
+            // The fixture process runs the end hook.
             end_hook: None,
             limit: inherited.timetrap,
             fixtures: inherited.fixtures.extended_with(fixture),
@@ -331,7 +332,7 @@ impl HookRunner<'_> {
 
     /// Reports `problem` as the result of `init`, without any evidence.
     pub(crate) fn report_init_problem(&self, init: &Hook, problem: Problem) -> GroupNotOpened {
-        let outcome = AttemptOutcome::new(Some(problem), Duration::ZERO, Default::default());
+        let outcome = AttemptOutcome::new(Some(problem), Duration::ZERO, PeerSnapshots::default());
         self.report_init_outcome(&init.path(), outcome)
     }
 
@@ -464,7 +465,7 @@ impl HookRunner<'_> {
             Ok(reply) => reply,
             Err(problem) => {
                 let outcome =
-                    AttemptOutcome::new(Some(problem), Duration::ZERO, Default::default());
+                    AttemptOutcome::new(Some(problem), Duration::ZERO, PeerSnapshots::default());
                 self.results.report_hook_failed(hook_path, outcome);
                 return 1;
             }

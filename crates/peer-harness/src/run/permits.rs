@@ -155,7 +155,9 @@ impl SlotPermit {
             reservation,
             ..
         } = &*self.limiter.0;
-        self.slots >= *capacity && reservation.as_ref().is_none_or(Self::holds_all_slots)
+        let fills_limiter = self.slots >= *capacity;
+        // The limiter of a group has only the group's reservation, which must then hold all slots.
+        fills_limiter && reservation.as_ref().is_none_or(Self::holds_all_slots)
     }
 }
 

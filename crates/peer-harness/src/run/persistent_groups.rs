@@ -98,6 +98,7 @@ impl PersistentGroup {
         }
 
         state.running_test_count += 1;
+        // The group is always open at this point.
         if let Some(group) = &state.open {
             on_open(group);
         }
@@ -123,6 +124,7 @@ impl PersistentGroupState {
             {
                 return Err(hooks.report_earlier_failure(hook, &refusal.first_test));
             }
+            // The init hook has skipped or never ran, so there is no failure to refer to.
             return Err(refusal.reason.clone());
         }
 

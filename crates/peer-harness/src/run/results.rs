@@ -110,9 +110,7 @@ impl<'a> ResultRecorder<'a> {
 
     /// If an `init_per_testcase` hook failed, reports the hook's failure as a separate result, and
     /// moves all of the attempt's evidence to that result. Returns what is left for the test.
-    ///
-    /// `verdict` is that of all attempts. If it is a failure, the test failed on an earlier
-    /// attempt, and this attempt counts as skipped.
+    /// `verdict` is that of all attempts of the test.
     pub(super) fn split_off_init_failure(
         &self,
         mut outcome: AttemptOutcome,
@@ -130,9 +128,10 @@ impl<'a> ResultRecorder<'a> {
         outcome.attempt.problem = Some(*problem);
         self.report_hook_failed(&hook, outcome);
 
-        let skip = verdict
-            .fails()
-            .then(|| Problem::Skipped(format!("`{hook}` failed")));
+        // Usually the verdict itself says that the hook has kept the test from running. But if an
+        // earlier attempt has failed, the verdict is that failure, so mark this attempt as skipped.
+        let has_earlier_failure = verdict.fails();
+        let skip = has_earlier_failure.then(|| Problem::Skipped(format!("`{hook}` failed")));
         AttemptOutcome::new(skip, took, PeerSnapshots::default())
     }
 

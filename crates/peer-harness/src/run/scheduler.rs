@@ -351,6 +351,7 @@ impl Scheduler<'_> {
             return self.skip_unopened_group(plan, refusal);
         }
 
+        // A crash of this group's peers is reported when the group closes, and not by the round.
         let tally = self.run_round(plan, &inner_context, None, round);
         // The context refers to the fixtures, and the hooks' thread must be the last to drop them.
         drop(inner_context);
@@ -370,6 +371,7 @@ impl Scheduler<'_> {
         hook_path: &str,
         first_test: &str,
     ) -> Result<OpenGroup, GroupNotOpened> {
+        // The permit holds the slot until this function returns, and so while the init hook runs.
         let needs_slot = plan.init.is_some();
         let permit = if needs_slot {
             self.acquire_for_hook(hook_path, &context.limiter)
@@ -404,6 +406,7 @@ impl Scheduler<'_> {
     fn skip_unopened_group(&self, plan: &GroupPlan, refusal: GroupNotOpened) -> RoundTally {
         let tally = match &refusal.verdict {
             Some(verdict) => self.skip_all(plan, verdict),
+            // After an interrupt, the tests get no result here.
             None => RoundTally::default(),
         };
         RoundTally {
@@ -450,6 +453,7 @@ impl Scheduler<'_> {
                 }
 
                 let has_failed = self.start_item(item, permit, &context, &tally, threads);
+                // After an interrupt, the rest of a sequence counts as not started, not as skipped.
                 if has_failed && context.is_sequence && !self.cancel.is_interrupted() {
                     skip_verdict = Some(TestVerdict::Skipped(SkippedBy::Sequence(item.path())));
                 }

@@ -237,6 +237,8 @@ impl ScopeWorker {
             None
         };
 
+        // `waited` is an error only if the job was abandoned or did not run. A job that has ended
+        // has its own result inside the `Ok`.
         let waited = self
             .queue_job(purpose, job)
             .and_then(|()| self.wait_for_job(limit, purpose));
@@ -257,6 +259,7 @@ impl ScopeWorker {
             }
         };
         if result.is_err() {
+            // This stops an abandoned job, and has no effect on one that has ended.
             self.stop.notify_one();
         }
 
@@ -361,6 +364,8 @@ impl ScopeWorker {
             }
 
             let Ok(event) = self.next_event(deadline) else {
+                // The deadline has passed. Only excluded time can extend it, and not after the
+                // grace period has replaced the limit.
                 if let Some(grace) = grace_period {
                     return Err(Problem::GraceExpired(grace));
                 }
@@ -465,7 +470,8 @@ impl ScopeWorker {
     }
 
     /// Takes the exit report of a linked peer whose crash did not abandon a job. This happens if
-    /// the worker was idle, or was running a job that continues after a crash.
+    /// the worker was idle, or was running a job that continues after a crash. If there is a
+    /// report, this also renews the snapshot for [`take_peers`](Self::take_peers).
     pub(super) fn take_crash(&mut self) -> Option<String> {
         while let Ok(event) = self.event_receiver.try_recv() {
             self.record_event(event);

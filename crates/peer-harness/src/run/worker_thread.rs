@@ -98,6 +98,7 @@ pub(super) fn run_jobs(
     let runtime = match build_runtime(spec, scope) {
         Ok(runtime) => runtime,
         Err(error) => {
+            // The first job reports the error. Later ones fail because the thread has exited.
             if let Ok(queued) = queue.recv() {
                 refuse_job(queued, &error, events);
             }

@@ -72,6 +72,7 @@ fn execute() -> Result<Conclusion, StartupError> {
     let parsed = HarnessArgs::read(std::env::args_os().skip(1))
         .map_err(|problem| StartupError::invalid_usage(vec![problem]))?;
     let Some(arguments) = parsed else {
+        // The user has asked for `--help`.
         let is_report_written = report::print_to_stdout(&args::help());
         return Ok(to_conclusion(&RunSummary::default(), is_report_written));
     };

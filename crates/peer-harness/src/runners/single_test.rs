@@ -117,6 +117,7 @@ fn report_events(
 ) -> Option<DecisiveResult> {
     let mut decisive = None;
     while let Ok(event) = events.recv_timeout(Duration::MAX) {
+        // `None` stands for a time-out.
         let Some(event) = event else { continue };
         if let RunEvent::UnitFinished { finished, .. } = &event {
             let result = DecisiveResult::from_report(&finished.report);

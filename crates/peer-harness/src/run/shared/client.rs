@@ -93,11 +93,13 @@ impl FixtureClient {
                 Ok((reply, resources)) => {
                     client.resources = resources;
                     if !address.is_hook {
+                        // The process of a function serves only one request on each connection.
                         client.stream = None;
                     }
                     return Ok((client, reply));
                 }
                 Err(_) if cancel.is_interrupted() => return Err(Problem::Interrupted),
+                // A process must serve its starter, and that of a function must outlast the run.
                 Err(_) if has_spawned || !address.is_hook => {
                     return Err(client.process_lost_problem());
                 }

@@ -40,10 +40,11 @@ pub(super) struct HarnessArgs {
     #[arg(long, short, value_name = "N", value_parser = number_parser(1..=slots::MAX_BUDGET))]
     jobs: Option<u32>,
     /// Shuffle the tests; the same SEED gives the same order
-    #[arg(long, value_name = "SEED", num_args = 0..=1, require_equals = true, value_parser = seed)]
+    #[arg(long, value_name = "SEED", num_args = 0..=1, require_equals = true)]
+    #[arg(value_parser = parse_seed)]
     shuffle: Option<Option<u64>>,
     /// Same as --shuffle=SEED
-    #[arg(long, value_name = "SEED", conflicts_with = "shuffle", value_parser = seed)]
+    #[arg(long, value_name = "SEED", conflicts_with = "shuffle", value_parser = parse_seed)]
     shuffle_seed: Option<u64>,
     /// Show how long each test took
     #[arg(long, value_name = "plain|colored", num_args = 0..=1, require_equals = true)]
@@ -244,7 +245,7 @@ fn number_parser(range: RangeInclusive<u32>) -> impl TypedValueParser<Value = u3
     move |text: &str| setting::parse_number(text, range.clone())
 }
 
-fn seed(text: &str) -> Result<u64, setting::ExpectedSetting> {
+fn parse_seed(text: &str) -> Result<u64, setting::ExpectedSetting> {
     setting::parse_number(text, 0..=u64::MAX)
 }
 
@@ -259,7 +260,7 @@ fn refuse_detached_seed(args: &[OsString]) -> Result<(), String> {
     let detached_seed = args
         .windows(2)
         .filter(|pair| pair[0] == "--shuffle")
-        .find_map(|pair| seed(pair[1].to_str()?).ok());
+        .find_map(|pair| parse_seed(pair[1].to_str()?).ok());
     let Some(seed) = detached_seed else {
         return Ok(());
     };
