@@ -49,7 +49,7 @@ use crate::term::{self, Atom, Pid, Reference};
 #[derive(Debug)]
 pub struct Node {
     /// The state of this node, with its connections to the rest of the cluster.
-    pub(super) cluster: Arc<LocalNode>,
+    pub(super) local_node: Arc<LocalNode>,
     /// This process exists to provide the sender pid that a message to a registered name needs.
     pub(super) sender: Process,
     /// The task that accepts connections. `None` if the node does not listen.
@@ -64,7 +64,7 @@ impl Drop for Node {
         if let Some(task) = &self.accepting {
             io_thread::abort(task);
         }
-        self.cluster.close();
+        self.local_node.close();
     }
 }
 
@@ -75,13 +75,14 @@ impl Node {
     pub async fn stop(self) {
         // If another node is not reading, the wait times out, and the remaining messages to that
         // node are discarded. Dropping `self` then stops the node.
-        let _ = io_thread::within(Deadline::after(HALT_FLUSH_TIMEOUT), self.cluster.flush()).await;
+        let _ =
+            io_thread::within(Deadline::after(HALT_FLUSH_TIMEOUT), self.local_node.flush()).await;
     }
 
     /// The full name, `name@host`. OTP's `node/0`.
     #[doc(alias = "node")]
     pub fn name(&self) -> &Atom {
-        &self.cluster.identity.name
+        &self.local_node.identity.name
     }
 
     /// Returns the cookie. You need it to start an Erlang node without the option
@@ -89,12 +90,12 @@ impl Node {
     /// is passed on a command line.
     #[doc(alias = "get_cookie")]
     pub fn cookie(&self) -> &str {
-        &self.cluster.identity.cookie
+        &self.local_node.identity.cookie
     }
 
     /// The port of EPMD, for the environment variable `ERL_EPMD_PORT` of other nodes.
     pub fn epmd_port(&self) -> u16 {
-        self.cluster.lookup.epmd_port
+        self.local_node.lookup.epmd_port
     }
 
     /// Returns the names, without the host part, of all nodes that are registered with this node's
@@ -104,7 +105,7 @@ impl Node {
     /// Fails if EPMD does not answer.
     #[doc(alias = "net_adm")]
     pub async fn names(&self) -> Result<Vec<String>, Error> {
-        self.cluster.epmd_names().await
+        self.local_node.epmd_names().await
     }
 
     /// Connects to a node, unless it is already connected. Gives up after 7 s. OTP's
@@ -115,19 +116,19 @@ impl Node {
     /// error message names the cause.
     #[doc(alias = "connect_node", alias = "net_kernel")]
     pub async fn connect(&self, node: &str) -> Result<(), Error> {
-        self.cluster.connect(&Atom::new(node.to_owned())).await
+        self.local_node.connect(&Atom::new(node.to_owned())).await
     }
 
     /// Closes the connection to a node. Returns whether there was one. OTP's `disconnect_node/1`.
     #[doc(alias = "disconnect_node")]
     pub fn disconnect(&self, node: &str) -> bool {
-        self.cluster
+        self.local_node
             .disconnect(&Atom::new(node.to_owned()), "this node has disconnected")
     }
 
     /// The names of the connected nodes, in alphabetical order. OTP's `nodes(connected)`.
     pub fn nodes(&self) -> Vec<Atom> {
-        self.cluster.connected_nodes()
+        self.local_node.connected_nodes()
     }
 
     /// Whether a node answers. OTP's `net_adm:ping/1`.
@@ -161,14 +162,15 @@ impl Node {
     /// # Ok(()) }
     /// ```
     pub fn monitor_node(&self, node: &str) -> NodeMonitor {
-        self.cluster.monitor_nodes(Some(Atom::new(node.to_owned())))
+        self.local_node
+            .monitor_nodes(Some(Atom::new(node.to_owned())))
     }
 
     /// Reports when any node connects or disconnects, from now on. OTP's
     /// `net_kernel:monitor_nodes/1`.
     #[doc(alias = "net_kernel")]
     pub fn monitor_nodes(&self) -> NodeMonitor {
-        self.cluster.monitor_nodes(None)
+        self.local_node.monitor_nodes(None)
     }
 
     /// Calls a function on another node. The arguments are a tuple of serde values, such as
@@ -190,7 +192,7 @@ impl Node {
         let module = term::module(module);
         let function = ErlangFunction::new(&module, function);
         let arguments = call::encode_arguments(function, arguments);
-        RemoteCall::new(self.cluster.clone(), node, function, arguments)
+        RemoteCall::new(self.local_node.clone(), node, function, arguments)
     }
 
     /// Calls a function on another node, and does not wait for it. OTP's `erpc:cast/4`.
@@ -209,10 +211,10 @@ impl Node {
         let module = term::module(module);
         let function = ErlangFunction::new(&module, function);
         let arguments = call::encode_arguments(function, arguments)?;
-        self.cluster.prepare_to_send(&node).await?;
+        self.local_node.prepare_to_send(&node).await?;
 
         let request = ErpcRequest::cast(function, &arguments);
-        self.cluster
+        self.local_node
             .request_spawn(self.sender.pid(), &node, request, None);
         Ok(())
     }
@@ -261,13 +263,13 @@ impl Node {
         message: &(impl Serialize + ?Sized),
     ) -> Result<(), Error> {
         let payload = encode_term(message)?;
-        self.cluster.prepare_to_send(&alias.node).await?;
+        self.local_node.prepare_to_send(&alias.node).await?;
 
         let control = DistMessage::SendToAlias {
             from: self.sender.pid().clone(),
             alias: alias.clone(),
         };
-        self.cluster.route_to(&alias.node, control, payload);
+        self.local_node.route_to(&alias.node, control, payload);
         Ok(())
     }
 
@@ -277,22 +279,22 @@ impl Node {
         to: &PidOrName,
         message: Vec<u8>,
     ) -> Result<(), Error> {
-        self.cluster.prepare_to_send(node).await?;
+        self.local_node.prepare_to_send(node).await?;
         let control = DistMessage::send(self.sender.pid(), to.clone());
-        self.cluster.route_to(node, control, message);
+        self.local_node.route_to(node, control, message);
         Ok(())
     }
 
     /// Returns a handle to this node, which does not keep the node running.
     #[doc(hidden)]
     pub fn member(&self) -> LocalNodeHandle {
-        LocalNodeHandle(Arc::clone(&self.cluster))
+        LocalNodeHandle(Arc::clone(&self.local_node))
     }
 
     /// Creates an Erlang process on this node: a pid with a mailbox. OTP's `spawn/1`.
     #[doc(alias = "spawn")]
     pub fn process(&self) -> Process {
-        Process::new(self.cluster.clone())
+        Process::new(self.local_node.clone())
     }
 }
 

@@ -51,7 +51,7 @@ use crate::term::{self, Atom, Pid, Reference, Term};
 #[derive(Debug)]
 pub struct Process {
     /// The node on which this process runs, with its connections to the rest of the cluster.
-    cluster: Arc<LocalNode>,
+    local_node: Arc<LocalNode>,
     pid: Pid,
     events: UnboundedReceiver<InboxEvent>,
     /// Events that arrived while the caller was waiting for a different kind of event.
@@ -106,7 +106,7 @@ impl Process {
         let (inbox_tx, inbox_rx) = unbounded_channel();
         let pid = local_node.create_process(inbox_tx);
         Self {
-            cluster: local_node,
+            local_node,
             pid,
             events: inbox_rx,
             held: VecDeque::new(),
@@ -127,7 +127,11 @@ impl Process {
     /// ([`is_name_in_use`](Error::is_name_in_use)).
     pub fn register(&self, name: &str) -> Result<(), Error> {
         let name_atom = Atom::new(name.to_owned());
-        let is_registered = self.cluster.processes.lock().register(name_atom, &self.pid);
+        let is_registered = self
+            .local_node
+            .processes
+            .lock()
+            .register(name_atom, &self.pid);
         if is_registered {
             return Ok(());
         }
@@ -193,8 +197,8 @@ impl Process {
         answer: &T,
     ) -> Result<(), Error> {
         let reply = caller.reply_message(&self.pid, &encode_term(answer)?);
-        self.cluster.prepare_to_send(&reply.node).await?;
-        self.cluster.route(vec![reply]);
+        self.local_node.prepare_to_send(&reply.node).await?;
+        self.local_node.route(vec![reply]);
         Ok(())
     }
 
@@ -242,7 +246,7 @@ impl Process {
 
     /// Explains why no `event_name` has arrived: the process has ended, or the wait has timed out.
     fn nothing_received_error(&self, timeout: Duration, event_name: &str) -> Error {
-        if !self.cluster.processes.lock().is_alive(&self.pid) {
+        if !self.local_node.processes.lock().is_alive(&self.pid) {
             let text =
                 "the process has ended: its node has stopped, or another process has killed it";
             return self.receive_error(ErrorKind::NoProcess(None), text);
@@ -262,16 +266,16 @@ impl Process {
     /// # Errors
     /// Fails if the node of `other` is unreachable.
     pub async fn link(&self, other: &Pid) -> Result<(), Error> {
-        self.cluster.prepare_to_send(&other.node).await?;
-        let signals = self.cluster.processes.lock().link(&self.pid, other);
-        self.cluster.route(signals);
+        self.local_node.prepare_to_send(&other.node).await?;
+        let signals = self.local_node.processes.lock().link(&self.pid, other);
+        self.local_node.route(signals);
         Ok(())
     }
 
     /// Removes a link. OTP's `unlink/1`.
     pub fn unlink(&self, other: &Pid) {
-        let signals = self.cluster.processes.lock().unlink(&self.pid, other);
-        self.cluster.route(signals);
+        let signals = self.local_node.processes.lock().unlink(&self.pid, other);
+        self.local_node.route(signals);
     }
 
     /// Monitors `other`, which can be on any node. When `other` exits, this process receives
@@ -305,7 +309,7 @@ impl Process {
     /// Connects to `node` if necessary, and monitors the process `item` there.
     #[doc(hidden)]
     pub async fn watch(&self, node: &Atom, item: PidOrName) -> Result<Reference, Error> {
-        self.cluster.prepare_to_send(node).await?;
+        self.local_node.prepare_to_send(node).await?;
         Ok(self.watch_connected(node, item))
     }
 
@@ -314,7 +318,7 @@ impl Process {
     #[doc(hidden)]
     pub fn watch_connected(&self, node: &Atom, item: PidOrName) -> Reference {
         let reference = self
-            .cluster
+            .local_node
             .processes
             .lock()
             .add_monitor(&self.pid, node, item.clone());
@@ -324,18 +328,18 @@ impl Process {
             item,
             reference: reference.clone(),
         };
-        self.cluster.route_to(node, control, Vec::new());
+        self.local_node.route_to(node, control, Vec::new());
         reference
     }
 
     /// Removes a monitor. A signal that has already arrived is not discarded. OTP's `demonitor/1`.
     pub fn demonitor(&self, reference: &Reference) {
         let signals = self
-            .cluster
+            .local_node
             .processes
             .lock()
             .demonitor(&self.pid, reference);
-        self.cluster.route(signals);
+        self.local_node.route(signals);
     }
 
     /// Sends an exit signal to another process, which exits unless it traps exits. The reason
@@ -346,13 +350,13 @@ impl Process {
     /// term.
     pub async fn exit<T: Serialize + ?Sized>(&self, other: &Pid, reason: &T) -> Result<(), Error> {
         let reason = encode_term(reason)?;
-        self.cluster.prepare_to_send(&other.node).await?;
+        self.local_node.prepare_to_send(&other.node).await?;
 
         let exit = DistMessage::Exit {
             from: self.pid.clone(),
             to: other.clone(),
         };
-        self.cluster.route_to(&other.node, exit, reason);
+        self.local_node.route_to(&other.node, exit, reason);
         Ok(())
     }
 
@@ -362,7 +366,8 @@ impl Process {
     /// Fails if the reason cannot be encoded as an Erlang term.
     #[doc(alias = "exit")]
     pub fn end<T: Serialize + ?Sized>(self, reason: &T) -> Result<(), Error> {
-        self.cluster.end_process(&self.pid, &encode_term(reason)?);
+        self.local_node
+            .end_process(&self.pid, &encode_term(reason)?);
         Ok(())
     }
 
@@ -418,7 +423,7 @@ impl Process {
         let monitor = self.watch(node, server.clone()).await?;
         let control = DistMessage::send(&self.pid, server.clone());
         let payload = gen_server::encode_call(&self.pid, &monitor, request);
-        self.cluster.route_to(node, control, payload);
+        self.local_node.route_to(node, control, payload);
 
         let is_answer = |event: &InboxEvent| match event {
             InboxEvent::Message(message) => gen_server::match_reply(&monitor, message).is_some(),
@@ -451,7 +456,7 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        self.cluster.end_process(&self.pid, &atom("normal"));
+        self.local_node.end_process(&self.pid, &atom("normal"));
     }
 }
 

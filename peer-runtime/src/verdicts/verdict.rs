@@ -145,7 +145,7 @@ pub enum IncidentJudgement {
 
 impl IncidentJudgement {
     /// Whether the incident fails the test as a crash, and not as a forbidden warning.
-    pub(crate) fn fails_as_crash(self) -> bool {
+    pub fn fails_as_crash(self) -> bool {
         self == FAILS
     }
 

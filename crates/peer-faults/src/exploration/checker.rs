@@ -24,7 +24,7 @@ use peer_runtime::scope::{NestedScope, Scope};
 use peer_runtime::state::handle::OwningScope;
 use peer_runtime::verdicts::incident::{Incident, JudgedIncident};
 use peer_runtime::verdicts::observation::Observation;
-use peer_runtime::verdicts::verdict::{IncidentJudgement, VerdictContext};
+use peer_runtime::verdicts::verdict::VerdictContext;
 use peer_runtime::verdicts::warning::{IncidentPolicy, Warning};
 
 use super::finding::{Finding, error, io_error};
@@ -204,7 +204,7 @@ fn failures(scope: &Scope, since: Instant) -> Vec<JudgedIncident> {
             .incidents()
             .judge_since(since, VerdictContext::Recovery, IncidentPolicy::default());
     all.into_iter()
-        .filter(|it| it.verdict == IncidentJudgement::Fails(None))
+        .filter(|it| it.verdict.fails_as_crash())
         .collect()
 }
 

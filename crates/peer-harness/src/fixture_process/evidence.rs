@@ -11,7 +11,6 @@ use peer_report::foreign::timestamps;
 use peer_report::problem::Problem;
 use peer_runtime::scope::{self, OutputCollection, Scope};
 use peer_runtime::verdicts::incident::JudgedIncident;
-use peer_runtime::verdicts::verdict::IncidentJudgement;
 
 use crate::outcome::{AttemptOutcome, BodyStatus, FixtureEvidence, IncidentSummary, PeerSnapshots};
 use crate::run::shared::wire::CheckReply;
@@ -53,7 +52,7 @@ pub(super) fn to_instant(scope: &Scope, time: SystemTime) -> Instant {
 /// Whether the incident is a failure in itself, and not a warning that a policy makes one.
 pub(super) fn is_crash(incident: &JudgedIncident) -> bool {
     // `Fails(Some(_))` holds the warning that the policy forbids.
-    incident.verdict == IncidentJudgement::Fails(None)
+    incident.verdict.fails_as_crash()
 }
 
 /// Turns `incidents` into the failure and the warnings of a test that `began` at this time.

@@ -7,7 +7,7 @@ use peer_base::util::sort;
 use peer_report::problem::{Crash, Problem};
 use peer_runtime::output::crashes::PrintedCrashKind;
 use peer_runtime::verdicts::incident::{Incident, JudgedIncident, PrecedingDrop};
-use peer_runtime::verdicts::verdict::{IncidentJudgement, VerdictContext};
+use peer_runtime::verdicts::verdict::VerdictContext;
 use peer_runtime::verdicts::warning::Warning;
 
 /// The maximum number of lines for each kind of warning.
@@ -84,7 +84,7 @@ impl IncidentSummary {
 /// problem. Crashes take precedence over the warnings that the policy forbids.
 fn take_problem(incidents: &mut Vec<JudgedIncident>) -> Option<Problem> {
     // `Fails(Some(_))` would hold the warning that the policy forbids.
-    let is_crash = |judged: &mut JudgedIncident| judged.verdict == IncidentJudgement::Fails(None);
+    let is_crash = |judged: &mut JudgedIncident| judged.verdict.fails_as_crash();
     let mut crashes: Vec<_> = incidents.extract_if(.., is_crash).collect();
     if crashes.is_empty() {
         let forbidden = incidents.extract_if(.., |judged| judged.fails()).collect();
