@@ -21,15 +21,19 @@ use crate::state::incarnation::Incarnation;
 /// Makes `panic` fetch its backtrace on demand from the peer that reported the panic.
 pub fn attach_lazy_backtrace(peer: &Arc<Incarnation>, panic: &mut RemotePanic) {
     let weak_peer = Arc::downgrade(peer);
-    let backtrace = panic.fetch_with(move |panic_number| match weak_peer.upgrade() {
+    let fetch_later = move |panic_number| match weak_peer.upgrade() {
         Some(peer) => fetch_backtrace(&peer, panic_number, Deadline::after(BACKTRACE_TIMEOUT)),
         None => String::new(),
-    });
+    };
+    let weak_backtrace = panic.fetch_with(fetch_later);
 
     // Keep a weak reference for `fetch_pending_backtraces`, and forget the dropped panics.
     let mut backtraces = peer.link.backtraces.lock();
     backtraces.retain(|backtrace| backtrace.strong_count() > 0);
-    backtraces.extend(backtrace);
+    // There is none if the node has kept no record of the panic.
+    if let Some(weak_backtrace) = weak_backtrace {
+        backtraces.push(weak_backtrace);
+    }
 }
 
 /// Asks the peer for the backtrace of a panic, as returned by

@@ -191,7 +191,7 @@ impl Disk {
         held: impl Future<Output = Option<PathBuf>>,
     ) -> Result<PathBuf, Error> {
         let deadline = Deadline::after_unless_debugging(HELD_SYNC_TIMEOUT);
-        let Some(path) = io_thread::within(deadline, held).await else {
+        let Some(path_if_holding) = io_thread::within(deadline, held).await else {
             let limit = timeouts::format_duration(HELD_SYNC_TIMEOUT);
             let message = format!("no sync began within {limit}");
             return Err(self
@@ -200,7 +200,7 @@ impl Disk {
                 .error(ErrorKind::Timeout, operation, message));
         };
 
-        path.ok_or_else(|| {
+        path_if_holding.ok_or_else(|| {
             let message = "`hold_syncs` was not called, or the disk no longer holds back syncs";
             self.0.current().error(ErrorKind::Io, operation, message)
         })

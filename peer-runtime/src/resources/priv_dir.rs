@@ -116,7 +116,7 @@ impl PrivDir {
         if matches!(*state, PrivDirState::Unnamed)
             && let Some(assigned) = self.assigned_path.get()
         {
-            let created = create_with_parent(assigned, self.runner_pid);
+            let created = create_assigned_dir(assigned, self.runner_pid);
             if created.is_ok() {
                 *state = PrivDirState::Assigned(assigned.clone());
             }
@@ -276,8 +276,8 @@ impl PrivDir {
 }
 
 /// Creates the directory that the origin has assigned to this node, and its parent, which is the
-/// directory of the origin's scope.
-fn create_with_parent(path: &Path, runner_pid: fn() -> u32) -> io::Result<()> {
+/// directory of the origin's scope. A new parent gets the origin as its owner.
+fn create_assigned_dir(path: &Path, runner_pid: fn() -> u32) -> io::Result<()> {
     // If the node runs as another user, the origin has already created its directory, in a parent
     // that only root can change.
     if is_secure(path) && path.parent().is_some_and(is_writable_only_by_root) {
@@ -285,6 +285,7 @@ fn create_with_parent(path: &Path, runner_pid: fn() -> u32) -> io::Result<()> {
     }
 
     if let Some(scope_dir) = path.parent() {
+        // Only the process that creates the directory marks it, so try that first.
         let is_new = secure_dir::create(scope_dir).is_ok();
         if is_new {
             mark_origin_as_owner(scope_dir, runner_pid);

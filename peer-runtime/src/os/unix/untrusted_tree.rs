@@ -26,8 +26,7 @@ enum TreeEntry<'a> {
 type TreeVisitor<'a> = dyn FnMut(&Path, TreeEntry<'_>) -> io::Result<()> + 'a;
 
 /// Visits the entry `name` of `parent`, and then all below it. `path` is the name that `visit` gets
-/// for it. Skips sockets, pipes, devices and entries that vanish. After an error, it goes on, and
-/// returns the first one.
+/// for it. Skips sockets, pipes and devices. An error in this entry also skips its children.
 fn walk(
     parent: BorrowedFd<'_>,
     name: &OsStr,
@@ -62,7 +61,8 @@ fn walk(
     }
 }
 
-/// Calls [`walk`] for each entry of `directory`. An error in one entry does not stop the others.
+/// Calls [`walk`] for each entry of `directory`. An error in one entry does not stop the others,
+/// and the first error is returned at the end. An entry that has vanished is no error.
 fn walk_children(directory: &File, path: &Path, visit: &mut TreeVisitor<'_>) -> io::Result<()> {
     let mut first_error = None;
     for entry in Dir::read_from(directory)? {

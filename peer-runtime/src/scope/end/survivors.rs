@@ -166,8 +166,8 @@ impl Scope {
             return peer.is_still_relevant();
         }
 
-        // The owner is still running, so the peer may be private to it. That is assumed for a
-        // running peer if this test has started the same program itself.
+        // The owner is still running, so the peer may be private to it. If this test has started
+        // the same program itself, assume that it uses its own instance.
         if !peer.incarnation.lifecycle.is_down() {
             return !self.has_started_same_program(peer);
         }
@@ -182,7 +182,7 @@ impl Scope {
 
         // A peer that is down and has no handle is relevant only for its unobserved crash.
         let has_exited_during_this_test = exit.at >= self.started_at();
-        peer.is_still_relevant() && has_exited_during_this_test
+        peer.unobserved_crash().is_some() && has_exited_during_this_test
     }
 
     /// Whether this test or one of its groups has a peer with the same short name in reports as

@@ -243,7 +243,8 @@ impl ScopeEndSteps {
                 .is_some_and(|handover| handover.covers(node, time))
     }
 
-    /// Returns the policy of whoever owns `node` at `time`: the scope, or the executable.
+    /// Returns the policy of whoever owns `node` at `time`: the scope, or the executable. In two
+    /// cases, the executable's policy takes over a part of `scope_policy`.
     pub(super) fn owner_policy(
         &self,
         node: Option<&str>,
@@ -255,11 +256,16 @@ impl ScopeEndSteps {
         };
 
         if time > handover.at {
-            // The last stop happens during no test, so the scope can allow its warnings.
             let is_in_last_stop = self.last_stop_at.is_some_and(|since| time >= since);
+            if !is_in_last_stop {
+                return handover.policy;
+            }
+
+            // No test is running when the executable stops its remaining peers. So the test that
+            // has started a peer may allow the warnings about that stop.
             let mut policy = handover.policy;
             for kind in [Warning::Stop, Warning::Leak] {
-                if is_in_last_stop && scope_policy.allows(kind) {
+                if scope_policy.allows(kind) {
                     policy = policy.allowing(&[kind]);
                 }
             }
@@ -268,7 +274,8 @@ impl ScopeEndSteps {
 
         let is_shared_peer_of_test = !self.is_open_to_tests && handover.covers(node, time);
         if is_shared_peer_of_test {
-            // The test is only one of the users of this peer, so its excuses do not apply here.
+            // The test is only one of the users of this peer, so it can make the policy
+            // stricter, but cannot excuse anything.
             return handover.policy.merge(IncidentPolicy {
                 is_strict: scope_policy.is_strict,
                 forbids_leaks: scope_policy.forbids_leaks,

@@ -32,9 +32,10 @@ struct SchedulingCounters {
 
 impl SchedulingCounters {
     fn read() -> Option<Self> {
-        // The main thread's id is the pid. The process's own `stat` would add up the faults of all
-        // threads, while its `status` counts only the switches of the main thread.
-        let stat = ProcDir::OwnTask(std::process::id()).stat().ok()?;
+        // Use the thread's `stat`, because that of the process sums the faults of all threads.
+        let main_thread_id = std::process::id();
+        let stat = ProcDir::OwnTask(main_thread_id).stat().ok()?;
+        // The `status` of the process already counts only the switches of the main thread.
         let switches = ProcDir::Own.status().ok()?.voluntary_switches()?;
         Some(Self {
             state: stat.state()?,

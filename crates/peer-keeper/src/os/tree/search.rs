@@ -134,41 +134,58 @@ fn read_children(parent: &FoundProcess, child_pids: Vec<u32>) -> Vec<FoundProces
         .collect()
 }
 
-/// Finds all processes that have one of these tags, except the current process.
+/// Finds all processes that have one of these tags, except the current process. Gives up and finds
+/// none if all [`MAX_TAG_SCANS`] scans are inconclusive.
 fn find_tagged_processes(tags: &HashSet<ProcessTag>) -> Vec<ProcessTableEntry> {
-    let own_pid = std::process::id();
     for _ in 0..MAX_TAG_SCANS {
-        let mut pids: Vec<u32> = all_pids().filter(|pid| *pid != own_pid).collect();
-        // Check the newest pids first: in a chain of processes that each fork and exit, the live
-        // process is among the newest.
-        pids.reverse();
-
-        let mut found = Vec::new();
-        let mut has_any_vanished = false;
-        for pid in pids {
-            let before = ProcessTableEntry::read(pid);
-            let is_tagged = os::has_tag(pid, tags);
-            let after = ProcessTableEntry::read(pid);
-
-            // Check that the pid was not reused meanwhile, since the tag would then belong to
-            // another process.
-            match (before, after) {
-                (Some(before), Some(after)) if before.start_time == after.start_time => {
-                    if is_tagged {
-                        found.push(after);
-                    }
-                }
-                _ => has_any_vanished = true,
-            }
-        }
+        let scan = scan_for_tags(tags);
 
         // An empty result is not trusted if a process has vanished during the scan, because it may
         // have left a tagged child that the listing lacks.
-        if !has_any_vanished || !found.is_empty() {
-            return found;
+        if !scan.has_any_vanished || !scan.found.is_empty() {
+            return scan.found;
         }
     }
     Vec::new()
+}
+
+struct TagScan {
+    found: Vec<ProcessTableEntry>,
+    /// Whether a listed process, tagged or not, was gone before it had been checked.
+    has_any_vanished: bool,
+}
+
+/// Checks the tag of each other process once.
+fn scan_for_tags(tags: &HashSet<ProcessTag>) -> TagScan {
+    let own_pid = std::process::id();
+    let mut pids: Vec<u32> = all_pids().filter(|pid| *pid != own_pid).collect();
+    // Check the newest pids first: in a chain of processes that each fork and exit, the live
+    // process is among the newest.
+    pids.reverse();
+
+    let mut found = Vec::new();
+    let mut has_any_vanished = false;
+    for pid in pids {
+        let before = ProcessTableEntry::read(pid);
+        let is_tagged = os::has_tag(pid, tags);
+        let after = ProcessTableEntry::read(pid);
+
+        // Check that the pid was not reused meanwhile, since the tag would then belong to
+        // another process.
+        match (before, after) {
+            (Some(before), Some(after)) if before.start_time == after.start_time => {
+                if is_tagged {
+                    found.push(after);
+                }
+            }
+            _ => has_any_vanished = true,
+        }
+    }
+
+    TagScan {
+        found,
+        has_any_vanished,
+    }
 }
 
 /// The children of all processes, for kernels that do not list them.
