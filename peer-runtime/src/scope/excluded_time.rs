@@ -22,7 +22,7 @@ struct ExcludedTimeState {
     in_progress: Vec<ExcludedActivity>,
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 struct ExcludedActivity {
     started_at: Instant,
     /// The time beyond this limit counts against the test again.
@@ -32,6 +32,27 @@ struct ExcludedActivity {
 impl ExcludedActivity {
     fn excluded_so_far(&self) -> Duration {
         self.started_at.elapsed().min(self.limit)
+    }
+}
+
+/// Finishes an activity, also after a panic. An activity that stayed in progress would keep the
+/// time limit from ever expiring.
+struct ActivityGuard<'a> {
+    time: &'a ExcludedTime,
+    activity: ExcludedActivity,
+}
+
+impl Drop for ActivityGuard<'_> {
+    fn drop(&mut self) {
+        let mut state = self.time.0.lock();
+        let position = state
+            .in_progress
+            .iter()
+            .position(|other| *other == self.activity);
+        if let Some(position) = position {
+            state.in_progress.swap_remove(position);
+        }
+        state.finished += self.activity.excluded_so_far();
     }
 }
 
@@ -46,14 +67,11 @@ impl ExcludedTime {
         let activity = ExcludedActivity { started_at, limit };
         self.0.lock().in_progress.push(activity);
 
-        let result = run();
-
-        let mut state = self.0.lock();
-        state
-            .in_progress
-            .retain(|other| other.started_at != started_at);
-        state.finished += activity.excluded_so_far();
-        result
+        let _guard = ActivityGuard {
+            time: self,
+            activity,
+        };
+        run()
     }
 
     /// The time so far, including that of current activities and of all builds in this process.
@@ -76,6 +94,17 @@ impl ExcludedTime {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_activity_that_panics_is_finished() {
+        let time = ExcludedTime::default();
+        let panicking = || time.exclude(|| std::panic::resume_unwind(Box::new(())));
+        let result: Result<(), _> =
+            std::panic::catch_unwind(std::panic::AssertUnwindSafe(panicking));
+
+        assert!(result.is_err());
+        assert!(time.0.lock().in_progress.is_empty());
+    }
 
     #[test]
     fn a_test_gets_the_time_of_a_build_that_it_has_not_started() {
