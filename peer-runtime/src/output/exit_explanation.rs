@@ -95,7 +95,8 @@ impl ExitMessage {
 /// Returns the line that most likely says why a program has failed.
 fn last_error_line<'a>(lines: &[&'a str]) -> Option<&'a str> {
     let (last, earlier) = lines.split_last()?;
-    if earlier.is_empty() || !last.contains("--help") {
+    let is_only_a_hint = last.contains("--help") && !last.to_lowercase().contains("error:");
+    if earlier.is_empty() || !is_only_a_hint {
         return Some(last);
     }
 
@@ -246,6 +247,12 @@ mod tests {
         assert_eq!(
             explanation(option, Reason::Exited(2)).unwrap(),
             "ls: invalid option -- 'z'"
+        );
+
+        let option = "starting\nkv: error: unknown option -z, try --help\n";
+        assert_eq!(
+            explanation(option, Reason::Exited(2)).unwrap(),
+            "kv: error: unknown option -z, try --help"
         );
 
         let assertion = "up\nAssertion failed: term >= own (raft.c: vote: 7)\n";
