@@ -50,7 +50,7 @@ const MAX_COOKIE_LENGTH: usize = 255;
 /// #[peer_test]
 /// async fn the_test_calls_the_store() -> peer::Result {
 ///     let node = erlang::node().start().await?;
-///     let _store = ct_peer!({ name: "store", erlang: Erlang::new().local_node(&node) }).await?;
+///     let _store = ct_peer!({ name: "store", erlang: Erlang::new().cluster(&node) }).await?;
 ///     let sum: u64 = node
 ///         .call("store@localhost", "lists", "sum", &([1, 2, 3],))
 ///         .await?;

@@ -124,7 +124,7 @@ impl Lead {
         drop(lead_guard);
         self.wakeups.wake_on_input();
         // Set the flag last. Otherwise a new leader could clear it before the wake-ups are enabled,
-        // and no later leader would know that it has to disable them.
+        // and they would then stay enabled while the flag says that they are not.
         self.wakes_on_input.store(true, Ordering::Relaxed);
     }
 

@@ -288,7 +288,6 @@ impl Transcript {
             TranscriptContent::OriginLine(_, text) => (1, text.len()),
             _ => (line_splitter::count_line_breaks(bytes), bytes.len()),
         };
-        // An entry that completes no line costs as much as one line.
         let overhead_bytes = line_count.max(1) * (LINE_OVERHEAD_BYTES + node.len());
 
         let entry = TranscriptEntry {

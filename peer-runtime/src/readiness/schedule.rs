@@ -174,7 +174,6 @@ impl<T> ReadinessSchedule<T> {
     }
 }
 
-/// Returns [`MIN_ANSWER_WAIT`], doubled this many `times`.
 fn doubled_wait(times: u32) -> Duration {
     MIN_ANSWER_WAIT.saturating_mul(2_u32.saturating_pow(times))
 }

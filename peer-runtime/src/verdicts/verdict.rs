@@ -278,8 +278,8 @@ pub(crate) fn judge(
 ) -> IncidentJudgement {
     let verdict = match facts {
         IncidentFacts::Exit(mut exit) => {
-            // `follows_teardown` makes the verdict milder, but it is guessed from symbols and
-            // pauses, on which no strict verdict may depend.
+            // `follows_teardown` makes the verdict milder, but it is guessed from a stack's symbols
+            // and from timing, on which no strict verdict may depend.
             if policy.is_strict {
                 exit.follows_teardown = false;
             }

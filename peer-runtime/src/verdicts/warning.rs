@@ -128,8 +128,8 @@ pub enum Warning {
 }
 
 impl Warning {
-    /// The warning about a crash report in a peer's output. It is used only if the peer survives,
-    /// because a fatal crash is reported as the peer's exit.
+    /// The warning about a crash report in a peer's output. Except for a sanitizer's report, it is
+    /// used only if the peer survives, because a fatal crash is reported as the peer's exit.
     pub(crate) fn for_crash_report(kind: PrintedCrashKind) -> Self {
         match kind {
             PrintedCrashKind::Panic | PrintedCrashKind::Exception => Self::Panic,

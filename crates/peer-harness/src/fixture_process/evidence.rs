@@ -51,7 +51,6 @@ pub(super) fn to_instant(scope: &Scope, time: SystemTime) -> Instant {
 
 /// Whether the incident is a failure in itself, and not a warning that a policy makes one.
 pub(super) fn is_crash(incident: &JudgedIncident) -> bool {
-    // `Fails(Some(_))` holds the warning that the policy forbids.
     incident.verdict.fails_as_crash()
 }
 

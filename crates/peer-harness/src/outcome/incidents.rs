@@ -83,7 +83,6 @@ impl IncidentSummary {
 /// Removes the incidents that fail a test which has otherwise passed, and returns them as its
 /// problem. Crashes take precedence over the warnings that the policy forbids.
 fn take_problem(incidents: &mut Vec<JudgedIncident>) -> Option<Problem> {
-    // `Fails(Some(_))` would hold the warning that the policy forbids.
     let is_crash = |judged: &mut JudgedIncident| judged.verdict.fails_as_crash();
     let mut crashes: Vec<_> = incidents.extract_if(.., is_crash).collect();
     if crashes.is_empty() {

@@ -504,7 +504,6 @@ impl Supervisor {
     fn list_orphans(&mut self) -> Vec<u32> {
         let mut orphans = self.orphan_tracker.list();
         orphans.retain(|pid| !self.unreaped_children.contains_key(pid));
-        // Read the tags only if there is a guard to spare.
         if !self.spared_guards.is_empty() {
             orphans.retain(|pid| {
                 self.orphan_tracker

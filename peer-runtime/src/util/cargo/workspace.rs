@@ -235,8 +235,7 @@ impl ResolvedFeatures<'_> {
         Some(tree.unwrap_or_default())
     }
 
-    /// Returns a flag that selects one example if possible, or else all of them. The example is
-    /// built only because cargo then enables the features of dev-dependencies, as it does for tests.
+    /// Returns a flag that selects one example if possible, or else all of them.
     fn example_flag(&self, selected: &[BuiltMember<'_>], owner: &CargoPackage) -> String {
         let mut packages = Vec::from_iter(&self.workspace.members);
         packages.retain(|package| selected.iter().any(|member| member.name == package.name));
