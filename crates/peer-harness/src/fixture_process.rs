@@ -88,7 +88,7 @@ fn serve(subject: &str) -> io::Result<()> {
 
     let run_leader = ProcessHandle::open(RunIdentity::current().leader_pid)?;
     let wait_for_run = move || wait_for_exit(&run_leader);
-    // The test processes report invalid variables.
+    // If a variable is invalid, use the defaults silently, because each test process reports it.
     let settings = RunSettings::default().or_environment().unwrap_or_default();
     let timetrap_factor = settings.timetrap_factor.unwrap_or(1.0);
 

@@ -348,7 +348,6 @@ impl Mailboxes {
         for queue in table.queues.values() {
             queue.waiting.lock().closed = Some(reason.to_owned());
             queue.arrived.notify_waiters();
-            queue.arrived.notify_one();
         }
     }
 }

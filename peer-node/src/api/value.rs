@@ -62,14 +62,12 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, ValueError> {
 /// Decodes a value. If the usual presentation fails or is ambiguous, this function prefers the
 /// presentation whose result encodes to `bytes` again.
 pub fn decode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<T, ValueError> {
-    let usual = read(bytes, Presentation::Usual);
-    let is_certain = usual.as_ref().is_ok_and(|usual| {
-        usual.ambiguities == Ambiguities::NONE || encodes_to(&usual.value, bytes)
-    });
-    let mut best_result = usual.map(|usual| usual.value);
-    if is_certain {
-        return best_result;
-    }
+    // The result in case no presentation encodes to `bytes` again.
+    let mut fallback = match read(bytes, Presentation::Usual) {
+        Ok(decoded) if decoded.ambiguities == Ambiguities::NONE => return Ok(decoded.value),
+        Ok(decoded) if encodes_to(&decoded.value, bytes) => return Ok(decoded.value),
+        uncertain => uncertain.map(|decoded| decoded.value),
+    };
 
     // Matching by position can put a value into the wrong field, so it is the last resort.
     let presentations = FALLBACK_PRESENTATIONS
@@ -86,12 +84,13 @@ pub fn decode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<T, ValueE
         // A type may change its value on purpose, as with `skip_deserializing`. Then no result
         // encodes to the same bytes. For that case, keep the first result from a presentation that
         // matches names and loses no `Some`.
-        let is_lossless = matches!(presentation, Presentation::Json | Presentation::Exact);
-        if is_lossless && best_result.is_err() {
-            best_result = Ok(decoded.value);
+        let keeps_names_and_options =
+            matches!(presentation, Presentation::Json | Presentation::Exact);
+        if keeps_names_and_options && fallback.is_err() {
+            fallback = Ok(decoded.value);
         }
     }
-    best_result
+    fallback
 }
 
 /// Decodes a type without `Serialize`, from a value that may have been written as another type with

@@ -120,6 +120,7 @@ impl DistConnection {
         if !queue.bytes.is_empty() {
             self.write_needed.notify_one();
         }
+        // The write may also have sent earlier frames, and so have made room for other senders.
         if !queue.is_full() {
             self.space_available.notify_waiters();
         }

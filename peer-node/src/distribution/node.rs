@@ -135,6 +135,7 @@ impl Node {
     #[doc(alias = "net_adm")]
     pub async fn ping(&self, node: &str) -> bool {
         let node = Atom::new(node.to_owned());
+        // Like OTP's ping, this calls the other node's `net_kernel` with `{is_auth, OwnName}`.
         let request = tuple(&[&atom("is_auth"), &atom(self.name().as_str())]);
         let server = PidOrName::Name(Atom::new("net_kernel"));
 

@@ -118,8 +118,8 @@ pub(crate) fn start(
 
 async fn spawn_and_wait_for_boot(launch_spec: LaunchSpec) -> Result<Peer, Error> {
     let (spawned_tx, spawned_rx) = oneshot::channel();
-    // A scope that ends meanwhile waits for this guard, so that it cannot miss the new peer.
-    let start_guard = launch_spec.owner.track_start();
+    // A scope that ends meanwhile waits until this is dropped, so it cannot miss the new peer.
+    let start_in_progress = launch_spec.owner.track_start();
     io_thread::spawn(async move {
         let result = match spawn::spawn_incarnation(&launch_spec, StartKind::First).await {
             Ok(spawned) => register(launch_spec, spawned).await,
@@ -132,12 +132,12 @@ async fn spawn_and_wait_for_boot(launch_spec: LaunchSpec) -> Result<Peer, Error>
         // The send fails if the `Start` future was dropped. `result` is then dropped too, which
         // kills the peer.
         let _ = spawned_tx.send(result);
-        drop(start_guard);
+        drop(start_in_progress);
     });
 
     let thread_ended = || io_thread_ended_error(FailedOperation::Start);
     let BootingPeer {
-        mut guard,
+        mut abandon_guard,
         boot_result,
     } = spawned_rx.await.map_err(|_| thread_ended())??;
     if let Some(boot_result) = boot_result {
@@ -145,12 +145,12 @@ async fn spawn_and_wait_for_boot(launch_spec: LaunchSpec) -> Result<Peer, Error>
     }
 
     // The guard still holds the peer, because nothing else disarms it.
-    guard.disarm().ok_or_else(thread_ended)
+    abandon_guard.disarm().ok_or_else(thread_ended)
 }
 
 /// A peer that belongs to its scope, but that the caller of `start` has not received yet.
 struct BootingPeer {
-    guard: AbandonOnDrop,
+    abandon_guard: AbandonOnDrop,
     /// `None` if the start does not wait for the boot.
     boot_result: Option<BootResultReceiver>,
 }
@@ -162,17 +162,17 @@ async fn register(
     spawned: SpawnedIncarnation,
 ) -> Result<BootingPeer, Error> {
     let handle = PeerHandle::new(launch_spec, spawned.incarnation);
-    let guard = AbandonOnDrop::new(Peer::from_handle(Arc::clone(&handle)));
+    let abandon_guard = AbandonOnDrop::new(Peer::from_handle(Arc::clone(&handle)));
     if let Err(error) = handle.register_with_owner() {
         // Dropping the guard kills the peer.
-        drop(guard);
+        drop(abandon_guard);
         handle.current().lifecycle.wait_gone().await;
         release_host(handle.launch_spec()).await;
         return Err(error);
     }
 
     Ok(BootingPeer {
-        guard,
+        abandon_guard,
         boot_result: spawned.boot_result,
     })
 }

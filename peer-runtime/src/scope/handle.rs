@@ -190,8 +190,8 @@ impl Scope {
         self.0.crash_listener.is_some()
     }
 
-    /// Returns the start of a peer in this scope. It records when the start runs, because the peers
-    /// stop in the reverse order.
+    /// Returns a future that starts a peer in this scope. The future records when it began and
+    /// ended, so that the scope can stop its peers in the reverse order.
     pub fn start(&self, options: StartOptions, membership: ScopeMembership) -> Start {
         if let Err(error) = self.ensure_open(FailedOperation::Start) {
             return Start::failed(error);

@@ -55,8 +55,8 @@ pub(super) fn is_binary(path: &Path) -> bool {
         .is_ok_and(|head| head.contains(&0))
 }
 
-/// Compares the contents of two files. Their modification times would miss a write that happened
-/// in the same clock tick as the copy.
+/// Whether two files have the same bytes. Modification times cannot tell whether a copied file has
+/// changed, because a write may fall into the same clock tick as the copying.
 pub(super) fn are_equal(left: &Path, right: &Path) -> io::Result<bool> {
     let left = open_nonblocking(left)?;
     let right = open_nonblocking(right)?;

@@ -131,15 +131,17 @@ pub(crate) fn executable_name() -> String {
 /// `name-2`, `name-3` and so on.
 pub(super) fn create_unique_dir(parent: &Path, name: &str) -> io::Result<PathBuf> {
     let mut path = parent.join(name);
-    for n in 2_u32.. {
+    let mut number = 1_u32;
+    loop {
         match fs::create_dir(&path) {
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
-                path = parent.join(format!("{name}-{n}"))
-            }
-            made => return made.map(|()| path),
+            Ok(()) => return Ok(path),
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+            Err(error) => return Err(error),
         }
+
+        number += 1;
+        path = parent.join(format!("{name}-{number}"));
     }
-    Err(io::ErrorKind::AlreadyExists.into())
 }
 
 fn remove_old_runs(parent: &Path) -> io::Result<()> {

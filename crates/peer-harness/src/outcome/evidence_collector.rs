@@ -117,6 +117,7 @@ impl EvidenceCollector<'_> {
         let subject = self.problem.node().and_then(|node| node.split('@').next());
         let is_subject = |name: &str| subject == Some(name);
         names.retain(|name| is_subject(name) || mentions(failure_text, name));
+        // The subject comes first, because `false` sorts before `true`.
         sort::by_key(&mut names, |name| !is_subject(name));
 
         names

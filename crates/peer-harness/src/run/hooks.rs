@@ -133,8 +133,11 @@ impl OpenGroup {
 }
 
 impl HookRunner<'_> {
-    /// Opens a group that has an init hook or an end hook. `test` is the first test that needs it,
-    /// or `None` in the fixture process of a nested group.
+    /// Opens a group that has an init hook or an end hook.
+    ///
+    /// A shared init hook runs in a fixture process, which is told the first `test` that needs the
+    /// group. That is `None` if the caller is the fixture process of a nested group. Any other hook
+    /// runs in this process, and its output goes to `live_output`.
     pub(crate) fn open_group(
         &self,
         plan: &GroupPlan,

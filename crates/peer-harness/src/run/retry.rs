@@ -19,8 +19,9 @@ pub(super) struct RetryOutcome {
     pub(super) last: AttemptOutcome,
 }
 
-/// Calls `run_attempt` with the attempt number until the test passes, no retries are left, or
-/// `should_stop` returns true. `on_retry` receives each failed attempt that will be retried.
+/// Calls `run_attempt` with the attempt number until the test passes, no retries are left, a retry
+/// cannot help, or `should_stop` returns true. `on_retry` receives each failed attempt that will be
+/// retried.
 pub(super) fn run(
     test: &Test,
     should_stop: impl Fn() -> bool,
@@ -43,8 +44,7 @@ pub(super) fn run(
     let last_verdict = TestVerdict::of_attempt(test.should_panic, last.attempt.problem.as_ref());
     let verdict = match earlier_attempts.last() {
         Some(_) if last_verdict == TestVerdict::Passed => TestVerdict::Flaky { attempt: number },
-        // If an earlier attempt failed, keep that failure even if the last attempt was skipped or
-        // its init hook failed.
+        // A skip must not hide an earlier failure. A failed init hook also counts as a skip.
         Some(earlier) if last_verdict.is_skip() => earlier.attempt.verdict(),
         _ => last_verdict,
     };

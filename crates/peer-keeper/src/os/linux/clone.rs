@@ -40,23 +40,33 @@ struct CloneContext<'a> {
     namespaces: Option<NamespacesToJoin>,
     user: Option<UserSwitch>,
     parent: libc::pid_t,
-    /// The highest open descriptor, or 0 if `close_range` is available to close all descriptors at
-    /// once.
-    highest_fd: RawFd,
+    fd_closing: FdClosing,
     /// Whether the child has run. It stays false in qemu and valgrind, whose `clone` does not share
     /// memory.
     has_run: bool,
     failure: Option<SpawnFailure>,
 }
 
+/// How the child closes the descriptors that it has inherited.
+#[derive(Clone, Copy)]
+enum FdClosing {
+    /// With `close_range`.
+    AllAtOnce,
+    /// For a kernel or a sandbox without that system call.
+    OneByOne { highest_fd: RawFd },
+}
+
 impl<'a> CloneContext<'a> {
     fn new(plan: &'a SpawnPlan<'a>) -> Result<Self, SpawnFailure> {
+        // Only a member of a test network has namespaces to join.
         let namespaces = NamespacesToJoin::open(plan.namespaces, plan.directory)
             .map_err(|error| SpawnStep::Network.failed(error))?;
-        let highest_fd = if supports_close_range() {
-            0
+        let fd_closing = if supports_close_range() {
+            FdClosing::AllAtOnce
         } else {
-            highest_descriptor()
+            FdClosing::OneByOne {
+                highest_fd: highest_descriptor(),
+            }
         };
 
         Ok(Self {
@@ -66,7 +76,7 @@ impl<'a> CloneContext<'a> {
             namespaces,
             user: plan.user.map(UserSwitch::new),
             parent: std::process::id().cast_signed(),
-            highest_fd,
+            fd_closing,
             has_run: false,
             failure: None,
         })
@@ -167,7 +177,7 @@ fn prepare_and_execute(context: &CloneContext<'_>) -> Result<(), SpawnFailure> {
     }
 
     // SAFETY: the child has its own copies of the descriptors, and no later step uses them.
-    unsafe { close_all_but_standard(context.highest_fd) };
+    unsafe { close_all_but_standard(context.fd_closing) };
     if plan.stops_at_exec {
         // This opens a pipe that must stay open until `execve`, so it follows the closing.
         exec_stop::stop_at_exec();
@@ -274,21 +284,24 @@ fn die_with_parent(parent: libc::pid_t) {
 }
 
 /// Closes the child's copies of the parent's descriptors, such as the sockets that reserve node
-/// names. `highest_fd` is 0 if `close_range` is available.
+/// names.
 ///
 /// Close-on-exec would close them too, but only after the kernel has resumed the parent.
 ///
 /// # Safety
 /// Nothing in this process may own the descriptors.
-unsafe fn close_all_but_standard(highest_fd: RawFd) {
+unsafe fn close_all_but_standard(closing: FdClosing) {
     // SAFETY: the caller guarantees that nothing owns the descriptors, and `close` accepts any
     // number.
     unsafe {
-        if highest_fd == 0 {
-            libc::syscall(libc::SYS_close_range, FIRST_NON_STDIO_FD, u32::MAX, 0);
-        } else {
-            for fd in FIRST_NON_STDIO_FD..=highest_fd {
-                libc::close(fd);
+        match closing {
+            FdClosing::AllAtOnce => {
+                libc::syscall(libc::SYS_close_range, FIRST_NON_STDIO_FD, u32::MAX, 0);
+            }
+            FdClosing::OneByOne { highest_fd } => {
+                for fd in FIRST_NON_STDIO_FD..=highest_fd {
+                    libc::close(fd);
+                }
             }
         }
     }
