@@ -51,6 +51,8 @@ struct ErrorDetails {
     kind: ErrorKind,
     operation: FailedOperation,
     node: Option<String>,
+    /// What has happened, followed by any notes. A panic and an exception describe themselves, so
+    /// for them this has only the notes.
     description: String,
     /// The advice to set a longer time limit. It is displayed before `hint`.
     timeout_hint: Option<&'static str>,
@@ -256,7 +258,7 @@ impl Error {
     pub fn unwatched_text(&self) -> String {
         match &self.0.kind {
             ErrorKind::Panic(panic) => panic.without_backtrace() + &self.0.description,
-            ErrorKind::Raised(exception) => exception.to_string(),
+            ErrorKind::Raised(exception) => exception.to_string() + &self.0.description,
             _ => self.0.description.clone(),
         }
     }
@@ -551,7 +553,7 @@ impl fmt::Display for Error {
         // from the node.
         let description = match &details.kind {
             ErrorKind::Panic(panic) => &format!("{panic}{}", details.description),
-            ErrorKind::Raised(exception) => &exception.to_string(),
+            ErrorKind::Raised(exception) => &format!("{exception}{}", details.description),
             _ => &details.description,
         };
 
@@ -597,6 +599,27 @@ mod tests {
         assert_eq!(
             Error::bad_option("no".to_owned()).to_string(),
             "starting a peer failed: no"
+        );
+    }
+
+    #[cfg(feature = "erlang")]
+    #[test]
+    fn an_exception_keeps_its_notes() {
+        use crate::term::Term;
+
+        let exception = Exception {
+            class: Class::Exit,
+            reason: Term::List(Vec::new()),
+            stack: Term::List(Vec::new()),
+            text: Some("exception exit: []".to_owned()),
+        };
+        let kind = ErrorKind::Raised(Box::new(exception));
+        let error = Error::new(kind, "a call", "").note("after a kill");
+
+        assert_eq!(error.unwatched_text(), "exception exit: []\nafter a kill");
+        assert_eq!(
+            error.to_string(),
+            "a call failed: exception exit: []\n  after a kill"
         );
     }
 
