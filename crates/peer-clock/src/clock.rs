@@ -1,6 +1,5 @@
 //! The handle to a peer's clock. The clock persists across restarts.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -8,101 +7,111 @@ use std::time::{Duration, SystemTime};
 use peer_report::facts::clock_fault::ClockFault;
 use peer_seccomp::{Filter, Service};
 
-use crate::deadlines::open_timers;
-use crate::formula::{Formula, nanos};
+use crate::deadlines::node_threads::ThreadsByProcess;
+use crate::deadlines::open_timers::PendingCancellation;
+use crate::formula::{ClockFormula, nanos};
 use crate::interception::service;
-use crate::interface::{FirstExec, Injected, Observer, Refusal, Witness};
+use crate::interface::{ClockError, EscapeObserver, FirstExec, InjectedFault, ReadWitness};
 use crate::os::time;
-use crate::state::Shared;
+use crate::state::SharedClock;
 use crate::{escapes, skip};
 
-pub struct Clock(Arc<Shared>);
+pub struct Clock {
+    shared: Arc<SharedClock>,
+}
 
 impl Clock {
     /// Creates a clock that shows the true time. `observer` must not call its methods.
-    pub fn new(observer: Observer) -> io::Result<Self> {
+    pub fn new(observer: EscapeObserver) -> io::Result<Self> {
         if Filter::is_interruptible() {
             return Err(io::Error::new(
                 io::ErrorKind::Unsupported,
                 "it needs Linux 5.19 or later",
             ));
         }
-        let clock = Self(Shared::new(observer)?);
+
+        let clock = Self {
+            shared: SharedClock::new(observer)?,
+        };
+        // This publishes the formula of a true clock.
         clock.keep_only(&[]);
         Ok(clock)
     }
 
     /// Returns the service that must receive the system calls of a new process.
     pub fn before_spawn(&self) -> (Arc<dyn Service>, FirstExec) {
-        service::start(Arc::clone(&self.0))
+        service::start(Arc::clone(&self.shared))
     }
 
     /// Adds a fault of the wall clock to those in effect. Returns an error with the reason if the
     /// clock cannot have it.
-    pub fn inject(&self, fault: ClockFault) -> Result<(Injected, Witness), Refusal> {
-        let (_turn, before) = (self.0.turn(), self.formula());
-        let begin = || Injected {
+    pub fn inject(&self, fault: ClockFault) -> Result<(InjectedFault, ReadWitness), ClockError> {
+        let _turn = self.shared.take_turn();
+        let before = self.formula();
+        let beginning_now = || InjectedFault {
             fault,
             at: Duration::from_nanos((time::monotonic() + before.skipped) as u64),
         };
-        fault.check().map_err(Refusal::Invalid)?;
-        let mut injected = begin();
-        before.with(injected).check(time::monotonic())?;
-        let with_fault = |formula: Formula| {
-            injected = begin();
-            formula.with(injected)
+
+        fault.check().map_err(ClockError::Invalid)?;
+        let mut injected = beginning_now();
+        before.with_fault(injected).check(time::monotonic())?;
+
+        // The fault is dated again while the readers wait, so that a new rate makes no jump.
+        let add_fault = |formula: ClockFormula| {
+            injected = beginning_now();
+            formula.with_fault(injected)
         };
+        // A strobe replaces the previous strobe. All other faults add up.
         let is_strobe = |fault| matches!(fault, ClockFault::Strobe { .. });
-        let stays = |earlier: &Injected| !(is_strobe(earlier.fault) && is_strobe(fault));
-        self.change(!matches!(fault, ClockFault::Drift(_)), with_fault, stays);
-        Ok((injected, self.0.readers.watch(injected)))
+        let stays = |earlier: &InjectedFault| !(is_strobe(earlier.fault) && is_strobe(fault));
+        let is_jump = !matches!(fault, ClockFault::Drift(_));
+        self.change_wall_clock(is_jump, add_fault, stays);
+
+        Ok((injected, self.shared.reads.watch(injected)))
     }
 
     /// Sets the clock to what it would be if it had had only its skips and these faults.
-    pub fn keep_only(&self, faults: &[Injected]) {
-        let (_turn, before) = (self.0.turn(), self.formula());
-        let healed = Formula {
-            skipped: before.skipped,
-            ..Formula::true_clock(time::base())
-        };
-        let formula = faults.iter().copied().fold(healed, Formula::with);
-        self.change(
-            !before.is_true() || !formula.is_true(),
-            |_| formula,
-            |fault| faults.contains(fault),
-        );
+    pub fn keep_only(&self, faults: &[InjectedFault]) {
+        let _turn = self.shared.take_turn();
+        let before = self.formula();
+
+        let mut formula =
+            ClockFormula::true_clock(time::wall_clock_base()).after_skip(before.skipped);
+        for fault in faults {
+            formula = formula.with_fault(*fault);
+        }
+
+        let is_jump = before.has_wall_fault() || formula.has_wall_fault();
+        self.change_wall_clock(is_jump, |_| formula, |fault| faults.contains(fault));
     }
 
-    fn change(
+    /// Like [`SharedClock::change`]. A jump also cancels the timerfds that have asked for that.
+    fn change_wall_clock(
         &self,
         is_jump: bool,
-        make: impl FnOnce(Formula) -> Formula,
-        stays: impl Fn(&Injected) -> bool,
+        make_formula: impl FnOnce(ClockFormula) -> ClockFormula,
+        stays: impl Fn(&InjectedFault) -> bool,
     ) {
-        let Shared {
-            errands,
-            readers,
-            state,
-            ..
-        } = &*self.0;
-        let cancels = is_jump && state.lock().has_cancellable;
-        let processes = if cancels {
-            state.lock().members.processes()
+        let clock = &*self.shared;
+        let may_cancel_timers = is_jump && clock.state.lock().has_cancellable_timer;
+        let processes = if may_cancel_timers {
+            clock.list_processes()
         } else {
-            BTreeMap::new()
+            ThreadsByProcess::new()
         };
-        if let Some(pid) = open_timers::cancel(&processes, errands, || {
-            self.0.change(&mut state.lock(), make, stays)
-        }) {
-            readers.pages.mark_read(true);
+
+        let cancellation = PendingCancellation::prepare(&processes, &clock.tracer_requests);
+        clock.change(&mut clock.state.lock(), make_formula, stays);
+        if let Some(pid) = cancellation.wake_readers(&clock.escapes) {
+            // The cancellation is an effect of the fault.
+            clock.reads.pages.mark_read(true);
             if self.formula().strobe != 0 {
-                errands.unfollowed(
-                    pid,
-                    escapes::call("`TFD_TIMER_CANCEL_ON_SET` during a strobe", true),
-                );
+                let escape = escapes::call("`TFD_TIMER_CANCEL_ON_SET` during a strobe", true);
+                clock.escapes.report(pid, escape);
             }
         }
-        errands.wait();
+        clock.tracer_requests.wait();
     }
 
     /// Lets time pass on all these clocks at once, and blocks until the woken threads rest. With
@@ -111,41 +120,45 @@ impl Clock {
         clocks: &[&Self],
         by: Duration,
         goes_on: Option<&dyn Fn() -> bool>,
-    ) -> Result<Vec<Witness>, Refusal> {
-        let sorted: BTreeMap<_, _> = clocks
-            .iter()
-            .map(|clock| (Arc::as_ptr(&clock.0), &*clock.0))
-            .collect();
-        skip::skip(&Vec::from_iter(sorted.into_values()), by, goes_on)
+    ) -> Result<Vec<ReadWitness>, ClockError> {
+        // Concurrent skips take the turns of their clocks in the same order, and cannot deadlock.
+        let mut sorted: Vec<&SharedClock> = clocks.iter().map(|clock| &*clock.shared).collect();
+        sorted.sort_by_key(|clock| std::ptr::from_ref(*clock));
+        sorted.dedup_by_key(|clock| std::ptr::from_ref(*clock));
+
+        skip::skip(&sorted, by, goes_on)
     }
 
     /// Returns an error with the reason if the clock cannot skip so far.
-    pub fn check_skip(&self, by: Duration) -> Result<(), Refusal> {
-        self.formula().after(nanos(by)).check(time::monotonic())
+    pub fn check_skip(&self, by: Duration) -> Result<(), ClockError> {
+        self.shared.check_skip(nanos(by))
     }
 
+    /// Returns the sum of all skips so far.
     pub fn skipped(&self) -> Duration {
         Duration::from_nanos(self.formula().skipped as u64)
     }
 
     /// Makes the answers of the witnesses final.
     pub fn ignore_later_reads(&self) {
-        self.0.readers.close();
+        self.shared.reads.close();
     }
 
     pub fn now(&self) -> SystemTime {
-        SystemTime::UNIX_EPOCH
-            + Duration::from_nanos(self.formula().at(time::monotonic()).unsigned_abs())
+        let since_epoch = self.formula().wall_time(time::monotonic());
+        SystemTime::UNIX_EPOCH + Duration::from_nanos(since_epoch.unsigned_abs())
     }
 
     /// Returns the nanoseconds by which its faults have put the wall clock ahead, or `None` if it
     /// has none.
     pub fn error(&self) -> Option<i64> {
-        let (formula, now) = (self.formula(), time::monotonic());
-        (!formula.is_true()).then(|| formula.error(now))
+        let formula = self.formula();
+        formula
+            .has_wall_fault()
+            .then(|| formula.error(time::monotonic()))
     }
 
-    fn formula(&self) -> Formula {
-        self.0.state.lock().formula
+    fn formula(&self) -> ClockFormula {
+        self.shared.state.lock().formula
     }
 }

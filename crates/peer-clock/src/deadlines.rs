@@ -1,9 +1,9 @@
 //! Makes the waits and timers of a node end by its clock.
 
+pub(crate) mod absolute_timers;
 mod edits;
-pub(crate) mod members;
+pub(crate) mod node_threads;
 pub(crate) mod open_timers;
-pub(crate) mod timeouts;
-pub(crate) mod timers;
+pub(crate) mod timed_calls;
 pub(crate) mod unskipped;
 pub(crate) mod waits;

@@ -2,4 +2,5 @@
 
 mod calls;
 mod exec;
+mod reads;
 pub(crate) mod service;

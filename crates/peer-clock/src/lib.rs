@@ -4,14 +4,14 @@
 //! 1. A seccomp filter suspends each `execve`, and the tracer of `peer-inspect` follows that one
 //!    call (`exec`).
 //! 2. Before its first instruction, the new program maps shared memory with the clock's `formula`
-//!    and the code that evaluates it (`os::page`). The clock symbols of its vDSO then lead to that
+//!    and the code that evaluates it (`os::pages`). The clock symbols of its vDSO then lead to that
 //!    code (`vdso`). A fork inherits both.
 //! 3. A fault is a store to the shared memory.
 //! 4. The filter also suspends the system calls that read a clock or wait for a time (`calls`,
-//!    `timeouts`). The clock notes the deadline of a wait, and lets the kernel run it (`waits`).
+//!    `timed_calls`). The clock notes the deadline of a wait, and lets the kernel run it (`waits`).
 //!    Nothing else tells when a wait has begun.
 //! 5. If the kernel would end a wait at the wrong time, the tracer changes that one call (`edits`).
-//!    A timerfd is set through a copy of its descriptor (`timers`, `open_timers`).
+//!    A timerfd is set through a copy of its descriptor (`absolute_timers`, `open_timers`).
 //!
 //! `LD_PRELOAD` would miss static programs and Go. Replacing or hiding the vDSO in the auxiliary
 //! vector would miss rustix, which asks the kernel for that vector. `SECCOMP_RET_TRACE` would need
@@ -29,8 +29,6 @@ mod clock;
 #[cfg(clocks)]
 mod deadlines;
 #[cfg(clocks)]
-mod errand;
-#[cfg(clocks)]
 mod escapes;
 #[cfg(clocks)]
 mod formula;
@@ -40,16 +38,16 @@ mod interface;
 #[cfg(clocks)]
 mod os;
 #[cfg(clocks)]
-mod pace;
-#[cfg(clocks)]
-mod readers;
-#[cfg(clocks)]
-mod rest;
+mod read_tracker;
 #[cfg(clocks)]
 mod skip;
 #[cfg(clocks)]
 mod state;
+#[cfg(clocks)]
+mod tracer_requests;
 pub mod vdso;
 
 pub use clock::Clock;
-pub use interface::{Escape, Event, FirstExec, Injected, Observer, Refusal, Witness};
+pub use interface::{
+    ClockError, Escape, EscapeEvent, EscapeObserver, FirstExec, InjectedFault, ReadWitness,
+};

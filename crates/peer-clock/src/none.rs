@@ -8,12 +8,12 @@ use std::time::{Duration, SystemTime};
 use peer_report::facts::clock_fault::ClockFault;
 use peer_seccomp::Service;
 
-use crate::interface::{FirstExec, Injected, Observer, Refusal, Witness};
+use crate::interface::{ClockError, EscapeObserver, FirstExec, InjectedFault, ReadWitness};
 
 pub struct Clock(Infallible);
 
 impl Clock {
-    pub fn new(_: Observer) -> io::Result<Self> {
+    pub fn new(_: EscapeObserver) -> io::Result<Self> {
         Err(io::Error::new(
             io::ErrorKind::Unsupported,
             "it needs Linux with the GNU C library on x86-64",
@@ -24,7 +24,7 @@ impl Clock {
         match self.0 {}
     }
 
-    pub fn inject(&self, _: ClockFault) -> Result<(Injected, Witness), Refusal> {
+    pub fn inject(&self, _: ClockFault) -> Result<(InjectedFault, ReadWitness), ClockError> {
         match self.0 {}
     }
 
@@ -32,11 +32,11 @@ impl Clock {
         _: &[&Self],
         _: Duration,
         _: Option<&dyn Fn() -> bool>,
-    ) -> Result<Vec<Witness>, Refusal> {
+    ) -> Result<Vec<ReadWitness>, ClockError> {
         Ok(Vec::new())
     }
 
-    pub fn check_skip(&self, _: Duration) -> Result<(), Refusal> {
+    pub fn check_skip(&self, _: Duration) -> Result<(), ClockError> {
         match self.0 {}
     }
 
@@ -44,7 +44,7 @@ impl Clock {
         match self.0 {}
     }
 
-    pub fn keep_only(&self, _: &[Injected]) {}
+    pub fn keep_only(&self, _: &[InjectedFault]) {}
 
     pub fn ignore_later_reads(&self) {}
 

@@ -1,141 +1,101 @@
 //! Lets time pass on several clocks at once.
 
+mod activity;
+mod node_step;
+mod pace;
+mod rest;
+
 use std::time::Duration;
 
-use peer_base::os::procfs::ProcDir;
 use peer_base::util::timeouts::STOP_POLL_INTERVAL;
-use peer_inspect::copy_descriptor;
 use peer_report::facts::clock_fault::ClockFault;
 
-use crate::deadlines::open_timers::{self, Kind, OpenTimer};
+use self::node_step::FrozenNode;
+use self::pace::{Pace, PendingTimer};
+use self::rest::FULL_PATIENCE;
 use crate::deadlines::unskipped;
-use crate::formula::{SECOND, nanos};
-use crate::interface::{Injected, Refusal, Witness};
+use crate::formula::nanos;
+use crate::interface::{ClockError, InjectedFault, ReadWitness};
 use crate::os::time;
-use crate::pace::Pace;
-use crate::rest::{Node, PATIENCE, freeze_at_rest};
-use crate::state::Shared;
-
-/// After this time, data that a node has sent is taken to need no reply.
-const REPLY: i64 = SECOND / 10;
-
-/// Stands for the timer of a thread that has yet to begin its next wait.
-const IMMINENT: (i64, i64) = (0, 0);
+use crate::state::SharedClock;
 
 /// See `Clock::skip`. The clocks are distinct, and sorted by address.
 pub(crate) fn skip(
-    clocks: &[&Shared],
+    clocks: &[&SharedClock],
     total: Duration,
     goes_on: Option<&dyn Fn() -> bool>,
-) -> Result<Vec<Witness>, Refusal> {
-    let (total, begun, mut patience) = (nanos(total), time::monotonic(), PATIENCE);
-    let (mut pace, mut skipped, mut last_step, mut witnesses) =
-        (Pace::new(total), 0, begun, Vec::new());
+) -> Result<Vec<ReadWitness>, ClockError> {
+    let total = nanos(total);
+    let is_stepped = goes_on.is_some();
+    let began = time::monotonic();
+
+    let mut patience = FULL_PATIENCE;
+    let mut pace = Pace::new(total);
+    let mut skipped = 0;
+    let mut last_step_at = began;
+    let mut witnesses = Vec::new();
     loop {
-        let _turns: Vec<_> = clocks.iter().map(|clock| clock.turn()).collect();
-        clocks.iter().try_for_each(|it| {
-            it.state
-                .lock()
-                .formula
-                .after(total - skipped)
-                .check(time::monotonic())
-        })?;
-        let (nodes, now) = (freeze_at_rest(clocks, &mut patience), time::monotonic());
-        let thaw = || clocks.iter().for_each(|clock| clock.readers.pages.thaw());
+        let _turns: Vec<_> = clocks.iter().map(|clock| clock.take_turn()).collect();
+        for clock in clocks {
+            clock.check_skip(total - skipped)?;
+        }
+        let activities = rest::freeze_at_rest(clocks, &mut patience);
+        let now = time::monotonic();
+
         // The real time of a run is a part of it.
-        let mut by = total - skipped - goes_on.map_or(0, |_| now - begun);
-        if by <= 0 || goes_on.is_some_and(|goes_on| !goes_on()) {
-            thaw();
+        let real_time = if is_stepped { now - began } else { 0 };
+        let mut step = total - skipped - real_time;
+        if step <= 0 || goes_on.is_some_and(|goes_on| !goes_on()) {
+            rest::thaw(clocks);
             return Ok(witnesses);
         }
-        let files: Vec<_> = nodes.iter().map(Node::files).collect();
-        let mut timers: Vec<_> = nodes
-            .iter()
-            .zip(&files)
-            .flat_map(|(node, files)| node.timers(files))
-            .collect();
+
+        let nodes: Vec<_> = activities.into_iter().map(FrozenNode::new).collect();
+        let mut timers: Vec<_> = nodes.iter().flat_map(FrozenNode::timers).collect();
         let has_timers = !timers.is_empty();
-        if goes_on.is_some() {
-            // The next timer of a thread that runs is not known.
-            timers.extend((patience < PATIENCE).then_some(IMMINENT));
-            by = by.min(pace.step(&timers));
-            if now - last_step < pace.grace(by) && nodes.iter().any(Node::may_await_reply) {
-                thaw();
+        if is_stepped {
+            if patience < FULL_PATIENCE {
+                // The next timer of a thread that runs is not known.
+                timers.push(PendingTimer::IMMINENT);
+            }
+            step = step.min(pace.next_step(&timers));
+
+            let may_wait = now - last_step_at < pace.reply_allowance(step);
+            if may_wait && nodes.iter().any(FrozenNode::may_await_reply) {
+                rest::thaw(clocks);
                 std::thread::park_timeout(STOP_POLL_INTERVAL);
                 continue;
             }
+
             // A timer or a reply may have woken a thread meanwhile, so this check comes last.
-            if by > pace.grain && !nodes.iter().all(Node::has_rested_since_last_look) {
-                by = pace.step(&[IMMINENT]);
+            let has_rested = |node: &FrozenNode| node.activity.has_rested_since_last_look();
+            if step > pace.grain && !nodes.iter().all(has_rested) {
+                step = pace.next_step(&[PendingTimer::IMMINENT]);
             }
         }
-        for (node, files) in nodes.iter().zip(&files) {
-            if skipped == 0 || by > total / 2 {
-                unskipped::report_waits(&node.processes, &node.clock.errands);
+
+        let is_first_step = skipped == 0;
+        for node in &nodes {
+            let clock = node.activity.clock;
+            if is_first_step || step > total / 2 {
+                unskipped::report_waits(&node.activity.processes, &clock.escapes);
             }
-            node.skip(by, files, has_timers);
-            let fault = Injected {
-                fault: ClockFault::Skip(Duration::ZERO),
-                at: Duration::ZERO,
-            };
-            witnesses.extend((skipped == 0).then(|| node.clock.readers.watch(fault)));
+            node.skip(step, has_timers);
+            if is_first_step {
+                witnesses.push(watch_skip(clock));
+            }
         }
-        pace.record(by);
-        (skipped, last_step) = (skipped + by, now);
+        pace.record_step(step);
+        skipped += step;
+        last_step_at = now;
     }
 }
 
-impl Node<'_> {
-    fn files(&self) -> Vec<OpenTimer> {
-        open_timers::find(&self.processes, Kind::Monotonic, &self.clock.errands)
-    }
-
-    /// Returns the remaining time and the whole length of each wait and timerfd.
-    fn timers(&self, files: &[OpenTimer]) -> Vec<(i64, i64)> {
-        let (state, now) = (&mut *self.clock.state.lock(), time::monotonic());
-        let waits = state
-            .members
-            .waits(|_| true)
-            .map(|(_, wait)| match wait.due - now {
-                ..=0 => IMMINENT,
-                left => (left, wait.length),
-            });
-        let others = files
-            .iter()
-            .map(|it| time::timer_left(&it.file))
-            .chain(state.timers.dues().map(|due| due - now));
-        waits
-            .chain(others.filter(|left| *left > 0).map(|left| (left, left)))
-            .collect()
-    }
-
-    /// A reply takes real time if it crosses a test network, or comes from a process with another
-    /// clock.
-    fn may_await_reply(&self) -> bool {
-        let sockets = |pid| {
-            ProcDir::Id(pid)
-                .sockets()
-                .into_iter()
-                .flat_map(move |(fd, _)| copy_descriptor(pid, fd))
-        };
-        self.processes
-            .keys()
-            .copied()
-            .flat_map(sockets)
-            .filter_map(time::unanswered_for)
-            .any(|time| time < REPLY)
-    }
-
-    fn skip(&self, by: i64, files: &[OpenTimer], has_timers: bool) {
-        let (clock, state) = (self.clock, &mut *self.clock.state.lock());
-        self.awake
-            .iter()
-            .for_each(|(tid, _)| state.members.note(*tid).is_outdated = true);
-        state.alarms.report(&self.processes, &clock.errands);
-        open_timers::shorten(files, by);
-        clock.change(state, |old| old.after(by), |_| true);
-        if has_timers {
-            clock.readers.pages.mark_read(false);
-        }
-    }
+/// Returns a witness for the skip that has just been published.
+fn watch_skip(clock: &SharedClock) -> ReadWitness {
+    // Only the kind of the fault matters to a witness.
+    clock.reads.watch(InjectedFault {
+        fault: ClockFault::Skip(Duration::ZERO),
+        at: Duration::ZERO,
+    })
 }

@@ -1,4 +1,7 @@
 //! The state of one clock, which the test's requests and the node's system calls share.
+//!
+//! Each clock has a *deadline thread*. It ends the waits that a change of the clock has made due
+//! before the kernel would end them.
 
 use std::io;
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -9,145 +12,169 @@ use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
 use peer_seccomp::Listener;
 
-use crate::deadlines::members::Members;
-use crate::deadlines::timeouts::Limit;
-use crate::deadlines::timers::Timers;
-use crate::deadlines::unskipped::Alarms;
-use crate::deadlines::waits::{Need, Wait};
-use crate::errand::Errands;
-use crate::escapes;
-use crate::formula::Formula;
-use crate::interface::{Injected, Observer};
-use crate::os::page::Pages;
+use crate::deadlines::absolute_timers::WallTimers;
+use crate::deadlines::node_threads::{NodeThreads, ThreadsByProcess};
+use crate::deadlines::timed_calls::TimeoutForm;
+use crate::deadlines::unskipped::SignalTimers;
+use crate::deadlines::waits::{TimedWait, WaitAction};
+use crate::escapes::EscapeReporter;
+use crate::formula::{ClockFormula, Nanos};
+use crate::interface::{ClockError, EscapeObserver, InjectedFault};
+use crate::os::pages::SharedPages;
 use crate::os::time;
-use crate::readers::Readers;
+use crate::read_tracker::ReadTracker;
+use crate::tracer_requests::TracerRequests;
 
-pub(crate) struct Shared {
-    pub(crate) readers: Arc<Readers>,
-    pub(crate) errands: Arc<Errands>,
+pub(crate) struct SharedClock {
+    pub(crate) reads: Arc<ReadTracker>,
+    pub(crate) escapes: Arc<EscapeReporter>,
+    pub(crate) tracer_requests: Arc<TracerRequests>,
+    pub(crate) state: Mutex<ClockState>,
+    /// Held by the thread that may freeze or change the clock.
     turn: Mutex<()>,
     /// Held by the thread whose turn is next, so that the steps of a run cannot starve it.
-    queue: Mutex<()>,
-    pub(crate) state: Mutex<State>,
-    /// Wakes the thread that ends the waits.
-    bell: mpsc::SyncSender<()>,
+    next_turn: Mutex<()>,
+    wake_ups: mpsc::SyncSender<()>,
 }
 
 #[derive(Default)]
-pub(crate) struct State {
-    pub(crate) formula: Formula,
-    pub(crate) members: Members,
-    pub(crate) timers: Timers,
+pub(crate) struct ClockState {
+    pub(crate) formula: ClockFormula,
+    pub(crate) threads: NodeThreads,
+    pub(crate) wall_timers: WallTimers,
     /// Whether a timerfd has ever asked to be cancelled by a jump.
-    pub(crate) has_cancellable: bool,
-    pub(crate) alarms: Alarms,
+    pub(crate) has_cancellable_timer: bool,
+    pub(crate) signal_timers: SignalTimers,
+    /// The seccomp listener of the peer's present start.
     pub(crate) listener: Weak<Listener>,
-    /// When the thread that ends the waits wakes next.
-    planned: Option<i64>,
+    /// When the deadline thread wakes next.
+    next_wake_up: Option<Nanos>,
 }
 
-impl Shared {
-    pub(crate) fn new(observer: Observer) -> io::Result<Arc<Self>> {
-        let ((bell, rings), readers) = (mpsc::sync_channel(1), Readers::new(Pages::new()?));
-        let (errands, (turn, queue, state)) = (Errands::new(observer), Default::default());
-        let shared = Arc::new(Self {
-            readers,
-            errands,
-            turn,
-            queue,
-            state,
-            bell,
+impl SharedClock {
+    pub(crate) fn new(observer: EscapeObserver) -> io::Result<Arc<Self>> {
+        let (wake_ups, wake_up_receiver) = mpsc::sync_channel(1);
+        let escapes = Arc::new(EscapeReporter::new(observer));
+        let clock = Arc::new(Self {
+            reads: ReadTracker::new(SharedPages::new()?),
+            tracer_requests: TracerRequests::new(Arc::clone(&escapes)),
+            escapes,
+            state: Mutex::default(),
+            turn: Mutex::default(),
+            next_turn: Mutex::default(),
+            wake_ups,
         });
-        let (clock, mut pause) = (Arc::downgrade(&shared), Duration::MAX);
+
+        let weak_clock = Arc::downgrade(&clock);
         threads::spawn("peer-clock", move || {
-            while rings.recv_timeout(pause) != Err(RecvTimeoutError::Disconnected) {
-                let next = clock
-                    .upgrade()
-                    .and_then(|clock| clock.attend(&mut clock.state.lock(), false));
-                pause = next.map_or(Duration::MAX, |at| {
-                    Duration::from_nanos((at - time::monotonic()).max(0) as u64)
-                });
-            }
+            run_deadline_thread(&weak_clock, &wake_up_receiver)
         })?;
-        Ok(shared)
+        Ok(clock)
     }
 
     /// Waits for the right to freeze or change the clock.
-    pub(crate) fn turn(&self) -> MutexGuard<'_, ()> {
-        let _next = self.queue.lock();
+    pub(crate) fn take_turn(&self) -> MutexGuard<'_, ()> {
+        let _next_turn = self.next_turn.lock();
         self.turn.lock()
+    }
+
+    pub(crate) fn list_processes(&self) -> ThreadsByProcess {
+        self.state.lock().threads.list_processes()
+    }
+
+    /// Fails if the clock cannot skip so far.
+    pub(crate) fn check_skip(&self, by: Nanos) -> Result<(), ClockError> {
+        let formula = self.state.lock().formula;
+        formula.after_skip(by).check(time::monotonic())
     }
 
     /// Replaces the formula, and moves the deadlines of the node as a change of a real clock does.
     /// `stays` selects the earlier faults that the new formula contains.
     pub(crate) fn change(
         &self,
-        state: &mut State,
-        make: impl FnOnce(Formula) -> Formula,
-        stays: impl Fn(&Injected) -> bool,
+        state: &mut ClockState,
+        make_formula: impl FnOnce(ClockFormula) -> ClockFormula,
+        stays: impl Fn(&InjectedFault) -> bool,
     ) {
-        let State {
-            formula,
-            members,
-            timers,
-            ..
-        } = state;
-        let before = std::mem::replace(formula, self.readers.publish(|| make(*formula), stays));
-        let (now, is_skip) = (time::monotonic(), formula.skipped != before.skipped);
-        if timers.follow(formula, now, |pid| {
-            self.errands.unfollowed(pid, escapes::closed_timer(true))
-        }) || members.waits(|wait| wait.timed.is_wall()).next().is_some()
-        {
-            self.readers.pages.mark_read(!formula.is_true());
+        let before = state.formula;
+        let formula = self.reads.publish(|| make_formula(before), stays);
+        state.formula = formula;
+
+        let now = time::monotonic();
+        state.wall_timers.follow(&formula, now, &self.escapes);
+        // A deadline on the wall clock counts as a read, because the change has moved it.
+        if !state.wall_timers.is_empty() || state.threads.has_wall_clock_wait() {
+            self.reads.pages.mark_read(formula.has_wall_fault());
         }
-        members
-            .threads
-            .values_mut()
-            .flat_map(|it| &mut it.wait)
-            .for_each(|wait| wait.follow(formula, now));
-        self.attend(state, is_skip);
-        let _ = self.bell.try_send(()); // It may have been rung already.
+        for wait in state.threads.last_waits() {
+            wait.follow(&formula, now);
+        }
+
+        let is_skip = formula.skipped != before.skipped;
+        self.enforce_deadlines(state, is_skip);
+        self.wake_deadline_thread();
     }
 
-    /// Makes sure that the waits are attended to at this time.
-    pub(crate) fn plan(&self, state: &mut State, at: i64) {
-        if state.planned.is_none_or(|planned| at < planned) {
-            state.planned = Some(at);
-            let _ = self.bell.try_send(()); // It may have been rung already.
+    /// Makes sure that the deadline thread wakes at this time, or earlier.
+    pub(crate) fn wake_up_at(&self, state: &mut ClockState, at: Nanos) {
+        if state.next_wake_up.is_none_or(|planned| at < planned) {
+            state.next_wake_up = Some(at);
+            self.wake_deadline_thread();
         }
+    }
+
+    fn wake_deadline_thread(&self) {
+        // The send fails if a wake-up is pending already.
+        let _ = self.wake_ups.try_send(());
     }
 
     /// Hands to the tracer the waits that need it now. Returns when the next one does.
-    fn attend(&self, state: &mut State, is_skip: bool) -> Option<i64> {
+    fn enforce_deadlines(&self, state: &mut ClockState, is_skip: bool) -> Option<Nanos> {
         let now = time::monotonic();
-        // After a signal or a pause, a countdown would go on with the kernel's own remaining time.
-        let is_urgent = |wait: &Wait| {
-            matches!(wait.need(now), Need::EndNow | Need::Prolong)
-                || is_skip && matches!(wait.timed.limit, Limit::Countdown(_))
+        let needs_tracer = |wait: &TimedWait| {
+            // A skip also corrects each countdown. After a signal or a pause, that would otherwise
+            // go on with the kernel's own remaining time.
+            let is_countdown = matches!(wait.call.form, TimeoutForm::Countdown(_));
+            matches!(wait.action(now), WaitAction::EndNow | WaitAction::Prolong)
+                || (is_skip && is_countdown)
         };
-        for (tid, wait) in state.members.waits(is_urgent) {
-            let errand = self.errands.begin(tid, None);
-            if wait.need(now) == Need::Prolong {
-                wait.prolong(errand)
+        for (tid, wait) in state.threads.current_waits(needs_tracer) {
+            let request = self.tracer_requests.begin(tid, None);
+            if wait.action(now) == WaitAction::Prolong {
+                wait.prolong(request);
             } else {
-                wait.shorten(errand, now)
+                wait.shorten(request, now);
             }
         }
-        let waits = state
-            .members
+
+        state.next_wake_up = state
             .threads
-            .values()
-            .flat_map(|thread| &thread.wait);
-        state.planned = waits
-            .filter(|wait| matches!(wait.need(now), Need::EndAt(_)))
+            .last_waits()
+            .filter(|wait| matches!(wait.action(now), WaitAction::EndAt(_)))
             .map(|wait| wait.due)
             .min();
-        state.planned
+        state.next_wake_up
     }
 }
 
-impl Drop for Shared {
+impl Drop for SharedClock {
     fn drop(&mut self) {
-        self.readers.close();
+        self.reads.close();
+    }
+}
+
+/// Runs until the clock is dropped.
+fn run_deadline_thread(clock: &Weak<SharedClock>, wake_ups: &mpsc::Receiver<()>) {
+    let mut pause = Duration::MAX;
+    while wake_ups.recv_timeout(pause) != Err(RecvTimeoutError::Disconnected) {
+        let Some(clock) = clock.upgrade() else {
+            return;
+        };
+
+        let next_wake_up = clock.enforce_deadlines(&mut clock.state.lock(), false);
+        pause = match next_wake_up {
+            Some(at) => Duration::from_nanos((at - time::monotonic()).max(0) as u64),
+            None => Duration::MAX,
+        };
     }
 }

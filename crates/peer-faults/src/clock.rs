@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime};
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
-use peer_clock::{Clock, FirstExec, Injected, Refusal};
+use peer_clock::{Clock, ClockError, FirstExec, InjectedFault};
 use peer_node::diag::error::{DetailedKind, Error, FailedOperation};
 use peer_report::facts::clock_fault::{ClockFault, in_one_unit};
 use peer_runtime::faults::clock::{ClockDevice, ClockSkip};
@@ -34,7 +34,7 @@ pub(crate) struct NodeClock {
 }
 
 pub(crate) struct ActiveFault {
-    injected: Injected,
+    injected: InjectedFault,
     pub(crate) band: FaultBand,
     /// The warning that no process has read the clock during this fault.
     pub(crate) unread: PendingWarning,
@@ -178,7 +178,7 @@ impl NodeClock {
     }
 }
 
-fn refused(operation: &str, why: Refusal) -> Error {
+fn refused(operation: &str, why: ClockError) -> Error {
     Error::new(DetailedKind::BadOption, operation, why.to_string())
 }
 

@@ -5,16 +5,19 @@ use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use peer_base::os::procfs::ProcDir;
+use peer_base::os::procfs::{ProcDir, ProcFields};
 use peer_inspect::copy_descriptor;
 
-use super::edits::Cancel;
-use super::members::Processes;
-use super::timers;
-use crate::errand::Errands;
-use crate::escapes;
-use crate::os::time::{self, timespec};
+use super::absolute_timers;
+use super::edits::CancelTimer;
+use super::node_threads::ThreadsByProcess;
+use crate::escapes::{self, EscapeReporter};
+use crate::formula::Nanos;
+use crate::os::time;
+use crate::os::timerfd::{self, TimerSetting};
+use crate::tracer_requests::TracerRequests;
 
+/// A timerfd of a node, with a copy of its descriptor.
 pub(crate) struct OpenTimer {
     pid: u32,
     fd: RawFd,
@@ -23,121 +26,181 @@ pub(crate) struct OpenTimer {
 
 /// How a timerfd depends on the clocks.
 #[derive(Clone, Copy, PartialEq)]
-pub(crate) enum Kind {
+pub(crate) enum TimerKind {
     /// Its time is relative, or on a monotonic clock.
     Monotonic,
+    /// It has a deadline on a wall clock.
     Wall,
     /// Like `Wall`, with `TFD_TIMER_CANCEL_ON_SET`.
     Cancellable,
 }
 
-pub(crate) fn find(processes: &Processes, wanted: Kind, errands: &Errands) -> Vec<OpenTimer> {
-    let open = |pid, fd| {
-        std::fs::read_link(ProcDir::Id(pid).descriptor_path(fd))
-            .ok()
-            .filter(|it| it.as_os_str() == "anon_inode:[timerfd]")?;
-        let info = ProcDir::Id(pid).descriptor_info(fd).ok()?;
+impl TimerKind {
+    /// Classifies a timerfd by its `fdinfo`.
+    fn of(info: &ProcFields) -> Option<Self> {
         let flags = info.number_with_radix(8, "settime flags")? as i32;
-        let kind = match timers::has_wall_clock(&info) && flags & libc::TFD_TIMER_ABSTIME != 0 {
-            true if flags & libc::TFD_TIMER_CANCEL_ON_SET != 0 => Kind::Cancellable,
-            true => Kind::Wall,
-            false => Kind::Monotonic,
-        };
-        let (copied, is_running) = (
-            (kind == wanted).then(|| copy_descriptor(pid, fd))?,
-            info.get("it_value")? != "(0, 0)",
-        );
-        if is_running
-            && copied
-                .as_ref()
-                .is_err_and(|error| error.raw_os_error() != Some(libc::EBADF))
-        {
-            errands.refused(pid, escapes::closed_timer(kind != Kind::Monotonic));
+        let is_absolute = flags & libc::TFD_TIMER_ABSTIME != 0;
+
+        Some(if !is_absolute || !absolute_timers::has_wall_clock(info) {
+            Self::Monotonic
+        } else if flags & libc::TFD_TIMER_CANCEL_ON_SET != 0 {
+            Self::Cancellable
+        } else {
+            Self::Wall
+        })
+    }
+}
+
+/// Returns the timerfds of one kind that these processes have open.
+pub(crate) fn find(
+    processes: &ThreadsByProcess,
+    kind: TimerKind,
+    escapes: &EscapeReporter,
+) -> Vec<OpenTimer> {
+    let mut timers = Vec::new();
+    for &pid in processes.keys() {
+        for fd in ProcDir::Id(pid).descriptors() {
+            timers.extend(open_timer(pid, fd, kind, escapes));
         }
-        Some(OpenTimer {
-            pid,
-            fd,
-            file: copied.ok()?,
-        })
-    };
-    processes
-        .keys()
-        .flat_map(|&pid| {
-            ProcDir::Id(pid)
-                .descriptors()
-                .filter_map(move |fd| open(pid, fd))
-        })
-        .collect()
+    }
+    timers
+}
+
+/// Returns `None` unless the descriptor is an accessible timerfd of this kind.
+fn open_timer(pid: u32, fd: RawFd, kind: TimerKind, escapes: &EscapeReporter) -> Option<OpenTimer> {
+    let target = std::fs::read_link(ProcDir::Id(pid).descriptor_path(fd)).ok()?;
+    if target.as_os_str() != "anon_inode:[timerfd]" {
+        return None;
+    }
+    let info = ProcDir::Id(pid).descriptor_info(fd).ok()?;
+    if TimerKind::of(&info)? != kind {
+        return None;
+    }
+
+    let is_running = info.get("it_value")? != "(0, 0)";
+    match copy_descriptor(pid, fd) {
+        Ok(file) => Some(OpenTimer { pid, fd, file }),
+        Err(error) => {
+            let is_closed = error.raw_os_error() == Some(libc::EBADF);
+            if is_running && !is_closed {
+                let escape = escapes::inaccessible_timer(kind != TimerKind::Monotonic);
+                escapes.report_refused_access(pid, escape);
+            }
+            None
+        }
+    }
 }
 
 /// Lets the timers expire earlier, and counts the intervals that pass.
-pub(crate) fn shorten(timers: &[OpenTimer], by: i64) {
+pub(crate) fn shorten(timers: &[OpenTimer], by: Nanos) {
     // All are stopped first, so that a timer with several descriptors is shortened only once.
-    let running = timers
-        .iter()
-        .map(|timer| &timer.file)
-        .filter(|file| time::timer_left(file) > 0);
-    let stop = |file: &OwnedFd| {
-        let unread = ProcDir::Own
-            .descriptor_info(file.as_raw_fd())
-            .ok()?
-            .number("ticks")?;
-        Some((unread, time::set_timer(file, 0, Default::default()).ok()?))
-    };
-    for (file, (unread, setting)) in running
-        .filter_map(|file| Some((file, stop(file)?)))
-        .collect::<Vec<_>>()
-    {
-        let [interval, left] = setting.map(|time| time::of_timespec(time).unwrap_or_default());
-        let (ticks, next) = match by - left {
-            ..0 => (unread, left - by),
-            _ if interval == 0 => (0, 1),
-            overdue => (
-                unread + 1 + (overdue / interval) as u64,
-                interval - overdue % interval,
-            ),
-        };
-        let set = |setting| time::set_timer(file, 0, setting).unwrap_or_default();
-        match set([interval, next].map(timespec)) {
-            // The program has set the timer meanwhile.
-            newer if newer[1] != [0; 2] => _ = set(newer),
-            _ if ticks > 0 && !time::set_ticks(file, ticks) => _ = set([interval, 1].map(timespec)),
-            _ => {}
-        }
+    let mut stopped = Vec::new();
+    for timer in timers {
+        stopped.extend(StoppedTimer::stop(&timer.file));
+    }
+
+    for timer in stopped {
+        timer.restart_after(by);
     }
 }
 
-/// Calls `jump`, and cancels each timer with `TFD_TIMER_CANCEL_ON_SET`: its readers wake, and the
-/// next read fails. Returns the process of such a timer.
-pub(crate) fn cancel(
-    processes: &Processes,
-    errands: &Arc<Errands>,
-    jump: impl FnOnce(),
-) -> Option<u32> {
-    let timers = Vec::from_iter(
-        find(processes, Kind::Cancellable, errands)
-            .into_iter()
-            .map(|it| (it, Arc::<AtomicBool>::default())),
-    );
-    for (OpenTimer { pid, fd, .. }, is_done) in &timers {
-        for tid in &processes[pid] {
-            let (errand, is_done) = (Some(errands.begin(*tid, None)), Arc::clone(is_done));
-            peer_inspect::edit_calls(
-                *tid,
-                Box::new(Cancel {
-                    errand,
-                    fd: *fd,
-                    is_done,
-                }),
-            );
+/// A timerfd that was running, and what it had when it was stopped.
+struct StoppedTimer<'a> {
+    file: &'a OwnedFd,
+    unread_ticks: u64,
+    interval: Nanos,
+    left: Nanos,
+}
+
+impl<'a> StoppedTimer<'a> {
+    /// Returns `None` if the timer does not run.
+    fn stop(file: &'a OwnedFd) -> Option<Self> {
+        if timerfd::time_left(file) <= 0 {
+            return None;
         }
-        errands.wait();
+
+        let info = ProcDir::Own.descriptor_info(file.as_raw_fd()).ok()?;
+        let unread_ticks = info.number("ticks")?;
+        let setting = timerfd::set(file, 0, TimerSetting::default()).ok()?;
+        Some(Self {
+            file,
+            unread_ticks,
+            interval: time::timespec_to_nanos(setting.interval).unwrap_or_default(),
+            left: time::timespec_to_nanos(setting.expiry).unwrap_or_default(),
+        })
     }
-    jump();
-    for (OpenTimer { pid, file, .. }, is_done) in &timers {
-        if !is_done.load(Ordering::SeqCst) && !time::set_ticks(file, 1) {
-            errands.unfollowed(*pid, escapes::call("`TFD_TIMER_CANCEL_ON_SET`", true));
+
+    /// Starts the timer again, as it would be after the time `skipped`.
+    fn restart_after(&self, skipped: Nanos) {
+        const AT_ONCE: Nanos = 1;
+
+        let overdue = skipped - self.left;
+        let (ticks, next_expiry) = if overdue < 0 {
+            (self.unread_ticks, -overdue)
+        } else if self.interval == 0 {
+            (0, AT_ONCE)
+        } else {
+            let new_ticks = 1 + (overdue / self.interval) as u64;
+            let next_expiry = self.interval - overdue % self.interval;
+            (self.unread_ticks + new_ticks, next_expiry)
+        };
+
+        let replaced = self.set(TimerSetting::new(self.interval, next_expiry));
+        if replaced.is_running() {
+            // The program has set the timer meanwhile, and that setting stands.
+            self.set(replaced);
+        } else if ticks > 0 && timerfd::set_ticks(self.file, ticks).is_err() {
+            // The readers get at least one tick.
+            self.set(TimerSetting::new(self.interval, AT_ONCE));
         }
     }
-    timers.first().map(|(timer, _)| timer.pid)
+
+    /// Returns the previous setting.
+    fn set(&self, setting: TimerSetting) -> TimerSetting {
+        timerfd::set(self.file, 0, setting).unwrap_or_default()
+    }
+}
+
+/// The cancellation of each timer with `TFD_TIMER_CANCEL_ON_SET` by a jump of the clock: the
+/// timer's readers wake, and its next read fails.
+pub(crate) struct PendingCancellation(Vec<CancelledTimer>);
+
+struct CancelledTimer {
+    timer: OpenTimer,
+    /// See [`CancelTimer::is_done`].
+    is_done: Arc<AtomicBool>,
+}
+
+impl PendingCancellation {
+    /// Makes the next read of each such timer fail. Call it before the jump.
+    pub(crate) fn prepare(processes: &ThreadsByProcess, requests: &Arc<TracerRequests>) -> Self {
+        let mut cancelled = Vec::new();
+        for timer in find(processes, TimerKind::Cancellable, &requests.escapes) {
+            let is_done = Arc::new(AtomicBool::new(false));
+            for &tid in &processes[&timer.pid] {
+                let editor = CancelTimer {
+                    request: Some(requests.begin(tid, None)),
+                    fd: timer.fd,
+                    is_done: Arc::clone(&is_done),
+                };
+                peer_inspect::edit_calls(tid, Box::new(editor));
+            }
+            requests.wait();
+            cancelled.push(CancelledTimer { timer, is_done });
+        }
+        Self(cancelled)
+    }
+
+    /// Call it after the jump. Returns the process of one cancelled timer, if there is any.
+    pub(crate) fn wake_readers(self, escapes: &EscapeReporter) -> Option<u32> {
+        for CancelledTimer { timer, is_done } in &self.0 {
+            if is_done.load(Ordering::SeqCst) {
+                continue;
+            }
+            if timerfd::set_ticks(&timer.file, 1).is_err() {
+                escapes.report(timer.pid, escapes::call("`TFD_TIMER_CANCEL_ON_SET`", true));
+            }
+        }
+        self.0.first().map(|cancelled| cancelled.timer.pid)
+    }
 }

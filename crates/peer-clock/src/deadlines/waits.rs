@@ -9,83 +9,88 @@ use std::sync::atomic::Ordering::SeqCst;
 
 use peer_inspect::edit_calls;
 
-use super::edits::{Prolong, Shorten, Ticket};
-use super::timeouts::{Limit, TimedCall};
-use crate::errand::Errand;
-use crate::formula::Formula;
+use super::edits::{ProlongWait, ShortenWait, WaitTicket};
+use super::timed_calls::{TimedCall, TimeoutForm};
+use crate::formula::{ClockFormula, MILLISECOND, Nanos};
 use crate::os::caller::Caller;
-use crate::os::time;
+use crate::os::time::{self, Fraction};
+use crate::tracer_requests::TracerRequest;
 
-pub(crate) struct Wait {
-    pub(crate) timed: TimedCall,
-    /// The deadline on the node's wall clock or monotonic clock. The other times are on the
-    /// machine's monotonic clock.
-    deadline: i64,
-    pub(crate) due: i64,
+pub(crate) struct TimedWait {
+    pub(crate) call: TimedCall,
+    /// The deadline on the node's wall clock or monotonic clock.
+    deadline: Nanos,
+    /// When the node's clock reaches the deadline, on the machine's monotonic clock.
+    pub(crate) due: Nanos,
+    /// When the kernel ends the wait unless it is prolonged, on the machine's monotonic clock.
+    kernel_end: Nanos,
     /// The time that the wait was to take when it began.
-    pub(crate) length: i64,
-    /// When the kernel ends the wait, unless it is prolonged.
-    kernel_end: i64,
+    pub(crate) length: Nanos,
     is_prolonged: bool,
-    ticket: Arc<Ticket>,
+    ticket: Arc<WaitTicket>,
 }
 
 /// What must be done so that a wait ends when it is due.
 #[derive(Debug, PartialEq)]
-pub(crate) enum Need {
+pub(crate) enum WaitAction {
     Nothing,
     EndNow,
-    EndAt(i64),
+    EndAt(Nanos),
     Prolong,
 }
 
-impl Wait {
+impl TimedWait {
+    /// Reads the time-out of a suspended call.
     pub(crate) fn read(
         caller: &Caller,
-        timed: TimedCall,
-        clock: &Formula,
-        now: i64,
+        call: TimedCall,
+        formula: &ClockFormula,
+        now: Nanos,
     ) -> io::Result<Self> {
-        let limit = match timed.limit {
-            Limit::Millis => i64::from(timed.operand as i32) * 1_000_000,
-            Limit::After => caller.read_time(timed.operand, 1)?,
-            Limit::Countdown(unit) => caller.read_time(timed.operand, unit)?,
-            Limit::At(id) => caller.read_time(timed.operand, 1)? - time::lead_of(id),
+        let argument = call.timeout_argument;
+        let timeout = match call.form {
+            TimeoutForm::Millis => i64::from(argument as i32) * MILLISECOND,
+            TimeoutForm::Relative => caller.read_time(argument, Fraction::Nanos)?,
+            TimeoutForm::Countdown(fraction) => caller.read_time(argument, fraction)?,
+            TimeoutForm::Absolute(clock) => {
+                caller.read_time(argument, Fraction::Nanos)? - time::lead_of(clock)
+            }
         };
-        Ok(Self::new(timed, limit, clock, now))
+        Ok(Self::new(call, timeout, formula, now))
     }
 
-    fn new(timed: TimedCall, limit: i64, clock: &Formula, now: i64) -> Self {
-        let (deadline, kernel_end) = match timed.limit {
-            Limit::At(_) => (limit, limit - if timed.is_wall() { clock.base } else { 0 }),
-            _ => (
-                limit.saturating_add(now + clock.skipped),
-                limit.saturating_add(now),
-            ),
+    fn new(call: TimedCall, timeout: Nanos, formula: &ClockFormula, now: Nanos) -> Self {
+        let deadline = if call.is_absolute() {
+            timeout
+        } else {
+            timeout.saturating_add(now + formula.skipped)
         };
-        let (due, length, is_prolonged, ticket) = Default::default();
-        let mut wait = Self {
-            timed,
+        let kernel_end = if call.is_wall() {
+            timeout - formula.base
+        } else if call.is_absolute() {
+            timeout
+        } else {
+            timeout.saturating_add(now)
+        };
+        let due = due_time(&call, deadline, formula, now);
+
+        Self {
+            call,
             deadline,
             due,
-            length,
             kernel_end,
-            is_prolonged,
-            ticket,
-        };
-        wait.follow(clock, now);
-        Self {
-            length: wait.due.saturating_sub(now),
-            ..wait
+            length: due.saturating_sub(now),
+            is_prolonged: false,
+            ticket: Arc::default(),
         }
     }
 
     /// Whether the call of `next` only continues this wait, because the tracer has started it
     /// again.
     pub(crate) fn is_continued_by(&self, next: &Self, tid: u32) -> bool {
-        let is_restarted =
+        let is_restarted_countdown =
             next.length > 0 && self.ticket.restarted_with.load(SeqCst) == next.length;
-        self.timed == next.timed && (is_restarted || peer_inspect::is_repeating(tid))
+        self.call == next.call && (is_restarted_countdown || peer_inspect::is_repeating(tid))
     }
 
     /// Returns the wait after an interruption. It goes on in the call of `next`, or else in its
@@ -111,83 +116,98 @@ impl Wait {
     }
 
     /// Moves the end of the wait after a change of the clock.
-    pub(crate) fn follow(&mut self, clock: &Formula, now: i64) {
-        self.due = if self.timed.is_wall() {
-            clock.reaches(self.deadline, now)
-        } else {
-            self.deadline - clock.skipped
-        };
+    pub(crate) fn follow(&mut self, formula: &ClockFormula, now: Nanos) {
+        self.due = due_time(&self.call, self.deadline, formula, now);
     }
 
-    pub(crate) fn need(&self, now: i64) -> Need {
-        let (due, kernel_end) = (self.due.max(now), self.kernel_end.max(now));
-        match self.is_prolonged || due < kernel_end {
-            _ if self.ticket.is_ending.load(SeqCst) => Need::Nothing,
-            true if due == now => Need::EndNow,
-            true => Need::EndAt(due),
-            false if due > kernel_end && self.timed.is_wall() => Need::Prolong,
-            false => Need::Nothing,
+    pub(crate) fn action(&self, now: Nanos) -> WaitAction {
+        if self.ticket.is_ending.load(SeqCst) {
+            return WaitAction::Nothing;
+        }
+
+        let due = self.due.max(now);
+        let kernel_end = self.kernel_end.max(now);
+        let is_kernel_late = self.is_prolonged || kernel_end > due;
+        if is_kernel_late && due == now {
+            WaitAction::EndNow
+        } else if is_kernel_late {
+            WaitAction::EndAt(due)
+        } else if kernel_end < due && self.call.is_wall() {
+            WaitAction::Prolong
+        } else {
+            WaitAction::Nothing
         }
     }
 
-    pub(crate) fn shorten(&self, errand: Errand, now: i64) {
+    /// Asks the tracer to end the wait, or to correct its countdown if it is not due yet.
+    pub(crate) fn shorten(&self, request: TracerRequest, now: Nanos) {
         self.ticket.is_ending.store(self.due <= now, SeqCst);
-        let (timed, ticket, due) = (self.timed, Arc::downgrade(&self.ticket), self.due);
-        edit_calls(
-            errand.tid,
-            Box::new(Shorten {
-                errand,
-                timed,
-                ticket,
-                due,
-            }),
-        );
+
+        let tid = request.tid;
+        let editor = ShortenWait {
+            request,
+            timed_call: self.call,
+            ticket: Arc::downgrade(&self.ticket),
+            due: self.due,
+        };
+        edit_calls(tid, Box::new(editor));
     }
 
-    pub(crate) fn prolong(&mut self, errand: Errand) {
+    /// Asks the tracer to remove the wait's deadline. The clock must then end the wait itself.
+    pub(crate) fn prolong(&mut self, request: TracerRequest) {
         self.is_prolonged = true;
-        let (timed, ticket) = (self.timed, Arc::downgrade(&self.ticket));
-        edit_calls(
-            errand.tid,
-            Box::new(Prolong {
-                errand: Some(errand),
-                timed,
-                ticket,
-                is_replaced: false,
-            }),
-        );
+
+        let tid = request.tid;
+        let editor = ProlongWait {
+            request: Some(request),
+            timed_call: self.call,
+            ticket: Arc::downgrade(&self.ticket),
+            is_replaced: false,
+        };
+        edit_calls(tid, Box::new(editor));
+    }
+}
+
+/// Returns when the node's clock reaches the `deadline` of `call`, on the machine's monotonic
+/// clock.
+fn due_time(call: &TimedCall, deadline: Nanos, formula: &ClockFormula, now: Nanos) -> Nanos {
+    if call.is_wall() {
+        formula.reaches(deadline, now)
+    } else {
+        deadline - formula.skipped
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Need::*;
+    use super::WaitAction::*;
     use super::*;
 
     #[test]
     fn the_kernel_keeps_a_wait_until_the_clock_differs() {
-        let clock = |skipped, offset| Formula {
+        let clock = |skipped, offset| ClockFormula {
             skipped,
             offset,
-            ..Formula::true_clock(1000)
+            ..ClockFormula::true_clock(1000)
         };
         let sleep = |id, flags| {
             TimedCall::decode(libc::SYS_clock_nanosleep, [id, flags, 8, 0, 0, 0]).unwrap()
         };
         // A relative, a monotonic and a wall-clock sleep from 10 to 110, and what they need at 40.
-        let needs = |later: Formula| {
-            [(sleep(1, 0), 100), (sleep(1, 1), 110), (sleep(0, 1), 1110)].map(|(timed, limit)| {
-                let mut wait = Wait::new(timed, limit, &clock(0, 0), 10);
+        let actions = |later: ClockFormula| {
+            [(sleep(1, 0), 100), (sleep(1, 1), 110), (sleep(0, 1), 1110)].map(|(call, timeout)| {
+                let mut wait = TimedWait::new(call, timeout, &clock(0, 0), 10);
                 wait.follow(&later, 40);
-                wait.need(40)
+                wait.action(40)
             })
         };
-        assert_eq!(needs(clock(0, 0)), [Nothing, Nothing, Nothing]);
-        assert_eq!(needs(clock(69, 0)), [41; 3].map(EndAt));
-        assert_eq!(needs(clock(70, 0)), [EndNow, EndNow, EndNow]);
-        assert_eq!(needs(clock(0, -5)), [Nothing, Nothing, Need::Prolong]);
+
+        assert_eq!(actions(clock(0, 0)), [Nothing, Nothing, Nothing]);
+        assert_eq!(actions(clock(69, 0)), [41; 3].map(EndAt));
+        assert_eq!(actions(clock(70, 0)), [EndNow, EndNow, EndNow]);
+        assert_eq!(actions(clock(0, -5)), [Nothing, Nothing, Prolong]);
         assert_eq!(
-            Wait::new(sleep(1, 0), 100, &clock(500, 0), 10).need(10),
+            TimedWait::new(sleep(1, 0), 100, &clock(500, 0), 10).action(10),
             Nothing
         );
     }

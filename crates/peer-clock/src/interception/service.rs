@@ -10,37 +10,37 @@ use peer_inspect::RESTART_ALWAYS;
 use peer_seccomp::{Answer, Listener, Notification, Rule, Service};
 use tokio::sync::oneshot;
 
-use super::calls::{self, Reading, Request};
-use super::exec::{self, Start};
-use crate::deadlines::timeouts::{Limit, TimedCall};
-use crate::deadlines::timers;
-use crate::deadlines::waits::{Need, Wait};
+use super::calls::{self, Request};
+use super::exec::{self, FirstExecState};
+use super::reads::ClockRead;
+use crate::deadlines::absolute_timers;
+use crate::deadlines::timed_calls::TimedCall;
+use crate::deadlines::waits::{TimedWait, WaitAction};
 use crate::escapes;
-use crate::formula::Formula;
-use crate::interface::{Event, FirstExec};
+use crate::formula::Nanos;
+use crate::interface::FirstExec;
 use crate::os::caller::Caller;
 use crate::os::time;
-use crate::state::{Shared, State};
+use crate::state::{ClockState, SharedClock};
+use crate::tracer_requests::TracerRequest;
 
-pub(crate) fn start(clock: Arc<Shared>) -> (Arc<dyn Service>, FirstExec) {
-    let (first_exec, result) = oneshot::channel();
-    (
-        Arc::new(Server {
-            rules: calls::rules(),
-            clock,
-            start: Arc::new(Mutex::new(Start::Awaited(first_exec))),
-        }),
-        result,
-    )
+pub(crate) fn start(clock: Arc<SharedClock>) -> (Arc<dyn Service>, FirstExec) {
+    let (result_sender, result) = oneshot::channel();
+    let service = ClockService {
+        rules: calls::rules(),
+        clock,
+        first_exec: Arc::new(Mutex::new(FirstExecState::Awaited(result_sender))),
+    };
+    (Arc::new(service), result)
 }
 
-struct Server {
+struct ClockService {
     rules: Vec<Rule>,
-    clock: Arc<Shared>,
-    start: Arc<Mutex<Start>>,
+    clock: Arc<SharedClock>,
+    first_exec: Arc<Mutex<FirstExecState>>,
 }
 
-impl Service for Server {
+impl Service for ClockService {
     fn rules(&self) -> &[Rule] {
         &self.rules
     }
@@ -55,229 +55,256 @@ impl Service for Server {
             listener: Arc::clone(listener),
             call,
         };
-        let request = calls::request(&caller);
+        let request = calls::classify(&caller);
+
         // The answer is given under the lock, so that no change of the clock finds a wait that is
         // still suspended.
-        let state = &mut *self.clock.state.lock();
-        let answer = self
-            .serve(&caller, &request, state)
-            .unwrap_or_else(|error| {
-                self.report(&caller, &request, &state.formula, &error);
-                Some(Answer::Continue)
-            });
-        answer.inspect(|answer| caller.answer(*answer));
+        let mut state = self.clock.state.lock();
+        let mut suspended = SuspendedCall {
+            caller: &caller,
+            clock: &self.clock,
+            state: &mut state,
+            now: time::monotonic(),
+        };
+        match suspended.serve(&request, &self.first_exec) {
+            Ok(Some(answer)) => caller.answer(answer),
+            Ok(None) => {}
+            Err(error) => {
+                suspended.report_failure(&request, &error);
+                caller.answer(Answer::Continue);
+            }
+        }
     }
 
     fn fail(&self, error: &io::Error) {
-        (self.clock.errands.observer)(Event::Missed {
-            process: "its processes".to_owned(),
-            why: format!("the seccomp listener has failed: {error}"),
-        });
+        self.clock.escapes.report_missed(
+            "its processes".to_owned(),
+            format!("the seccomp listener has failed: {error}"),
+        );
     }
 }
 
-impl Server {
-    /// Returns `None` if the call is answered elsewhere.
-    fn serve(
-        &self,
-        caller: &Caller,
-        request: &Request,
-        state: &mut State,
-    ) -> io::Result<Option<Answer>> {
-        let (pages, errands, tid) = (
-            &self.clock.readers.pages,
-            &self.clock.errands,
-            caller.call.tid,
-        );
-        let (formula, now, thread) = (state.formula, time::monotonic(), state.members.note(tid));
-        let errand = || errands.begin(tid, Some(caller));
-        Ok(Some(match request {
+/// The answer to a call, or `None` if the call is answered elsewhere. After an error, the kernel
+/// runs the call.
+type Served = io::Result<Option<Answer>>;
+
+/// One call, and the locked state of the clock with which it is served.
+struct SuspendedCall<'a> {
+    caller: &'a Caller,
+    clock: &'a SharedClock,
+    state: &'a mut ClockState,
+    now: Nanos,
+}
+
+impl SuspendedCall<'_> {
+    fn serve(&mut self, request: &Request, first_exec: &Arc<Mutex<FirstExecState>>) -> Served {
+        let tid = self.tid();
+        let thread = self.state.threads.entry(tid);
+
+        match request {
             Request::Exec => {
-                exec::follow(caller, errand(), &self.start);
-                return Ok(None);
+                exec::follow(self.caller, self.tracer_request(), first_exec);
+                Ok(None)
             }
-            Request::Pages => {
-                (thread.wait, thread.is_outdated) = (None, false); // It runs a new program.
-                caller
-                    .listener
-                    .answer_with_descriptor(&caller.call, pages, true);
-                return Ok(None);
+            Request::SharedPages => {
+                // The thread runs a new program.
+                thread.wait = None;
+                thread.ran_during_skip = false;
+
+                let Caller { listener, call } = self.caller;
+                listener.answer_with_descriptor(call, &self.clock.reads.pages, true);
+                Ok(None)
             }
             // The guard would keep the user's debugger away.
-            Request::InterruptingHandler if debugged_node().is_none() => {
-                let errand = errand();
-                peer_inspect::guard(tid, move || drop(errand));
-                return Ok(None);
+            Request::InterruptingHandler if debugged_node().is_some() => Ok(Some(Answer::Continue)),
+            Request::InterruptingHandler => {
+                let request = self.tracer_request();
+                peer_inspect::guard(tid, move || drop(request));
+                Ok(None)
             }
             Request::Trace(target) => {
-                let (mut errand, target) = (
-                    errand(),
-                    target.map_or(tid, |id| state.members.named_by(tid, id)),
-                );
-                peer_inspect::make_way(processes::pid_of_thread(target), tid, move |restarts| {
-                    errand.answer(if restarts {
-                        Answer::Value(RESTART_ALWAYS)
-                    } else {
-                        Answer::Continue
-                    });
-                });
-                return Ok(None);
+                self.make_way_for_tracer(*target);
+                Ok(None)
             }
-            Request::Read(Reading::Monotonic) if formula.skipped == 0 => Answer::Continue,
-            Request::Read(reading) if formula.differs() => {
-                pages.mark_read(formula.error(now) != 0 && !matches!(reading, Reading::Monotonic));
-                Answer::Value(read(caller, reading, &formula)?)
-            }
-            Request::Wait(timed) => {
-                let (previous, wait) = (
-                    thread.wait.take(),
-                    Wait::read(caller, *timed, &formula, now)?,
-                );
-                let is_outdated = wait.length > 0 && std::mem::take(&mut thread.is_outdated);
-                match (
-                    previous.filter(|previous| previous.is_continued_by(&wait, tid)),
-                    timed.spurious(),
-                ) {
-                    (Some(previous), _) => {
-                        return self.begin_wait(caller, previous.resumed(Some(&wait)), state, now);
-                    }
-                    (None, Some(result)) if is_outdated => {
-                        thread.wait = Some(wait.woken());
-                        Answer::Value(result)
-                    }
-                    (None, _) => return self.begin_wait(caller, wait, state, now),
+            Request::Read(read) => self.read_clock(*read).map(Some),
+            Request::Wait(call) => self.serve_wait(*call),
+            Request::ResumeWait => match thread.wait.take() {
+                Some(wait) if wait.call.args == self.caller.call.args => {
+                    self.begin_wait(wait.resumed(None))
                 }
-            }
-            Request::Resume => match thread
-                .wait
-                .take()
-                .filter(|wait| wait.timed.args == caller.call.args)
-            {
-                Some(wait) => return self.begin_wait(caller, wait.resumed(None), state, now),
-                None => Answer::Continue,
+                _ => Ok(Some(Answer::Continue)),
             },
-            Request::SetTimer if timers::may_be_wall(caller) => {
-                state.has_cancellable |=
-                    caller.call.args[1] as i32 & libc::TFD_TIMER_CANCEL_ON_SET != 0;
-                let unfollowed = |what| errands.unfollowed(tid, escapes::call(what, true));
-                let is_set = state.timers.set(caller, &formula, now, unfollowed)?;
-                pages.mark_read(is_set && !formula.is_true());
-                if is_set {
-                    Answer::Value(0)
-                } else {
-                    Answer::Continue
-                }
+            Request::SetTimerfd => self.set_timerfd().map(Some),
+            Request::SetSignalTimer => {
+                self.state.signal_timers.record(self.caller, self.now)?;
+                Ok(Some(Answer::Continue))
             }
-            Request::SetTimer if formula.skipped != 0 => {
-                timers::set_monotonic(caller, formula.skipped).map(|()| Answer::Value(0))?
-            }
-            Request::SetAlarm => state.alarms.note(caller, now).map(|()| Answer::Continue)?,
-            Request::SetClock => Answer::Error(rustix::io::Errno::PERM),
+            Request::SetClock => Ok(Some(Answer::Error(rustix::io::Errno::PERM))),
             Request::Unfollowed(escape) => {
-                errands.unfollowed(tid, *escape);
-                Answer::Continue
+                self.clock.escapes.report(tid, *escape);
+                Ok(Some(Answer::Continue))
             }
-            Request::InterruptingHandler
-            | Request::Read(_)
-            | Request::SetTimer
-            | Request::Unrelated => Answer::Continue,
-        }))
+            Request::Unrelated => Ok(Some(Answer::Continue)),
+        }
     }
 
-    fn begin_wait(
-        &self,
-        caller: &Caller,
-        mut wait: Wait,
-        state: &mut State,
-        now: i64,
-    ) -> io::Result<Option<Answer>> {
-        let (
-            TimedCall {
-                limit,
-                timed_out,
-                args: [word, _, value, ..],
-                ..
-            },
-            need,
-        ) = (wait.timed, wait.need(now));
-        if wait.timed.is_wall() {
-            self.clock.readers.pages.mark_read(!state.formula.is_true());
-        }
-        match need {
-            Need::EndNow if matches!(limit, Limit::At(_)) => {
-                let has_changed = !wait.timed.is_sleep() && caller.read_word(word)? != value as u32;
-                return Ok(Some(Answer::Value(if has_changed {
-                    (-libc::EAGAIN).into()
-                } else {
-                    timed_out
-                })));
+    fn tid(&self) -> u32 {
+        self.caller.call.tid
+    }
+
+    /// Returns a request that answers this call when it ends.
+    fn tracer_request(&self) -> TracerRequest {
+        self.clock
+            .tracer_requests
+            .begin(self.tid(), Some(self.caller))
+    }
+
+    /// Detaches our tracer from the thread that the caller wants to trace, or else from the caller.
+    fn make_way_for_tracer(&mut self, target: Option<u32>) {
+        let tid = self.tid();
+        let mut request = self.tracer_request();
+        let target_tid = match target {
+            Some(id) => self.state.threads.resolve_id(tid, id),
+            None => tid,
+        };
+
+        let answer = move |must_restart| {
+            if must_restart {
+                request.answer(Answer::Value(RESTART_ALWAYS));
+            } else {
+                request.answer(Answer::Continue);
             }
-            Need::Prolong => wait.prolong(self.clock.errands.begin(caller.call.tid, Some(caller))),
-            _ => {}
+        };
+        peer_inspect::make_way(processes::pid_of_thread(target_tid), tid, answer);
+    }
+
+    fn read_clock(&self, read: ClockRead) -> io::Result<Answer> {
+        let formula = &self.state.formula;
+        let is_wall = read != ClockRead::Monotonic;
+        let differs_from_machine = formula.skipped != 0 || (is_wall && formula.has_wall_fault());
+        if !differs_from_machine {
+            return Ok(Answer::Continue);
         }
-        if need != Need::Nothing {
-            self.clock.plan(state, wait.due);
+
+        let is_wrong_time = is_wall && formula.error(self.now) != 0;
+        self.clock.reads.pages.mark_read(is_wrong_time);
+        Ok(Answer::Value(read.perform(self.caller, formula)?))
+    }
+
+    fn serve_wait(&mut self, call: TimedCall) -> Served {
+        let tid = self.tid();
+        let thread = self.state.threads.entry(tid);
+        let previous = thread.wait.take();
+        let wait = TimedWait::read(self.caller, call, &self.state.formula, self.now)?;
+
+        // A thread that ran during a skip may have computed this time-out from the earlier time.
+        let is_timeout_outdated = wait.length > 0 && thread.ran_during_skip;
+        if is_timeout_outdated {
+            thread.ran_during_skip = false;
         }
-        state.members.note(caller.call.tid).wait = Some(wait);
-        Ok((need != Need::Prolong).then_some(Answer::Continue))
+
+        if let Some(previous) = previous
+            && previous.is_continued_by(&wait, tid)
+        {
+            return self.begin_wait(previous.resumed(Some(&wait)));
+        }
+        if is_timeout_outdated && let Some(result) = call.spurious_result() {
+            thread.wait = Some(wait.woken());
+            return Ok(Some(Answer::Value(result)));
+        }
+        self.begin_wait(wait)
+    }
+
+    fn begin_wait(&mut self, mut wait: TimedWait) -> Served {
+        if wait.call.is_wall() {
+            let is_wrong_time = self.state.formula.has_wall_fault();
+            self.clock.reads.pages.mark_read(is_wrong_time);
+        }
+
+        let action = wait.action(self.now);
+        if action == WaitAction::EndNow && wait.call.is_absolute() {
+            let result = self.result_of_expired_wait(&wait.call)?;
+            return Ok(Some(Answer::Value(result)));
+        }
+
+        let mut answer = Some(Answer::Continue);
+        if action == WaitAction::Prolong {
+            wait.prolong(self.tracer_request());
+            answer = None;
+        }
+        if action != WaitAction::Nothing {
+            self.clock.wake_up_at(self.state, wait.due);
+        }
+        self.state.threads.entry(self.tid()).wait = Some(wait);
+        Ok(answer)
+    }
+
+    /// Returns what the kernel would return for a sleep or a futex whose deadline has passed.
+    fn result_of_expired_wait(&self, call: &TimedCall) -> io::Result<i64> {
+        if call.is_sleep() {
+            return Ok(call.timeout_result);
+        }
+
+        let [word_address, _, expected_value, ..] = call.args;
+        if self.caller.read_word(word_address)? == expected_value as u32 {
+            Ok(call.timeout_result)
+        } else {
+            Ok((-libc::EAGAIN).into())
+        }
+    }
+
+    fn set_timerfd(&mut self) -> io::Result<Answer> {
+        let formula = self.state.formula;
+
+        if absolute_timers::may_be_wall_timer(self.caller) {
+            let flags = self.caller.call.args[1] as i32;
+            if flags & libc::TFD_TIMER_CANCEL_ON_SET != 0 {
+                self.state.has_cancellable_timer = true;
+            }
+
+            let timers = &mut self.state.wall_timers;
+            let is_set = timers.set(self.caller, &formula, self.now, &self.clock.escapes)?;
+            let is_wrong_time = is_set && formula.has_wall_fault();
+            self.clock.reads.pages.mark_read(is_wrong_time);
+            if is_set {
+                return Ok(Answer::Value(0));
+            }
+        } else if formula.skipped != 0 {
+            absolute_timers::set_monotonic_timer(self.caller, formula.skipped)?;
+            return Ok(Answer::Value(0));
+        }
+        Ok(Answer::Continue)
     }
 
     /// Reports a call that is left to the kernel, unless that will refuse its arguments.
-    fn report(&self, caller: &Caller, request: &Request, formula: &Formula, error: &io::Error) {
+    fn report_failure(&self, request: &Request, error: &io::Error) {
         let is_invalid = error.kind() == io::ErrorKind::InvalidInput
             || matches!(error.raw_os_error(), Some(libc::EFAULT | libc::EBADF));
-        let (errands, tid) = (&self.clock.errands, caller.call.tid);
-        let is_wall = match request {
-            _ if is_invalid || !caller.is_waiting() => return,
-            Request::SetTimer => {
-                return errands.refused(tid, escapes::closed_timer(timers::may_be_wall(caller)));
-            }
-            Request::Wait(timed) => timed.is_wall(),
-            _ => matches!(request, Request::Read(_)),
-        };
-        if is_wall && !processes::is_exiting(caller.pid()) {
-            let why =
-                "`peer` cannot access its memory, as after `PR_SET_DUMPABLE` or a change of user";
-            errands.missed(caller.pid(), format!("{why}: {error}; {}", escapes::PERMIT));
-        } else if formula.skipped != 0 {
-            errands.refused(tid, escapes::closed_wait(false));
+        if is_invalid || !self.caller.is_waiting() {
+            return;
         }
-    }
-}
 
-/// Performs a system call that reads the clock, and returns its result.
-fn read(caller: &Caller, reading: &Reading, formula: &Formula) -> io::Result<i64> {
-    let [first, second, ..] = caller.call.args;
-    let now = |clock| {
-        let base = if clock == libc::CLOCK_REALTIME_COARSE {
-            libc::CLOCK_MONOTONIC_COARSE
-        } else {
-            libc::CLOCK_MONOTONIC
+        let reporter = &self.clock.escapes;
+        let uses_wall_clock = match request {
+            Request::SetTimerfd => {
+                let is_wall = absolute_timers::may_be_wall_timer(self.caller);
+                reporter.report_refused_access(self.tid(), escapes::inaccessible_timer(is_wall));
+                return;
+            }
+            Request::Wait(call) => call.is_wall(),
+            Request::Read(_) => true,
+            _ => false,
         };
-        time::timespec(
-            formula
-                .at(time::read(base))
-                .saturating_add(time::lead_of(clock)),
-        )
-    };
-    match reading {
-        Reading::Monotonic => caller
-            .write(
-                second,
-                &time::timespec(time::read(first as i32) + formula.skipped),
-            )
-            .map(|()| 0),
-        Reading::ClockGettime => caller.write(second, &now(first as i32)).map(|()| 0),
-        Reading::Gettimeofday => {
-            let [seconds, nanos] = now(libc::CLOCK_REALTIME);
-            caller.write_unless_null(first, &[seconds, nanos / 1000])?;
-            caller.write_unless_null(second, &[0]).map(|()| 0)
-        }
-        Reading::Time => {
-            let [seconds, _] = now(libc::CLOCK_REALTIME_COARSE);
-            caller
-                .write_unless_null(first, &[seconds])
-                .map(|()| seconds)
+
+        if uses_wall_clock && !processes::is_exiting(self.caller.pid()) {
+            let why = format!(
+                "`peer` cannot access its memory, as after `PR_SET_DUMPABLE` or a change of user: \
+                 {error}; {}",
+                escapes::ACCESS_REMEDY
+            );
+            reporter.report_missed_pid(self.caller.pid(), why);
+        } else if self.state.formula.skipped != 0 {
+            reporter.report_refused_access(self.tid(), escapes::inaccessible_wait(false));
         }
     }
 }

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use peer_base::os::processes;
 use peer_seccomp::{Answer, Listener, Notification};
 
-use super::time;
+use super::time::Fraction;
+use crate::formula::Nanos;
 
 #[derive(Clone)]
 pub(crate) struct Caller {
@@ -29,36 +30,33 @@ impl Caller {
 
     pub(crate) fn read_word(&self, address: u64) -> io::Result<u32> {
         let mut word = [0; 4];
-        copy(self.call.tid, address, &mut word, false).map(|()| u32::from_ne_bytes(word))
+        self.read(address, &mut word)?;
+        Ok(u32::from_ne_bytes(word))
     }
 
-    /// Reads a `timespec` if `unit` is 1, or a `timeval` if it is 1,000. Returns nanoseconds.
-    pub(crate) fn read_time(&self, address: u64, unit: i64) -> io::Result<i64> {
-        let [seconds, part] = self.read_pair(address)?;
-        // `select` accepts more than a second of microseconds.
-        let [more, nanos] = if unit == 1 {
-            [0, part]
-        } else {
-            time::timespec(part.saturating_mul(unit))
-        };
-        time::of_timespec([seconds.saturating_add(more), nanos])
+    /// Reads a `timespec` or a `timeval`.
+    pub(crate) fn read_time(&self, address: u64, fraction: Fraction) -> io::Result<Nanos> {
+        fraction.join(self.read_pair(address)?)
     }
 
     pub(crate) fn read_pair(&self, address: u64) -> io::Result<[i64; 2]> {
         let mut fields = [[0; 8]; 2];
-        copy(self.call.tid, address, fields.as_flattened_mut(), false)
-            .map(|()| fields.map(i64::from_ne_bytes))
+        self.read(address, fields.as_flattened_mut())?;
+        Ok(fields.map(i64::from_ne_bytes))
     }
 
     /// Reads as much of a path as is accessible.
     pub(crate) fn read_text(&self, address: u64) -> String {
         let mut bytes = [0; libc::PATH_MAX as usize];
-        // The copy is incomplete if the path is near the end of its mapping.
-        let _ = copy(self.call.tid, address, &mut bytes, false);
-        std::ffi::CStr::from_bytes_until_nul(&bytes)
-            .unwrap_or_default()
-            .to_string_lossy()
-            .into_owned()
+        // The read is incomplete if the path is near the end of its mapping.
+        let _ = self.read(address, &mut bytes);
+
+        let text = std::ffi::CStr::from_bytes_until_nul(&bytes).unwrap_or_default();
+        text.to_string_lossy().into_owned()
+    }
+
+    fn read(&self, address: u64, bytes: &mut [u8]) -> io::Result<()> {
+        copy_memory(self.call.tid, address, bytes, Direction::FromThread)
     }
 
     pub(crate) fn write(&self, address: u64, values: &[i64]) -> io::Result<()> {
@@ -80,44 +78,49 @@ impl Caller {
 
 /// Writes to the memory of a thread that is suspended or stopped.
 pub(crate) fn write(tid: u32, address: u64, values: &[i64]) -> io::Result<()> {
-    copy(
-        tid,
-        address,
-        &mut values
-            .iter()
-            .flat_map(|value| value.to_ne_bytes())
-            .collect::<Vec<_>>(),
-        true,
-    )
+    let mut bytes: Vec<u8> = values
+        .iter()
+        .flat_map(|value| value.to_ne_bytes())
+        .collect();
+    copy_memory(tid, address, &mut bytes, Direction::ToThread)
 }
 
-fn copy(tid: u32, address: u64, bytes: &mut [u8], writes: bool) -> io::Result<()> {
-    let starts = [
-        bytes.as_mut_ptr().cast(),
-        std::ptr::without_provenance_mut(address as usize),
-    ];
-    let [here, there] = starts.map(|iov_base| libc::iovec {
-        iov_base,
+enum Direction {
+    FromThread,
+    ToThread,
+}
+
+/// Copies between `bytes` and the memory of the thread `tid` at `address`.
+fn copy_memory(tid: u32, address: u64, bytes: &mut [u8], direction: Direction) -> io::Result<()> {
+    let local = libc::iovec {
+        iov_base: bytes.as_mut_ptr().cast(),
         iov_len: bytes.len(),
-    });
-    let copy = if writes {
-        libc::process_vm_writev
-    } else {
-        libc::process_vm_readv
     };
+    let remote = libc::iovec {
+        iov_base: std::ptr::without_provenance_mut(address as usize),
+        iov_len: bytes.len(),
+    };
+    let copy = match direction {
+        Direction::FromThread => libc::process_vm_readv,
+        Direction::ToThread => libc::process_vm_writev,
+    };
+
     // SAFETY: in this process, the kernel accesses only `bytes`.
-    match unsafe {
+    let copied = unsafe {
         copy(
             tid.cast_signed(),
-            &raw const here,
+            &raw const local,
             1,
-            &raw const there,
+            &raw const remote,
             1,
             0,
         )
-    } {
-        ..0 => Err(io::Error::last_os_error()),
-        copied if copied.unsigned_abs() < bytes.len() => Err(rustix::io::Errno::FAULT.into()),
-        _ => Ok(()),
+    };
+    if copied < 0 {
+        return Err(io::Error::last_os_error());
     }
+    if copied.unsigned_abs() < bytes.len() {
+        return Err(rustix::io::Errno::FAULT.into());
+    }
+    Ok(())
 }

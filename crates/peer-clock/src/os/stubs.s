@@ -20,7 +20,7 @@
     bt eax, edi
     jc .Lpeer_clock_monotonic
 6:  jmp rcx
-2:  mov rdx, [rip + .Lpeer_clock_data + {tai}]
+2:  mov rdx, [rip + .Lpeer_clock_data + {tai_lead}]
 3:  mov edi, {MONOTONIC}
     jmp 5f
 4:  mov edi, {MONOTONIC_COARSE}
@@ -120,9 +120,9 @@
 4:  mov rax, [rsp + 16]
     test rdi, rdi
     jz 5f
-    cmp rax, [r8 + {read}]
+    cmp rax, [r8 + {last_wrong_read}]
     je 5f // Only the first reader writes, so that the processors can share the cache line.
-    mov [r8 + {read}], rax
+    mov [r8 + {last_wrong_read}], rax
 5:  add rdi, [r8 + {base}]
     cmp rax, [r8 + {version}]
     jne 2b
@@ -133,9 +133,9 @@
 
 // Notes that the version rax has been read, and splits the time rdi into seconds in rax and nanoseconds in rdx.
 .Lpeer_clock_finish:
-    cmp rax, [rip + .Lpeer_clock_data + {seen}]
+    cmp rax, [rip + .Lpeer_clock_data + {last_read}]
     jle 2f
-    mov [rip + .Lpeer_clock_data + {seen}], rax
+    mov [rip + .Lpeer_clock_data + {last_read}], rax
 2:  movabs rax, 1237940039285380275 // 2^90 / SECOND
     mul rdi
     shr rdx, 26

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use peer_clock::{Escape, Event};
+use peer_clock::{Escape, EscapeEvent};
 use peer_runtime::verdicts::fault_band::ClockEscapeList;
 use peer_runtime::verdicts::owner::{PeerEvent, PeerOwner};
 use peer_runtime::verdicts::pending_warning::{PendingWarning, WarningMessage};
@@ -41,11 +41,11 @@ impl Escapes {
         }
     }
 
-    pub(super) fn record(&mut self, event: Event) {
+    pub(super) fn record(&mut self, event: EscapeEvent) {
         let node = self.node.clone();
         self.deferred.push(match event {
-            Event::Missed { .. } if self.missed.is_some() => return,
-            Event::Missed { process, why } => {
+            EscapeEvent::Missed { .. } if self.missed.is_some() => return,
+            EscapeEvent::Missed { process, why } => {
                 let what = self
                     .missed
                     .insert(format!("{process} did not get the node's clock: {why}"))
@@ -55,7 +55,7 @@ impl Escapes {
                     WarningMessage::ClockMissed { node, what },
                 )
             }
-            Event::Unfollowed {
+            EscapeEvent::Unfollowed {
                 program,
                 escape:
                     Escape {
