@@ -158,7 +158,7 @@ fn receive_in_vain() {
 async fn skips_what_cannot_follow(nodes: Nodes) -> peer::Result {
     let (subject, case) = (in_c(&[]).await, std::env::var("CASE")?);
     ask(&subject, "io_uring").await;
-    ask(&subject, "alarm 600").await;
+    ask(&subject, "relative_posix_timer 600000").await;
     nodes[0].call(receive_in_vain, ()).await?;
     peer::Clocks::of([&subject, &nodes[0]]).skip(HOUR).await?;
     ask(&subject, "time").await;
@@ -174,7 +174,12 @@ async fn skips_what_cannot_follow(nodes: Nodes) -> peer::Result {
 #[peer_test]
 async fn what_does_not_follow_a_skip_has_its_own_warning_and_is_a_fact_of_a_failure() {
     let ran = |case| run(driven!("skips_what_cannot_follow").env("CASE", case));
-    let escapes = ["`io_uring`", "turn it off", "`alarm`", "`SO_RCVTIMEO`"];
+    let escapes = [
+        "`io_uring`",
+        "turn it off",
+        "a POSIX timer",
+        "`SO_RCVTIMEO`",
+    ];
     for (case, expected) in [("warns", [3, 1]), ("clock", [0, 1]), ("fault", [0, 0])] {
         let text = ran(case).passed().text();
         assert_eq!(

@@ -7,6 +7,7 @@
     reason = "tests"
 )]
 
+mod alarms;
 mod escapes;
 mod etcd;
 mod faults;

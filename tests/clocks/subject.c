@@ -123,6 +123,10 @@ int main(int count, char **given) {
             timer_t timer;
             timer_create(number, &(struct sigevent){.sigev_notify = SIGEV_NONE}, &timer);
             printf("= %d\n", timer_settime(timer, TIMER_ABSTIME, &(struct itimerspec){.it_value = at(1)}, NULL));
+        } else if (is("relative_posix_timer")) {
+            timer_t timer;
+            timer_create(CLOCK_MONOTONIC, &(struct sigevent){.sigev_notify = SIGEV_NONE}, &timer);
+            printf("= %d\n", timer_settime(timer, 0, &(struct itimerspec){.it_value = at(number)}, NULL));
         } else if (is("posts")) {
             static struct timespec deadline;
             deadline = at(millis(CLOCK_REALTIME) + 600000);

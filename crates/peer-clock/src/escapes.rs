@@ -19,6 +19,12 @@ pub(crate) const IO_URING: Escape = Escape {
     is_wall: false,
 };
 
+pub(crate) const INACCESSIBLE_ALARM: Escape = Escape {
+    what: "`alarm` or `setitimer` in a process that `peer` cannot access",
+    remedy: ACCESS_REMEDY,
+    is_wall: false,
+};
+
 /// A system call that the kernel runs by the true time.
 pub(crate) fn call(what: &'static str, is_wall: bool) -> Escape {
     Escape {

@@ -12,6 +12,8 @@
 //!    Nothing else tells when a wait has begun.
 //! 5. If the kernel would end a wait at the wrong time, the tracer changes that one call (`edits`).
 //!    A timerfd is set through a copy of its descriptor (`absolute_timers`, `open_timers`).
+//!    The timer of `alarm` is the only one that the clock runs itself (`alarms`).
+//! 6. A `skip` waits for the work in progress, and then moves the formula and all deadlines.
 //!
 //! `LD_PRELOAD` would miss static programs and Go. Replacing or hiding the vDSO in the auxiliary
 //! vector would miss rustix, which asks the kernel for that vector. `SECCOMP_RET_TRACE` would need

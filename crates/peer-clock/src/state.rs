@@ -1,7 +1,7 @@
 //! The state of one clock, which the test's requests and the node's system calls share.
 //!
 //! Each clock has a *deadline thread*. It ends the waits that a change of the clock has made due
-//! before the kernel would end them.
+//! before the kernel would end them, and rings the alarms.
 
 use std::io;
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -13,6 +13,7 @@ use peer_base::util::threads;
 use peer_seccomp::Listener;
 
 use crate::deadlines::absolute_timers::WallTimers;
+use crate::deadlines::alarms::Alarms;
 use crate::deadlines::node_threads::{NodeThreads, ThreadsByProcess};
 use crate::deadlines::timed_calls::TimeoutForm;
 use crate::deadlines::unskipped::SignalTimers;
@@ -44,6 +45,7 @@ pub(crate) struct ClockState {
     pub(crate) wall_timers: WallTimers,
     /// Whether a timerfd has ever asked to be cancelled by a jump.
     pub(crate) has_cancellable_timer: bool,
+    pub(crate) alarms: Alarms,
     pub(crate) signal_timers: SignalTimers,
     /// The seccomp listener of the peer's present start.
     pub(crate) listener: Weak<Listener>,
@@ -128,9 +130,15 @@ impl SharedClock {
         let _ = self.wake_ups.try_send(());
     }
 
-    /// Hands to the tracer the waits that need it now. Returns when the next one does.
+    /// Rings the alarms that are due, and hands to the tracer the waits that need it now. Returns
+    /// when this must be done next.
     fn enforce_deadlines(&self, state: &mut ClockState, is_skip: bool) -> Option<Nanos> {
         let now = time::monotonic();
+        let skipped = state.formula.skipped;
+
+        // The signal comes first, because an alarm usually limits a wait.
+        state.alarms.ring(now + skipped);
+
         let needs_tracer = |wait: &TimedWait| {
             // A skip also corrects each countdown. After a signal or a pause, that would otherwise
             // go on with the kernel's own remaining time.
@@ -147,11 +155,16 @@ impl SharedClock {
             }
         }
 
+        let next_alarm = state
+            .alarms
+            .next_deadline()
+            .map(|deadline| deadline - skipped);
         state.next_wake_up = state
             .threads
             .last_waits()
             .filter(|wait| matches!(wait.action(now), WaitAction::EndAt(_)))
             .map(|wait| wait.due)
+            .chain(next_alarm)
             .min();
         state.next_wake_up
     }

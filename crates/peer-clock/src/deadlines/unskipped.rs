@@ -10,42 +10,50 @@ use rustix::net::sockopt::{Timeout, socket_timeout};
 
 use super::node_threads::{ThreadsByProcess, blocked_call};
 use crate::escapes::{self, EscapeReporter};
-use crate::formula::{Nanos, SECOND};
+use crate::formula::Nanos;
 use crate::os::caller::Caller;
 use crate::os::time::{self, Fraction, Timespec};
 
-/// When each running timer that sends a signal expires for the last time.
+/// When each timer of the kernel that sends a signal expires for the last time.
 #[derive(Default)]
 pub(crate) struct SignalTimers(HashMap<SignalTimer, Nanos>);
 
 #[derive(PartialEq, Eq, Hash)]
 struct SignalTimer {
     pid: u32,
-    /// The id of a POSIX timer, or `None` for the timer of `alarm` and `setitimer`.
+    /// The id of a POSIX timer, or `None` for an alarm that the clock could not take over.
     id: Option<u32>,
 }
 
 impl SignalTimers {
-    /// Records a call that starts or stops such a timer.
-    pub(crate) fn record(&mut self, caller: &Caller, now: Nanos) -> io::Result<()> {
-        let [first, second, third, ..] = caller.call.args;
-        let (id, running_time) = match caller.call.call {
-            Some(libc::SYS_alarm) => (None, i64::from(first as u32) * SECOND),
-            Some(libc::SYS_setitimer) => {
-                (None, read_running_time(caller, second, Fraction::Micros)?)
-            }
-            Some(libc::SYS_timer_settime) => (
-                Some(first as u32),
-                read_running_time(caller, third, Fraction::Nanos)?,
-            ),
-            _ => (Some(first as u32), 0),
+    /// Records a call of `timer_settime` or `timer_delete`.
+    pub(crate) fn record_posix_timer(&mut self, caller: &Caller, now: Nanos) -> io::Result<()> {
+        let [id, _, setting_address, ..] = caller.call.args;
+        let running_time = if caller.call.call == Some(libc::SYS_timer_settime) {
+            read_running_time(caller, setting_address)?
+        } else {
+            0
         };
 
-        let pid = caller.pid();
-        self.0
-            .insert(SignalTimer { pid, id }, now.saturating_add(running_time));
+        let timer = SignalTimer {
+            pid: caller.pid(),
+            id: Some(id as u32),
+        };
+        self.0.insert(timer, now.saturating_add(running_time));
         self.0.retain(|_, last_expiry| *last_expiry > now);
         Ok(())
+    }
+
+    /// Whether the kernel runs the timer of `alarm` and `setitimer` for this process.
+    pub(crate) fn has_alarm_of(&self, caller: &Caller) -> bool {
+        self.0
+            .keys()
+            .any(|timer| timer.id.is_none() && timer.pid == caller.pid())
+    }
+
+    /// Records that the kernel may run an alarm of this process from now on, with an unknown time.
+    pub(crate) fn record_unknown_alarm(&mut self, pid: u32) {
+        self.0.insert(SignalTimer { pid, id: None }, Nanos::MAX);
     }
 
     /// Reports the timers that still run.
@@ -55,19 +63,19 @@ impl SignalTimers {
             .retain(|timer, last_expiry| *last_expiry > now && processes.contains_key(&timer.pid));
 
         for timer in self.0.keys() {
-            let what = match timer.id {
-                Some(_) => "a POSIX timer",
-                None => "`alarm` or `setitimer`",
+            let escape = match timer.id {
+                Some(_) => escapes::call("a POSIX timer", false),
+                None => escapes::INACCESSIBLE_ALARM,
             };
-            escapes.report(timer.pid, escapes::call(what, false));
+            escapes.report(timer.pid, escape);
         }
     }
 }
 
 /// Reads the setting of a timer, and returns for how long the timer will run.
-fn read_running_time(caller: &Caller, address: u64, fraction: Fraction) -> io::Result<Nanos> {
-    let interval = caller.read_time(address, fraction)?;
-    let first_expiry = caller.read_time(address + size_of::<Timespec>() as u64, fraction)?;
+fn read_running_time(caller: &Caller, address: u64) -> io::Result<Nanos> {
+    let interval = caller.read_time(address, Fraction::Nanos)?;
+    let first_expiry = caller.read_time(address + size_of::<Timespec>() as u64, Fraction::Nanos)?;
 
     let repeats = interval > 0 && first_expiry > 0;
     Ok(if repeats { i64::MAX } else { first_expiry })

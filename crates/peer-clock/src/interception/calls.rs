@@ -9,6 +9,7 @@ use peer_base::util::threads;
 use peer_seccomp::{Filter, Rule};
 
 use super::reads::ClockRead;
+use crate::deadlines::alarms::AlarmCall;
 use crate::deadlines::timed_calls::{self, TimedCall};
 use crate::escapes;
 use crate::interface::Escape;
@@ -51,8 +52,9 @@ pub(crate) enum Request {
     ResumeWait,
     /// Set a timerfd to an absolute time.
     SetTimerfd,
-    /// Start or stop a timer that sends a signal.
-    SetSignalTimer,
+    Alarm(AlarmCall),
+    /// Start or stop a POSIX timer with a relative time.
+    SetPosixTimer,
     /// Change the clock of the machine, as a time daemon would on seeing a fault.
     SetClock,
     /// The kernel runs this call, by the true clock.
@@ -83,6 +85,7 @@ pub(crate) fn rules() -> Vec<Rule> {
     ];
     rules.extend(always_intercepted.map(Rule::always));
     rules.push(with_first_argument(SYS_setitimer, ITIMER_REAL));
+    rules.push(with_first_argument(SYS_getitimer, ITIMER_REAL));
     rules.push(Rule::any_bit(SYS_timerfd_settime, 1, TIMER_ABSTIME as u32));
 
     let mut clocks = Vec::new();
@@ -141,7 +144,10 @@ pub(crate) fn classify(caller: &Caller) -> Request {
 
         SYS_timerfd_settime => Request::SetTimerfd,
         SYS_timer_settime => classify_posix_timer(caller.call.tid, first, second),
-        SYS_timer_delete | SYS_setitimer | SYS_alarm => Request::SetSignalTimer,
+        SYS_timer_delete => Request::SetPosixTimer,
+        SYS_alarm => Request::Alarm(AlarmCall::Alarm),
+        SYS_setitimer => Request::Alarm(AlarmCall::Setitimer),
+        SYS_getitimer => Request::Alarm(AlarmCall::Getitimer),
 
         SYS_settimeofday | SYS_clock_settime => Request::SetClock,
         SYS_adjtimex if adjusts_clock(caller, args[0]) => Request::SetClock,
@@ -201,7 +207,7 @@ fn classify_posix_timer(tid: u32, timer: c_int, flags: c_int) -> Request {
     } else if flags & TIMER_ABSTIME != 0 {
         unfollowed("`timer_settime` with `TIMER_ABSTIME`", is_wall(clock))
     } else {
-        Request::SetSignalTimer
+        Request::SetPosixTimer
     }
 }
 

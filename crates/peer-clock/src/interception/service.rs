@@ -14,6 +14,7 @@ use super::calls::{self, Request};
 use super::exec::{self, FirstExecState};
 use super::reads::ClockRead;
 use crate::deadlines::absolute_timers;
+use crate::deadlines::alarms::AlarmCall;
 use crate::deadlines::timed_calls::TimedCall;
 use crate::deadlines::waits::{TimedWait, WaitAction};
 use crate::escapes;
@@ -135,8 +136,11 @@ impl SuspendedCall<'_> {
                 _ => Ok(Some(Answer::Continue)),
             },
             Request::SetTimerfd => self.set_timerfd().map(Some),
-            Request::SetSignalTimer => {
-                self.state.signal_timers.record(self.caller, self.now)?;
+            Request::Alarm(call) => Ok(Some(self.serve_alarm(*call))),
+            Request::SetPosixTimer => {
+                self.state
+                    .signal_timers
+                    .record_posix_timer(self.caller, self.now)?;
                 Ok(Some(Answer::Continue))
             }
             Request::SetClock => Ok(Some(Answer::Error(rustix::io::Errno::PERM))),
@@ -276,11 +280,45 @@ impl SuspendedCall<'_> {
         Ok(Answer::Continue)
     }
 
+    fn serve_alarm(&mut self, call: AlarmCall) -> Answer {
+        if self.state.signal_timers.has_alarm_of(self.caller) {
+            return Answer::Continue;
+        }
+
+        let skipped = self.state.formula.skipped;
+        match self
+            .state
+            .alarms
+            .perform(call, self.caller, self.now + skipped)
+        {
+            Ok(result) => {
+                if let Some(deadline) = self.state.alarms.next_deadline() {
+                    self.clock.wake_up_at(self.state, deadline - skipped);
+                }
+                Answer::Value(result)
+            }
+            Err(error) if self.will_kernel_refuse(&error) => Answer::Continue,
+            Err(_) => {
+                // The process has only one timer, so the kernel keeps it from now on.
+                let pid = self.caller.pid();
+                self.state.alarms.forget(pid);
+                self.state.signal_timers.record_unknown_alarm(pid);
+                Answer::Continue
+            }
+        }
+    }
+
+    /// Whether the clock has failed to serve the call only because its arguments are invalid, or
+    /// because its thread has been killed.
+    fn will_kernel_refuse(&self, error: &io::Error) -> bool {
+        error.kind() == io::ErrorKind::InvalidInput
+            || matches!(error.raw_os_error(), Some(libc::EFAULT | libc::EBADF))
+            || !self.caller.is_waiting()
+    }
+
     /// Reports a call that is left to the kernel, unless that will refuse its arguments.
     fn report_failure(&self, request: &Request, error: &io::Error) {
-        let is_invalid = error.kind() == io::ErrorKind::InvalidInput
-            || matches!(error.raw_os_error(), Some(libc::EFAULT | libc::EBADF));
-        if is_invalid || !self.caller.is_waiting() {
+        if self.will_kernel_refuse(error) {
             return;
         }
 

@@ -47,7 +47,12 @@ impl<'a> FrozenNode<'a> {
             .iter()
             .map(|timer| timerfd::time_left(&timer.file));
         let of_wall_timers = state.wall_timers.due_times().map(|due| due - now);
-        for left in of_timerfds.chain(of_wall_timers) {
+        let node_now = now + state.formula.skipped;
+        let of_alarms = state
+            .alarms
+            .deadlines()
+            .map(|(_, deadline)| deadline - node_now);
+        for left in of_timerfds.chain(of_wall_timers).chain(of_alarms) {
             if left > 0 {
                 timers.push(PendingTimer { left, length: left });
             }

@@ -228,7 +228,8 @@ pub(super) fn restart_suspended(tid: u32, call: &Call) {
             true
         }
         (
-            SYS_timerfd_settime | SYS_timer_settime | SYS_timer_delete | SYS_setitimer | SYS_alarm,
+            SYS_timerfd_settime | SYS_timer_settime | SYS_timer_delete | SYS_setitimer
+            | SYS_getitimer | SYS_alarm,
             _,
         ) => true,
         _ => false,
