@@ -58,7 +58,7 @@ async fn an_alarm_lasts_over_exec_and_an_invalid_setting_but_not_over_fork() {
     let subject = start_subject().await;
     ask(&subject, "alarm 3600").await;
 
-    assert_eq!(ask(&subject, "invalid").await, [libc::EINVAL.into()]);
+    assert_eq!(ask(&subject, "invalid").await, [i64::from(libc::EINVAL)]);
     assert_eq!(ask(&subject, "fork").await, [0, 0]);
     assert_eq!(in_minutes(ask(&subject, "exec").await), [0, 60]);
     assert_eq!(in_minutes(ask(&subject, "alarm 0").await), [60]);

@@ -33,7 +33,7 @@ pub use portable::*;
 pub mod byte_vec;
 pub mod downcast;
 mod true_time;
-pub use true_time::{SECCOMP_BYPASS_MARK, true_time};
+pub use true_time::{SECCOMP_BYPASS_MARK, true_instant, true_time};
 
 /// Whether this build uses the back end for Linux with the GNU C library.
 pub const IS_LINUX_BACKEND: bool = cfg!(linux_backend);

@@ -1,6 +1,7 @@
 //! The handle to a peer's clock. The clock persists across restarts.
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -11,7 +12,9 @@ use crate::deadlines::node_threads::ThreadsByProcess;
 use crate::deadlines::open_timers::PendingCancellation;
 use crate::formula::{ClockFormula, nanos};
 use crate::interception::service;
-use crate::interface::{ClockError, EscapeObserver, FirstExec, InjectedFault, ReadWitness};
+use crate::interface::{
+    ClockError, EscapeObserver, FirstExec, InjectedFault, ReadWitness, SkipOwner, SkipRequest,
+};
 use crate::os::time;
 use crate::state::SharedClock;
 use crate::{escapes, skip};
@@ -114,19 +117,27 @@ impl Clock {
         clock.tracer_requests.wait();
     }
 
-    /// Lets time pass on all these clocks at once, and blocks until the woken threads rest. With
-    /// `goes_on`, the time passes in steps, for as long as that returns true.
+    /// Lets time pass on all these clocks at once, and blocks until the woken threads rest. No clock
+    /// may be listed twice.
     pub fn skip(
         clocks: &[&Self],
-        by: Duration,
-        goes_on: Option<&dyn Fn() -> bool>,
+        request: SkipRequest,
+        owner: &dyn SkipOwner,
     ) -> Result<Vec<ReadWitness>, ClockError> {
-        // Concurrent skips take the turns of their clocks in the same order, and cannot deadlock.
-        let mut sorted: Vec<&SharedClock> = clocks.iter().map(|clock| &*clock.shared).collect();
-        sorted.sort_by_key(|clock| std::ptr::from_ref(*clock));
-        sorted.dedup_by_key(|clock| std::ptr::from_ref(*clock));
+        let clocks: Vec<_> = clocks.iter().map(|clock| &*clock.shared).collect();
+        skip::skip(&clocks, request, owner)
+    }
 
-        skip::skip(&sorted, by, goes_on)
+    /// Sets the addresses at which the origin accepts the control connection of the next process. No
+    /// skip waits for a reply from there.
+    pub fn set_control_addresses(&self, addresses: &[SocketAddr]) {
+        self.shared.connections.lock().control_addresses = addresses.to_vec();
+    }
+
+    /// Returns the servers outside of its clocks to which the node was connected during a skip. Each
+    /// is returned once.
+    pub fn take_new_outside_servers(&self) -> Vec<SocketAddr> {
+        std::mem::take(&mut self.shared.connections.lock().new_outside_servers)
     }
 
     /// Returns an error with the reason if the clock cannot skip so far.

@@ -83,13 +83,13 @@ impl EscapeReporter {
         }
     }
 
-    /// Reports that the process `pid` has not got the clock.
+    /// Reports that the process `pid` misses the clock, in all or in some of its calls.
     pub(crate) fn report_missed_pid(&self, pid: u32, why: String) {
         let process = format!("the process `{}` (pid {pid})", processes::name(pid));
         self.report_missed(process, why);
     }
 
-    /// Reports that whatever `process` describes has not got the clock.
+    /// Reports that whatever `process` describes misses the clock.
     pub(crate) fn report_missed(&self, process: String, why: String) {
         (self.observer)(EscapeEvent::Missed { process, why });
     }

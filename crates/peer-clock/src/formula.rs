@@ -46,6 +46,11 @@ pub(crate) fn nanos(time: Duration) -> Nanos {
     time.as_nanos().try_into().unwrap_or(Nanos::MAX)
 }
 
+/// A negative time becomes zero.
+pub(crate) fn duration(time: Nanos) -> Duration {
+    Duration::from_nanos(time.max(0).unsigned_abs())
+}
+
 impl ClockFormula {
     pub(crate) fn true_clock(base: Nanos) -> Self {
         Self {

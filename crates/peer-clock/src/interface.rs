@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 
 /// A way in which a process escapes from its clock.
 pub enum EscapeEvent {
-    /// A process has not got the clock, and reads the true time.
+    /// A process reads the true time, or the clock cannot serve its calls.
     Missed { process: String, why: String },
     /// A program uses something that does not follow the clock.
     Unfollowed { program: String, escape: Escape },
@@ -57,4 +57,71 @@ impl InjectedFault {
     pub fn is_skip(&self) -> bool {
         matches!(self.fault, ClockFault::Skip(_))
     }
+}
+
+/// How time is to pass on some clocks.
+#[derive(Clone, Copy)]
+pub struct SkipRequest {
+    pub duration: Duration,
+    pub mode: SkipMode,
+    /// The processor time for which a step waits for a computation, and the real time for which it
+    /// waits for a reply.
+    pub patience: Duration,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum SkipMode {
+    /// In one step, which waits only until the threads rest. It is meant to disturb the nodes.
+    Fault,
+    /// In one step, which waits for the work in progress.
+    AtOnce,
+    /// In such steps from one timer to the next.
+    Stepped,
+}
+
+/// What a skip asks of the owner of its clocks, and what it tells that owner.
+pub trait SkipOwner {
+    /// Whether the remaining steps of a run are no longer wanted.
+    fn is_cancelled(&self) -> bool;
+
+    /// Lets the test networks of the nodes deliver what is due. Returns `None` if there is no such
+    /// network, or else whether a link still delays a frame.
+    fn has_delayed_frames(&self) -> Option<bool>;
+
+    /// Learns how far a run has come.
+    fn on_step(&self, steps: u64, passed: Duration);
+
+    /// Learns of a shortfall in the node whose clock has this index in the list of the skip.
+    fn on_shortfall(&self, clock_index: usize, shortfall: Shortfall);
+}
+
+/// A way in which the time that has passed in a skip differs from real time.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Shortfall {
+    /// A step went ahead while `program` was still computing.
+    Computation {
+        program: String,
+        /// Whether the steps of a run have made a timer expire meanwhile.
+        has_expired_timer: bool,
+    },
+    /// A step went ahead although `server` had not answered data from the node.
+    NoReply { server: String, waited: Duration },
+    /// The run had used up its time for replies, and went ahead of a `server` that does answer.
+    TooManyReplies { server: String, waited: Duration },
+    /// A run went ahead while a link of a test network delayed a frame.
+    DelayedLink,
+    /// The steps of a run were longer than a timer.
+    CoarseSteps {
+        step: Duration,
+        timer: Duration,
+        /// The longest run that has a step for each tick of that timer.
+        longest_exact_run: Duration,
+        /// Whether the nodes sent data in most of those steps, as with heartbeats.
+        has_traffic: bool,
+    },
+    /// The executable of `program` contains a crate that reads the processor's cycle counter.
+    CycleCounter {
+        program: String,
+        crate_name: &'static str,
+    },
 }

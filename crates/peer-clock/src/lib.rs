@@ -42,6 +42,8 @@ mod os;
 #[cfg(clocks)]
 mod read_tracker;
 #[cfg(clocks)]
+mod replies;
+#[cfg(clocks)]
 mod skip;
 #[cfg(clocks)]
 mod state;
@@ -52,4 +54,5 @@ pub mod vdso;
 pub use clock::Clock;
 pub use interface::{
     ClockError, Escape, EscapeEvent, EscapeObserver, FirstExec, InjectedFault, ReadWitness,
+    Shortfall, SkipMode, SkipOwner, SkipRequest,
 };

@@ -2,13 +2,16 @@
 
 use std::convert::Infallible;
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use peer_report::facts::clock_fault::ClockFault;
 use peer_seccomp::Service;
 
-use crate::interface::{ClockError, EscapeObserver, FirstExec, InjectedFault, ReadWitness};
+use crate::interface::{
+    ClockError, EscapeObserver, FirstExec, InjectedFault, ReadWitness, SkipOwner, SkipRequest,
+};
 
 pub struct Clock(Infallible);
 
@@ -30,10 +33,16 @@ impl Clock {
 
     pub fn skip(
         _: &[&Self],
-        _: Duration,
-        _: Option<&dyn Fn() -> bool>,
+        _: SkipRequest,
+        _: &dyn SkipOwner,
     ) -> Result<Vec<ReadWitness>, ClockError> {
         Ok(Vec::new())
+    }
+
+    pub fn set_control_addresses(&self, _: &[SocketAddr]) {}
+
+    pub fn take_new_outside_servers(&self) -> Vec<SocketAddr> {
+        match self.0 {}
     }
 
     pub fn check_skip(&self, _: Duration) -> Result<(), ClockError> {

@@ -1,93 +1,242 @@
 //! Lets time pass on several clocks at once.
+//!
+//! A *run* lets the time of `run_for` pass in steps, and that of `skip` in one step. Each step:
+//!
+//! 1. waits until the threads of all nodes rest, and freezes their clocks (`rest`);
+//! 2. begins again if a node awaits data that takes real time to arrive (`outside_work`);
+//! 3. chooses its length from the timers of the nodes (`pace`);
+//! 4. moves the clocks and the timers (`node_step`).
+//!
+//! The first two are repeated after the last step, so that the work of its timers is done.
 
 mod activity;
+mod coarse_steps;
+mod cycle_counter;
 mod node_step;
+mod origin_threads;
+mod outside_work;
 mod pace;
+mod patience;
 mod rest;
 
+use std::ops::ControlFlow;
+use std::sync::MutexGuard;
 use std::time::Duration;
 
+use peer_base::os::processes;
 use peer_base::util::timeouts::STOP_POLL_INTERVAL;
 use peer_report::facts::clock_fault::ClockFault;
 
+use self::coarse_steps::CoarseSteps;
 use self::node_step::FrozenNode;
+use self::outside_work::OutsideWork;
 use self::pace::{Pace, PendingTimer};
-use self::rest::FULL_PATIENCE;
+use self::patience::Patience;
+use self::rest::FrozenClocks;
 use crate::deadlines::unskipped;
-use crate::formula::nanos;
-use crate::interface::{ClockError, InjectedFault, ReadWitness};
+use crate::formula::{Nanos, duration, nanos};
+use crate::interface::{
+    ClockError, InjectedFault, ReadWitness, Shortfall, SkipMode, SkipOwner, SkipRequest,
+};
 use crate::os::time;
 use crate::state::SharedClock;
 
-/// See `Clock::skip`. The clocks are distinct, and sorted by address.
+/// See `Clock::skip`.
 pub(crate) fn skip(
     clocks: &[&SharedClock],
-    total: Duration,
-    goes_on: Option<&dyn Fn() -> bool>,
+    request: SkipRequest,
+    owner: &dyn SkipOwner,
 ) -> Result<Vec<ReadWitness>, ClockError> {
-    let total = nanos(total);
-    let is_stepped = goes_on.is_some();
-    let began = time::monotonic();
+    if request.mode != SkipMode::Fault {
+        origin_threads::give_turns();
+        report_cycle_counters(clocks, owner);
+    }
 
-    let mut patience = FULL_PATIENCE;
-    let mut pace = Pace::new(total);
-    let mut skipped = 0;
-    let mut last_step_at = began;
-    let mut witnesses = Vec::new();
-    loop {
-        let _turns: Vec<_> = clocks.iter().map(|clock| clock.take_turn()).collect();
-        for clock in clocks {
-            clock.check_skip(total - skipped)?;
+    let mut run = Run::new(clocks, request, owner);
+    while run.try_step()?.is_continue() {}
+
+    if let Some((node_index, shortfall)) = run.coarse_steps.shortfall() {
+        owner.on_shortfall(node_index, shortfall);
+    }
+    Ok(run.witnesses)
+}
+
+fn report_cycle_counters(clocks: &[&SharedClock], owner: &dyn SkipOwner) {
+    for (index, clock) in clocks.iter().enumerate() {
+        for pid in clock.list_processes().into_keys() {
+            if let Some(crate_name) = cycle_counter::crate_in_process(pid) {
+                let program = processes::name(pid);
+                owner.on_shortfall(
+                    index,
+                    Shortfall::CycleCounter {
+                        program,
+                        crate_name,
+                    },
+                );
+            }
         }
-        let activities = rest::freeze_at_rest(clocks, &mut patience);
+    }
+}
+
+struct Run<'a> {
+    clocks: &'a [&'a SharedClock],
+    owner: &'a dyn SkipOwner,
+    mode: SkipMode,
+    total: Nanos,
+    began: Nanos,
+    steps: u64,
+    /// The sum of the steps so far.
+    skipped: Nanos,
+    patience: Patience,
+    pace: Pace,
+    outside_work: OutsideWork<'a>,
+    coarse_steps: CoarseSteps,
+    witnesses: Vec<ReadWitness>,
+}
+
+impl<'a> Run<'a> {
+    fn new(clocks: &'a [&'a SharedClock], request: SkipRequest, owner: &'a dyn SkipOwner) -> Self {
+        let total = nanos(request.duration);
+        let patience = nanos(request.patience);
+        let was_restless = clocks.iter().any(|clock| clock.state.lock().was_restless);
+        let awaits_frames = request.mode == SkipMode::Stepped;
+
+        Self {
+            clocks,
+            owner,
+            mode: request.mode,
+            total,
+            began: time::monotonic(),
+            steps: 0,
+            skipped: 0,
+            patience: Patience::new(patience, was_restless),
+            pace: Pace::new(total),
+            outside_work: OutsideWork::new(owner, patience, awaits_frames),
+            coarse_steps: CoarseSteps::default(),
+            witnesses: Vec::new(),
+        }
+    }
+
+    /// Makes the next step, unless it must wait or the run is over.
+    fn try_step(&mut self) -> Result<ControlFlow<()>, ClockError> {
+        if self.mode == SkipMode::Stepped && self.owner.is_cancelled() {
+            return Ok(ControlFlow::Break(()));
+        }
+        let turns = self.take_turns();
+        for clock in self.clocks {
+            clock.check_skip(self.total - self.skipped)?;
+        }
+
+        let frozen = rest::freeze_at_rest(self.clocks, &mut self.patience);
         let now = time::monotonic();
-
-        // The real time of a run is a part of it.
-        let real_time = if is_stepped { now - began } else { 0 };
-        let mut step = total - skipped - real_time;
-        if step <= 0 || goes_on.is_some_and(|goes_on| !goes_on()) {
-            rest::thaw(clocks);
-            return Ok(witnesses);
+        let must_wait = self.mode != SkipMode::Fault && self.outside_work.look(&frozen.nodes, now);
+        if must_wait {
+            rest::thaw(self.clocks);
+            drop(turns);
+            std::thread::park_timeout(STOP_POLL_INTERVAL);
+            return Ok(ControlFlow::Continue(()));
         }
 
-        let nodes: Vec<_> = activities.into_iter().map(FrozenNode::new).collect();
-        let mut timers: Vec<_> = nodes.iter().flat_map(FrozenNode::timers).collect();
-        let has_timers = !timers.is_empty();
-        if is_stepped {
-            if patience < FULL_PATIENCE {
-                // The next timer of a thread that runs is not known.
-                timers.push(PendingTimer::IMMINENT);
-            }
-            step = step.min(pace.next_step(&timers));
-
-            let may_wait = now - last_step_at < pace.reply_allowance(step);
-            if may_wait && nodes.iter().any(FrozenNode::may_await_reply) {
-                rest::thaw(clocks);
-                std::thread::park_timeout(STOP_POLL_INTERVAL);
-                continue;
-            }
-
-            // A timer or a reply may have woken a thread meanwhile, so this check comes last.
-            let has_rested = |node: &FrozenNode| node.activity.has_rested_since_last_look();
-            if step > pace.grain && !nodes.iter().all(has_rested) {
-                step = pace.next_step(&[PendingTimer::IMMINENT]);
-            }
+        let time_left = self.total - self.time_passed(now);
+        if time_left <= 0 {
+            rest::thaw(self.clocks);
+            return Ok(ControlFlow::Break(()));
         }
 
-        let is_first_step = skipped == 0;
+        self.step(frozen, time_left);
+        Ok(ControlFlow::Continue(()))
+    }
+
+    fn take_turns(&self) -> Vec<MutexGuard<'a, ()>> {
+        // Concurrent skips take the turns in the same order, so that they cannot deadlock.
+        let mut clocks = self.clocks.to_vec();
+        clocks.sort_by_key(|clock| std::ptr::from_ref(*clock));
+        clocks.into_iter().map(SharedClock::take_turn).collect()
+    }
+
+    fn time_passed(&self, now: Nanos) -> Nanos {
+        match self.mode {
+            // The real time of a run is a part of it.
+            SkipMode::Stepped => self.skipped + (now - self.began),
+            SkipMode::AtOnce | SkipMode::Fault => self.skipped,
+        }
+    }
+
+    fn step(&mut self, frozen: FrozenClocks<'a>, time_left: Nanos) {
+        let nodes: Vec<_> = frozen.nodes.into_iter().map(FrozenNode::new).collect();
+        let mut step = time_left;
+        if self.mode == SkipMode::Stepped {
+            step = step.min(self.longest_step(&nodes, frozen.is_at_rest));
+            self.pace.record_step(step);
+
+            let timers: Vec<_> = nodes.iter().map(|node| node.timers.clone()).collect();
+            self.coarse_steps
+                .record(step, &timers, self.outside_work.has_traffic);
+        }
+        if frozen.is_computing {
+            self.report_computation(&nodes, step);
+        }
+
+        let is_first_step = self.steps == 0;
+        let has_timers = nodes.iter().any(|node| node.has_timers);
         for node in &nodes {
             let clock = node.activity.clock;
-            if is_first_step || step > total / 2 {
+            // This search is too slow for each of the many short steps of a run.
+            if is_first_step || step > self.total / 2 {
                 unskipped::report_waits(&node.activity.processes, &clock.escapes);
             }
             node.skip(step, has_timers);
             if is_first_step {
-                witnesses.push(watch_skip(clock));
+                self.witnesses.push(watch_skip(clock));
             }
         }
-        pace.record_step(step);
-        skipped += step;
-        last_step_at = now;
+
+        self.steps += 1;
+        self.skipped += step;
+        self.outside_work.begin_next_step();
+        let passed = self.time_passed(time::monotonic()).min(self.total);
+        self.owner.on_step(self.steps, duration(passed));
+    }
+
+    /// Returns how far a run may step before the next timer of any node.
+    fn longest_step(&self, nodes: &[FrozenNode], is_at_rest: bool) -> Nanos {
+        let timers: Vec<_> = nodes.iter().flat_map(|node| node.timers.clone()).collect();
+        let to_next_timer = self.pace.next_step(&timers);
+
+        // A timer or data may have woken a thread since the look for rest, so this check comes last.
+        // It is slow, and a short step without traffic does not need it.
+        let may_be_harmful = to_next_timer > self.pace.grain
+            || self.outside_work.has_traffic
+            || self.outside_work.has_network;
+        let has_rested = |node: &FrozenNode| node.activity.has_rested_since_last_look();
+        if is_at_rest && (!may_be_harmful || nodes.iter().all(has_rested)) {
+            return to_next_timer;
+        }
+
+        // The next timer of a thread that runs is not known.
+        to_next_timer.min(self.pace.next_step(&[PendingTimer::IMMINENT]))
+    }
+
+    /// Reports that this step goes ahead of a computation.
+    fn report_computation(&self, nodes: &[FrozenNode], step: Nanos) {
+        if self.mode == SkipMode::Fault {
+            return;
+        }
+
+        let mut timers = nodes.iter().flat_map(|node| &node.timers);
+        let has_expired_timer =
+            self.mode == SkipMode::Stepped && timers.any(|timer| timer.left <= step);
+        for (index, node) in nodes.iter().enumerate() {
+            if let Some(tid) = node.activity.running_thread() {
+                let program = processes::name(processes::pid_of_thread(tid));
+                let shortfall = Shortfall::Computation {
+                    program,
+                    has_expired_timer,
+                };
+                self.owner.on_shortfall(index, shortfall);
+                return;
+            }
+        }
     }
 }
 

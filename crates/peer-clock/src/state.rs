@@ -19,11 +19,12 @@ use crate::deadlines::timed_calls::TimeoutForm;
 use crate::deadlines::unskipped::SignalTimers;
 use crate::deadlines::waits::{TimedWait, WaitAction};
 use crate::escapes::EscapeReporter;
-use crate::formula::{ClockFormula, Nanos};
+use crate::formula::{ClockFormula, Nanos, duration};
 use crate::interface::{ClockError, EscapeObserver, InjectedFault};
 use crate::os::pages::SharedPages;
 use crate::os::time;
 use crate::read_tracker::ReadTracker;
+use crate::replies::ConnectionWatch;
 use crate::tracer_requests::TracerRequests;
 
 pub(crate) struct SharedClock {
@@ -31,6 +32,7 @@ pub(crate) struct SharedClock {
     pub(crate) escapes: Arc<EscapeReporter>,
     pub(crate) tracer_requests: Arc<TracerRequests>,
     pub(crate) state: Mutex<ClockState>,
+    pub(crate) connections: Mutex<ConnectionWatch>,
     /// Held by the thread that may freeze or change the clock.
     turn: Mutex<()>,
     /// Held by the thread whose turn is next, so that the steps of a run cannot starve it.
@@ -49,6 +51,8 @@ pub(crate) struct ClockState {
     pub(crate) signal_timers: SignalTimers,
     /// The seccomp listener of the peer's present start.
     pub(crate) listener: Weak<Listener>,
+    /// Whether the last wait for the rest of this node was in vain.
+    pub(crate) was_restless: bool,
     /// When the deadline thread wakes next.
     next_wake_up: Option<Nanos>,
 }
@@ -62,6 +66,7 @@ impl SharedClock {
             tracer_requests: TracerRequests::new(Arc::clone(&escapes)),
             escapes,
             state: Mutex::default(),
+            connections: Mutex::default(),
             turn: Mutex::default(),
             next_turn: Mutex::default(),
             wake_ups,
@@ -186,7 +191,7 @@ fn run_deadline_thread(clock: &Weak<SharedClock>, wake_ups: &mpsc::Receiver<()>)
 
         let next_wake_up = clock.enforce_deadlines(&mut clock.state.lock(), false);
         pause = match next_wake_up {
-            Some(at) => Duration::from_nanos((at - time::monotonic()).max(0) as u64),
+            Some(at) => duration(at - time::monotonic()),
             None => Duration::MAX,
         };
     }

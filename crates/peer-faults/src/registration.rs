@@ -62,9 +62,10 @@ impl FaultProvider for Linked {
     fn create_clock(
         &self,
         peer: &NodeId,
+        endpoint: Option<Endpoint>,
         owner: Arc<dyn PeerOwner>,
     ) -> Result<Arc<dyn ClockDevice>, Error> {
-        Ok(Arc::new(NodeClock::new(peer, owner)?))
+        Ok(Arc::new(NodeClock::new(peer, endpoint, owner)?))
     }
 
     fn intercept<'a>(

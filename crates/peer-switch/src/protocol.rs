@@ -42,6 +42,9 @@ pub enum Request {
     Reset(Rule),
     /// Requests the frame counters. The answer is a [`Traffic`].
     Traffic,
+    /// Forwards the frames that the members have sent so far. The answer is whether a link still
+    /// delays any frame.
+    HasDelayedFrames,
     /// Requests the packet capture. The answer is the content of a pcapng file.
     Capture,
 }

@@ -203,6 +203,9 @@ impl Switch {
             }
             Request::Reset(rule) => protocol::send(origin, &self.reset(&rule)?),
             Request::Traffic => protocol::send(origin, &self.traffic()),
+            Request::HasDelayedFrames => {
+                protocol::send(origin, &self.forwarder.next_arrival().is_some())
+            }
             Request::Capture => protocol::send(origin, &self.forwarder.capture.file()),
         }
     }

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use peer_base::os::{self, processes};
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::{
-    self, CONDITION_POLL_INTERVAL, Deadline, MAX_MISSED_HEARTBEATS, debugged_node,
+    self, CONDITION_POLL_INTERVAL, Deadline, MAX_MISSED_HEARTBEATS, debugged_node, set_clock_source,
 };
 use peer_base::util::{name, setting};
 
@@ -53,6 +53,7 @@ static BOOT_START: LazyLock<Instant> = LazyLock::new(Instant::now);
 /// If the process cannot become a node, this function prints the reason and exits.
 pub(crate) fn prepare(args: Vec<OsString>) -> PreparedNode {
     LazyLock::force(&BOOT_START);
+    set_clock_source(os::true_instant);
     halt::detect_keeper();
 
     let prepared = try_prepare(args).unwrap_or_else(|error| fail(&error.to_string()));

@@ -199,12 +199,37 @@ impl Clock {
 /// # Errors
 /// Those of [`Clock`], or `is_bad_option` if there is no peer. No clock moves then.
 #[derive(Clone, Debug)]
-pub struct Clocks(Vec<Clock>);
+pub struct Clocks {
+    clocks: Vec<Clock>,
+    patience: Option<Duration>,
+}
 
 impl Clocks {
     /// Selects the clocks of these peers. A peer that is listed twice counts once.
     pub fn of<'a>(peers: impl IntoIterator<Item = &'a Peer>) -> Self {
-        Self(peers.into_iter().cloned().map(Clock).collect())
+        Self {
+            clocks: peers.into_iter().cloned().map(Clock).collect(),
+            patience: None,
+        }
+    }
+
+    /// Sets how long a step waits for work in progress: the processor time for a computation, and
+    /// the real time for a reply. The default is 2 s for `run_for` and 0.5 s for `skip`, multiplied
+    /// by `PEER_TIMETRAP_FACTOR`. With `Duration::ZERO`, an open request times out at once.
+    ///
+    /// ```test_harness,no_run
+    /// use peer::prelude::*;
+    /// #[peer_test(nodes = 1, clocks)]
+    /// async fn a_slow_nightly_job(nodes: Nodes) -> peer::Result {
+    ///     let clocks = peer::Clocks::of(&nodes).patience(Duration::from_secs(10));
+    ///     clocks.run_for(Duration::from_secs(25 * 3600)).await?;
+    ///     Ok(())
+    /// }
+    /// ```
+    #[must_use]
+    pub fn patience(mut self, patience: Duration) -> Self {
+        self.patience = Some(patience);
+        self
     }
 
     /// Like [`Clock::skip`], for all these peers.
@@ -212,6 +237,7 @@ impl Clocks {
         self.pass_time(ClockSkip {
             duration: by,
             is_stepped: false,
+            patience: self.patience,
         })
         .await
     }
@@ -221,6 +247,7 @@ impl Clocks {
         self.pass_time(ClockSkip {
             duration: time,
             is_stepped: true,
+            patience: self.patience,
         })
         .await
     }
@@ -245,7 +272,7 @@ impl Clocks {
         let mut devices = Vec::new();
         let mut seen = HashSet::new();
 
-        for clock in &self.0 {
+        for clock in &self.clocks {
             let device = clock.device(skip.operation_name())?;
             device
                 .check_skip(skip)

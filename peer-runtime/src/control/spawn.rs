@@ -92,6 +92,9 @@ pub(super) async fn spawn_incarnation(
         full_name = node_name_on_host(options, name, host);
     }
     let listener = listen(options.connection, &full_name)?;
+    if let (Some(clock), Some(listener)) = (&launch_spec.clock, &listener) {
+        clock.set_control_addresses(&listener.addresses);
+    }
     let on_node = |error: Error| error.on(&*full_name);
 
     let directory = planned_directory(launch_spec, host);

@@ -1,6 +1,7 @@
 //! The clock of a peer, as its handle uses it.
 
 use std::any::Any;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -15,6 +16,8 @@ pub struct ClockSkip {
     pub duration: Duration,
     /// Whether the time passes in steps, as with `run_for`, instead of at once, as with `skip`.
     pub is_stepped: bool,
+    /// How long a step waits for work in progress, or `None` for the default.
+    pub patience: Option<Duration>,
 }
 
 impl ClockSkip {
@@ -38,6 +41,9 @@ pub trait ClockDevice: Any + Send + Sync {
     ) -> FaultFuture<'static, Result<(), Error>>;
 
     fn heal(&self) -> Result<(), Error>;
+
+    /// Learns where the node will open its control connection over TCP.
+    fn set_control_addresses(&self, addresses: &[SocketAddr]);
 
     /// The test is over, so what the peer reads from now on does not count as an effect of a fault.
     fn before_final_stop(&self);

@@ -46,6 +46,7 @@ pub trait FaultProvider: Sync {
     fn create_clock(
         &self,
         peer: &NodeId,
+        endpoint: Option<Endpoint>,
         owner: Arc<dyn PeerOwner>,
     ) -> Result<Arc<dyn ClockDevice>, Error>;
 
@@ -118,7 +119,7 @@ pub(crate) fn create_clock(
         let problem = "it needs the feature `faults` of `peer`";
         return Err(Error::option("clock", true, problem));
     };
-    let clock = provider.create_clock(peer, owner)?;
+    let clock = provider.create_clock(peer, options.endpoint(), owner)?;
 
     if let Some(time) = options.given.clock_at {
         let jump = match time.duration_since(clock.now()) {

@@ -19,6 +19,8 @@ pub struct FaultBand(Arc<BandRecord>);
 struct BandRecord {
     text: String,
     detail: OnceLock<String>,
+    /// How far a fault that takes time has come, until it is complete.
+    progress: Mutex<Option<String>>,
     nodes: Vec<String>,
     clocks: Vec<ClockEscapeList>,
     began_at: Instant,
@@ -47,7 +49,8 @@ impl FaultBand {
         let end = ended_at.unwrap_or_else(Instant::now);
         let took = end.checked_duration_since(start)?;
 
-        let text = match band.detail.get() {
+        let progress = band.progress.lock().clone();
+        let text = match band.detail.get().or(progress.as_ref()) {
             Some(detail) => format!("{} ({detail})", band.text),
             None => band.text.clone(),
         };
@@ -87,6 +90,7 @@ impl FaultBand {
         Self(Arc::new(BandRecord {
             text: text.into(),
             detail: OnceLock::new(),
+            progress: Mutex::default(),
             nodes,
             clocks,
             began_at: Instant::now(),
@@ -99,6 +103,12 @@ impl FaultBand {
         if !detail.is_empty() {
             self.0.detail.get_or_init(|| detail.to_owned());
         }
+    }
+
+    /// Says how far the fault has come, in case the test ends before it. `None` means that it is
+    /// complete.
+    pub fn set_progress(&self, progress: Option<String>) {
+        *self.0.progress.lock() = progress;
     }
 
     /// Ends the fault. Only the first call counts.

@@ -222,6 +222,10 @@ impl Incident {
             }),
             Self::Leak(_) => judge_warning(Warning::Leak),
             Self::PendingWarning(warning) => match warning.active_message() {
+                Some(message) if message.is_note() => {
+                    let reason = WarningReason::Note(Warning::for_message(message));
+                    judge(IncidentFacts::Other(reason))
+                }
                 Some(message) => judge_warning(Warning::for_message(message)),
                 None => IncidentJudgement::Expected,
             },
@@ -356,6 +360,9 @@ fn reason_suffix(reason: WarningReason) -> &'static str {
         }
         WarningReason::NotAsRequested => "; the test tried to end it in another way",
         WarningReason::AfterBrokenBarrier => "; its test had ended while it waited at a barrier",
-        WarningReason::UnusualStop | WarningReason::Tolerated | WarningReason::Other(_) => "",
+        WarningReason::UnusualStop
+        | WarningReason::Tolerated
+        | WarningReason::Note(_)
+        | WarningReason::Other(_) => "",
     }
 }

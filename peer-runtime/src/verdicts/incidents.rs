@@ -688,6 +688,9 @@ fn as_fault_warning(incident: &Incident) -> Option<PendingWarning> {
     let Incident::PendingWarning(warning) = incident else {
         return None;
     };
+    if warning.message().is_note() {
+        return None;
+    }
     match Warning::for_message(warning.message()) {
         Warning::Fault | Warning::Clock => Some(warning.clone()),
         _ => None,

@@ -82,6 +82,10 @@ pub enum WarningMessage {
         call: &'static str,
         remedy: &'static str,
     },
+    /// A run has let time pass ahead of work in progress, or in too long steps, as this text says.
+    SkipWentAhead(String),
+    /// Something has not followed a skip, which may or may not matter to the test.
+    ClockNote(String),
     /// A power loss found no file in the directory of this node.
     NoFile(String),
     /// No torn power loss of this node found an unsynced change.
@@ -125,6 +129,11 @@ pub enum WarningMessage {
 }
 
 impl WarningMessage {
+    /// Whether this is a *note*: a test that is right can have it, so it fails no strict test.
+    pub fn is_note(&self) -> bool {
+        matches!(self, Self::ClockNote(_))
+    }
+
     /// The name of the node, if the warning is about a crash that the node may have had.
     pub(crate) fn crashed_node(&self) -> Option<&str> {
         match self {
@@ -171,7 +180,10 @@ impl fmt::Display for WarningMessage {
                 "a history has operations that were never checked; call `history.check().await?` \
                  after the last operation",
             ),
-            Self::InHistory(message) | Self::Outdated(message) => f.write_str(message),
+            Self::InHistory(message)
+            | Self::Outdated(message)
+            | Self::SkipWentAhead(message)
+            | Self::ClockNote(message) => f.write_str(message),
             Self::SilentClient { client, what, last } => {
                 write!(f, "client {client} {what}")?;
                 if let Some(error) = last {

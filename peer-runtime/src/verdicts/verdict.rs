@@ -179,6 +179,8 @@ pub enum WarningReason {
     /// The panic may be about a wait that the end of an earlier test has failed. It does not fail a
     /// strict test.
     AfterBrokenBarrier,
+    /// A fact that a test which is right can have, too. It fails no strict test.
+    Note(Warning),
     Other(Warning),
 }
 
@@ -193,8 +195,12 @@ impl WarningReason {
             | Self::NotAsRequested
             | Self::Tolerated => Warning::Crash,
             Self::AfterBrokenBarrier => Warning::Panic,
-            Self::Other(kind) => kind,
+            Self::Note(kind) | Self::Other(kind) => kind,
         }
+    }
+
+    fn fails_strict_test(self) -> bool {
+        !matches!(self, Self::AfterBrokenBarrier | Self::Note(_))
     }
 }
 
@@ -324,7 +330,7 @@ fn judge_warning(
     let is_irrelevant = context == VerdictContext::Unfinished && kind.is_about_pass();
     if policy.allows(kind) || is_irrelevant {
         IncidentJudgement::Expected
-    } else if policy.is_strict && reason != WarningReason::AfterBrokenBarrier {
+    } else if policy.is_strict && reason.fails_strict_test() {
         IncidentJudgement::Fails(Some(reason))
     } else {
         IncidentJudgement::Warns(reason)

@@ -7,7 +7,7 @@ mod deadline;
 use std::time::{Duration, Instant};
 
 pub(crate) use self::deadline::run_deadline_clock;
-pub use self::deadline::{Deadline, UNLIMITED, debugged_node, now};
+pub use self::deadline::{Deadline, UNLIMITED, debugged_node, now, set_clock_source};
 use crate::util::setting;
 
 /// How long a peer may take from its start until it reports `started`.

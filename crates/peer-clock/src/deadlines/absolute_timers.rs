@@ -32,11 +32,12 @@ struct SetTimeCall {
 impl SetTimeCall {
     fn read(caller: &Caller) -> io::Result<Self> {
         let [fd, flags, setting_address, previous_address, ..] = caller.call.args;
+        let interval = caller.read_pair(setting_address)?;
         let expiry_address = setting_address + size_of::<Timespec>() as u64;
         Ok(Self {
             fd: fd as RawFd,
             flags: flags as i32,
-            interval: caller.read_pair(setting_address)?,
+            interval,
             deadline: caller.read_time(expiry_address, Fraction::Nanos)?,
             previous_address,
         })
@@ -141,9 +142,11 @@ impl WallTimers {
         self.0.is_empty()
     }
 
-    /// Returns when each timer expires, on the machine's monotonic clock.
-    pub(crate) fn due_times(&self) -> impl Iterator<Item = Nanos> {
-        self.0.values().map(|timer| timer.due)
+    /// Returns the process of each timer, and when it expires on the machine's monotonic clock.
+    pub(crate) fn due_times(&self) -> impl Iterator<Item = (u32, Nanos)> {
+        self.0
+            .iter()
+            .map(|(descriptor, timer)| (descriptor.pid, timer.due))
     }
 
     /// Moves the timers after a change of the clock, and forgets those that no longer run.

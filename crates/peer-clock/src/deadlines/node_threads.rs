@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use peer_base::os::processes;
 use peer_base::os::procfs::{ProcDir, ProcStat};
+use peer_base::util::io_thread;
 
 use super::timed_calls::RawCall;
 use super::waits::TimedWait;
@@ -33,6 +34,8 @@ pub(crate) struct KnownThread {
     /// Whether the thread ran during a skip, and so may have computed its next time-out from the
     /// earlier time.
     pub(crate) ran_during_skip: bool,
+    /// Whether this is the I/O thread of `peer` itself. `None` until a skip has needed to know.
+    is_io_thread: Option<bool>,
 }
 
 impl NodeThreads {
@@ -40,6 +43,7 @@ impl NodeThreads {
     pub(crate) fn entry(&mut self, tid: u32) -> &mut KnownThread {
         if self.known.len() > self.prune_threshold {
             self.known.retain(|tid, thread| thread.is_alive(*tid));
+            // Let the list double before the next pruning, so that pruning costs little per thread.
             self.prune_threshold = 2 * self.known.len() + 64;
         }
 
@@ -74,8 +78,24 @@ impl NodeThreads {
         waits
     }
 
-    pub(crate) fn has_wall_clock_wait(&mut self) -> bool {
-        !self.current_waits(|wait| wait.call.is_wall()).is_empty()
+    /// Forgets the waits of the I/O thread of `peer`, whose timers keep the true time. They are
+    /// relative, so the kernel ends them after their true length.
+    pub(crate) fn leave_own_waits_to_kernel(&mut self) {
+        for (&tid, thread) in &mut self.known {
+            if thread.wait.is_none() {
+                continue;
+            }
+            if *thread.is_io_thread.get_or_insert_with(|| is_io_thread(tid)) {
+                thread.wait = None;
+            }
+        }
+    }
+
+    pub(crate) fn has_wall_clock_wait(&self) -> bool {
+        self.known.iter().any(|(tid, thread)| {
+            let is_wall = thread.wait.as_ref().is_some_and(|wait| wait.call.is_wall());
+            is_wall && thread.may_be_in_last_wait(*tid)
+        })
     }
 
     /// Returns the thread that has the number `id` in the pid namespace of `caller`, or `caller` if
@@ -119,6 +139,14 @@ impl NodeThreads {
 }
 
 impl KnownThread {
+    /// Forgets what the thread has done in its previous program.
+    pub(crate) fn begin_program(&mut self) {
+        *self = Self {
+            seen_at: self.seen_at,
+            ..Self::default()
+        };
+    }
+
     fn is_alive(&self, tid: u32) -> bool {
         match ProcDir::Task(tid, tid).stat() {
             Ok(stat) => stat
@@ -140,6 +168,11 @@ impl KnownThread {
         let is_prolonged = call.is_wall() && call.without_deadline() == blocked;
         call.matches(blocked.number, blocked.args) || is_prolonged
     }
+}
+
+fn is_io_thread(tid: u32) -> bool {
+    let name = ProcDir::Task(tid, tid).read_text("comm");
+    name.is_ok_and(|name| name.trim_end() == io_thread::NAME)
 }
 
 /// Adds the threads of `root` and of its descendants to `listed`, except those in `listed_tids`.

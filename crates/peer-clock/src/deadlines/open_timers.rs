@@ -19,7 +19,7 @@ use crate::tracer_requests::TracerRequests;
 
 /// A timerfd of a node, with a copy of its descriptor.
 pub(crate) struct OpenTimer {
-    pid: u32,
+    pub(crate) pid: u32,
     fd: RawFd,
     pub(crate) file: OwnedFd,
 }
@@ -60,7 +60,9 @@ pub(crate) fn find(
     let mut timers = Vec::new();
     for &pid in processes.keys() {
         for fd in ProcDir::Id(pid).descriptors() {
-            timers.extend(open_timer(pid, fd, kind, escapes));
+            if let Some(timer) = open_timer(pid, fd, kind, escapes) {
+                timers.push(timer);
+            }
         }
     }
     timers
@@ -96,7 +98,10 @@ pub(crate) fn shorten(timers: &[OpenTimer], by: Nanos) {
     // All are stopped first, so that a timer with several descriptors is shortened only once.
     let mut stopped = Vec::new();
     for timer in timers {
-        stopped.extend(StoppedTimer::stop(&timer.file));
+        let Some(stopped_timer) = StoppedTimer::stop(&timer.file) else {
+            continue;
+        };
+        stopped.push(stopped_timer);
     }
 
     for timer in stopped {
@@ -113,7 +118,7 @@ struct StoppedTimer<'a> {
 }
 
 impl<'a> StoppedTimer<'a> {
-    /// Returns `None` if the timer does not run.
+    /// Returns `None` if the timer does not run, or cannot be read or set.
     fn stop(file: &'a OwnedFd) -> Option<Self> {
         if timerfd::time_left(file) <= 0 {
             return None;
@@ -149,9 +154,12 @@ impl<'a> StoppedTimer<'a> {
         if replaced.is_running() {
             // The program has set the timer meanwhile, and that setting stands.
             self.set(replaced);
-        } else if ticks > 0 && timerfd::set_ticks(self.file, ticks).is_err() {
-            // The readers get at least one tick.
-            self.set(TimerSetting::new(self.interval, AT_ONCE));
+        } else if ticks > 0 {
+            let result = timerfd::set_ticks(self.file, ticks);
+            if result.is_err() {
+                // The readers get at least one tick.
+                self.set(TimerSetting::new(self.interval, AT_ONCE));
+            }
         }
     }
 
@@ -197,7 +205,8 @@ impl PendingCancellation {
             if is_done.load(Ordering::SeqCst) {
                 continue;
             }
-            if timerfd::set_ticks(&timer.file, 1).is_err() {
+            let woken = timerfd::set_ticks(&timer.file, 1);
+            if woken.is_err() {
                 escapes.report(timer.pid, escapes::call("`TFD_TIMER_CANCEL_ON_SET`", true));
             }
         }

@@ -120,8 +120,13 @@ impl TimedWait {
         self.due = due_time(&self.call, self.deadline, formula, now);
     }
 
+    /// Whether the clock has ended the wait, or has asked the tracer to end it.
+    pub(crate) fn is_ending(&self) -> bool {
+        self.ticket.is_ending.load(SeqCst)
+    }
+
     pub(crate) fn action(&self, now: Nanos) -> WaitAction {
-        if self.ticket.is_ending.load(SeqCst) {
+        if self.is_ending() {
             return WaitAction::Nothing;
         }
 

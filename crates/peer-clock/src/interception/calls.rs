@@ -90,7 +90,7 @@ pub(crate) fn rules() -> Vec<Rule> {
 
     let mut clocks = Vec::new();
     if *HAS_FAST_CLOCK {
-        clocks.extend((0..32).filter(|clock| is_monotonic(*clock)));
+        clocks.extend((0..u32::BITS.cast_signed()).filter(|clock| is_monotonic(*clock)));
     }
     clocks.extend(WALL_CLOCKS);
     for clock in clocks {
@@ -202,7 +202,7 @@ fn installs_interrupting_handler(caller: &Caller) -> bool {
 fn classify_posix_timer(tid: u32, timer: c_int, flags: c_int) -> Request {
     let clock = clock_of_posix_timer(tid, timer);
     if !is_wall(clock) && !is_monotonic(clock) {
-        // The timer counts processor time.
+        // Such a timer usually counts processor time.
         Request::Unrelated
     } else if flags & TIMER_ABSTIME != 0 {
         unfollowed("`timer_settime` with `TIMER_ABSTIME`", is_wall(clock))

@@ -108,9 +108,7 @@ impl SuspendedCall<'_> {
                 Ok(None)
             }
             Request::SharedPages => {
-                // The thread runs a new program.
-                thread.wait = None;
-                thread.ran_during_skip = false;
+                thread.begin_program();
 
                 let Caller { listener, call } = self.caller;
                 listener.answer_with_descriptor(call, &self.clock.reads.pages, true);
@@ -323,7 +321,7 @@ impl SuspendedCall<'_> {
         }
 
         let reporter = &self.clock.escapes;
-        let uses_wall_clock = match request {
+        let has_missed_clock = match request {
             Request::SetTimerfd => {
                 let is_wall = absolute_timers::may_be_wall_timer(self.caller);
                 reporter.report_refused_access(self.tid(), escapes::inaccessible_timer(is_wall));
@@ -334,7 +332,7 @@ impl SuspendedCall<'_> {
             _ => false,
         };
 
-        if uses_wall_clock && !processes::is_exiting(self.caller.pid()) {
+        if has_missed_clock && !processes::is_exiting(self.caller.pid()) {
             let why = format!(
                 "`peer` cannot access its memory, as after `PR_SET_DUMPABLE` or a change of user: \
                  {error}; {}",

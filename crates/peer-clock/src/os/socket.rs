@@ -1,20 +1,75 @@
 //! Reads what the kernel knows about the traffic of a socket.
 
+use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
 
 use crate::formula::{MILLISECOND, Nanos};
 
-/// Returns the time since a TCP socket has sent data, unless it has received data in a later tick
-/// of the kernel.
-pub(crate) fn unanswered_for(socket: &OwnedFd) -> Option<Nanos> {
+/// The beginning of the kernel's `tcp_info`. Old releases of `libc` lack the later fields.
+#[derive(Default)]
+#[repr(C)]
+struct TcpInfo {
+    state: u8,
+    _options: [u8; 7],
+    _timeouts_and_sizes: [u32; 4],
+    unacked: u32,
+    _losses: [u32; 4],
+    last_data_sent: u32,
+    _last_ack_sent: u32,
+    last_data_recv: u32,
+    last_ack_recv: u32,
+    _path_metrics: [u32; 11],
+    _pacing_rates: [u64; 2],
+    _bytes_acked: u64,
+    bytes_received: u64,
+    _segments: [u32; 2],
+    notsent_bytes: u32,
+    _min_rtt: u32,
+    data_segs_in: u32,
+    data_segs_out: u32,
+    _delivery_rate_and_times: [u64; 4],
+    _delivered: [u32; 2],
+    bytes_sent: u64,
+    bytes_retrans: u64,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(crate) enum TcpPhase {
+    Connecting,
+    /// The other end can still send data.
+    #[default]
+    Open,
+    Other,
+}
+
+/// The traffic of a TCP socket since its creation.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct TcpCounters {
+    pub(crate) phase: TcpPhase,
+    /// What the program has written, even if the kernel still holds it back.
+    pub(crate) bytes_written: u64,
+    pub(crate) bytes_received: u64,
+    pub(crate) segments_sent: u32,
+    pub(crate) segments_received: u32,
+    /// Whether the other end has yet to acknowledge some of the written bytes.
+    pub(crate) has_unacknowledged: bool,
+    /// The time since data was last sent. The three times are multiples of the kernel's tick.
+    pub(crate) since_sent: Nanos,
+    pub(crate) since_received: Nanos,
+    pub(crate) since_acknowledged: Nanos,
+}
+
+pub(crate) fn tcp_counters(socket: &OwnedFd) -> io::Result<TcpCounters> {
+    // The values of `state`.
     const ESTABLISHED: u8 = 1;
     const SYN_SENT: u8 = 2;
+    const FIN_WAIT1: u8 = 4;
+    const FIN_WAIT2: u8 = 5;
 
-    // SAFETY: zeroes are a valid `tcp_info`.
-    let mut info: libc::tcp_info = unsafe { std::mem::zeroed() };
-    let mut size = size_of_val(&info) as libc::socklen_t;
-    // SAFETY: the kernel writes at most `size` bytes.
-    unsafe {
+    let mut info = TcpInfo::default();
+    let mut size = size_of::<TcpInfo>() as libc::socklen_t;
+    // SAFETY: the kernel writes at most `size` bytes, and `TcpInfo` consists of integers.
+    let status = unsafe {
         libc::getsockopt(
             socket.as_raw_fd(),
             libc::IPPROTO_TCP,
@@ -23,13 +78,81 @@ pub(crate) fn unanswered_for(socket: &OwnedFd) -> Option<Nanos> {
             &raw mut size,
         )
     };
+    if status != 0 {
+        return Err(io::Error::last_os_error());
+    }
 
-    let millis_since_sent = info.tcpi_last_data_sent;
-    match info.tcpi_state {
-        SYN_SENT => Some(0),
-        ESTABLISHED if millis_since_sent <= info.tcpi_last_data_recv => {
-            Some(i64::from(millis_since_sent) * MILLISECOND)
-        }
-        _ => None,
+    let phase = match info.state {
+        SYN_SENT => TcpPhase::Connecting,
+        ESTABLISHED | FIN_WAIT1 | FIN_WAIT2 => TcpPhase::Open,
+        _ => TcpPhase::Other,
+    };
+    let sent_once = info.bytes_sent.saturating_sub(info.bytes_retrans);
+    Ok(TcpCounters {
+        phase,
+        bytes_written: sent_once + u64::from(info.notsent_bytes),
+        bytes_received: info.bytes_received,
+        segments_sent: info.data_segs_out,
+        segments_received: info.data_segs_in,
+        has_unacknowledged: info.unacked > 0 || info.notsent_bytes > 0,
+        since_sent: i64::from(info.last_data_sent) * MILLISECOND,
+        since_received: i64::from(info.last_data_recv) * MILLISECOND,
+        since_acknowledged: i64::from(info.last_ack_recv) * MILLISECOND,
+    })
+}
+
+/// Whether the other end of a Unix socket has yet to read something that this end has sent.
+pub(crate) fn has_unread_output(socket: &OwnedFd) -> bool {
+    let mut bytes: libc::c_int = 0;
+    // SAFETY: the request writes one `c_int`.
+    let status = unsafe { libc::ioctl(socket.as_raw_fd(), libc::TIOCOUTQ, &raw mut bytes) };
+    status == 0 && bytes > 0
+}
+
+/// Returns the process that created the other end of a Unix socket, or that listens for it.
+pub(crate) fn pid_of_other_end(socket: &OwnedFd) -> Option<u32> {
+    let mut credentials = libc::ucred {
+        pid: 0,
+        uid: 0,
+        gid: 0,
+    };
+    let mut size = size_of::<libc::ucred>() as libc::socklen_t;
+    // SAFETY: the kernel writes at most `size` bytes. rustix has this call too, but assumes that the
+    // pid is not 0, as it is for a process in another pid namespace.
+    unsafe {
+        libc::getsockopt(
+            socket.as_raw_fd(),
+            libc::SOL_SOCKET,
+            libc::SO_PEERCRED,
+            (&raw mut credentials).cast(),
+            &raw mut size,
+        )
+    };
+    (credentials.pid > 0).then_some(credentials.pid.cast_unsigned())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{Read, Write};
+    use std::net::{TcpListener, TcpStream};
+
+    use super::*;
+
+    #[test]
+    fn the_counters_are_those_of_the_kernel() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let mut client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let (mut server, _) = listener.accept().unwrap();
+        client.write_all(b"request").unwrap();
+        server.read_exact(&mut [0; 7]).unwrap();
+        server.write_all(b"reply").unwrap();
+        client.read_exact(&mut [0; 5]).unwrap();
+
+        let counters = tcp_counters(&client.into()).unwrap();
+        assert_eq!(counters.phase, TcpPhase::Open);
+        assert_eq!([counters.bytes_written, counters.bytes_received], [7, 5]);
+        assert_eq!([counters.segments_sent, counters.segments_received], [1, 1]);
+        assert!(!counters.has_unacknowledged);
+        assert!(counters.since_received <= counters.since_sent);
     }
 }

@@ -126,3 +126,11 @@ pub(crate) fn cpu_time(pid: u32) -> Nanos {
     let status = unsafe { libc::clock_getcpuclockid(pid.cast_signed(), &raw mut clock) };
     if status == 0 { read(clock) } else { 0 }
 }
+
+/// Returns the processor time of a thread of this process, or 0 if it has ended.
+pub(crate) fn own_thread_cpu_time(tid: u32) -> Nanos {
+    // The C library computes this id only from a `pthread_t`. The low bits select the exact time of
+    // one thread.
+    const OF_THREAD: libc::clockid_t = 0b110;
+    read((!tid.cast_signed() << 3) | OF_THREAD)
+}

@@ -1,89 +1,88 @@
 //! One step of a skip in one node: the timers that it has, and how they are moved.
 
-use peer_base::os::procfs::ProcDir;
-use peer_inspect::copy_descriptor;
-
 use super::activity::NodeActivity;
 use super::pace::PendingTimer;
 use crate::deadlines::open_timers::{self, OpenTimer, TimerKind};
-use crate::formula::{Nanos, SECOND};
-use crate::os::{socket, time, timerfd};
-
-/// After this time, data that a node has sent is taken to need no reply.
-const MAX_REPLY_TIME: Nanos = SECOND / 10;
+use crate::formula::Nanos;
+use crate::os::{time, timerfd};
 
 /// A node whose clock is frozen for a step.
-pub(crate) struct FrozenNode<'a> {
-    pub(crate) activity: NodeActivity<'a>,
+pub(super) struct FrozenNode<'a> {
+    pub(super) activity: NodeActivity<'a>,
     /// The timerfds that a skip must shorten.
     timerfds: Vec<OpenTimer>,
+    /// The timers that can wake a thread of the node.
+    pub(super) timers: Vec<PendingTimer>,
+    /// Whether the node has any timer, even one that cannot wake a thread now.
+    pub(super) has_timers: bool,
 }
 
 impl<'a> FrozenNode<'a> {
-    pub(crate) fn new(activity: NodeActivity<'a>) -> Self {
+    pub(super) fn new(activity: NodeActivity<'a>) -> Self {
         let escapes = &activity.clock.escapes;
         let timerfds = open_timers::find(&activity.processes, TimerKind::Monotonic, escapes);
-        Self { activity, timerfds }
+
+        let mut node = Self {
+            activity,
+            timerfds,
+            timers: Vec::new(),
+            has_timers: false,
+        };
+        node.list_timers();
+        node
     }
 
-    /// Returns the node's timed waits and its running timerfds.
-    pub(crate) fn timers(&self) -> Vec<PendingTimer> {
+    fn list_timers(&mut self) {
         let mut state = self.activity.clock.state.lock();
         let now = time::monotonic();
+        let node_now = now + state.formula.skipped;
+        // Each timer, with the id of its thread or process.
         let mut timers = Vec::new();
 
-        for (_, wait) in state.threads.current_waits(|_| true) {
-            let left = wait.due - now;
-            if left > 0 {
-                let length = wait.length;
-                timers.push(PendingTimer { left, length });
-            } else {
-                timers.push(PendingTimer::IMMINENT);
+        state.threads.leave_own_waits_to_kernel();
+        for (tid, wait) in state.threads.current_waits(|_| true) {
+            self.has_timers = true;
+            // If the tracer has tried to end a wait, and its thread still sleeps, no step helps.
+            if !wait.is_ending() || self.activity.is_awake(tid) {
+                timers.push((tid, PendingTimer::new(wait.due - now, wait.length)));
             }
         }
+        for (pid, deadline) in state.alarms.deadlines() {
+            let left = deadline - node_now;
+            timers.push((pid, PendingTimer::new(left, left)));
+        }
 
+        // A timerfd with no time left has expired, or is stopped.
         let of_timerfds = self
             .timerfds
             .iter()
-            .map(|timer| timerfd::time_left(&timer.file));
-        let of_wall_timers = state.wall_timers.due_times().map(|due| due - now);
-        let node_now = now + state.formula.skipped;
-        let of_alarms = state
-            .alarms
-            .deadlines()
-            .map(|(_, deadline)| deadline - node_now);
-        for left in of_timerfds.chain(of_wall_timers).chain(of_alarms) {
+            .map(|timer| (timer.pid, timerfd::time_left(&timer.file)));
+        let of_wall_timers = state
+            .wall_timers
+            .due_times()
+            .map(|(pid, due)| (pid, due - now));
+        for (pid, left) in of_timerfds.chain(of_wall_timers) {
             if left > 0 {
-                timers.push(PendingTimer { left, length: left });
+                timers.push((pid, PendingTimer::new(left, left)));
             }
         }
-        timers
-    }
 
-    /// A reply takes real time if it crosses a test network, or comes from a process with another
-    /// clock.
-    pub(crate) fn may_await_reply(&self) -> bool {
-        for &pid in self.activity.processes.keys() {
-            for (fd, _) in ProcDir::Id(pid).sockets() {
-                let Ok(file) = copy_descriptor(pid, fd) else {
-                    continue;
-                };
-                if socket::unanswered_for(&file).is_some_and(|time| time < MAX_REPLY_TIME) {
-                    return true;
-                }
+        for (tid, timer) in timers {
+            self.has_timers = true;
+            if !self.activity.is_paused(tid) {
+                self.timers.push(timer);
             }
         }
-        false
     }
 
     /// Moves the clock and all timers, which also thaws the clock. If any of the skipping nodes
     /// `has_timers`, the skip counts as noticed.
-    pub(crate) fn skip(&self, by: Nanos, has_timers: bool) {
+    pub(super) fn skip(&self, by: Nanos, has_timers: bool) {
         let clock = self.activity.clock;
         let mut state = clock.state.lock();
 
-        for thread in &self.activity.awake_threads {
-            state.threads.entry(thread.tid).ran_during_skip = true;
+        for tid in self.activity.threads_outside_waits() {
+            state.threads.entry(tid).ran_during_skip = true;
         }
         state
             .signal_timers

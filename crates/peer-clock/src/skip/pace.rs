@@ -4,10 +4,10 @@
 //! need millions of those for a day. So while exact steps make too little progress, the timers that
 //! are shorter than a *grain* are passed in steps of one grain. Longer timers stay exact.
 
-use crate::formula::{Nanos, SECOND};
+use crate::formula::Nanos;
 
 /// The number of grains in a run.
-const GRAINS_PER_RUN: i64 = 4000;
+pub(super) const GRAINS_PER_RUN: i64 = 4000;
 /// Steps stay exact as long as this many of them cover [`MIN_PROGRESS`]. One tick can take several
 /// steps, since a timer wheel nears its deadline in several waits.
 const EXACT_STEPS: u32 = 16;
@@ -15,42 +15,53 @@ const EXACT_STEPS: u32 = 16;
 const MIN_PROGRESS: i64 = 4;
 /// After this many steps without enough progress, exact ones are tried again.
 const RETRY_AFTER_STEPS: u32 = 256;
-/// The real time for which a whole run may wait for replies.
-const REPLY_BUDGET: Nanos = 20 * SECOND;
+/// The further exact steps for a burst of short timers, as in a job with retries. Each grain that
+/// passes in a long step gives one of them back.
+const SPARE_STEPS: i64 = 512;
 
 /// A wait or a timer of a node.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct PendingTimer {
-    pub(crate) left: Nanos,
+pub(super) struct PendingTimer {
+    pub(super) left: Nanos,
     /// The time that it was to take when it began, as far as that is known.
-    pub(crate) length: Nanos,
+    pub(super) length: Nanos,
 }
 
 impl PendingTimer {
     /// Stands for the timer of a thread that has yet to begin its next wait.
-    pub(crate) const IMMINENT: Self = Self { left: 0, length: 0 };
+    pub(super) const IMMINENT: Self = Self { left: 0, length: 0 };
+
+    pub(super) fn new(left: Nanos, length: Nanos) -> Self {
+        if left > 0 {
+            Self { left, length }
+        } else {
+            Self::IMMINENT
+        }
+    }
 }
 
-pub(crate) struct Pace {
-    pub(crate) grain: Nanos,
+pub(super) struct Pace {
+    pub(super) grain: Nanos,
     /// The number of steps since the last good progress.
     slow_steps: u32,
     /// The sum of those steps.
     slow_progress: Nanos,
+    spare_steps: i64,
 }
 
 impl Pace {
-    pub(crate) fn new(run_time: Nanos) -> Self {
+    pub(super) fn new(run_time: Nanos) -> Self {
         Self {
             grain: run_time / GRAINS_PER_RUN + 1,
             slow_steps: 0,
             slow_progress: 0,
+            spare_steps: SPARE_STEPS,
         }
     }
 
     /// Returns the length of the next step, which is unlimited if there is no timer.
-    pub(crate) fn next_step(&self, timers: &[PendingTimer]) -> Nanos {
-        let are_all_exact = self.slow_steps < EXACT_STEPS;
+    pub(super) fn next_step(&self, timers: &[PendingTimer]) -> Nanos {
+        let are_all_exact = self.slow_steps < EXACT_STEPS || self.spare_steps > 0;
         let step_for = |timer: &PendingTimer| {
             if are_all_exact || timer.length >= self.grain {
                 timer.left.max(1)
@@ -61,11 +72,18 @@ impl Pace {
         timers.iter().map(step_for).min().unwrap_or(Nanos::MAX)
     }
 
-    pub(crate) fn record_step(&mut self, step: Nanos) {
+    pub(super) fn record_step(&mut self, step: Nanos) {
+        if step >= MIN_PROGRESS * self.grain {
+            self.spare_steps = (self.spare_steps + step / self.grain).min(SPARE_STEPS);
+        } else if self.slow_steps >= EXACT_STEPS && self.spare_steps > 0 {
+            self.spare_steps -= 1;
+        }
+
         self.slow_steps += 1;
         self.slow_progress += step;
 
-        // Steps of a grain soon add up, so only a single long step ends them.
+        // After the exact steps, only a single long step counts as progress, because steps of a grain
+        // would soon add up to enough.
         let progress = if self.slow_steps <= EXACT_STEPS {
             self.slow_progress
         } else {
@@ -75,11 +93,6 @@ impl Pace {
             self.slow_steps = 0;
             self.slow_progress = 0;
         }
-    }
-
-    /// Returns for how much real time this step may wait for a reply.
-    pub(crate) fn reply_allowance(&self, step: Nanos) -> Nanos {
-        step / self.grain * (REPLY_BUDGET / GRAINS_PER_RUN)
     }
 }
 
@@ -113,6 +126,17 @@ mod tests {
             }
         }
         ticks
+    }
+
+    #[test]
+    fn each_burst_of_short_timers_has_exact_steps() {
+        let mut pace = Pace::new(24 * HOUR_OF_MILLIS);
+        for _ in 0..24 {
+            for length in [HOUR_OF_MILLIS].into_iter().chain([10; 150]) {
+                assert_eq!(pace.next_step(&[PendingTimer::new(length, length)]), length);
+                pace.record_step(length);
+            }
+        }
     }
 
     #[test]

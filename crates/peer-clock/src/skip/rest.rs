@@ -8,41 +8,43 @@
 use std::time::Duration;
 
 use super::activity::NodeActivity;
-use crate::formula::{Nanos, SECOND};
+use super::patience::{Patience, WaitCost};
+use crate::formula::{Nanos, duration};
 use crate::os::time;
 use crate::state::SharedClock;
 
-/// The processor time that the nodes may use while a skip waits for them to rest.
-pub(crate) const FULL_PATIENCE: Nanos = SECOND / 10;
-const MIN_PATIENCE: Nanos = FULL_PATIENCE / 100;
-/// The real time of that wait is limited to this multiple, which leaves room for a busy machine.
-const MAX_SLOWDOWN: i64 = 50;
+const MAX_PAUSE_BETWEEN_LOOKS: Duration = Duration::from_millis(20);
 
-/// Freezes the clocks when their nodes rest, or else when `patience` is used up. In that case, the
-/// next wait is half as long.
-pub(crate) fn freeze_at_rest<'a>(
+pub(super) struct FrozenClocks<'a> {
+    pub(super) nodes: Vec<NodeActivity<'a>>,
+    /// False if the patience was used up first.
+    pub(super) is_at_rest: bool,
+    /// Whether the patience was used up mostly by threads that ran.
+    pub(super) is_computing: bool,
+}
+
+/// Freezes the clocks when their nodes rest, or else when `patience` is used up.
+pub(super) fn freeze_at_rest<'a>(
     clocks: &[&'a SharedClock],
-    patience: &mut Nanos,
-) -> Vec<NodeActivity<'a>> {
+    patience: &mut Patience,
+) -> FrozenClocks<'a> {
     for clock in clocks {
         clock.tracer_requests.wait();
     }
 
-    let began = time::monotonic();
     let mut nodes: Vec<_> = clocks
         .iter()
         .map(|clock| NodeActivity::new(clock))
         .collect();
-    let mut first_cpu_time = None;
+    let mut meter = CostMeter::new();
     let mut has_seen_uncertain_rest = false;
-    loop {
+    let is_at_rest = loop {
         // Check that all threads sleep before freezing the clocks, because a running thread would
         // spin on a frozen clock.
         let seems_at_rest = look_at_all(&mut nodes);
         let cpu_time = total_cpu_time(&nodes);
-        let used_cpu_time = cpu_time - *first_cpu_time.get_or_insert(cpu_time);
-        let waited = time::monotonic() - began;
-        let is_overdue = used_cpu_time > *patience || waited > MAX_SLOWDOWN * *patience;
+        meter.record_look(&nodes);
+        let is_overdue = patience.is_used_up(&meter.cost);
 
         if seems_at_rest || is_overdue {
             freeze(clocks);
@@ -52,22 +54,58 @@ pub(crate) fn freeze_at_rest<'a>(
             let is_certain = total_cpu_time(&nodes) == cpu_time;
 
             if is_overdue || (is_at_rest && (is_certain || has_seen_uncertain_rest)) {
-                *patience = if is_at_rest {
-                    FULL_PATIENCE
-                } else {
-                    (*patience / 2).max(MIN_PATIENCE)
-                };
-                for node in &nodes {
-                    wait_until_served(node, *patience);
-                }
-                return nodes;
+                break is_at_rest;
             }
             has_seen_uncertain_rest |= is_at_rest;
             thaw(clocks);
         }
 
-        // No event tells that a thread of another process has gone to sleep.
-        std::thread::park_timeout(Duration::from_nanos(waited as u64 / 16));
+        // No event tells that a thread of another process has gone to sleep. The pauses
+        // grow with the wait, and lengthen it by at most a sixteenth.
+        let pause = duration(meter.cost.real_time / 16).min(MAX_PAUSE_BETWEEN_LOOKS);
+        std::thread::park_timeout(pause);
+    };
+
+    patience.record_wait(is_at_rest);
+    for node in &nodes {
+        node.clock.state.lock().was_restless = !is_at_rest;
+        wait_until_served(node, patience.catch_up_time());
+    }
+    FrozenClocks {
+        nodes,
+        is_at_rest,
+        is_computing: !is_at_rest && meter.cost.blocked_time < meter.cost.real_time / 2,
+    }
+}
+
+/// Adds up the cost of one wait for rest.
+struct CostMeter {
+    cost: WaitCost,
+    began: Nanos,
+    /// The processor time of the nodes at the previous look.
+    last_cpu_time: Option<Nanos>,
+}
+
+impl CostMeter {
+    fn new() -> Self {
+        Self {
+            cost: WaitCost::default(),
+            began: time::monotonic(),
+            last_cpu_time: None,
+        }
+    }
+
+    fn record_look(&mut self, nodes: &[NodeActivity]) {
+        let real_time = time::monotonic() - self.began;
+        if nodes.iter().all(|node| node.running_thread().is_none()) {
+            self.cost.blocked_time += real_time - self.cost.real_time;
+        }
+        self.cost.real_time = real_time;
+
+        // The sum falls when a process ends.
+        let cpu_time = total_cpu_time(nodes);
+        self.cost.cpu_time += (cpu_time - self.last_cpu_time.unwrap_or(cpu_time)).max(0);
+        self.last_cpu_time = Some(cpu_time);
     }
 }
 
@@ -77,13 +115,13 @@ fn freeze(clocks: &[&SharedClock]) {
     }
 }
 
-pub(crate) fn thaw(clocks: &[&SharedClock]) {
+pub(super) fn thaw(clocks: &[&SharedClock]) {
     for clock in clocks {
         clock.reads.pages.thaw();
     }
 }
 
-/// Looks at each node, and returns whether all rest.
+/// Looks at each node, even after one that does not rest. Returns whether all rest.
 fn look_at_all(nodes: &mut [NodeActivity]) -> bool {
     let mut all_rest = true;
     for node in nodes {

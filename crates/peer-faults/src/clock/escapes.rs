@@ -1,8 +1,9 @@
-//! Records the processes and the system calls that escape from a node's clock, and warns of them.
+//! Records what does not follow a node's clock, and warns of it.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
-use peer_clock::{Escape, EscapeEvent};
+use peer_clock::EscapeEvent;
 use peer_runtime::verdicts::fault_band::ClockEscapeList;
 use peer_runtime::verdicts::owner::{PeerEvent, PeerOwner};
 use peer_runtime::verdicts::pending_warning::{PendingWarning, WarningMessage};
@@ -14,8 +15,10 @@ pub(super) struct Escapes {
     missed: Option<String>,
     /// Whether an operation has failed because of that process.
     is_reported: bool,
-    /// The doubts that are harmless so far, each with the change that makes it count.
+    /// The warnings that are harmless so far, each with the change that makes it count.
     deferred: Vec<(Change, WarningMessage)>,
+    /// The topics of [`raise_once`](Self::raise_once), each with whether it was only a note.
+    raised_topics: HashSet<(&'static str, bool)>,
     /// The widest change that the test has asked for.
     pub(super) change: Option<Change>,
     pub(super) raised: ClockEscapeList,
@@ -23,69 +26,55 @@ pub(super) struct Escapes {
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Change {
-    ClockDevice,
+    WallClock,
     AllClocks,
 }
 
 impl Escapes {
     pub(super) fn new(node: String, owner: Arc<dyn PeerOwner>) -> Self {
-        let (missed, is_reported, deferred, change, raised) = Default::default();
         Self {
             node,
             owner,
-            missed,
-            is_reported,
-            deferred,
-            change,
-            raised,
+            missed: None,
+            is_reported: false,
+            deferred: Vec::new(),
+            raised_topics: HashSet::new(),
+            change: None,
+            raised: ClockEscapeList::default(),
         }
     }
 
     pub(super) fn record(&mut self, event: EscapeEvent) {
         let node = self.node.clone();
-        self.deferred.push(match event {
+        match event {
             EscapeEvent::Missed { .. } if self.missed.is_some() => return,
             EscapeEvent::Missed { process, why } => {
-                let what = self
-                    .missed
-                    .insert(format!("{process} did not get the node's clock: {why}"))
-                    .clone();
-                (
-                    Change::ClockDevice,
-                    WarningMessage::ClockMissed { node, what },
-                )
+                let what = format!("{process} did not get the node's clock: {why}");
+                self.missed = Some(what.clone());
+                let message = WarningMessage::ClockMissed { node, what };
+                self.deferred.push((Change::WallClock, message));
             }
-            EscapeEvent::Unfollowed {
-                program,
-                escape:
-                    Escape {
-                        what,
-                        remedy,
-                        is_wall,
-                    },
-            } => {
-                let change = if is_wall {
-                    Change::ClockDevice
+            EscapeEvent::Unfollowed { program, escape } => {
+                let change = if escape.is_wall {
+                    Change::WallClock
                 } else {
                     Change::AllClocks
                 };
-                (
-                    change,
-                    WarningMessage::ClockNotFollowed {
-                        node,
-                        program,
-                        call: what,
-                        remedy,
-                    },
-                )
+                let message = WarningMessage::ClockNotFollowed {
+                    node,
+                    program,
+                    call: escape.what,
+                    remedy: escape.remedy,
+                };
+                self.deferred.push((change, message));
             }
-        });
-        self.raise();
+        }
+        self.raise_deferred();
     }
 
     pub(super) fn changed(&mut self, change: Change) {
         self.change = self.change.max(Some(change));
-        self.raise();
+        self.raise_deferred();
     }
 
     /// Fails if a process has missed the clock. Its forks may outlive it, so its end changes
@@ -96,22 +85,40 @@ impl Escapes {
     }
 
     pub(super) fn restarted(&mut self) {
-        self.missed
-            .take_if(|_| std::mem::take(&mut self.is_reported));
+        if self.is_reported {
+            self.missed = None;
+            self.is_reported = false;
+        }
     }
 
-    fn raise(&mut self) {
-        for (_, doubt) in self
-            .deferred
-            .extract_if(.., |(needed, _)| Some(*needed) <= self.change)
-        {
-            self.raised.lock().push(doubt.to_string());
-            self.owner
-                .on_event(&self.node, PeerEvent::Note(&doubt.to_string()));
-            self.owner.on_event(
-                &self.node,
-                PeerEvent::PendingWarning(PendingWarning::new(doubt)),
-            );
+    /// Raises `message`, unless the clock has had one like it on this topic. A warning may follow a
+    /// note.
+    pub(super) fn raise_once(&mut self, topic: &'static str, message: WarningMessage) {
+        let has_warned = self.raised_topics.contains(&(topic, false));
+        let is_new = self.raised_topics.insert((topic, message.is_note()));
+        if is_new && !has_warned {
+            self.raise(message);
         }
+    }
+
+    /// Raises the warnings that the changes so far have made count.
+    fn raise_deferred(&mut self) {
+        for (needed_change, message) in std::mem::take(&mut self.deferred) {
+            if Some(needed_change) <= self.change {
+                self.raise(message);
+            } else {
+                self.deferred.push((needed_change, message));
+            }
+        }
+    }
+
+    fn raise(&self, message: WarningMessage) {
+        let text = message.to_string();
+        self.raised.lock().push(text.clone());
+        self.owner.on_event(&self.node, PeerEvent::Note(&text));
+
+        let warning = PendingWarning::new(message);
+        self.owner
+            .on_event(&self.node, PeerEvent::PendingWarning(warning));
     }
 }

@@ -219,7 +219,12 @@ fn format_incidents(
 }
 
 fn format_as_warning(judged: &JudgedIncident) -> String {
+    let is_note = matches!(
+        &judged.incident,
+        Incident::PendingWarning(warning) if warning.message().is_note()
+    );
     match judged.warning_kind() {
+        Some(kind) if is_note => format!("note ({kind}): {judged}"),
         Some(kind) => format!("warning ({kind}): {judged}"),
         None => judged.to_string(),
     }

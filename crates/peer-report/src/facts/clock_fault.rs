@@ -74,3 +74,31 @@ pub fn in_one_unit(time: Duration) -> String {
         |(unit, name)| format!("{}{name}", time.as_secs() / unit),
     )
 }
+
+/// Shows a duration with at most one decimal, in the largest unit that it fills.
+pub fn approximately(time: Duration) -> String {
+    const UNITS: [(f64, &str); 4] = [(86_400.0, "d"), (3600.0, "h"), (60.0, "min"), (1.0, "s")];
+
+    // A timer of a second may be a little shorter, and is still shown in seconds.
+    let seconds = time.as_secs_f64();
+    let (unit, name) = UNITS
+        .into_iter()
+        .find(|(unit, _)| seconds >= 0.995 * unit)
+        .unwrap_or((0.001, "ms"));
+    let tenths = (10.0 * seconds / unit).round();
+    format!("{}{name}", tenths / 10.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_approximate_duration_has_one_unit_and_one_decimal() {
+        let millis = [0, 640, 998, 21_600, 400_000, 4_000_000, 172_800_000];
+        assert_eq!(
+            millis.map(|millis| approximately(Duration::from_millis(millis))),
+            ["0ms", "640ms", "1s", "21.6s", "6.7min", "1.1h", "2d"]
+        );
+    }
+}

@@ -17,7 +17,7 @@ use crate::foreign::titles::Work;
 const PRESSURES: usize = 3;
 /// The maximum number of lines about what does not follow a clock. The output of the nodes has them
 /// all.
-const ESCAPES: usize = 3;
+const ESCAPES: usize = 6;
 /// The maximum number of log files that are named.
 const LOG_FILES: usize = 5;
 

@@ -39,17 +39,28 @@ struct DeadlineClock {
     /// equals the machine's clock.
     last_read: Option<Instant>,
     suspended_time: Duration,
+    /// Reads the time of the machine.
+    source: fn() -> Instant,
 }
 
 static CLOCK: Mutex<DeadlineClock> = Mutex::new(DeadlineClock {
     last_read: None,
     suspended_time: Duration::ZERO,
+    source: Instant::now,
 });
+
+/// Replaces the source of the deadline clock. A node calls this, because its `Instant` can skip,
+/// and the time limits of this library keep the true time.
+///
+/// The timers of the I/O thread may then expire early, so each wait checks its deadline again.
+pub fn set_clock_source(source: fn() -> Instant) {
+    CLOCK.lock().source = source;
+}
 
 /// Returns the current time on the deadline clock.
 pub fn now() -> Instant {
     let mut clock = CLOCK.lock();
-    let now = Instant::now();
+    let now = (clock.source)();
 
     if let Some(last_read) = clock.last_read {
         let gap = now.saturating_duration_since(last_read);
@@ -68,7 +79,8 @@ pub fn now() -> Instant {
 /// Reads the deadline clock regularly, for as long as the I/O thread runs. A long gap between two
 /// readings then shows that this process was suspended.
 pub(crate) async fn run_deadline_clock() {
-    CLOCK.lock().last_read = Some(Instant::now());
+    let source = CLOCK.lock().source;
+    CLOCK.lock().last_read = Some(source());
     let mut ticks = tokio::time::interval(TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {

@@ -26,17 +26,19 @@ impl Injector<'_> {
         took_effect: impl FnOnce(),
     ) -> Result<(), Error> {
         if let ClockFault::Skip(time) = fault {
-            let passage = ClockSkip {
+            let skip = ClockSkip {
                 duration: time,
                 is_stepped: false,
+                patience: None,
             };
-            let skipped = async { clock::skip(Clocks::of(hit).devices(passage)?, passage).await };
-            let (band, unread) = skipped
+            let skipping =
+                async { clock::skip_as_fault(Clocks::of(hit).devices(skip)?, time).await };
+            let finished = skipping
                 .await
                 .map_err(|error| self.not_begun(index, error))?;
-            band.set_detail(remark);
+            finished.band.set_detail(remark);
             self.last(index, Some(|| {})).await;
-            self.judge_clocks(index, &[&unread], took_effect);
+            self.judge_clocks(index, &[&finished.unnoticed], took_effect);
             return Ok(());
         }
         let mut active: Vec<Arc<ActiveFault>> = Vec::new();

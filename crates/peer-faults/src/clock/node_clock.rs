@@ -1,0 +1,217 @@
+//! The clock of one node, and the faults of its wall clock.
+
+use std::any::Any;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use peer_base::diag::node_id::NodeId;
+use peer_base::util::mutex::Mutex;
+use peer_clock::{Clock, ClockError, FirstExec, InjectedFault};
+use peer_node::diag::error::{DetailedKind, Error, FailedOperation};
+use peer_report::facts::clock_fault::{ClockFault, in_one_unit};
+use peer_runtime::Endpoint;
+use peer_runtime::faults::clock::ClockDevice;
+use peer_runtime::scope::Scope;
+use peer_runtime::verdicts::fault_band::FaultBand;
+use peer_runtime::verdicts::owner::{PeerEvent, PeerOwner};
+use peer_runtime::verdicts::pending_warning::{PendingWarning, WarningMessage};
+use peer_seccomp::Service;
+use peer_switch::network::Network;
+
+use super::escapes::{Change, Escapes};
+
+pub(crate) struct NodeClock {
+    pub(super) id: NodeId,
+    owner: Arc<dyn PeerOwner>,
+    endpoint: Option<Endpoint>,
+    pub(super) clock: Clock,
+    pub(super) escapes: Arc<Mutex<Escapes>>,
+    /// The faults in effect, oldest first. The lock is held during each change of the clock.
+    active: Mutex<Vec<Arc<ActiveFault>>>,
+    /// The scope of the test that has last let time pass on this clock.
+    pub(super) skipped_by: Mutex<Option<Scope>>,
+}
+
+pub(crate) struct ActiveFault {
+    injected: InjectedFault,
+    pub(crate) band: FaultBand,
+    /// The warning that no process has read the clock during this fault.
+    pub(crate) unread: PendingWarning,
+}
+
+impl NodeClock {
+    pub(crate) fn new(
+        id: &NodeId,
+        endpoint: Option<Endpoint>,
+        owner: Arc<dyn PeerOwner>,
+    ) -> Result<Self, Error> {
+        let escapes = Arc::new(Mutex::new(Escapes::new(
+            id.name.to_string(),
+            Arc::clone(&owner),
+        )));
+        let observed = Arc::clone(&escapes);
+        let clock =
+            Clock::new(Box::new(move |event| observed.lock().record(event))).map_err(|error| {
+                match error.kind() {
+                    io::ErrorKind::Unsupported => Error::option("clock", true, error),
+                    _ => Error::new(
+                        DetailedKind::Io,
+                        FailedOperation::Start,
+                        format!("cannot set up its `clock`: {error}"),
+                    ),
+                }
+            })?;
+        Ok(Self {
+            id: id.clone(),
+            owner,
+            endpoint,
+            clock,
+            escapes,
+            active: Mutex::default(),
+            skipped_by: Mutex::default(),
+        })
+    }
+
+    pub(crate) fn of(clock: &dyn ClockDevice) -> &Self {
+        (clock as &dyn Any)
+            .downcast_ref()
+            .expect("this module creates all clocks")
+    }
+
+    pub(crate) fn before_spawn(&self) -> (Arc<dyn Service>, FirstExec) {
+        self.escapes.lock().restarted();
+        self.clock.before_spawn()
+    }
+
+    pub(crate) fn begin(
+        &self,
+        operation: &str,
+        fault: ClockFault,
+    ) -> Result<Arc<ActiveFault>, Error> {
+        self.check_before_change(operation)?;
+        let mut active = self.active.lock();
+        // The band begins first, so that no consequence of the fault seems to precede it.
+        let text = format!("{}: {fault}", self.id.display_name());
+        let band = begin_band(&text, &[self]);
+        let (injected, witness) = self
+            .clock
+            .inject(fault)
+            .map_err(|why| clock_error(operation, why))?;
+        let unread = PendingWarning::unless(WarningMessage::ClockNotRead(text), witness);
+        self.escapes.lock().changed(Change::WallClock);
+        self.tell_owner(PeerEvent::FaultBand(&band));
+        self.note_change(&fault.to_string());
+        self.tell_owner(PeerEvent::PendingWarning(unread.clone()));
+        let begun = Arc::new(ActiveFault {
+            injected,
+            band,
+            unread,
+        });
+        active.push(Arc::clone(&begun));
+        Ok(begun)
+    }
+
+    /// Undoes one fault, or else all.
+    pub(crate) fn end(&self, only: Option<&Arc<ActiveFault>>) -> Result<(), Error> {
+        let mut active = self.active.lock();
+        let ended: Vec<_> = active
+            .extract_if(.., |fault| only.is_none_or(|only| Arc::ptr_eq(only, fault)))
+            .collect();
+        if !ended.is_empty() {
+            self.clock.keep_only(
+                &active
+                    .iter()
+                    .map(|fault| fault.injected)
+                    .collect::<Vec<_>>(),
+            );
+            ended.iter().for_each(|fault| fault.band.end());
+            self.note_change(&only.map_or_else(
+                || "healed".to_owned(),
+                |only| format!("end of {}", only.injected.fault),
+            ));
+        }
+        self.check("heal")
+    }
+
+    pub(crate) fn was_changed(&self) -> bool {
+        self.escapes.lock().change.is_some()
+    }
+
+    /// The test also gets a warning, in case it ignores the error.
+    pub(super) fn check_before_change(&self, operation: &str) -> Result<(), Error> {
+        self.check(operation)
+            .inspect_err(|_| self.escapes.lock().changed(Change::WallClock))
+    }
+
+    fn check(&self, operation: &str) -> Result<(), Error> {
+        self.escapes
+            .lock()
+            .check()
+            .map_err(|what| Error::new(DetailedKind::Io, operation, what))
+    }
+
+    pub(super) fn tell_owner(&self, event: PeerEvent<'_>) {
+        self.owner.on_event(&self.id.name, event);
+    }
+
+    /// Returns the test network of the node, if it has one.
+    pub(super) fn network(&self) -> Option<Arc<Network>> {
+        let endpoint = self.endpoint?;
+        Network::of(endpoint.network, endpoint.ip)
+    }
+
+    /// Names the shared servers of the test that has skipped, because no time passes for them.
+    pub(super) fn note_shared_servers(&self) {
+        let Some(test) = self.skipped_by.lock().clone() else {
+            return;
+        };
+        let servers = test.shared_servers().processes;
+        let names: Vec<_> = servers.keys().map(|name| format!("`{name}`")).collect();
+        if names.is_empty() {
+            return;
+        }
+
+        let text = format!(
+            "a skip lets no time pass for a shared server, and this test uses {}; if the test depends \
+             on that time, give it a server of its own, as with `postgres().start()`, and skip both \
+             with `Clocks::of`",
+            names.join(", ")
+        );
+        self.escapes
+            .lock()
+            .raise_once("shared servers", WarningMessage::ClockNote(text));
+    }
+
+    /// Adds a line to the node's console, where the times in its own lines now jump.
+    pub(super) fn note_change(&self, change: &str) {
+        let skipped = self.clock.skipped();
+        let error = self.clock.error();
+        let lead = error.unwrap_or(0).saturating_add(skipped.as_nanos() as i64);
+        let distance = Duration::from_millis((lead.unsigned_abs() + 500_000) / 1_000_000);
+
+        let state = if skipped.is_zero() && error.is_none() {
+            "now shows the true time".to_owned()
+        } else if skipped.is_zero() && distance.is_zero() {
+            "begins to leave the true time".to_owned()
+        } else {
+            let direction = if lead > 0 { "ahead" } else { "behind" };
+            format!("is now {} {direction}", in_one_unit(distance))
+        };
+        self.tell_owner(PeerEvent::Note(&format!("{change}: the clock {state}")));
+    }
+}
+
+pub(super) fn clock_error(operation: &str, why: ClockError) -> Error {
+    Error::new(DetailedKind::BadOption, operation, why.to_string())
+}
+
+pub(super) fn begin_band(text: &str, clocks: &[&NodeClock]) -> FaultBand {
+    let mut nodes = Vec::new();
+    let mut escape_lists = Vec::new();
+    for clock in clocks {
+        nodes.push(clock.id.name.to_string());
+        escape_lists.push(Arc::clone(&clock.escapes.lock().raised));
+    }
+    FaultBand::begin_clock_change(text, nodes, escape_lists)
+}

@@ -1,0 +1,111 @@
+//! Words the shortfalls of a skip, and decides which of them fail a strict test.
+//!
+//! A shortfall is a warning if it has probably changed what the test saw. It is only a note if a
+//! test that is right has it too, as with a long poll, or with the 100 ms timer of Redis.
+
+use std::time::Duration;
+
+use peer_clock::Shortfall;
+use peer_report::facts::clock_fault::approximately;
+use peer_runtime::verdicts::pending_warning::WarningMessage;
+
+/// Steps of up to this length are within the usual time-outs of heartbeats.
+const HARMLESS_STEP: Duration = Duration::from_secs(1);
+
+const MORE_PATIENCE: &str = "`Clocks::of(..).patience(time)`";
+
+/// A clock has one message for each topic.
+pub(super) fn topic(shortfall: &Shortfall) -> &'static str {
+    match shortfall {
+        Shortfall::Computation { .. } => "computation",
+        Shortfall::NoReply { .. } | Shortfall::TooManyReplies { .. } => "replies",
+        Shortfall::DelayedLink => "link",
+        Shortfall::CoarseSteps { .. } => "steps",
+        Shortfall::CycleCounter { .. } => "cycle counter",
+    }
+}
+
+fn has_probably_mattered(shortfall: &Shortfall) -> bool {
+    match shortfall {
+        Shortfall::Computation {
+            has_expired_timer, ..
+        } => *has_expired_timer,
+        Shortfall::CoarseSteps {
+            step, has_traffic, ..
+        } => *has_traffic && *step > HARMLESS_STEP,
+        Shortfall::TooManyReplies { .. } | Shortfall::DelayedLink => true,
+        Shortfall::NoReply { .. } | Shortfall::CycleCounter { .. } => false,
+    }
+}
+
+/// `action` is the skip, such as `run_for 1h`.
+pub(super) fn describe(shortfall: &Shortfall, node: &str, action: &str) -> WarningMessage {
+    let text = match shortfall {
+        Shortfall::Computation { program, .. } => format!(
+            "`{action}` went ahead while `{program}` in `{node}` was still computing, so a time-out \
+             of that work may have expired; if the work ends by itself, wait longer for it with \
+             {MORE_PATIENCE}"
+        ),
+        Shortfall::NoReply { server, waited } => format!(
+            "`{action}` went ahead after {server} had left `{node}` without a reply for {}; if that \
+             server is only slow, wait longer for it with {MORE_PATIENCE}",
+            approximately(*waited)
+        ),
+        Shortfall::TooManyReplies { server, waited } => format!(
+            "`{action}` had waited {} for replies in all, and then went ahead of the requests from \
+             `{node}` to {server}; use shorter runs, or wait longer with {MORE_PATIENCE}",
+            approximately(*waited)
+        ),
+        Shortfall::DelayedLink => format!(
+            "`{action}` stopped waiting for a delayed link, whose delay takes real time, so \
+             time-outs may have expired before their replies arrived; heal the link first, or wait \
+             longer with {MORE_PATIENCE}"
+        ),
+        Shortfall::CoarseSteps {
+            step,
+            timer,
+            longest_exact_run,
+            ..
+        } => format!(
+            "`{action}` took steps of {}, so a timer of {} in `{node}` lost ticks; if heartbeats or \
+             other work need each tick, use runs of at most {}",
+            approximately(*step),
+            approximately(*timer),
+            approximately(*longest_exact_run)
+        ),
+        Shortfall::CycleCounter {
+            program,
+            crate_name,
+        } => format!(
+            "in `{node}`, `{program}` contains the crate `{crate_name}`, which reads the processor's \
+             cycle counter and misses each skip; if the test depends on that time, use a clock that \
+             reads `Instant`, such as governor's `MonotonicClock`"
+        ),
+    };
+
+    if has_probably_mattered(shortfall) {
+        WarningMessage::SkipWentAhead(text)
+    } else {
+        WarningMessage::ClockNote(text)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn coarse_steps_warn_only_if_they_are_long_and_have_traffic() {
+        let has_mattered = |millis, has_traffic| {
+            has_probably_mattered(&Shortfall::CoarseSteps {
+                step: Duration::from_millis(millis),
+                timer: Duration::from_millis(100),
+                longest_exact_run: Duration::from_secs(400),
+                has_traffic,
+            })
+        };
+        assert!(has_mattered(21_600, true));
+        assert!(!has_mattered(21_600, false));
+        assert!(!has_mattered(900, true));
+    }
+}
