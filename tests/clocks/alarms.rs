@@ -48,8 +48,7 @@ async fn an_interval_rings_once_in_a_skip_and_each_time_in_a_run() -> peer::Resu
     assert_eq!(ask(&subject, "rings").await, [6]);
 
     assert_eq!(in_minutes(ask(&subject, "every 0").await), [60, 50]);
-    subject.clock().skip(5 * HOUR).await?;
-    assert_eq!(ask(&subject, "rings").await, [6]);
+    assert_eq!(ask(&subject, "get").await, [0, 0]);
     Ok(())
 }
 

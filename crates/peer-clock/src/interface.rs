@@ -101,8 +101,8 @@ pub enum Shortfall {
     /// A step went ahead while `program` was still computing.
     Computation {
         program: String,
-        /// Whether the steps of a run have made a timer expire meanwhile.
-        has_expired_timer: bool,
+        /// Whether the steps of a run have made a timer expire during work that begins or ends.
+        has_timed_out_job: bool,
     },
     /// A step went ahead although `server` had not answered data from the node.
     NoReply { server: String, waited: Duration },

@@ -11,6 +11,7 @@
 
 mod activity;
 mod coarse_steps;
+mod computations;
 mod cycle_counter;
 mod node_step;
 mod origin_threads;
@@ -28,6 +29,7 @@ use peer_base::util::timeouts::STOP_POLL_INTERVAL;
 use peer_report::facts::clock_fault::ClockFault;
 
 use self::coarse_steps::CoarseSteps;
+use self::computations::Computations;
 use self::node_step::FrozenNode;
 use self::outside_work::OutsideWork;
 use self::pace::{Pace, PendingTimer};
@@ -55,8 +57,8 @@ pub(crate) fn skip(
     let mut run = Run::new(clocks, request, owner);
     while run.try_step()?.is_continue() {}
 
-    if let Some((node_index, shortfall)) = run.coarse_steps.shortfall() {
-        owner.on_shortfall(node_index, shortfall);
+    if request.mode != SkipMode::Fault {
+        run.report_shortfalls();
     }
     Ok(run.witnesses)
 }
@@ -90,6 +92,7 @@ struct Run<'a> {
     patience: Patience,
     pace: Pace,
     outside_work: OutsideWork<'a>,
+    computations: Computations,
     coarse_steps: CoarseSteps,
     witnesses: Vec<ReadWitness>,
 }
@@ -112,6 +115,7 @@ impl<'a> Run<'a> {
             patience: Patience::new(patience, was_restless),
             pace: Pace::new(total),
             outside_work: OutsideWork::new(owner, patience, awaits_frames),
+            computations: Computations::default(),
             coarse_steps: CoarseSteps::default(),
             witnesses: Vec::new(),
         }
@@ -128,6 +132,10 @@ impl<'a> Run<'a> {
         }
 
         let frozen = rest::freeze_at_rest(self.clocks, &mut self.patience);
+        if frozen.is_at_rest {
+            self.computations.record_rest();
+        }
+
         let now = time::monotonic();
         let must_wait = self.mode != SkipMode::Fault && self.outside_work.look(&frozen.nodes, now);
         if must_wait {
@@ -168,13 +176,14 @@ impl<'a> Run<'a> {
         if self.mode == SkipMode::Stepped {
             step = step.min(self.longest_step(&nodes, frozen.is_at_rest));
             self.pace.record_step(step);
+        }
 
+        if frozen.is_computing {
+            self.computations.record_step(&nodes, step);
+        } else if self.mode == SkipMode::Stepped {
             let timers: Vec<_> = nodes.iter().map(|node| node.timers.clone()).collect();
             self.coarse_steps
                 .record(step, &timers, self.outside_work.has_traffic);
-        }
-        if frozen.is_computing {
-            self.report_computation(&nodes, step);
         }
 
         let is_first_step = self.steps == 0;
@@ -217,25 +226,14 @@ impl<'a> Run<'a> {
         to_next_timer.min(self.pace.next_step(&[PendingTimer::IMMINENT]))
     }
 
-    /// Reports that this step goes ahead of a computation.
-    fn report_computation(&self, nodes: &[FrozenNode], step: Nanos) {
-        if self.mode == SkipMode::Fault {
-            return;
-        }
-
-        let mut timers = nodes.iter().flat_map(|node| &node.timers);
-        let has_expired_timer =
-            self.mode == SkipMode::Stepped && timers.any(|timer| timer.left <= step);
-        for (index, node) in nodes.iter().enumerate() {
-            if let Some(tid) = node.activity.running_thread() {
-                let program = processes::name(processes::pid_of_thread(tid));
-                let shortfall = Shortfall::Computation {
-                    program,
-                    has_expired_timer,
-                };
-                self.owner.on_shortfall(index, shortfall);
-                return;
-            }
+    fn report_shortfalls(&self) {
+        let is_stepped = self.mode == SkipMode::Stepped;
+        let shortfalls = [
+            self.computations.shortfall(is_stepped),
+            self.coarse_steps.shortfall(),
+        ];
+        for (node_index, shortfall) in shortfalls.into_iter().flatten() {
+            self.owner.on_shortfall(node_index, shortfall);
         }
     }
 }

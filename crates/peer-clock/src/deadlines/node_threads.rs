@@ -79,16 +79,20 @@ impl NodeThreads {
     }
 
     /// Forgets the waits of the I/O thread of `peer`, whose timers keep the true time. They are
-    /// relative, so the kernel ends them after their true length.
-    pub(crate) fn leave_own_waits_to_kernel(&mut self) {
+    /// relative, so the kernel ends them after their true length. Returns whether there is such a
+    /// thread.
+    pub(crate) fn leave_own_waits_to_kernel(&mut self) -> bool {
+        let mut has_io_thread = false;
         for (&tid, thread) in &mut self.known {
-            if thread.wait.is_none() {
-                continue;
+            if thread.wait.is_some() && thread.is_io_thread.is_none() {
+                thread.is_io_thread = Some(is_io_thread(tid));
             }
-            if *thread.is_io_thread.get_or_insert_with(|| is_io_thread(tid)) {
+            if thread.is_io_thread == Some(true) {
                 thread.wait = None;
+                has_io_thread = true;
             }
         }
+        has_io_thread
     }
 
     pub(crate) fn has_wall_clock_wait(&self) -> bool {

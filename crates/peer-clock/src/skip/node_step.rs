@@ -39,7 +39,8 @@ impl<'a> FrozenNode<'a> {
         // Each timer, with the id of its thread or process.
         let mut timers = Vec::new();
 
-        state.threads.leave_own_waits_to_kernel();
+        // The timers of `peer` itself count here, since their thread reads the clock anyway.
+        self.has_timers = state.threads.leave_own_waits_to_kernel();
         for (tid, wait) in state.threads.current_waits(|_| true) {
             self.has_timers = true;
             // If the tracer has tried to end a wait, and its thread still sleeps, no step helps.

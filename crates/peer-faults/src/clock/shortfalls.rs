@@ -28,8 +28,8 @@ pub(super) fn topic(shortfall: &Shortfall) -> &'static str {
 fn has_probably_mattered(shortfall: &Shortfall) -> bool {
     match shortfall {
         Shortfall::Computation {
-            has_expired_timer, ..
-        } => *has_expired_timer,
+            has_timed_out_job, ..
+        } => *has_timed_out_job,
         Shortfall::CoarseSteps {
             step, has_traffic, ..
         } => *has_traffic && *step > HARMLESS_STEP,
