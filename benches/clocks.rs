@@ -113,6 +113,34 @@ async fn main() -> peer::Result {
         "ms",
         None,
     );
+    run_idle_nodes(&mut table).await
+}
+
+#[remote]
+async fn wait_for_a_message() -> peer::Result {
+    let mut mailbox = peer::mailbox::<()>("unused");
+    let _timed_out = mailbox.recv_within(Duration::from_millis(1)).await;
+    Ok(())
+}
+
+/// A wait for a message starts the I/O thread of a node, which has a timer of its own.
+async fn run_idle_nodes(table: &mut Table) -> peer::Result {
+    let nodes = peer::cluster(3, [""; 0], |_| Ok(StartOptions::new().clock(true))).await?;
+    let clocks = peer::Clocks::of(&nodes);
+
+    let mut floor = None;
+    for state in ["new", "after a mailbox was used"] {
+        let mut times = Vec::new();
+        for _ in 0..ROUNDS {
+            let began = Instant::now();
+            clocks.run_for(HOUR).await?;
+            times.push(began.elapsed().as_secs_f64());
+        }
+        let name = format!("run three idle nodes for an hour, {state}");
+        floor = Some(table.median(name, &times, 1e3, "ms", floor));
+
+        nodes[0].call(wait_for_a_message, ()).await?;
+    }
     Ok(())
 }
 

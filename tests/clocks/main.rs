@@ -12,6 +12,7 @@ mod escapes;
 mod etcd;
 mod faults;
 mod healthy;
+mod jobs;
 mod nemesis;
 mod reports;
 mod runtimes;
@@ -20,7 +21,9 @@ mod skips;
 mod sleepers;
 mod starts;
 mod subject;
+mod true_time;
 mod waits;
+mod work;
 
 use peer::prelude::*;
 

@@ -40,10 +40,13 @@ use crate::faults::clock::{ClockDevice, ClockSkip};
 /// | a timerfd with `TFD_TIMER_CANCEL_ON_SET` | follows | a jump cancels it for the threads that exist then; a strobe does so once, and warns |
 /// | the interval of a timerfd with a wall-clock deadline | warns | warns |
 /// | a deadline of a POSIX timer, message queue, priority-inheriting mutex, `futex_wait` or `futex_waitv`; `adjtimex`; `CLOCK_REALTIME_ALARM` | warns | warns if it is on the wall clock |
-/// | a running `alarm`, `setitimer` or relative POSIX timer; a wait with `SO_RCVTIMEO` or `SO_SNDTIMEO` | warns | unaffected |
+/// | `alarm`, and `setitimer` with `ITIMER_REAL` | follows | unaffected |
+/// | a running relative POSIX timer; a wait with `SO_RCVTIMEO` or `SO_SNDTIMEO` | warns | unaffected |
 /// | io_uring, whose time-outs `peer` cannot see | warns | the true time |
 /// | a timerfd with a wall-clock deadline, after its first descriptor is closed | is not moved | is not moved |
-/// | the times of files and packets, TCP's timers, `/proc/uptime`, and the processor's cycle counter | the true time | the true time |
+/// | the times of files and packets, TCP's timers, and `/proc/uptime` | the true time | the true time |
+/// | the processor's cycle counter | the true time, with a note for the crates `quanta`, `minstant` and `fastant` | the true time |
+/// | a time limit of `peer` itself, such as that of `recv_within` | the true time | unaffected |
 ///
 /// What warns keeps the true time. These warnings are of the kind
 /// [`Warning::Clock`](crate::Warning::Clock), and none appears before the first change. A change
@@ -73,6 +76,7 @@ use crate::faults::clock::{ClockDevice, ClockSkip};
 ///   that wait.
 /// - Where `pidfd_getfd` is refused, a timerfd does not follow, and the time-out of a socket gets
 ///   no warning.
+/// - The SIGALRM of `alarm` and `setitimer` comes from the test process, as its `siginfo_t` shows.
 /// - The clock does not follow a jump or a suspension of the machine itself.
 #[derive(Clone, Debug)]
 pub struct Clock(pub(crate) Peer);
@@ -80,19 +84,20 @@ pub struct Clock(pub(crate) Peer);
 impl Clock {
     /// Lets this time pass at once, on the wall clock and on the monotonic clocks. The sleeps and
     /// time-outs that are then due end, and the others end that much earlier. A periodic task wakes
-    /// only once; see [`run_for`](Self::run_for). [`Clocks`] does this for several peers. Nothing
-    /// undoes a skip.
+    /// only once, and may then make up for its missed ticks, as tokio's `interval` does by default;
+    /// see [`run_for`](Self::run_for). [`Clocks`] does this for several peers. Nothing undoes a skip.
     ///
-    /// Before and after the skip, this waits until all threads of the peer sleep, so a timer that a
-    /// request has just started counts, and the work of an expired one is usually done. Each of
-    /// these waits ends after 100 ms of the peer's processor time, or after 5 s, as with a delayed
-    /// sync.
+    /// First, the test's other tasks and threads get a turn, so that they send the calls that they
+    /// have begun. Before and after the skip, this waits until all threads of the peer sleep and its
+    /// requests are answered. So a timer that a call has just started counts, and the work of an
+    /// expired one is done. Each of these waits ends after the [patience](Clocks::patience) of 0.5 s,
+    /// with a note. A thread that waits for a disk gets 5 s.
     ///
     /// A thread that is still running at the skip gets one spurious wake-up, or `EINTR`, from its
     /// next wait for an event, so that it reads the clock again. Its next relative sleep or timerfd
     /// takes its whole time.
     ///
-    /// The time-outs of requests that are under way expire, too. Those of the test itself do not.
+    /// The time-outs of requests that are still open expire, too. Those of the test itself do not.
     #[doc(alias("fast_forward", "sleep", "elapse"))]
     pub async fn skip(&self, by: Duration) -> Result<(), Error> {
         Clocks::of([&self.0]).skip(by).await
@@ -101,15 +106,27 @@ impl Clock {
     /// Like [`skip`](Self::skip), but in steps from one timer to the next, so that an interval
     /// ticks each time.
     ///
-    /// The real time of the steps counts as a part of `time`. An interval that is shorter than a
-    /// 4,000th of `time`, which is 0.9 s of an hour, may tick only once in each such part. It can
-    /// delay the other timers of its thread by as much. While a thread does not rest, time passes
-    /// in such parts.
+    /// The real time of the steps counts as a part of `time`. Dropping the future ends the run after
+    /// the present step.
     ///
-    /// After the peer has sent data over TCP, a step waits up to 100 ms for a reply, but at most
-    /// its share of 20 s for the whole run. Time runs past a slower reply, and past one over UDP or
-    /// a Unix socket, unless a peer of the same [`Clocks`] is at work on it. Dropping the future
-    /// ends the run after the present step.
+    /// # Fast timers
+    /// An interval that is shorter than a 4,000th of `time`, which is 0.9 s of an hour, may tick only
+    /// once in each such part. It can delay the other timers of its thread by as much. The test gets
+    /// a note of that. It gets a warning if the steps exceed a second, and the peers send data in
+    /// most of them.
+    ///
+    /// # Work in progress
+    /// Each step waits for the following, for at most the [patience](Clocks::patience) of 2 s.
+    ///
+    /// - **A computation.** After the patience, each step waits half as long as the previous one. If
+    ///   a timer expires meanwhile, the test warns. A thread that runs from the beginning of the run
+    ///   to its end causes only a note.
+    /// - **A reply** from a server that is not among the [`Clocks`]. A missing reply causes a note,
+    ///   and shortens the waits for that server by a third, because it may be a long poll. No step
+    ///   waits for that connection again until data arrives on it. All replies of a run together get
+    ///   15 times the patience, and then the test warns.
+    /// - **The frames on a delayed link** of a test network. All of them together get 10 times the
+    ///   patience. After either limit, the test warns, and no further step waits for them.
     pub async fn run_for(&self, time: Duration) -> Result<(), Error> {
         Clocks::of([&self.0]).run_for(time).await
     }

@@ -60,3 +60,23 @@ async fn servers_are_cut_off_paused_and_killed_in_a_network() -> peer::Result {
     assert_eq!(server.sql("TABLE t").await?, server.ip().to_string());
     Ok(())
 }
+
+#[cfg(target_arch = "x86_64")]
+#[peer_test(clocks, strict, timetrap = "5m")]
+async fn a_statement_times_out_in_skipped_time() -> peer::Result {
+    let server = postgres().start().await?;
+    let sleep = "SET statement_timeout = '30min'; SELECT pg_sleep(3600)";
+    let sleepers = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
+    let is_sleeping = async || server.sql(sleepers).await.unwrap() == "1";
+
+    let skip_time = async {
+        until("the statement", is_sleeping).await;
+        server.clock().skip(Duration::from_secs(20 * 60)).await?;
+        assert!(is_sleeping().await);
+        server.clock().skip(Duration::from_secs(20 * 60)).await
+    };
+    let (statement, skipped) = tokio::join!(server.sql(sleep), skip_time);
+    skipped?;
+    says(statement.unwrap_err(), &["statement timeout"]);
+    Ok(())
+}

@@ -1,0 +1,194 @@
+//! What keeps the true time during a skip, and how the test learns of it.
+
+use std::sync::OnceLock;
+use std::time::SystemTime;
+
+use peer::Clocks;
+use peer::prelude::*;
+use support::{DEADLINE, driven, run, says};
+
+use crate::jobs::{Answer, Job, repeat, tcp_server};
+use crate::skips::start_timer;
+use crate::subject::{HOUR, MINUTE, hours_ahead};
+use crate::work::only_line;
+
+static STEP_COUNTER: OnceLock<i32> = OnceLock::new();
+
+/// Starts a thread that each step interrupts, because its wait has a countdown.
+#[remote]
+fn start_step_counter() {
+    let (started, is_started) = std::sync::mpsc::channel();
+    std::thread::spawn(move || {
+        STEP_COUNTER.get_or_init(|| rustix::thread::gettid().as_raw_nonzero().get());
+        started.send(()).unwrap();
+        loop {
+            let _ = rustix::event::poll(&mut [], Some(&(1000 * HOUR).try_into().unwrap()));
+        }
+    });
+    is_started.recv().unwrap();
+}
+
+/// Returns a small multiple of the number of steps.
+#[remote]
+fn interruptions() -> u64 {
+    let thread =
+        peer_base::os::procfs::ProcDir::OwnTask(STEP_COUNTER.get().unwrap().cast_unsigned());
+    thread.status().unwrap().voluntary_switches().unwrap()
+}
+
+/// Steps that a fast timer causes would be thousands.
+const FEW: std::ops::Range<u64> = 1..200;
+
+#[remote]
+async fn receive_number() -> peer::Result<u32> {
+    Ok(peer::mailbox::<u32>("numbers")
+        .recv_within(10 * MINUTE)
+        .await?)
+}
+
+#[peer_test(nodes = 1, clocks, strict)]
+async fn the_limit_of_a_mailbox_keeps_the_true_time_and_costs_no_steps(
+    nodes: Nodes,
+) -> peer::Result {
+    nodes[0].call(start_step_counter, ()).await?;
+    let received = tokio::spawn(nodes[0].call(receive_number, ()).timeout(peer::UNLIMITED));
+
+    nodes[0].clock().run_for(HOUR).await?;
+    assert!(FEW.contains(&nodes[0].call(interruptions, ()).await?));
+
+    // Steps of less than a second do not look like a suspension of the process.
+    for _ in 0..1000 {
+        nodes[0].clock().skip(Duration::from_millis(700)).await?;
+    }
+    nodes[0].send("numbers", &7_u32);
+    assert_eq!(received.await??, 7);
+    Ok(())
+}
+
+#[peer_test(nodes = 2, clocks, strict)]
+async fn the_timers_of_a_paused_peer_cost_no_steps(nodes: Nodes) -> peer::Result {
+    nodes[0].call(start_step_counter, ()).await?;
+    for kind in [0, 3, 4] {
+        nodes[1].call(start_timer, (kind,)).await?;
+    }
+    nodes[1].clock().skip(MINUTE).await?;
+    nodes[1].pause().await?;
+
+    Clocks::of(&nodes).run_for(90 * MINUTE).await?;
+    assert!(FEW.contains(&nodes[0].call(interruptions, ()).await?));
+
+    nodes[1].resume().await?;
+    eventually(DEADLINE, async || {
+        nodes[1]
+            .call(crate::skips::fired, ())
+            .await
+            .map(|count| count == 3)
+    })
+    .await?;
+    Ok(())
+}
+
+#[peer_test(nodes = 1, clocks)]
+#[ignore = "another test runs it"]
+async fn gives_up_a_run(nodes: Nodes) -> peer::Result {
+    let job = Job::AskTcp(tcp_server(Answer::Never));
+    nodes[0].call(repeat, (job, 2 * HOUR)).await?;
+
+    // The run waits for the reply of the first job until the test has failed.
+    let clocks = Clocks::of(&nodes).patience(HOUR);
+    tokio::spawn(async move { clocks.run_for(24 * HOUR).await });
+    let has_reached_job = async || nodes[0].clock().now() > SystemTime::now() + 119 * MINUTE;
+    eventually(DEADLINE, has_reached_job).await?;
+    // The turn of the clock is free only when that step has been recorded.
+    nodes[0].clock().advance(MINUTE).await?;
+    Err("the time is up".into())
+}
+
+#[peer_test]
+async fn an_unfinished_run_says_how_far_it_came() {
+    run(&mut driven!("gives_up_a_run"))
+        .failed()
+        .says(&["run_for 1d (unfinished: 2h had passed, in "]);
+}
+
+#[peer::shared]
+async fn shared_server() -> peer::Result<String> {
+    let server = ct_peer!({ name: "warehouse" }).await?;
+    Ok(server.node().to_string())
+}
+
+#[remote]
+fn listen() -> std::net::SocketAddr {
+    tcp_server(Answer::Never)
+}
+
+#[remote]
+fn connect(server: std::net::SocketAddr) {
+    std::mem::forget(std::net::TcpStream::connect(server).unwrap());
+}
+
+#[peer_test(nodes = 2, clocks, strict)]
+#[ignore = "another test runs it"]
+async fn leaves_behind(nodes: Nodes) -> peer::Result {
+    let case = std::env::var("CASE")?;
+    match &*case {
+        "shared" | "fails" => drop(shared_server().await?),
+        "connected" => {
+            let server = nodes[1].call(listen, ()).await?;
+            nodes[0].call(connect, (server,)).await?;
+        }
+        _ => {}
+    }
+
+    nodes[0].clock().skip(24 * HOUR).await?;
+    nodes[0].clock().skip(HOUR).await?;
+    hours_ahead(&nodes[0]).await;
+
+    match &*case {
+        "shared later" => drop(shared_server().await?),
+        "dates" => Clocks::of(&nodes).skip(HOUR).await?,
+        "same date" => {
+            let later = ct_peer!({ clock_at: nodes[0].clock().now() }).await?;
+            Clocks::of([&nodes[0], &later]).skip(HOUR).await?;
+        }
+        "fails" => return Err("the session has not expired".into()),
+        _ => {}
+    }
+    hours_ahead(&nodes[0]).await;
+    Ok(())
+}
+
+#[peer_test(timetrap = "3m")]
+async fn a_strict_test_names_what_stays_behind_and_passes() {
+    let output = |case| {
+        run(driven!("leaves_behind").env("CASE", case))
+            .passed()
+            .text()
+    };
+
+    for case in ["shared", "shared later"] {
+        says(
+            only_line(&output(case)),
+            &["note (clock)", "warehouse", "start()", "Clocks::of"],
+        );
+    }
+    says(
+        only_line(&output("connected")),
+        &["no time has passed for `nodes[1]`"],
+    );
+    says(
+        only_line(&output("dates")),
+        &["`nodes[1]` is 1d behind `nodes[0]`", "clock_at"],
+    );
+    assert!(!output("same date").contains("(clock)"));
+}
+
+#[peer_test]
+async fn what_stays_behind_is_a_fact_of_a_failure() {
+    let report = run(driven!("leaves_behind").env("CASE", "fails"))
+        .failed()
+        .text();
+    let (_, after_failure) = report.split_once("the session has not expired").unwrap();
+    let (facts, _) = after_failure.split_once("\n\n").unwrap();
+    says(facts, &["shared server", "warehouse"]);
+}

@@ -1,0 +1,222 @@
+//! A step waits for work in progress, or the test says that it did not.
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the sleeps belong to the programs under test"
+)]
+
+use std::net::{Ipv4Addr, SocketAddr};
+
+use peer::prelude::*;
+use peer::{Clocks, Connection, Net};
+use support::{DEADLINE, driven, run, says};
+
+use crate::jobs::{Answer, Job, outcomes, repeat, tcp_server, udp_server, unix_server};
+use crate::subject::{HOUR, MINUTE};
+
+const SECOND: Duration = Duration::from_secs(1);
+const LATENCY: Duration = Duration::from_millis(30);
+/// A patience that no busy machine exceeds.
+const LONG_PATIENCE: Duration = Duration::from_secs(8);
+
+/// Runs `job` each hour for three hours, in steps that its time-out limits.
+async fn outcomes_of_hourly(node: &Peer, job: Job, patience: Duration) -> peer::Result<Vec<bool>> {
+    node.call(repeat, (job, HOUR)).await?;
+    let clocks = Clocks::of([node]).patience(patience);
+    clocks.run_for(3 * HOUR + 30 * MINUTE).await?;
+    Ok(node.call(outcomes, ()).await?)
+}
+
+#[peer_test(nodes = 5, clocks, strict, timetrap = "3m")]
+async fn a_run_waits_for_a_server_outside_of_its_clocks(nodes: Nodes) -> peer::Result {
+    let jobs = [
+        Job::AskTcp(tcp_server(Answer::After(LATENCY))),
+        Job::ConnectAndAsk(tcp_server(Answer::After(LATENCY))),
+        Job::ConnectAndAsk(tcp_server(Answer::InTwoParts(LATENCY))),
+        Job::AskUnix(unix_server(Answer::After(LATENCY))),
+        Job::AskUdp(udp_server((Ipv4Addr::LOCALHOST, 0).into(), LATENCY)),
+    ];
+    for (node, job) in nodes.iter().zip(jobs) {
+        let outcomes = outcomes_of_hourly(node, job, LONG_PATIENCE).await?;
+        assert_eq!(outcomes, [true; 3], "{}", node.node());
+    }
+    Ok(())
+}
+
+#[peer_test(nodes = 1, clocks, strict)]
+async fn a_skip_waits_for_the_request_of_the_timer_that_it_ends(nodes: Nodes) -> peer::Result {
+    let job = Job::ConnectAndAsk(tcp_server(Answer::After(LATENCY)));
+    nodes[0].call(repeat, (job, HOUR)).await?;
+
+    for count in 1..=3 {
+        Clocks::of(&nodes)
+            .patience(LONG_PATIENCE)
+            .skip(HOUR + SECOND)
+            .await?;
+        assert_eq!(nodes[0].call(outcomes, ()).await?, vec![true; count]);
+    }
+    Ok(())
+}
+
+#[peer_test(nodes = 1, clocks, strict, timetrap = "3m")]
+async fn a_run_waits_for_a_computation(nodes: Nodes) -> peer::Result {
+    nodes[0]
+        .call(repeat, (Job::Compute(SECOND * 3 / 10), HOUR))
+        .await?;
+    nodes[0].clock().run_for(2 * HOUR + 30 * MINUTE).await?;
+    assert_eq!(nodes[0].call(outcomes, ()).await?, [true; 2]);
+    Ok(())
+}
+
+async fn probe_over_link(nodes: &Nodes, delay: Duration) -> peer::Result<Vec<bool>> {
+    let address = (nodes[1].addr(0), Duration::ZERO);
+    let server = nodes[1].call(udp_server, address).await?;
+    nodes[0].call(repeat, (Job::AskUdp(server), HOUR)).await?;
+
+    let net = Net::current().unwrap();
+    net.link(&nodes[0], &nodes[1]).delay(delay).await?;
+    Clocks::of(nodes).run_for(3 * HOUR + 30 * MINUTE).await?;
+    Ok(nodes[0].call(outcomes, ()).await?)
+}
+
+async fn two_nodes_in_a_network() -> peer::Result<Nodes> {
+    support::network::require().await?;
+    Net::create().await?;
+    Ok(peer::cluster(2, [""; 0], |_| Ok(StartOptions::new().clock(true))).await?)
+}
+
+#[peer_test(strict)]
+async fn a_run_waits_for_a_delayed_link() -> peer::Result {
+    let nodes = two_nodes_in_a_network().await?;
+    assert_eq!(probe_over_link(&nodes, LATENCY).await?, [true; 3]);
+    Ok(())
+}
+
+#[peer_test]
+#[ignore = "another test runs it"]
+async fn outlasts_a_link() -> peer::Result {
+    let nodes = two_nodes_in_a_network().await?;
+    assert_eq!(probe_over_link(&nodes, HOUR).await?, [false; 3]);
+    Ok(())
+}
+
+#[peer_test]
+async fn a_link_that_outlasts_the_patience_warns_once() -> peer::Result {
+    support::network::require().await?;
+    let text = run(&mut driven!("outlasts_a_link")).passed().text();
+    says(
+        only_line(&text),
+        &["warning (clock)", "delayed link", "heal the link"],
+    );
+    Ok(())
+}
+
+#[remote]
+async fn sleep_an_hour() {
+    tokio::time::sleep(HOUR).await;
+}
+
+#[peer_test(nodes = 1, clocks, strict, timetrap = "3m")]
+async fn a_skip_waits_for_the_calls_that_the_test_has_begun(nodes: Nodes) -> peer::Result {
+    let other_runtime = tokio::runtime::Runtime::new()?;
+    for _ in 0..20 {
+        for runtime in [&tokio::runtime::Handle::current(), other_runtime.handle()] {
+            let node = nodes[0].clone();
+            let task =
+                runtime.spawn(async move { node.call(sleep_an_hour, ()).timeout(DEADLINE).await });
+            nodes[0].clock().skip(HOUR + SECOND).await?;
+            task.await??;
+        }
+    }
+    other_runtime.shutdown_background();
+    Ok(())
+}
+
+/// Returns the only warning or note about a clock in the output of a passing test.
+pub(crate) fn only_line(output: &str) -> &str {
+    let lines: Vec<_> = output
+        .lines()
+        .filter(|line| line.contains(" (clock): "))
+        .collect();
+    assert_eq!(lines.len(), 1, "{output}");
+    lines[0]
+}
+
+#[peer_test(nodes = 1, clocks, timetrap = "3m")]
+#[ignore = "another test runs it"]
+async fn outlasts_the_patience(nodes: Nodes) -> peer::Result {
+    let (job, patience) = match &*std::env::var("CASE")? {
+        "computes" => (Job::Compute(SECOND), SECOND / 20),
+        "polls" => (Job::ConnectAndAsk(tcp_server(Answer::Never)), SECOND / 5),
+        case => panic!("{case}"),
+    };
+    assert!(!outcomes_of_hourly(&nodes[0], job, patience).await?[0]);
+    Ok(())
+}
+
+#[peer_test(timetrap = "4m")]
+async fn a_long_computation_warns_once_and_fails_a_strict_test() {
+    let command = || driven!("outlasts_the_patience");
+    let text = run(command().env("CASE", "computes")).passed().text();
+    says(
+        only_line(&text),
+        &["warning (clock)", "still computing", ".patience(time)"],
+    );
+
+    run(command().env("CASE", "computes").env("PEER_STRICT", "1"))
+        .failed()
+        .says(&["still computing", "allow = [\"clock\"]"]);
+}
+
+#[peer_test]
+async fn a_long_poll_has_one_note_and_passes_a_strict_test() {
+    let mut command = driven!("outlasts_the_patience");
+    let text = run(command.env("CASE", "polls").env("PEER_STRICT", "1"))
+        .passed()
+        .text();
+    says(
+        only_line(&text),
+        &[
+            "note (clock)",
+            "127.0.0.1:",
+            "without a reply",
+            ".patience(time)",
+        ],
+    );
+}
+
+#[peer_test(nodes = 2, clocks, timetrap = "10m")]
+#[ignore = "another test runs it"]
+async fn has_heartbeats(nodes: Nodes) -> peer::Result {
+    let address: SocketAddr = (Ipv4Addr::LOCALHOST, 0).into();
+    let server = nodes[1].call(udp_server, (address, Duration::ZERO)).await?;
+    nodes[0].call(repeat, (Job::AskUdp(server), SECOND)).await?;
+
+    Ok(Clocks::of(&nodes).run_for(24 * HOUR).await?)
+}
+
+#[peer_test(timetrap = "10m")]
+async fn steps_that_are_too_coarse_for_heartbeats_warn_once() {
+    let text = run(&mut driven!("has_heartbeats")).passed().text();
+    says(
+        only_line(&text),
+        &["warning (clock)", "steps of 21.6s", "runs of at most"],
+    );
+}
+
+#[peer_test]
+#[ignore = "another test runs it"]
+async fn has_nothing_to_say() -> peer::Result {
+    let node = ct_peer!({ clock: true, connection: Connection::Tcp(0) }).await?;
+    let job = Job::AskTcp(tcp_server(Answer::After(Duration::ZERO)));
+    assert_eq!(
+        outcomes_of_hourly(&node, job, LONG_PATIENCE / 2).await?,
+        [true; 3]
+    );
+    Ok(())
+}
+
+#[peer_test]
+async fn answered_requests_and_a_control_connection_cause_no_note() {
+    let text = run(&mut driven!("has_nothing_to_say")).passed().text();
+    assert!(!text.contains("(clock)"), "{text}");
+}
