@@ -37,9 +37,14 @@ pub(crate) enum Job {
 /// Runs `job` after each `pause`.
 #[remote]
 pub(crate) async fn repeat(job: Job, pause: Duration) {
+    repeat_times(job, pause, u32::MAX).await;
+}
+
+#[remote]
+pub(crate) async fn repeat_times(job: Job, pause: Duration, times: u32) {
     tokio::spawn(async move {
         let mut kept_connection = None;
-        loop {
+        for _ in 0..times {
             tokio::time::sleep(pause).await;
             let result =
                 tokio::time::timeout(JOB_TIMEOUT, perform(&job, &mut kept_connection)).await;

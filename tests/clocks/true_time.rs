@@ -113,7 +113,7 @@ async fn an_unfinished_run_says_how_far_it_came() {
 
 #[peer::shared]
 async fn shared_server() -> peer::Result<String> {
-    let server = ct_peer!({ name: "warehouse" }).await?;
+    let server = ct_peer!({ name: peer::random_name("warehouse") }).await?;
     Ok(server.node().to_string())
 }
 
@@ -150,6 +150,7 @@ async fn leaves_behind(nodes: Nodes) -> peer::Result {
         "same date" => {
             let later = ct_peer!({ clock_at: nodes[0].clock().now() }).await?;
             Clocks::of([&nodes[0], &later]).skip(HOUR).await?;
+            assert_eq!(hours_ahead(&later).await, 26);
         }
         "fails" => return Err("the session has not expired".into()),
         _ => {}

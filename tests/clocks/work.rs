@@ -10,7 +10,9 @@ use peer::prelude::*;
 use peer::{Clocks, Connection, Net};
 use support::{DEADLINE, driven, run, says};
 
-use crate::jobs::{Answer, Job, outcomes, repeat, tcp_server, udp_server, unix_server};
+use crate::jobs::{
+    Answer, Job, outcomes, repeat, repeat_times, tcp_server, udp_server, unix_server,
+};
 use crate::subject::{HOUR, MINUTE};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -145,7 +147,7 @@ pub(crate) fn only_line(output: &str) -> &str {
 #[ignore = "another test runs it"]
 async fn outlasts_the_patience(nodes: Nodes) -> peer::Result {
     let (job, patience) = match &*std::env::var("CASE")? {
-        "computes" => (Job::Compute(SECOND), SECOND / 20),
+        "computes" => (Job::Compute(2 * SECOND), SECOND / 20),
         "polls" => (Job::ConnectAndAsk(tcp_server(Answer::Never)), SECOND / 5),
         case => panic!("{case}"),
     };
@@ -184,17 +186,19 @@ async fn a_long_poll_has_one_note_and_passes_a_strict_test() {
     );
 }
 
-#[peer_test(nodes = 2, clocks, timetrap = "10m")]
+#[peer_test(nodes = 2, clocks)]
 #[ignore = "another test runs it"]
 async fn has_heartbeats(nodes: Nodes) -> peer::Result {
     let address: SocketAddr = (Ipv4Addr::LOCALHOST, 0).into();
     let server = nodes[1].call(udp_server, (address, Duration::ZERO)).await?;
-    nodes[0].call(repeat, (Job::AskUdp(server), SECOND)).await?;
+    nodes[0]
+        .call(repeat_times, (Job::AskUdp(server), SECOND, 500))
+        .await?;
 
     Ok(Clocks::of(&nodes).run_for(24 * HOUR).await?)
 }
 
-#[peer_test(timetrap = "10m")]
+#[peer_test(timetrap = "2m")]
 async fn steps_that_are_too_coarse_for_heartbeats_warn_once() {
     let text = run(&mut driven!("has_heartbeats")).passed().text();
     says(

@@ -43,6 +43,9 @@ use crate::interface::{
 use crate::os::time;
 use crate::state::SharedClock;
 
+/// A long run reports its shortfalls this often, because its test may time out before its end.
+const STEPS_BETWEEN_REPORTS: u64 = 1024;
+
 /// See `Clock::skip`.
 pub(crate) fn skip(
     clocks: &[&SharedClock],
@@ -134,6 +137,8 @@ impl<'a> Run<'a> {
         let frozen = rest::freeze_at_rest(self.clocks, &mut self.patience);
         if frozen.is_at_rest {
             self.computations.record_rest();
+        } else {
+            self.pace.drop_spare_steps();
         }
 
         let now = time::monotonic();
@@ -201,6 +206,9 @@ impl<'a> Run<'a> {
         }
 
         self.steps += 1;
+        if self.steps.is_multiple_of(STEPS_BETWEEN_REPORTS) {
+            self.report_shortfalls();
+        }
         self.skipped += step;
         self.outside_work.begin_next_step();
         let passed = self.time_passed(time::monotonic()).min(self.total);

@@ -72,6 +72,11 @@ impl Pace {
         timers.iter().map(step_for).min().unwrap_or(Nanos::MAX)
     }
 
+    /// Spare steps would not help nodes that do not rest, and would only prolong the patience.
+    pub(super) fn drop_spare_steps(&mut self) {
+        self.spare_steps = 0;
+    }
+
     pub(super) fn record_step(&mut self, step: Nanos) {
         if step >= MIN_PROGRESS * self.grain {
             self.spare_steps = (self.spare_steps + step / self.grain).min(SPARE_STEPS);
