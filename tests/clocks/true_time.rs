@@ -1,7 +1,7 @@
 //! What keeps the true time during a skip, and how the test learns of it.
 
 use std::sync::OnceLock;
-use std::time::SystemTime;
+use std::time::{Instant, SystemTime};
 
 use peer::Clocks;
 use peer::prelude::*;
@@ -56,12 +56,27 @@ async fn the_limit_of_a_mailbox_keeps_the_true_time_and_costs_no_steps(
     nodes[0].clock().run_for(HOUR).await?;
     assert!(FEW.contains(&nodes[0].call(interruptions, ()).await?));
 
-    // Steps of less than a second do not look like a suspension of the process.
-    for _ in 0..1000 {
-        nodes[0].clock().skip(Duration::from_millis(700)).await?;
-    }
     nodes[0].send("numbers", &7_u32);
     assert_eq!(received.await??, 7);
+    Ok(())
+}
+
+/// Returns the time since the first call, on the clock of the limits of `peer`.
+#[remote]
+fn time_for_limits() -> Duration {
+    static FIRST: OnceLock<Instant> = OnceLock::new();
+    let first = *FIRST.get_or_init(peer_base::util::timeouts::now);
+    peer_base::util::timeouts::now() - first
+}
+
+#[peer_test(nodes = 1, clocks, strict)]
+async fn no_skip_counts_for_a_limit_of_peer(nodes: Nodes) -> peer::Result {
+    let began = Instant::now();
+    nodes[0].call(time_for_limits, ()).await?;
+    nodes[0].clock().skip(HOUR).await?;
+
+    assert!(nodes[0].call(time_for_limits, ()).await? <= began.elapsed());
+    assert_eq!(hours_ahead(&nodes[0]).await, 1);
     Ok(())
 }
 
@@ -71,7 +86,7 @@ async fn the_timers_of_a_paused_peer_cost_no_steps(nodes: Nodes) -> peer::Result
     for kind in [0, 3, 4] {
         nodes[1].call(start_timer, (kind,)).await?;
     }
-    nodes[1].clock().skip(MINUTE).await?;
+    Clocks::of(&nodes).skip(MINUTE).await?;
     nodes[1].pause().await?;
 
     Clocks::of(&nodes).run_for(90 * MINUTE).await?;

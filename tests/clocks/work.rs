@@ -11,9 +11,9 @@ use peer::{Clocks, Connection, Net};
 use support::{DEADLINE, driven, run, says};
 
 use crate::jobs::{
-    Answer, Job, outcomes, repeat, repeat_times, tcp_server, udp_server, unix_server,
+    Answer, JOB_TIMEOUT, Job, outcomes, repeat, repeat_times, tcp_server, udp_server, unix_server,
 };
-use crate::subject::{HOUR, MINUTE};
+use crate::subject::{HOUR, MINUTE, hours_ahead};
 
 const SECOND: Duration = Duration::from_secs(1);
 const LATENCY: Duration = Duration::from_millis(30);
@@ -147,7 +147,7 @@ pub(crate) fn only_line(output: &str) -> &str {
 #[ignore = "another test runs it"]
 async fn outlasts_the_patience(nodes: Nodes) -> peer::Result {
     let (job, patience) = match &*std::env::var("CASE")? {
-        "computes" => (Job::Compute(2 * SECOND), SECOND / 20),
+        "computes" => (Job::Compute(2 * SECOND), SECOND / 10),
         "polls" => (Job::ConnectAndAsk(tcp_server(Answer::Never)), SECOND / 5),
         case => panic!("{case}"),
     };
@@ -180,7 +180,7 @@ async fn a_long_poll_has_one_note_and_passes_a_strict_test() {
         &[
             "note (clock)",
             "127.0.0.1:",
-            "without a reply",
+            "for a reply from",
             ".patience(time)",
         ],
     );
@@ -205,6 +205,44 @@ async fn steps_that_are_too_coarse_for_heartbeats_warn_once() {
         only_line(&text),
         &["warning (clock)", "steps of 21.6s", "runs of at most"],
     );
+}
+
+/// Keeps four connections busy.
+#[remote]
+fn ask_without_pause(server: SocketAddr) {
+    use std::io::{Read, Write};
+
+    for _ in 0..4 {
+        let mut stream = std::net::TcpStream::connect(server).unwrap();
+        std::thread::spawn(move || -> std::io::Result<()> {
+            loop {
+                stream.write_all(b"?")?;
+                stream.read_exact(&mut [0; 2])?;
+            }
+        });
+    }
+}
+
+#[peer_test(nodes = 1, clocks, strict)]
+async fn a_constant_workload_stalls_neither_a_skip_nor_a_run(nodes: Nodes) -> peer::Result {
+    let server = tcp_server(Answer::After(LATENCY / 10));
+    nodes[0].call(ask_without_pause, (server,)).await?;
+
+    let clocks = Clocks::of(&nodes).patience(SECOND / 5);
+    clocks.skip(HOUR).await?;
+    clocks.run_for(HOUR).await?;
+    assert_eq!(hours_ahead(&nodes[0]).await, 2);
+    Ok(())
+}
+
+#[peer_test(nodes = 1, clocks, strict)]
+async fn without_patience_a_slow_request_times_out(nodes: Nodes) -> peer::Result {
+    let job = Job::ConnectAndAsk(tcp_server(Answer::After(JOB_TIMEOUT / 2)));
+    assert_eq!(
+        outcomes_of_hourly(&nodes[0], job, Duration::ZERO).await?,
+        [false; 3]
+    );
+    Ok(())
 }
 
 #[peer_test]

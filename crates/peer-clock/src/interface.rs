@@ -81,7 +81,8 @@ pub enum SkipMode {
 
 /// What a skip asks of the owner of its clocks, and what it tells that owner.
 pub trait SkipOwner {
-    /// Whether the remaining steps of a run are no longer wanted.
+    /// Whether nothing awaits the skip any more. It then ends its waits, and a run makes no further
+    /// step.
     fn is_cancelled(&self) -> bool;
 
     /// Lets the test networks of the nodes deliver what is due. Returns `None` if there is no such
@@ -108,14 +109,16 @@ pub enum Shortfall {
     NoReply { server: String, waited: Duration },
     /// The run had used up its time for replies, and went ahead of a `server` that does answer.
     TooManyReplies { server: String, waited: Duration },
+    /// A step went ahead while a thread was held up, as by a delayed sync.
+    HeldUp,
+    /// The nodes had so much traffic that the steps stopped waiting for all of it.
+    ConstantTraffic,
     /// A run went ahead while a link of a test network delayed a frame.
     DelayedLink,
     /// The steps of a run were longer than a timer.
     CoarseSteps {
         step: Duration,
         timer: Duration,
-        /// The longest run that has a step for each tick of that timer.
-        longest_exact_run: Duration,
         /// Whether the nodes sent data in most of those steps, as with heartbeats.
         has_traffic: bool,
     },

@@ -7,14 +7,16 @@
 //! - `sockets` finds the connections of the nodes, and tells where each one leads.
 //! - `tcp` and `wake_ups` tell what has happened on a connection since the last look.
 //! - `exchange` decides for how long a step waits. Nothing tells a slow reply from a long poll, so
-//!   it learns which servers answer.
+//!   `server_record` learns which servers answer.
 
 mod exchange;
+mod server_record;
 mod sockets;
 mod tcp;
 mod wake_ups;
 mod watch;
 
 pub(crate) use exchange::{Awaited, ReplyLimits};
+pub(crate) use server_record::shortened;
 pub(crate) use sockets::NodeSockets;
 pub(crate) use watch::{ConnectionWatch, WatchResult};

@@ -33,8 +33,8 @@ use self::computations::Computations;
 use self::node_step::FrozenNode;
 use self::outside_work::OutsideWork;
 use self::pace::{Pace, PendingTimer};
-use self::patience::Patience;
-use self::rest::FrozenClocks;
+use self::patience::{Patience, SHORT_CPU_TIME, WaitCost};
+use self::rest::{FrozenClocks, RestOutcome};
 use crate::deadlines::unskipped;
 use crate::formula::{Nanos, duration, nanos};
 use crate::interface::{
@@ -60,9 +60,7 @@ pub(crate) fn skip(
     let mut run = Run::new(clocks, request, owner);
     while run.try_step()?.is_continue() {}
 
-    if request.mode != SkipMode::Fault {
-        run.report_shortfalls();
-    }
+    run.report_shortfalls();
     Ok(run.witnesses)
 }
 
@@ -104,7 +102,11 @@ impl<'a> Run<'a> {
     fn new(clocks: &'a [&'a SharedClock], request: SkipRequest, owner: &'a dyn SkipOwner) -> Self {
         let total = nanos(request.duration);
         let patience = nanos(request.patience);
-        let was_restless = clocks.iter().any(|clock| clock.state.lock().was_restless);
+        let mut tried_in_vain = 0;
+        for clock in clocks {
+            tried_in_vain = tried_in_vain.max(clock.state.lock().patience_tried_in_vain);
+            clock.connections.lock().begin_skip();
+        }
         let awaits_frames = request.mode == SkipMode::Stepped;
 
         Self {
@@ -115,7 +117,7 @@ impl<'a> Run<'a> {
             began: time::monotonic(),
             steps: 0,
             skipped: 0,
-            patience: Patience::new(patience, was_restless),
+            patience: Patience::new(patience, tried_in_vain),
             pace: Pace::new(total),
             outside_work: OutsideWork::new(owner, patience, awaits_frames),
             computations: Computations::default(),
@@ -134,15 +136,17 @@ impl<'a> Run<'a> {
             clock.check_skip(self.total - self.skipped)?;
         }
 
-        let frozen = rest::freeze_at_rest(self.clocks, &mut self.patience);
-        if frozen.is_at_rest {
-            self.computations.record_rest();
-        } else {
-            self.pace.drop_spare_steps();
-        }
-
+        let frozen = self.freeze_at_rest();
         let now = time::monotonic();
-        let must_wait = self.mode != SkipMode::Fault && self.outside_work.look(&frozen.nodes, now);
+        let time_left = self.total - self.time_passed(now);
+
+        // When the time of a run is up, an open request simply stays open.
+        let may_wait = match self.mode {
+            SkipMode::Stepped => time_left > 0,
+            SkipMode::AtOnce => !self.owner.is_cancelled(),
+            SkipMode::Fault => false,
+        };
+        let must_wait = may_wait && self.outside_work.look(&frozen.nodes, now);
         if must_wait {
             rest::thaw(self.clocks);
             drop(turns);
@@ -150,14 +154,35 @@ impl<'a> Run<'a> {
             return Ok(ControlFlow::Continue(()));
         }
 
-        let time_left = self.total - self.time_passed(now);
         if time_left <= 0 {
             rest::thaw(self.clocks);
             return Ok(ControlFlow::Break(()));
         }
-
         self.step(frozen, time_left);
         Ok(ControlFlow::Continue(()))
+    }
+
+    /// Waits for the threads of the nodes, and records how that has ended.
+    fn freeze_at_rest(&mut self) -> FrozenClocks<'a> {
+        let is_stepped = self.mode == SkipMode::Stepped;
+        let time_left = self.total - self.time_passed(time::monotonic());
+        let owner = self.owner;
+        let is_needless = |cost: &WaitCost| {
+            let is_run_over = is_stepped && cost.real_time > time_left;
+            cost.cpu_time > SHORT_CPU_TIME && (is_run_over || owner.is_cancelled())
+        };
+        let frozen = rest::freeze_at_rest(self.clocks, &mut self.patience, is_needless);
+
+        match frozen.outcome {
+            RestOutcome::AtRest => self.computations.record_rest(),
+            RestOutcome::Computing => self.computations.record_overtaken(&frozen.nodes),
+            RestOutcome::HeldUp => self.owner.on_shortfall(0, Shortfall::HeldUp),
+            RestOutcome::Abandoned => {}
+        }
+        if frozen.outcome != RestOutcome::AtRest {
+            self.pace.drop_spare_steps();
+        }
+        frozen
     }
 
     fn take_turns(&self) -> Vec<MutexGuard<'a, ()>> {
@@ -179,13 +204,13 @@ impl<'a> Run<'a> {
         let nodes: Vec<_> = frozen.nodes.into_iter().map(FrozenNode::new).collect();
         let mut step = time_left;
         if self.mode == SkipMode::Stepped {
-            step = step.min(self.longest_step(&nodes, frozen.is_at_rest));
+            step = step.min(self.longest_step(&nodes, frozen.outcome == RestOutcome::AtRest));
             self.pace.record_step(step);
         }
 
-        if frozen.is_computing {
+        if frozen.outcome == RestOutcome::Computing {
             self.computations.record_step(&nodes, step);
-        } else if self.mode == SkipMode::Stepped {
+        } else if frozen.outcome == RestOutcome::AtRest && self.mode == SkipMode::Stepped {
             let timers: Vec<_> = nodes.iter().map(|node| node.timers.clone()).collect();
             self.coarse_steps
                 .record(step, &timers, self.outside_work.has_traffic);

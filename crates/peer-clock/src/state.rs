@@ -27,6 +27,9 @@ use crate::read_tracker::ReadTracker;
 use crate::replies::ConnectionWatch;
 use crate::tracer_requests::TracerRequests;
 
+/// Keeps an alarm with an interval of microseconds from occupying the deadline thread.
+const MIN_ALARM_PAUSE: Nanos = 100_000;
+
 pub(crate) struct SharedClock {
     pub(crate) reads: Arc<ReadTracker>,
     pub(crate) escapes: Arc<EscapeReporter>,
@@ -51,8 +54,8 @@ pub(crate) struct ClockState {
     pub(crate) signal_timers: SignalTimers,
     /// The seccomp listener of the peer's present start.
     pub(crate) listener: Weak<Listener>,
-    /// Whether the last wait for the rest of this node was in vain.
-    pub(crate) was_restless: bool,
+    /// The longest patience with which a skip has waited in vain since this node last rested, or 0.
+    pub(crate) patience_tried_in_vain: Nanos,
     /// When the deadline thread wakes next.
     next_wake_up: Option<Nanos>,
 }
@@ -163,7 +166,7 @@ impl SharedClock {
         let next_alarm = state
             .alarms
             .next_deadline()
-            .map(|deadline| deadline - skipped);
+            .map(|deadline| (deadline - skipped).max(now + MIN_ALARM_PAUSE));
         state.next_wake_up = state
             .threads
             .last_waits()

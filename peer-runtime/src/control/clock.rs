@@ -91,7 +91,8 @@ impl Clock {
     /// have begun. Before and after the skip, this waits until all threads of the peer sleep and its
     /// requests are answered. So a timer that a call has just started counts, and the work of an
     /// expired one is done. Each of these waits ends after the [patience](Clocks::patience) of 0.5 s,
-    /// with a note. A thread that waits for a disk gets 5 s.
+    /// with a note. A thread that waits for a disk gets 5 s. The real time of these waits passes for
+    /// the peer in addition to `by`.
     ///
     /// A thread that is still running at the skip gets one spurious wake-up, or `EINTR`, from its
     /// next wait for an event, so that it reads the clock again. Its next relative sleep or timerfd
@@ -122,9 +123,11 @@ impl Clock {
     ///   a timer expires meanwhile, the test warns. A thread that runs from the beginning of the run
     ///   to its end causes only a note.
     /// - **A reply** from a server that is not among the [`Clocks`]. A missing reply causes a note,
-    ///   and shortens the waits for that server by a third, because it may be a long poll. No step
-    ///   waits for that connection again until data arrives on it. All replies of a run together get
-    ///   15 times the patience, and then the test warns.
+    ///   and shortens the waits for that server by a third, because it may be a long poll. All
+    ///   replies of a run together get 15 times the patience. Then the test warns, unless the
+    ///   server's replies are as slow as long polls. The waits for data that may not come, such as
+    ///   the rest of a reply, together get 10 times the patience, and one step waits at most twice
+    ///   the patience for all connections. These two limits end with a note.
     /// - **The frames on a delayed link** of a test network. All of them together get 10 times the
     ///   patience. After either limit, the test warns, and no further step waits for them.
     pub async fn run_for(&self, time: Duration) -> Result<(), Error> {
@@ -232,7 +235,10 @@ impl Clocks {
 
     /// Sets how long a step waits for work in progress: the processor time for a computation, and
     /// the real time for a reply. The default is 2 s for `run_for` and 0.5 s for `skip`, multiplied
-    /// by `PEER_TIMETRAP_FACTOR`. With `Duration::ZERO`, an open request times out at once.
+    /// by `PEER_TIMETRAP_FACTOR`. A computation always gets 100 ms.
+    ///
+    /// With `Duration::ZERO`, an open request times out at once, and the test gets no warning or note
+    /// about work in progress.
     ///
     /// ```test_harness,no_run
     /// use peer::prelude::*;

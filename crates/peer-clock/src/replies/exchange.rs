@@ -4,18 +4,13 @@
 //! *lingers* for a moment, because more of the reply may follow. If the reply does not come within
 //! the limit, the step goes ahead, and that is a *miss*.
 //!
-//! A long poll is a miss, too. So each miss shortens the limit for its server by a third, and all
-//! the long polls of a run together take three times the patience. An ordinary request to the same
-//! server is told from them by its size, and keeps a quarter of the patience.
+//! The limits depend on what the server has done before; see `server_record`.
 
-use std::collections::HashMap;
-
+use super::server_record::{ServerRecord, shortened};
 use crate::formula::{MILLISECOND, Nanos};
 
 /// The shortest wait. Once a run has used up its time for waiting, it is also the longest.
 const MIN_WAIT: Nanos = 2 * MILLISECOND;
-/// What is added to the expected pause within a reply, for a busy machine.
-const PAUSE_MARGIN: Nanos = 50 * MILLISECOND;
 
 /// What has happened on a connection since the last look.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -35,7 +30,9 @@ pub(super) enum Reply {
     Missing,
     /// The reply may be missing, or the data is still on its way to the other end.
     Doubtful,
-    /// The reply has begun, or nothing shows that it is missing.
+    /// The socket does not show whether the reply has come.
+    Unknown,
+    /// Data has arrived since the node last sent some.
     Begun,
     /// Nothing more can be expected.
     Complete,
@@ -66,43 +63,9 @@ pub(super) enum Decision {
     Miss {
         waited: Nanos,
     },
-    /// Go on although the reply of a server that has always answered is missing, because the run
+    /// Go on although the reply of a prompt server is missing, because the run
     /// has no time left.
     OutOfTime,
-}
-
-/// What the exchanges so far have shown about one server.
-#[derive(Default)]
-pub(super) struct ServerRecord {
-    has_answered: bool,
-    misses: u32,
-    /// The misses since the last answer, for each size of a request.
-    misses_by_size: HashMap<u64, u32>,
-    /// How often a doubtful reply has not come.
-    false_doubts: u32,
-    /// How many exchanges have lingered to their end.
-    lingerings: u32,
-    /// For how long the server may pause within a reply, to judge by the recent ones.
-    expected_pause: Nanos,
-}
-
-impl ServerRecord {
-    fn reply_limit(&self, request_size: u64, patience: Nanos) -> Nanos {
-        let misses_of_size = self.misses_by_size.get(&request_size).copied();
-        let for_server = shortened(patience, self.misses);
-        let for_size = shortened(patience / 4, misses_of_size.unwrap_or(0));
-        for_server.max(for_size)
-    }
-
-    fn linger_time(&self, patience: Nanos) -> Nanos {
-        let without_evidence = patience / 4 / (i64::from(self.lingerings) + 1);
-        without_evidence.max(self.expected_pause.min(patience))
-    }
-}
-
-/// Returns what is left of `time` after it has lost a third so many times.
-fn shortened(time: Nanos, times: u32) -> Nanos {
-    (time as f64 * (2.0_f64 / 3.0).powf(times.into())) as Nanos
 }
 
 #[derive(Default)]
@@ -110,9 +73,10 @@ pub(super) enum ConnectionState {
     #[default]
     Idle,
     Exchanging(Exchange),
-    /// A step has gone ahead without a reply. Until data arrives, the connection is taken to be
-    /// one-way, and no step waits for it.
-    Unanswered,
+    /// So many exchanges in a row have had no reply. The connection may be one-way, as for metrics.
+    Unanswered {
+        misses: u32,
+    },
 }
 
 pub(super) struct Exchange {
@@ -120,6 +84,8 @@ pub(super) struct Exchange {
     last_traffic: Nanos,
     request_size: u64,
     reply: Reply,
+    /// The misses of the connection since it last received data.
+    earlier_misses: u32,
     /// Whether a step has waited for this exchange.
     was_awaited: bool,
 }
@@ -130,37 +96,35 @@ impl ConnectionState {
     }
 
     pub(super) fn observe(&mut self, seen: Observation, server: &mut ServerRecord, now: Nanos) {
-        if matches!(self, Self::Unanswered) && seen.has_received {
-            *self = Self::Idle;
-        }
-
         let traffic_at = now - seen.age;
-        match self {
-            Self::Idle if seen.sent > 0 => {
-                *self = Self::Exchanging(Exchange {
-                    began: traffic_at,
-                    last_traffic: traffic_at,
-                    request_size: seen.sent,
-                    reply: seen.reply,
-                    was_awaited: false,
-                });
-            }
-            Self::Exchanging(exchange) if seen.sent > 0 || seen.has_received => {
-                if seen.sent > 0 {
-                    exchange.request_size = seen.sent;
-                } else if exchange.reply == Reply::Begun {
-                    let pause = traffic_at - exchange.last_traffic;
-                    server.expected_pause = server.expected_pause.max(2 * pause + PAUSE_MARGIN);
+        let earlier_misses = match self {
+            Self::Exchanging(exchange) => {
+                exchange.observe(seen, server, traffic_at);
+                if seen.reply == Reply::Complete {
+                    *self = Self::Idle;
                 }
-                exchange.last_traffic = traffic_at;
-                exchange.reply = seen.reply;
+                return;
             }
-            _ => {}
-        }
+            Self::Unanswered { misses } if !seen.has_received => *misses,
+            Self::Unanswered { .. } | Self::Idle => 0,
+        };
 
-        if seen.reply == Reply::Complete {
-            *self = Self::Idle;
-        }
+        *self = if seen.sent > 0 && seen.reply != Reply::Complete {
+            Self::Exchanging(Exchange {
+                began: traffic_at,
+                last_traffic: traffic_at,
+                request_size: seen.sent,
+                reply: seen.reply,
+                earlier_misses,
+                was_awaited: false,
+            })
+        } else if earlier_misses > 0 {
+            Self::Unanswered {
+                misses: earlier_misses,
+            }
+        } else {
+            Self::Idle
+        };
     }
 
     pub(super) fn decide(
@@ -173,14 +137,10 @@ impl ConnectionState {
             return Decision::GoOn;
         };
 
-        let awaited = if exchange.reply == Reply::Missing {
-            Awaited::MissingReply
+        let (awaited, has_time) = if exchange.reply == Reply::Missing {
+            (Awaited::MissingReply, limits.has_time_for_replies)
         } else {
-            Awaited::PossibleData
-        };
-        let has_time = match awaited {
-            Awaited::MissingReply => limits.has_time_for_replies,
-            Awaited::PossibleData => limits.has_time_for_possible_data,
+            (Awaited::PossibleData, limits.has_time_for_possible_data)
         };
         let earliest_end = exchange.began + MIN_WAIT;
         let planned_end = exchange.planned_end(server, limits.patience);
@@ -190,60 +150,85 @@ impl ConnectionState {
         }
 
         let is_cut_short = now < planned_end;
-        let (next_state, decision) = exchange.end(server, is_cut_short, now);
-        *self = next_state;
+        let decision = exchange.conclude(server, is_cut_short, now);
+        *self = if exchange.reply == Reply::Missing {
+            Self::Unanswered {
+                misses: exchange.earlier_misses + 1,
+            }
+        } else {
+            Self::Idle
+        };
         decision
     }
 }
 
 impl Exchange {
+    fn observe(&mut self, seen: Observation, server: &mut ServerRecord, traffic_at: Nanos) {
+        if seen.sent == 0 && !seen.has_received {
+            return;
+        }
+
+        let silence = traffic_at - self.last_traffic;
+        if seen.sent > 0 {
+            self.request_size = seen.sent;
+        } else if self.reply == Reply::Unknown {
+            server.latency.record(silence);
+        } else if self.reply == Reply::Begun {
+            server.pause_within_reply.record(silence);
+        }
+        if seen.has_received && self.reply == Reply::Missing {
+            server.record_reply(silence);
+        }
+
+        if seen.has_received {
+            self.earlier_misses = 0;
+        }
+        self.last_traffic = traffic_at;
+        self.reply = seen.reply;
+    }
+
     fn planned_end(&self, server: &ServerRecord, patience: Nanos) -> Nanos {
         // The limit is for the whole exchange, so that it also ends a loop of long polls.
-        let limit = server.reply_limit(self.request_size, patience);
+        let limit = match self.earlier_misses {
+            0 => server.reply_limit(self.request_size, patience),
+            misses => shortened(patience / 4, misses - 1),
+        };
         let latest_end = self.began.saturating_add(limit);
 
         let silence = match self.reply {
             Reply::Missing => return latest_end,
-            Reply::Doubtful => shortened(patience / 4, server.false_doubts),
-            Reply::Begun | Reply::Complete => server.linger_time(patience),
+            Reply::Doubtful => server.doubt_limit(patience),
+            Reply::Unknown => server.latency.limit(patience),
+            Reply::Begun | Reply::Complete => server.pause_within_reply.limit(patience),
         };
         latest_end.min(self.last_traffic.saturating_add(silence))
     }
 
     /// Records the outcome of the exchange, when the step stops waiting for it.
-    fn end(
-        &self,
-        server: &mut ServerRecord,
-        is_cut_short: bool,
-        now: Nanos,
-    ) -> (ConnectionState, Decision) {
+    fn conclude(&self, server: &mut ServerRecord, is_cut_short: bool, now: Nanos) -> Decision {
+        if !self.was_awaited && !is_cut_short {
+            // The exchange is older than the skip, like that of an idle subscription.
+            return Decision::GoOn;
+        }
+
         match self.reply {
-            // The request is older than the skip, like that of an idle subscription.
-            Reply::Missing if !self.was_awaited && !is_cut_short => {
-                (ConnectionState::Unanswered, Decision::GoOn)
-            }
-            Reply::Missing if is_cut_short && server.has_answered && server.misses == 0 => {
-                (ConnectionState::Unanswered, Decision::OutOfTime)
+            Reply::Missing if is_cut_short && server.answers_promptly() => {
+                return Decision::OutOfTime;
             }
             Reply::Missing => {
-                server.misses += 1;
-                *server.misses_by_size.entry(self.request_size).or_default() += 1;
-                let waited = now - self.began;
-                (ConnectionState::Unanswered, Decision::Miss { waited })
+                server.record_miss(self.request_size);
+                return Decision::Miss {
+                    waited: now - self.began,
+                };
             }
-            Reply::Doubtful => {
-                server.false_doubts += 1;
-                (ConnectionState::Idle, Decision::GoOn)
-            }
+            Reply::Doubtful => server.record_false_doubt(),
+            Reply::Unknown => server.latency.record_wait_in_vain(),
             Reply::Begun | Reply::Complete => {
-                server.has_answered = true;
-                server.misses_by_size.remove(&self.request_size);
-                server.lingerings += 1;
-                // A single long pause is forgotten after some dozen exchanges.
-                server.expected_pause -= server.expected_pause / 10;
-                (ConnectionState::Idle, Decision::GoOn)
+                server.record_success(self.request_size);
+                server.pause_within_reply.record_wait_in_vain();
             }
         }
+        Decision::GoOn
     }
 }
 

@@ -5,9 +5,8 @@ use std::net::SocketAddr;
 
 use peer_inspect::copy_descriptor;
 
-use super::exchange::{
-    Awaited, ConnectionState, Decision, Observation, Reply, ReplyLimits, ServerRecord,
-};
+use super::exchange::{Awaited, ConnectionState, Decision, Observation, Reply, ReplyLimits};
+use super::server_record::ServerRecord;
 use super::sockets::{Destination, NodeSockets, Socket, SocketKind};
 use super::tcp;
 use super::wake_ups::{WakeUpWatch, WakeUps};
@@ -38,6 +37,8 @@ struct Connection {
     counters: TcpCounters,
     /// Whether the last look found a TCP socket that was not connected yet.
     was_connecting: bool,
+    /// Whether the last look found a Unix socket whose server had yet to read its data.
+    had_unread_output: bool,
 }
 
 /// The result of one look at a node's connections.
@@ -54,6 +55,13 @@ pub(crate) struct WatchResult {
 }
 
 impl ConnectionWatch {
+    pub(crate) fn begin_skip(&mut self) {
+        self.transit.begin_skip();
+        for record in self.servers.values_mut() {
+            record.begin_skip();
+        }
+    }
+
     /// Looks at the sockets of the node that has this index in `sockets`.
     pub(crate) fn look(
         &mut self,
@@ -168,7 +176,8 @@ impl Connection {
                 has_unread_output, ..
             } => {
                 let mut seen = observe_wake_ups(socket.inode, wake_ups, has_unread_output);
-                if has_unread_output && !self.state.is_reply_missing() {
+                let was_unread = std::mem::replace(&mut self.had_unread_output, has_unread_output);
+                if has_unread_output && !was_unread {
                     // The wake-up comes only when the server has read the data.
                     seen.sent = 1;
                 }
@@ -199,17 +208,21 @@ const NOTHING: Observation = Observation {
     age: 0,
 };
 
-/// Observes a socket without counters. Unless the server has yet to read the request, nothing tells
-/// whether it has answered.
+/// Observes a socket without counters. A wake-up of its writers hides one of its readers, so after a
+/// request nothing tells whether the reply has come, unless the server has yet to read the request.
 fn observe_wake_ups(inode: u64, wake_ups: &WakeUps, is_request_unread: bool) -> Observation {
+    let has_sent = wake_ups.sent.contains(&inode);
+    let reply = if is_request_unread {
+        Reply::Missing
+    } else if has_sent {
+        Reply::Unknown
+    } else {
+        Reply::Begun
+    };
     Observation {
-        sent: wake_ups.sent.contains(&inode).into(),
+        sent: has_sent.into(),
         has_received: wake_ups.sent_or_received.contains(&inode),
-        reply: if is_request_unread {
-            Reply::Missing
-        } else {
-            Reply::Begun
-        },
+        reply,
         age: 0,
     }
 }

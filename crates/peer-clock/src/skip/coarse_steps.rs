@@ -1,10 +1,11 @@
 //! Notices the steps of a run that are longer than a timer, which then ticks too rarely.
 
-use super::pace::{GRAINS_PER_RUN, PendingTimer};
+use super::pace::PendingTimer;
 use crate::formula::{Nanos, duration};
 use crate::interface::Shortfall;
 
-/// From this number of coarse steps with traffic on, the traffic is taken to be periodic.
+/// The traffic is taken to come from a fast timer if it follows this many coarse steps, and three
+/// quarters of them all.
 const PERIODIC_TRAFFIC: u64 = 100;
 
 #[derive(Default)]
@@ -49,8 +50,7 @@ impl CoarseSteps {
         let shortfall = Shortfall::CoarseSteps {
             step: duration(self.longest_step),
             timer: duration(self.longest_timer),
-            longest_exact_run: duration(self.longest_timer.saturating_mul(GRAINS_PER_RUN)),
-            has_traffic: self.with_traffic >= PERIODIC_TRAFFIC.max(self.count / 2),
+            has_traffic: self.with_traffic >= PERIODIC_TRAFFIC.max(self.count * 3 / 4),
         };
         Some((self.node_of_longest_timer, shortfall))
     }
@@ -84,11 +84,10 @@ mod tests {
         let expected = |has_traffic| Shortfall::CoarseSteps {
             step: Duration::from_nanos(200),
             timer: Duration::from_nanos(10),
-            longest_exact_run: Duration::from_nanos(40_000),
             has_traffic,
         };
         assert_eq!(shortfall_of(5, 1000), None);
-        assert_eq!(shortfall_of(200, 499), Some((1, expected(false))));
-        assert_eq!(shortfall_of(200, 500), Some((1, expected(true))));
+        assert_eq!(shortfall_of(200, 749), Some((1, expected(false))));
+        assert_eq!(shortfall_of(200, 750), Some((1, expected(true))));
     }
 }

@@ -2,6 +2,7 @@
 
 use peer_base::os::processes;
 
+use super::activity::NodeActivity;
 use super::node_step::FrozenNode;
 use crate::formula::Nanos;
 use crate::interface::Shortfall;
@@ -19,17 +20,22 @@ impl Computations {
         self.has_seen_rest = true;
     }
 
-    /// Records a step that goes ahead while these nodes compute.
-    pub(super) fn record_step(&mut self, nodes: &[FrozenNode], step: Nanos) {
+    /// Records that the skip has stopped waiting while these nodes compute.
+    pub(super) fn record_overtaken(&mut self, nodes: &[NodeActivity]) {
         for (index, node) in nodes.iter().enumerate() {
             if self.first.is_none()
-                && let Some(tid) = node.activity.running_thread()
+                && let Some(tid) = node.running_thread()
             {
                 let program = processes::name(processes::pid_of_thread(tid));
                 self.first = Some((index, program));
             }
-            self.has_expired_timer |= node.timers.iter().any(|timer| timer.left <= step);
         }
+    }
+
+    /// Records the step that follows.
+    pub(super) fn record_step(&mut self, nodes: &[FrozenNode], step: Nanos) {
+        let mut timers = nodes.iter().flat_map(|node| &node.timers);
+        self.has_expired_timer |= timers.any(|timer| timer.left <= step);
     }
 
     /// Whether a timer has expired during a job. A thread that runs from the beginning of a skip to

@@ -3,13 +3,15 @@
 use super::activity::NodeActivity;
 use crate::formula::{Nanos, duration};
 use crate::interface::{Shortfall, SkipOwner};
-use crate::replies::{Awaited, NodeSockets, ReplyLimits, WatchResult};
+use crate::replies::{Awaited, NodeSockets, ReplyLimits, WatchResult, shortened};
 
 // The budgets of a whole skip, as multiples of its patience. Without them, constant traffic would
 // make a run as slow as real time.
 const REPLY_BUDGET: i64 = 15;
-const POSSIBLE_DATA_BUDGET: i64 = 5;
+const POSSIBLE_DATA_BUDGET: i64 = 10;
 const DELAYED_FRAMES_BUDGET: i64 = 10;
+/// The same for the connections in one step. Under a workload, one of them is always busy.
+const STEP_BUDGET: i64 = 2;
 
 #[derive(Clone, Copy)]
 enum WaitReason {
@@ -28,6 +30,9 @@ pub(super) struct OutsideWork<'a> {
     spent_on_possible_data: Nanos,
     spent_on_frames: Nanos,
     spent_on_frames_in_step: Nanos,
+    spent_on_connections_in_step: Nanos,
+    /// The number of steps that have used up their budget. Each shortens that of the later ones.
+    busy_steps: u32,
     /// Whether a node has sent data since the last step.
     pub(super) has_traffic: bool,
     /// Whether the last look may have let a test network deliver frames.
@@ -45,6 +50,8 @@ impl<'a> OutsideWork<'a> {
             spent_on_possible_data: 0,
             spent_on_frames: 0,
             spent_on_frames_in_step: 0,
+            spent_on_connections_in_step: 0,
+            busy_steps: 0,
             has_traffic: false,
             has_network: false,
         }
@@ -70,6 +77,7 @@ impl<'a> OutsideWork<'a> {
     pub(super) fn begin_next_step(&mut self) {
         self.has_traffic = false;
         self.spent_on_frames_in_step = 0;
+        self.spent_on_connections_in_step = 0;
     }
 
     fn charge_last_wait(&mut self, now: Nanos) {
@@ -78,6 +86,9 @@ impl<'a> OutsideWork<'a> {
         };
 
         let time = now - since;
+        if matches!(reason, WaitReason::Connection(_)) {
+            self.spent_on_connections_in_step += time;
+        }
         match reason {
             WaitReason::Connection(Awaited::MissingReply) => self.spent_on_replies += time,
             WaitReason::Connection(Awaited::PossibleData) => self.spent_on_possible_data += time,
@@ -134,6 +145,17 @@ impl<'a> OutsideWork<'a> {
             awaited = awaited.max(result.awaited);
             self.has_traffic |= result.has_sent;
             self.report(index, result);
+        }
+
+        let step_budget = shortened(self.budget(STEP_BUDGET), self.busy_steps);
+        let is_step_too_busy =
+            awaited.is_some() && self.spent_on_connections_in_step >= step_budget;
+        if is_step_too_busy || !limits.has_time_for_possible_data {
+            self.owner.on_shortfall(0, Shortfall::ConstantTraffic);
+        }
+        if is_step_too_busy {
+            self.busy_steps += 1;
+            return None;
         }
         awaited
     }

@@ -7,7 +7,7 @@
 use crate::formula::Nanos;
 
 /// The number of grains in a run.
-pub(super) const GRAINS_PER_RUN: i64 = 4000;
+const GRAINS_PER_RUN: i64 = 4000;
 /// Steps stay exact as long as this many of them cover [`MIN_PROGRESS`]. One tick can take several
 /// steps, since a timer wheel nears its deadline in several waits.
 const EXACT_STEPS: u32 = 16;
@@ -147,7 +147,11 @@ mod tests {
     #[test]
     fn a_fast_timer_limits_the_steps_and_costs_a_slow_one_no_tick() {
         let ticks = count_ticks([1000, 3]);
-        assert!(matches!(ticks, [3600, GRAINS_PER_RUN..8000]), "{ticks:?}");
+        assert_eq!(ticks[0], 3600);
+        assert!(
+            (GRAINS_PER_RUN..8000 + SPARE_STEPS).contains(&ticks[1]),
+            "{ticks:?}"
+        );
         assert_eq!(count_ticks([800, 750]), [4500, 4800]);
     }
 }

@@ -4,8 +4,8 @@ use crate::formula::{MILLISECOND, Nanos, SECOND};
 
 /// The processor time for which a step waits even after many waits in vain.
 const MIN_CPU_TIME: Nanos = MILLISECOND;
-/// The same for the first step of a skip, if the nodes did not rest in the previous skip.
-const CPU_TIME_IF_RESTLESS: Nanos = 100 * MILLISECOND;
+/// The processor time in which a thread usually handles a timer. It is the least patience.
+pub(super) const SHORT_CPU_TIME: Nanos = 100 * MILLISECOND;
 /// The real time for which a step waits for a thread that is held up, as by a delayed sync, unless
 /// the patience is longer.
 const BLOCKED_TIME: Nanos = 5 * SECOND;
@@ -24,16 +24,17 @@ pub(super) struct WaitCost {
 /// The limits of the next wait. Each wait in vain halves them, so that a node that never rests costs
 /// twice the patience, and not that much in each step. A rest restores them.
 pub(super) struct Patience {
-    full: Nanos,
+    pub(super) full: Nanos,
     /// The processor time that the nodes may use.
     cpu_time: Nanos,
 }
 
 impl Patience {
-    pub(super) fn new(full: Nanos, was_restless: bool) -> Self {
-        let full = full.max(MIN_CPU_TIME);
-        let cpu_time = if was_restless {
-            full.min(CPU_TIME_IF_RESTLESS)
+    /// `tried_in_vain` is a patience that has not been enough since the nodes last rested.
+    pub(super) fn new(full: Nanos, tried_in_vain: Nanos) -> Self {
+        let full = full.max(SHORT_CPU_TIME);
+        let cpu_time = if full <= tried_in_vain {
+            SHORT_CPU_TIME
         } else {
             full
         };
@@ -63,7 +64,7 @@ impl Patience {
 
     /// The real time for which the frozen clocks may wait for the calls that are still suspended.
     pub(super) fn catch_up_time(&self) -> Nanos {
-        self.cpu_time.min(CPU_TIME_IF_RESTLESS)
+        self.cpu_time.min(SHORT_CPU_TIME)
     }
 }
 
@@ -81,7 +82,7 @@ mod tests {
 
     #[test]
     fn a_wait_in_vain_halves_the_patience_and_a_rest_restores_it() {
-        let mut patience = Patience::new(2 * SECOND, false);
+        let mut patience = Patience::new(2 * SECOND, 0);
         assert!(!patience.is_used_up(&computed(2 * SECOND)));
 
         patience.record_wait(false);
@@ -90,7 +91,12 @@ mod tests {
 
         patience.record_wait(true);
         assert!(!patience.is_used_up(&computed(2 * SECOND)));
-        assert!(Patience::new(2 * SECOND, true).is_used_up(&computed(SECOND)));
+    }
+
+    #[test]
+    fn only_a_longer_patience_is_tried_again() {
+        assert!(Patience::new(2 * SECOND, 2 * SECOND).is_used_up(&computed(SECOND)));
+        assert!(!Patience::new(3 * SECOND, 2 * SECOND).is_used_up(&computed(SECOND)));
     }
 
     #[test]
@@ -100,7 +106,7 @@ mod tests {
             real_time: time,
             blocked_time: time,
         };
-        let patience = Patience::new(SECOND / 10, false);
+        let patience = Patience::new(SECOND / 10, 0);
         assert!(!patience.is_used_up(&blocked(5 * SECOND)));
         assert!(patience.is_used_up(&blocked(6 * SECOND)));
     }

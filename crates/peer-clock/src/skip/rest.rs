@@ -17,16 +17,26 @@ const MAX_PAUSE_BETWEEN_LOOKS: Duration = Duration::from_millis(20);
 
 pub(super) struct FrozenClocks<'a> {
     pub(super) nodes: Vec<NodeActivity<'a>>,
-    /// False if the patience was used up first.
-    pub(super) is_at_rest: bool,
-    /// Whether the patience was used up mostly by threads that ran.
-    pub(super) is_computing: bool,
+    pub(super) outcome: RestOutcome,
 }
 
-/// Freezes the clocks when their nodes rest, or else when `patience` is used up.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum RestOutcome {
+    AtRest,
+    /// The patience was used up, mostly by threads that ran.
+    Computing,
+    /// The patience was used up, mostly while no thread could run.
+    HeldUp,
+    /// The skip no longer needed the wait.
+    Abandoned,
+}
+
+/// Freezes the clocks when their nodes rest, when `patience` is used up, or when the wait
+/// `is_needless` at its cost so far.
 pub(super) fn freeze_at_rest<'a>(
     clocks: &[&'a SharedClock],
     patience: &mut Patience,
+    is_needless: impl Fn(&WaitCost) -> bool,
 ) -> FrozenClocks<'a> {
     for clock in clocks {
         clock.tracer_requests.wait();
@@ -44,7 +54,7 @@ pub(super) fn freeze_at_rest<'a>(
         let seems_at_rest = look_at_all(&mut nodes);
         let cpu_time = total_cpu_time(&nodes);
         meter.record_look(&nodes);
-        let is_overdue = patience.is_used_up(&meter.cost);
+        let is_overdue = patience.is_used_up(&meter.cost) || is_needless(&meter.cost);
 
         if seems_at_rest || is_overdue {
             freeze(clocks);
@@ -66,15 +76,31 @@ pub(super) fn freeze_at_rest<'a>(
         std::thread::park_timeout(pause);
     };
 
+    let outcome = if is_at_rest {
+        RestOutcome::AtRest
+    } else if !patience.is_used_up(&meter.cost) {
+        RestOutcome::Abandoned
+    } else if meter.cost.blocked_time < meter.cost.real_time / 2 {
+        RestOutcome::Computing
+    } else {
+        RestOutcome::HeldUp
+    };
+
     patience.record_wait(is_at_rest);
     for node in &nodes {
-        node.clock.state.lock().was_restless = !is_at_rest;
+        remember_outcome(node.clock, outcome, patience);
         wait_until_served(node, patience.catch_up_time());
     }
-    FrozenClocks {
-        nodes,
-        is_at_rest,
-        is_computing: !is_at_rest && meter.cost.blocked_time < meter.cost.real_time / 2,
+    FrozenClocks { nodes, outcome }
+}
+
+/// Saves the next skips from waiting as long for a node that never rests.
+fn remember_outcome(clock: &SharedClock, outcome: RestOutcome, patience: &Patience) {
+    let tried_in_vain = &mut clock.state.lock().patience_tried_in_vain;
+    match outcome {
+        RestOutcome::AtRest => *tried_in_vain = 0,
+        RestOutcome::Computing => *tried_in_vain = patience.full.max(*tried_in_vain),
+        RestOutcome::HeldUp | RestOutcome::Abandoned => {}
     }
 }
 

@@ -12,6 +12,9 @@ use peer_runtime::verdicts::pending_warning::WarningMessage;
 /// Steps of up to this length are within the usual time-outs of heartbeats.
 const HARMLESS_STEP: Duration = Duration::from_secs(1);
 
+/// A little less than the 4,000 steps into which a run is divided at least.
+const STEPS_OF_ADVISED_RUN: u32 = 3600;
+
 const MORE_PATIENCE: &str = "`Clocks::of(..).patience(time)`";
 
 /// A clock has one message for each topic.
@@ -19,10 +22,20 @@ pub(super) fn topic(shortfall: &Shortfall) -> &'static str {
     match shortfall {
         Shortfall::Computation { .. } => "computation",
         Shortfall::NoReply { .. } | Shortfall::TooManyReplies { .. } => "replies",
+        Shortfall::HeldUp => "held up",
+        Shortfall::ConstantTraffic => "traffic",
         Shortfall::DelayedLink => "link",
         Shortfall::CoarseSteps { .. } => "steps",
         Shortfall::CycleCounter { .. } => "cycle counter",
     }
+}
+
+/// Whether more patience is the remedy. A test that has asked for no patience expects these.
+pub(super) fn is_about_patience(shortfall: &Shortfall) -> bool {
+    !matches!(
+        shortfall,
+        Shortfall::CoarseSteps { .. } | Shortfall::CycleCounter { .. }
+    )
 }
 
 fn has_probably_mattered(shortfall: &Shortfall) -> bool {
@@ -34,7 +47,10 @@ fn has_probably_mattered(shortfall: &Shortfall) -> bool {
             step, has_traffic, ..
         } => *has_traffic && *step > HARMLESS_STEP,
         Shortfall::TooManyReplies { .. } | Shortfall::DelayedLink => true,
-        Shortfall::NoReply { .. } | Shortfall::CycleCounter { .. } => false,
+        Shortfall::NoReply { .. }
+        | Shortfall::HeldUp
+        | Shortfall::ConstantTraffic
+        | Shortfall::CycleCounter { .. } => false,
     }
 }
 
@@ -42,12 +58,21 @@ fn has_probably_mattered(shortfall: &Shortfall) -> bool {
 pub(super) fn describe(shortfall: &Shortfall, node: &str, action: &str) -> WarningMessage {
     let text = match shortfall {
         Shortfall::Computation { program, .. } => format!(
-            "`{action}` went ahead while `{program}` in `{node}` was still computing, so a time-out \
-             of that work may have expired; if the work ends by itself, wait longer for it with \
+            "`{action}` stopped waiting while `{program}` in `{node}` was still computing, so that work \
+             may be unfinished or have timed out; if it ends by itself, wait longer for it with \
              {MORE_PATIENCE}"
         ),
+        Shortfall::HeldUp => format!(
+            "`{action}` stopped waiting while a thread was held up, as by a slow or stalled disk, so its \
+             work may be unfinished or have timed out; if it ends by itself, wait longer for it with \
+             {MORE_PATIENCE}"
+        ),
+        Shortfall::ConstantTraffic => format!(
+            "`{action}` stopped waiting for replies because the traffic did not end, so requests may \
+             have timed out; pause the workload, use shorter runs, or wait longer with {MORE_PATIENCE}"
+        ),
         Shortfall::NoReply { server, waited } => format!(
-            "`{action}` went ahead after {server} had left `{node}` without a reply for {}; if that \
+            "`{action}` stopped waiting for a reply from {server} to `{node}` after {}; if that \
              server is only slow, wait longer for it with {MORE_PATIENCE}",
             approximately(*waited)
         ),
@@ -61,17 +86,12 @@ pub(super) fn describe(shortfall: &Shortfall, node: &str, action: &str) -> Warni
              time-outs may have expired before their replies arrived; heal the link first, or wait \
              longer with {MORE_PATIENCE}"
         ),
-        Shortfall::CoarseSteps {
-            step,
-            timer,
-            longest_exact_run,
-            ..
-        } => format!(
+        Shortfall::CoarseSteps { step, timer, .. } => format!(
             "`{action}` took steps of {}, so a timer of {} in `{node}` lost ticks; if heartbeats or \
              other work need each tick, use runs of at most {}",
             approximately(*step),
             approximately(*timer),
-            approximately(*longest_exact_run)
+            approximately(HARMLESS_STEP.min(*timer) * STEPS_OF_ADVISED_RUN)
         ),
         Shortfall::CycleCounter {
             program,
@@ -100,7 +120,6 @@ mod tests {
             has_probably_mattered(&Shortfall::CoarseSteps {
                 step: Duration::from_millis(millis),
                 timer: Duration::from_millis(100),
-                longest_exact_run: Duration::from_secs(400),
                 has_traffic,
             })
         };

@@ -197,6 +197,12 @@ impl SkipOwner for Skip<'_> {
     }
 
     fn on_shortfall(&self, clock_index: usize, shortfall: Shortfall) {
+        let is_wanted = self.request.mode == SkipMode::Fault
+            || (self.request.patience.is_zero() && shortfalls::is_about_patience(&shortfall));
+        if is_wanted {
+            return;
+        }
+
         let node = self.nodes[clock_index];
         let message = shortfalls::describe(&shortfall, node.id.display_name(), &self.action);
         node.escapes

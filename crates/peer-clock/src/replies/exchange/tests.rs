@@ -116,13 +116,42 @@ fn a_loop_of_answered_long_polls_ends_at_the_limit() {
 }
 
 #[test]
-fn a_one_way_connection_is_awaited_once_until_it_answers() {
+fn a_one_way_connection_is_awaited_less_and_less_until_it_answers() {
     let mut client = Client::default();
     client.ask(POLL, &[]);
-    assert_eq!(client.step(LIMITS, &[(0, request(7))]), (0, Decision::GoOn));
+    let total: i64 = (1..100)
+        .map(|size| client.step(LIMITS, &[(0, request(size))]).0)
+        .sum();
+    assert!(total < 2000, "{total}");
 
     client.step(LIMITS, &[(0, PART_OF_REPLY)]);
-    assert!(client.step(LIMITS, &[(0, request(7))]).0 > 1000);
+    assert_eq!(client.step(LIMITS, &[(0, request(700))]).0, 500);
+}
+
+#[test]
+fn a_request_is_awaited_after_data_that_needed_no_reply() {
+    let mut client = Client::default();
+    for _ in 0..50 {
+        client.step(LIMITS, &[(0, request(9))]);
+        let events = [(0, request(QUERY)), (300, PART_OF_REPLY)];
+        assert_eq!(client.step(LIMITS, &events).1, Decision::GoOn);
+    }
+}
+
+#[test]
+fn the_latency_of_a_socket_without_counters_is_learned() {
+    let datagram = Observation {
+        reply: Reply::Unknown,
+        ..request(1)
+    };
+    let mut client = Client::default();
+    let mut total = 0;
+    for _ in 0..100 {
+        let (waited, _) = client.step(LIMITS, &[(0, datagram), (300, PART_OF_REPLY)]);
+        assert!(waited >= 300, "{waited}");
+        total += waited;
+    }
+    assert!(total < 33_000, "{total}");
 }
 
 #[test]
@@ -140,7 +169,7 @@ fn an_old_request_and_pushed_data_are_not_awaited() {
 }
 
 #[test]
-fn only_a_server_that_always_answers_is_out_of_time() {
+fn only_a_prompt_server_is_out_of_time() {
     let no_time = ReplyLimits {
         has_time_for_replies: false,
         ..LIMITS
@@ -156,4 +185,8 @@ fn only_a_server_that_always_answers_is_out_of_time() {
 
     client.ask(POLL, &[]);
     assert!(matches!(decide(&mut client), Decision::Miss { .. }));
+
+    let mut polling_client = Client::default();
+    polling_client.ask(POLL, &[1000]);
+    assert!(matches!(decide(&mut polling_client), Decision::Miss { .. }));
 }
