@@ -118,7 +118,7 @@ async fn main() -> peer::Result {
 
 #[remote]
 async fn wait_for_a_message() -> peer::Result {
-    let mut mailbox = peer::mailbox::<()>("unused");
+    let mailbox = peer::mailbox::<()>("unused");
     let _timed_out = mailbox.recv_within(Duration::from_millis(1)).await;
     Ok(())
 }

@@ -37,9 +37,14 @@ async fn a_run_waits_for_a_server_outside_of_its_clocks(nodes: Nodes) -> peer::R
         Job::AskUnix(unix_server(Answer::After(LATENCY))),
         Job::AskUdp(udp_server((Ipv4Addr::LOCALHOST, 0).into(), LATENCY)),
     ];
-    for (node, job) in nodes.iter().zip(jobs) {
-        let outcomes = outcomes_of_hourly(node, job, LONG_PATIENCE).await?;
-        assert_eq!(outcomes, [true; 3], "{}", node.node());
+    let mut runs = Vec::new();
+    for (node, job) in nodes.iter().cloned().zip(jobs) {
+        let run = async move { outcomes_of_hourly(&node, job, LONG_PATIENCE).await };
+        runs.push(tokio::spawn(run));
+    }
+
+    for (index, run) in runs.into_iter().enumerate() {
+        assert_eq!(run.await??, [true; 3], "job {index}");
     }
     Ok(())
 }
@@ -147,11 +152,16 @@ pub(crate) fn only_line(output: &str) -> &str {
 #[ignore = "another test runs it"]
 async fn outlasts_the_patience(nodes: Nodes) -> peer::Result {
     let (job, patience) = match &*std::env::var("CASE")? {
-        "computes" => (Job::Compute(2 * SECOND), SECOND / 10),
+        "computes" => (Job::Compute(SECOND), SECOND / 10),
         "polls" => (Job::ConnectAndAsk(tcp_server(Answer::Never)), SECOND / 5),
         case => panic!("{case}"),
     };
-    assert!(!outcomes_of_hourly(&nodes[0], job, patience).await?[0]);
+    nodes[0].call(repeat_times, (job, HOUR, 2)).await?;
+    Clocks::of(&nodes)
+        .patience(patience)
+        .run_for(24 * HOUR)
+        .await?;
+    assert_eq!(nodes[0].call(outcomes, ()).await?, [false; 2]);
     Ok(())
 }
 
@@ -184,6 +194,25 @@ async fn a_long_poll_has_one_note_and_passes_a_strict_test() {
             ".patience(time)",
         ],
     );
+}
+
+#[peer_test(nodes = 1, clocks)]
+#[ignore = "another test runs it"]
+async fn has_many_replies(nodes: Nodes) -> peer::Result {
+    // The replies take 4.4 s, and the run may wait for 3.75 s.
+    let job = Job::ConnectAndAsk(tcp_server(Answer::After(SECOND / 25)));
+    nodes[0].call(repeat_times, (job, HOUR, 110)).await?;
+    Ok(Clocks::of(&nodes)
+        .patience(SECOND / 4)
+        .run_for(111 * HOUR)
+        .await?)
+}
+
+#[peer_test(timetrap = "2m")]
+async fn a_run_that_has_no_time_left_for_replies_says_so() {
+    run(&mut driven!("has_many_replies"))
+        .passed()
+        .says(&["for replies in all", "use shorter runs"]);
 }
 
 #[peer_test(nodes = 2, clocks)]

@@ -107,8 +107,13 @@ pub enum Shortfall {
     },
     /// A step went ahead although `server` had not answered data from the node.
     NoReply { server: String, waited: Duration },
-    /// The run had used up its time for replies, and went ahead of a `server` that does answer.
-    TooManyReplies { server: String, waited: Duration },
+    /// The run had used up its time for replies, and went ahead of a request to `server`.
+    TooManyReplies {
+        server: String,
+        waited: Duration,
+        /// Whether the server answers nearly all requests, and too soon for long polls.
+        is_prompt: bool,
+    },
     /// A step went ahead while a thread was held up, as by a delayed sync.
     HeldUp,
     /// The nodes had so much traffic that the steps stopped waiting for all of it.

@@ -122,8 +122,8 @@ impl Clock {
     /// - **A computation.** After the patience, each step waits half as long as the previous one. If
     ///   a timer expires meanwhile, the test warns. A thread that runs from the beginning of the run
     ///   to its end causes only a note.
-    /// - **A reply** from a server that is not among the [`Clocks`]. A missing reply causes a note,
-    ///   and shortens the waits for that server by a third, because it may be a long poll. All
+    /// - **A reply** from a server that is not among the [`Clocks`]. A missing reply causes a note.
+    ///   It may be a long poll, so the next wait for that server is only two thirds as long. All
     ///   replies of a run together get 15 times the patience. Then the test warns, unless the
     ///   server's replies are as slow as long polls. The waits for data that may not come, such as
     ///   the rest of a reply, together get 10 times the patience, and one step waits at most twice
@@ -237,7 +237,7 @@ impl Clocks {
     /// the real time for a reply. The default is 2 s for `run_for` and 0.5 s for `skip`, multiplied
     /// by `PEER_TIMETRAP_FACTOR`. A computation always gets 100 ms.
     ///
-    /// With `Duration::ZERO`, an open request times out at once, and the test gets no warning or note
+    /// With `Duration::ZERO`, no step waits for an open request, and the test gets no warning or note
     /// about work in progress.
     ///
     /// ```test_harness,no_run

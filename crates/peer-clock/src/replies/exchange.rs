@@ -63,9 +63,10 @@ pub(super) enum Decision {
     Miss {
         waited: Nanos,
     },
-    /// Go on although the reply of a prompt server is missing, because the run
-    /// has no time left.
-    OutOfTime,
+    /// Go on although the reply is missing, because the run has no time left.
+    OutOfTime {
+        is_prompt: bool,
+    },
 }
 
 #[derive(Default)]
@@ -101,7 +102,7 @@ impl ConnectionState {
             Self::Exchanging(exchange) => {
                 exchange.observe(seen, server, traffic_at);
                 if seen.reply == Reply::Complete {
-                    *self = Self::Idle;
+                    self.close(server, traffic_at);
                 }
                 return;
             }
@@ -125,6 +126,17 @@ impl ConnectionState {
         } else {
             Self::Idle
         };
+    }
+
+    /// Records that the connection has ended. If a step was waiting for its reply, the node has got
+    /// that reply, since no time has been skipped in which it could have given up.
+    pub(super) fn close(&mut self, server: &mut ServerRecord, now: Nanos) {
+        if let Self::Exchanging(exchange) = std::mem::take(self) {
+            if exchange.reply == Reply::Missing {
+                server.record_reply(now - exchange.last_traffic);
+            }
+            server.record_success(exchange.request_size);
+        }
     }
 
     pub(super) fn decide(
@@ -164,7 +176,8 @@ impl ConnectionState {
 
 impl Exchange {
     fn observe(&mut self, seen: Observation, server: &mut ServerRecord, traffic_at: Nanos) {
-        if seen.sent == 0 && !seen.has_received {
+        let has_traffic = seen.sent > 0 || seen.has_received;
+        if !has_traffic || seen.reply == Reply::Complete {
             return;
         }
 
@@ -212,8 +225,9 @@ impl Exchange {
         }
 
         match self.reply {
-            Reply::Missing if is_cut_short && server.answers_promptly() => {
-                return Decision::OutOfTime;
+            Reply::Missing if is_cut_short => {
+                let is_prompt = server.answers_promptly();
+                return Decision::OutOfTime { is_prompt };
             }
             Reply::Missing => {
                 server.record_miss(self.request_size);

@@ -10,7 +10,7 @@ use std::collections::HashMap;
 use crate::formula::{MILLISECOND, Nanos};
 
 /// A server whose replies take longer than this on average may be answering long polls.
-const PROMPT_REPLY: Nanos = 400 * MILLISECOND;
+const PROMPT_REPLY: Nanos = 900 * MILLISECOND;
 /// At the beginning of a skip, at most this many earlier failures shorten its waits.
 const REMEMBERED_FAILURES: u32 = 4;
 

@@ -33,6 +33,8 @@ pub(crate) struct ConnectionWatch {
 #[derive(Default)]
 struct Connection {
     state: ConnectionState,
+    /// The description of the outside server, if the connection leads to one.
+    server: Option<String>,
     /// The counters of a TCP socket at the last look.
     counters: TcpCounters,
     /// Whether the last look found a TCP socket that was not connected yet.
@@ -50,8 +52,8 @@ pub(crate) struct WatchResult {
     pub(crate) has_sent: bool,
     /// A server whose reply is no longer awaited, and for how long it was.
     pub(crate) missed: Option<(String, Nanos)>,
-    /// A server that does answer, but for which the run has no time left.
-    pub(crate) out_of_time: Option<String>,
+    /// A server for which the run has no time left, and whether it answers promptly.
+    pub(crate) out_of_time: Option<(String, bool)>,
 }
 
 impl ConnectionWatch {
@@ -93,6 +95,7 @@ impl ConnectionWatch {
                     {
                         self.new_outside_servers.push(remote);
                     }
+                    connection.server = Some(name.clone());
                     let record = self.servers.entry(name.clone()).or_default();
                     (name, record)
                 }
@@ -105,9 +108,15 @@ impl ConnectionWatch {
                 Decision::GoOn => {}
                 Decision::Wait(awaited) => result.awaited = result.awaited.max(Some(awaited)),
                 Decision::Miss { waited } => result.missed = Some((name, waited)),
-                Decision::OutOfTime => result.out_of_time = Some(name),
+                Decision::OutOfTime { is_prompt } => result.out_of_time = Some((name, is_prompt)),
             }
             self.connections.insert(socket.inode, connection);
+        }
+
+        for mut closed in known.into_values() {
+            if let Some(record) = closed.server.and_then(|name| self.servers.get_mut(&name)) {
+                closed.state.close(record, now);
+            }
         }
         result
     }

@@ -166,10 +166,16 @@ impl<'a> OutsideWork<'a> {
             self.owner
                 .on_shortfall(node_index, Shortfall::NoReply { server, waited });
         }
-        if let Some(server) = result.out_of_time {
+        if let Some((server, is_prompt)) = result.out_of_time {
             let waited = duration(self.spent_on_replies);
-            self.owner
-                .on_shortfall(node_index, Shortfall::TooManyReplies { server, waited });
+            self.owner.on_shortfall(
+                node_index,
+                Shortfall::TooManyReplies {
+                    server,
+                    waited,
+                    is_prompt,
+                },
+            );
         }
     }
 }

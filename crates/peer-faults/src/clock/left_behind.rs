@@ -87,7 +87,7 @@ pub(super) fn note_connected_peers(nodes: &[&NodeClock], test: &Scope) {
 
             let text = format!(
                 "no time has passed for `{}`, to which `{}` is connected; if the test depends on its \
-                 time, give it a clock, and skip both with `Clocks::of`",
+                 time, skip both with `Clocks::of`, for which each needs a clock",
                 peer.id().display_name(),
                 node.id.display_name()
             );

@@ -12,16 +12,14 @@ use peer_runtime::verdicts::pending_warning::WarningMessage;
 /// Steps of up to this length are within the usual time-outs of heartbeats.
 const HARMLESS_STEP: Duration = Duration::from_secs(1);
 
-/// A little less than the 4,000 steps into which a run is divided at least.
-const STEPS_OF_ADVISED_RUN: u32 = 3600;
-
 const MORE_PATIENCE: &str = "`Clocks::of(..).patience(time)`";
 
 /// A clock has one message for each topic.
 pub(super) fn topic(shortfall: &Shortfall) -> &'static str {
     match shortfall {
         Shortfall::Computation { .. } => "computation",
-        Shortfall::NoReply { .. } | Shortfall::TooManyReplies { .. } => "replies",
+        Shortfall::NoReply { .. } => "one reply",
+        Shortfall::TooManyReplies { .. } => "all replies",
         Shortfall::HeldUp => "held up",
         Shortfall::ConstantTraffic => "traffic",
         Shortfall::DelayedLink => "link",
@@ -46,7 +44,8 @@ fn has_probably_mattered(shortfall: &Shortfall) -> bool {
         Shortfall::CoarseSteps {
             step, has_traffic, ..
         } => *has_traffic && *step > HARMLESS_STEP,
-        Shortfall::TooManyReplies { .. } | Shortfall::DelayedLink => true,
+        Shortfall::TooManyReplies { is_prompt, .. } => *is_prompt,
+        Shortfall::DelayedLink => true,
         Shortfall::NoReply { .. }
         | Shortfall::HeldUp
         | Shortfall::ConstantTraffic
@@ -72,11 +71,12 @@ pub(super) fn describe(shortfall: &Shortfall, node: &str, action: &str) -> Warni
              have timed out; pause the workload, use shorter runs, or wait longer with {MORE_PATIENCE}"
         ),
         Shortfall::NoReply { server, waited } => format!(
-            "`{action}` stopped waiting for a reply from {server} to `{node}` after {}; if that \
-             server is only slow, wait longer for it with {MORE_PATIENCE}",
+            "`{action}` stopped waiting for a reply from {server} to `{node}` after {}, so this and \
+             later requests may have timed out; if that server is only slow, wait longer for it with \
+             {MORE_PATIENCE}",
             approximately(*waited)
         ),
-        Shortfall::TooManyReplies { server, waited } => format!(
+        Shortfall::TooManyReplies { server, waited, .. } => format!(
             "`{action}` had waited {} for replies in all, and then went ahead of the requests from \
              `{node}` to {server}; use shorter runs, or wait longer with {MORE_PATIENCE}",
             approximately(*waited)
@@ -87,11 +87,11 @@ pub(super) fn describe(shortfall: &Shortfall, node: &str, action: &str) -> Warni
              longer with {MORE_PATIENCE}"
         ),
         Shortfall::CoarseSteps { step, timer, .. } => format!(
-            "`{action}` took steps of {}, so a timer of {} in `{node}` lost ticks; if heartbeats or \
-             other work need each tick, use runs of at most {}",
+            "`{action}` took steps of {}, longer than a wait of {} in `{node}`, so fast timers lost \
+             ticks; if heartbeats or other work need each tick, use runs of at most 4,000 times their \
+             period, such as 1h for a period of 1s",
             approximately(*step),
-            approximately(*timer),
-            approximately(HARMLESS_STEP.min(*timer) * STEPS_OF_ADVISED_RUN)
+            approximately(*timer)
         ),
         Shortfall::CycleCounter {
             program,

@@ -80,7 +80,7 @@ async fn skip_on_new_thread(
         let nodes: Vec<_> = clocks.iter().map(|clock| NodeClock::of(&**clock)).collect();
         let is_cancelled = || sender.is_closed();
         let finished =
-            Skip::begin(&nodes, request, &is_cancelled).perform(operation, test.as_ref());
+            Skip::begin(&nodes, request, operation, &is_cancelled).perform(test.as_ref());
         // The send fails if the caller has been dropped.
         let _ = sender.send(finished);
     };
@@ -93,7 +93,9 @@ async fn skip_on_new_thread(
 struct Skip<'a> {
     nodes: &'a [&'a NodeClock],
     request: SkipRequest,
-    /// What the skip does, such as `run_for 1h`.
+    /// The name of the method that the test has called.
+    operation: &'static str,
+    /// What the timeline calls the skip, such as `skip_clock 1h`.
     action: String,
     /// The action with the names of its nodes.
     text: String,
@@ -106,6 +108,7 @@ impl<'a> Skip<'a> {
     fn begin(
         nodes: &'a [&'a NodeClock],
         request: SkipRequest,
+        operation: &'static str,
         is_cancelled: &'a dyn Fn() -> bool,
     ) -> Self {
         let action = match request.mode {
@@ -128,6 +131,7 @@ impl<'a> Skip<'a> {
         let skip = Self {
             nodes,
             request,
+            operation,
             action,
             text,
             band,
@@ -139,7 +143,7 @@ impl<'a> Skip<'a> {
     }
 
     /// `test` is the scope of the code that has asked for the skip.
-    fn perform(self, operation: &str, test: Option<&Scope>) -> Result<FinishedSkip, Error> {
+    fn perform(self, test: Option<&Scope>) -> Result<FinishedSkip, Error> {
         // The nemesis leaves clocks behind on purpose.
         let names_left_behind = self.request.mode != SkipMode::Fault;
         if names_left_behind {
@@ -152,7 +156,7 @@ impl<'a> Skip<'a> {
         if !self.is_cancelled() {
             self.band.set_progress(None);
         }
-        let witnesses = result.map_err(|why| clock_error(operation, why))?;
+        let witnesses = result.map_err(|why| clock_error(self.operation, why))?;
 
         if names_left_behind && let Some(test) = test {
             left_behind::note_connected_peers(self.nodes, test);
@@ -204,7 +208,8 @@ impl SkipOwner for Skip<'_> {
         }
 
         let node = self.nodes[clock_index];
-        let message = shortfalls::describe(&shortfall, node.id.display_name(), &self.action);
+        let call = format!("{} {}", self.operation, in_one_unit(self.request.duration));
+        let message = shortfalls::describe(&shortfall, node.id.display_name(), &call);
         node.escapes
             .lock()
             .raise_once(shortfalls::topic(&shortfall), message);

@@ -155,6 +155,18 @@ fn the_latency_of_a_socket_without_counters_is_learned() {
 }
 
 #[test]
+fn a_connection_that_closes_during_the_wait_has_had_its_reply() {
+    let mut client = Client::default();
+    client
+        .connection
+        .observe(request(QUERY), &mut client.server, 0);
+    client
+        .connection
+        .close(&mut client.server, 10 * MILLISECOND);
+    assert!(client.server.answers_promptly());
+}
+
+#[test]
 fn an_old_request_and_pushed_data_are_not_awaited() {
     let old_request = Observation {
         age: 3 * SECOND,
@@ -169,7 +181,8 @@ fn an_old_request_and_pushed_data_are_not_awaited() {
 }
 
 #[test]
-fn only_a_prompt_server_is_out_of_time() {
+fn a_server_is_prompt_if_it_answers_soon_and_nearly_always() {
+    let out_of_time = |is_prompt| Decision::OutOfTime { is_prompt };
     let no_time = ReplyLimits {
         has_time_for_replies: false,
         ..LIMITS
@@ -181,12 +194,12 @@ fn only_a_prompt_server_is_out_of_time() {
 
     let mut client = Client::default();
     client.ask(QUERY, &[10]);
-    assert_eq!(decide(&mut client), Decision::OutOfTime);
+    assert_eq!(decide(&mut client), out_of_time(true));
 
     client.ask(POLL, &[]);
-    assert!(matches!(decide(&mut client), Decision::Miss { .. }));
+    assert_eq!(decide(&mut client), out_of_time(false));
 
     let mut polling_client = Client::default();
     polling_client.ask(POLL, &[1000]);
-    assert!(matches!(decide(&mut polling_client), Decision::Miss { .. }));
+    assert_eq!(decide(&mut polling_client), out_of_time(false));
 }
