@@ -16,7 +16,9 @@ static SUCCESSES: AtomicU32 = AtomicU32::new(0);
 
 #[remote]
 async fn ask_hourly(server: SocketAddr) {
-    let client = reqwest::Client::builder().timeout(Duration::from_secs(10)).no_proxy();
+    let client = reqwest::Client::builder()
+        .timeout(Duration::from_secs(10))
+        .no_proxy();
     let client = client.build().unwrap();
     let mut hours = tokio::time::interval_at((Instant::now() + HOUR).into(), HOUR);
     tokio::spawn(async move {
@@ -77,5 +79,8 @@ fn a_skip_names_the_cycle_counter_of_governor() {
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
 
     assert!(output.status.success(), "{text}");
-    assert!(text.contains("note (clock)") && text.contains("MonotonicClock"), "{text}");
+    assert!(
+        text.contains("note (clock)") && text.contains("MonotonicClock"),
+        "{text}"
+    );
 }
