@@ -15,7 +15,7 @@ use peer::prelude::*;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-pub(crate) const JOB_TIMEOUT: Duration = Duration::from_secs(10);
+const JOB_TIMEOUT: Duration = Duration::from_secs(10);
 /// The number of bytes in a reply.
 const REPLY_SIZE: usize = 2;
 

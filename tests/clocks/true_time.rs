@@ -56,7 +56,7 @@ async fn the_limit_of_a_mailbox_keeps_the_true_time_and_costs_no_steps(
     nodes[0].clock().run_for(HOUR).await?;
     assert!(FEW.contains(&nodes[0].call(interruptions, ()).await?));
 
-    nodes[0].send("numbers", &7_u32);
+    nodes[0].send("numbers", 7_u32);
     assert_eq!(received.await??, 7);
     Ok(())
 }

@@ -11,7 +11,7 @@ use peer::{Clocks, Connection, Net};
 use support::{DEADLINE, driven, run, says};
 
 use crate::jobs::{
-    Answer, JOB_TIMEOUT, Job, outcomes, repeat, repeat_times, tcp_server, udp_server, unix_server,
+    Answer, Job, outcomes, repeat, repeat_times, tcp_server, udp_server, unix_server,
 };
 use crate::subject::{HOUR, MINUTE, hours_ahead};
 
@@ -110,10 +110,7 @@ async fn outlasts_a_link() -> peer::Result {
 async fn a_link_that_outlasts_the_patience_warns_once() -> peer::Result {
     support::network::require().await?;
     let text = run(&mut driven!("outlasts_a_link")).passed().text();
-    says(
-        only_line(&text),
-        &["warning (clock)", "delayed link", "heal the link"],
-    );
+    says(only_warning(&text), &["delayed link", "heal the link"]);
     Ok(())
 }
 
@@ -140,10 +137,15 @@ async fn a_skip_waits_for_the_calls_that_the_test_has_begun(nodes: Nodes) -> pee
 
 /// Returns the only warning or note about a clock in the output of a passing test.
 pub(crate) fn only_line(output: &str) -> &str {
-    let lines: Vec<_> = output
-        .lines()
-        .filter(|line| line.contains(" (clock): "))
-        .collect();
+    only_line_with(output, " (clock): ")
+}
+
+fn only_warning(output: &str) -> &str {
+    only_line_with(output, "warning (clock): ")
+}
+
+fn only_line_with<'a>(output: &'a str, text: &str) -> &'a str {
+    let lines: Vec<_> = output.lines().filter(|line| line.contains(text)).collect();
     assert_eq!(lines.len(), 1, "{output}");
     lines[0]
 }
@@ -154,6 +156,10 @@ async fn outlasts_the_patience(nodes: Nodes) -> peer::Result {
     let (job, patience) = match &*std::env::var("CASE")? {
         "computes" => (Job::Compute(SECOND), SECOND / 10),
         "polls" => (Job::ConnectAndAsk(tcp_server(Answer::Never)), SECOND / 5),
+        "is impatient" => (
+            Job::ConnectAndAsk(tcp_server(Answer::Never)),
+            Duration::ZERO,
+        ),
         case => panic!("{case}"),
     };
     nodes[0].call(repeat_times, (job, HOUR, 2)).await?;
@@ -169,10 +175,7 @@ async fn outlasts_the_patience(nodes: Nodes) -> peer::Result {
 async fn a_long_computation_warns_once_and_fails_a_strict_test() {
     let command = || driven!("outlasts_the_patience");
     let text = run(command().env("CASE", "computes")).passed().text();
-    says(
-        only_line(&text),
-        &["warning (clock)", "still computing", ".patience(time)"],
-    );
+    says(only_warning(&text), &["still computing", ".patience(time)"]);
 
     run(command().env("CASE", "computes").env("PEER_STRICT", "1"))
         .failed()
@@ -199,12 +202,12 @@ async fn a_long_poll_has_one_note_and_passes_a_strict_test() {
 #[peer_test(nodes = 1, clocks)]
 #[ignore = "another test runs it"]
 async fn has_many_replies(nodes: Nodes) -> peer::Result {
-    // The replies take 4.4 s, and the run may wait for 3.75 s.
-    let job = Job::ConnectAndAsk(tcp_server(Answer::After(SECOND / 25)));
-    nodes[0].call(repeat_times, (job, HOUR, 110)).await?;
+    // The replies take 15 s, and the run may wait for 6 s.
+    let job = Job::ConnectAndAsk(tcp_server(Answer::After(SECOND / 10)));
+    nodes[0].call(repeat_times, (job, HOUR, 150)).await?;
     Ok(Clocks::of(&nodes)
-        .patience(SECOND / 4)
-        .run_for(111 * HOUR)
+        .patience(SECOND * 4 / 10)
+        .run_for(151 * HOUR)
         .await?)
 }
 
@@ -230,10 +233,7 @@ async fn has_heartbeats(nodes: Nodes) -> peer::Result {
 #[peer_test(timetrap = "2m")]
 async fn steps_that_are_too_coarse_for_heartbeats_warn_once() {
     let text = run(&mut driven!("has_heartbeats")).passed().text();
-    says(
-        only_line(&text),
-        &["warning (clock)", "steps of 21.6s", "runs of at most"],
-    );
+    says(only_warning(&text), &["steps of 21.6s", "runs of at most"]);
 }
 
 /// Keeps four connections busy.
@@ -264,14 +264,12 @@ async fn a_constant_workload_stalls_neither_a_skip_nor_a_run(nodes: Nodes) -> pe
     Ok(())
 }
 
-#[peer_test(nodes = 1, clocks, strict)]
-async fn without_patience_a_slow_request_times_out(nodes: Nodes) -> peer::Result {
-    let job = Job::ConnectAndAsk(tcp_server(Answer::After(JOB_TIMEOUT / 2)));
-    assert_eq!(
-        outcomes_of_hourly(&nodes[0], job, Duration::ZERO).await?,
-        [false; 3]
-    );
-    Ok(())
+#[peer_test]
+async fn a_test_without_patience_gets_no_note_about_a_request() {
+    let text = run(driven!("outlasts_the_patience").env("CASE", "is impatient"))
+        .passed()
+        .text();
+    assert!(!text.contains("(clock)"), "{text}");
 }
 
 #[peer_test]

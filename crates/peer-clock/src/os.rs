@@ -7,7 +7,6 @@
 
 pub(crate) mod caller;
 pub(crate) mod pages;
-pub(crate) mod search;
 pub(crate) mod socket;
 pub(crate) mod time;
 pub(crate) mod timerfd;

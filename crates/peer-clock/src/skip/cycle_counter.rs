@@ -8,10 +8,9 @@ use std::fs::File;
 use std::os::unix::fs::MetadataExt;
 
 use object::{Object, ObjectSection, ReadCache};
+use peer_base::os::find_bytes;
 use peer_base::os::procfs::ProcDir;
 use peer_base::util::mutex::Mutex;
-
-use crate::os::search;
 
 const CRATES: [&str; 3] = ["quanta", "minstant", "fastant"];
 
@@ -53,8 +52,8 @@ fn crate_in_constants(constants: &[u8]) -> Option<&'static str> {
     let has_source_path = |name: &&str| {
         let from_registry = format!("/{name}-0.");
         let vendored = format!("/{name}/src/");
-        search::contains(constants, from_registry.as_bytes())
-            || search::contains(constants, vendored.as_bytes())
+        find_bytes(constants, from_registry.as_bytes()).is_some()
+            || find_bytes(constants, vendored.as_bytes()).is_some()
     };
     std::hint::black_box(CRATES)
         .into_iter()

@@ -125,7 +125,9 @@ impl NodeClock {
                     .map(|fault| fault.injected)
                     .collect::<Vec<_>>(),
             );
-            ended.iter().for_each(|fault| fault.band.end());
+            for fault in &ended {
+                fault.band.end();
+            }
             self.note_change(&only.map_or_else(
                 || "healed".to_owned(),
                 |only| format!("end of {}", only.injected.fault),
