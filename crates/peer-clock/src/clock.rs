@@ -117,8 +117,8 @@ impl Clock {
         clock.tracer_requests.wait();
     }
 
-    /// Lets time pass on all these clocks at once, and blocks until the woken threads rest. No clock
-    /// may be listed twice.
+    /// Lets time pass on all these clocks at once, and blocks until the woken threads rest. No
+    /// clock may be listed twice.
     pub fn skip(
         clocks: &[&Self],
         request: SkipRequest,
@@ -128,14 +128,14 @@ impl Clock {
         skip::skip(&clocks, request, owner)
     }
 
-    /// Sets the addresses at which the origin accepts the control connection of the next process. No
-    /// skip waits for a reply from there.
+    /// Sets the addresses at which the origin accepts the control connection of the next process.
+    /// No skip waits for a reply from there.
     pub fn set_control_addresses(&self, addresses: &[SocketAddr]) {
         self.shared.connections.lock().control_addresses = addresses.to_vec();
     }
 
-    /// Returns the servers outside of its clocks to which the node was connected during a skip. Each
-    /// is returned once.
+    /// Returns the servers outside of its clocks to which the node was connected during a skip.
+    /// Each is returned once.
     pub fn take_new_outside_servers(&self) -> Vec<SocketAddr> {
         std::mem::take(&mut self.shared.connections.lock().new_outside_servers)
     }

@@ -7,7 +7,7 @@
 //! 3. chooses its length from the timers of the nodes (`pace`);
 //! 4. moves the clocks and the timers (`node_step`).
 //!
-//! The first two are repeated after the last step, so that the work of its timers is done.
+//! After the last step, the run waits once more, so that the work of its timers is done.
 
 mod activity;
 mod coarse_steps;
@@ -245,8 +245,8 @@ impl<'a> Run<'a> {
         let timers: Vec<_> = nodes.iter().flat_map(|node| node.timers.clone()).collect();
         let to_next_timer = self.pace.next_step(&timers);
 
-        // A timer or data may have woken a thread since the look for rest, so this check comes last.
-        // It is slow, and a short step without traffic does not need it.
+        // A timer or data may have woken a thread since the look for rest, so this check comes
+        // last. It is slow, and a short step without traffic does not need it.
         let may_be_harmful = to_next_timer > self.pace.grain
             || self.outside_work.has_traffic
             || self.outside_work.has_network;

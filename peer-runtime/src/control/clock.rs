@@ -85,14 +85,15 @@ impl Clock {
     /// Lets this time pass at once, on the wall clock and on the monotonic clocks. The sleeps and
     /// time-outs that are then due end, and the others end that much earlier. A periodic task wakes
     /// only once, and may then make up for its missed ticks, as tokio's `interval` does by default;
-    /// see [`run_for`](Self::run_for). [`Clocks`] does this for several peers. Nothing undoes a skip.
+    /// see [`run_for`](Self::run_for). [`Clocks`] does this for several peers. Nothing undoes a
+    /// skip.
     ///
     /// First, the test's other tasks and threads get a turn, so that they send the calls that they
-    /// have begun. Before and after the skip, this waits until all threads of the peer sleep and its
-    /// requests are answered. So a timer that a call has just started counts, and the work of an
-    /// expired one is done. Each of these waits ends after the [patience](Clocks::patience) of 0.5 s,
-    /// with a note. A thread that waits for a disk gets 5 s. The real time of these waits passes for
-    /// the peer in addition to `by`.
+    /// have begun. Before and after the skip, this waits until all threads of the peer sleep and
+    /// its requests are answered. So a timer that a call has just started counts, and the work of
+    /// an expired one is done. Each of these waits ends after the [patience](Clocks::patience) of
+    /// 0.5 s, with a note. A thread that waits for a disk gets 5 s. The real time of these waits
+    /// passes for the peer in addition to `by`.
     ///
     /// A thread that is still running at the skip gets one spurious wake-up, or `EINTR`, from its
     /// next wait for an event, so that it reads the clock again. Its next relative sleep or timerfd
@@ -107,21 +108,21 @@ impl Clock {
     /// Like [`skip`](Self::skip), but in steps from one timer to the next, so that an interval
     /// ticks each time.
     ///
-    /// The real time of the steps counts as a part of `time`. Dropping the future ends the run after
-    /// the present step.
+    /// The real time of the steps counts as a part of `time`. Dropping the future ends the run
+    /// after the present step.
     ///
     /// # Fast timers
-    /// An interval that is shorter than a 4,000th of `time`, which is 0.9 s of an hour, may tick only
-    /// once in each such part. It can delay the other timers of its thread by as much. The test gets
-    /// a note of that. It gets a warning if the steps exceed a second, and the peers send data in
-    /// most of them.
+    /// An interval that is shorter than a 4,000th of `time`, which is 0.9 s of an hour, may tick
+    /// only once in each such part. It can delay the other timers of its thread by as much. The
+    /// test gets a note of that. It gets a warning if the steps exceed a second, and the peers send
+    /// data in most of them.
     ///
     /// # Work in progress
     /// Each step waits for the following, for at most the [patience](Clocks::patience) of 2 s.
     ///
-    /// - **A computation.** After the patience, each step waits half as long as the previous one. If
-    ///   a timer expires meanwhile, the test warns. A thread that runs from the beginning of the run
-    ///   to its end causes only a note.
+    /// - **A computation.** After the patience, each step waits half as long as the previous one.
+    ///   If a timer expires meanwhile, the test warns. A thread that runs from the beginning of the
+    ///   run to its end causes only a note.
     /// - **A reply** from a server that is not among the [`Clocks`]. A missing reply causes a note.
     ///   It may be a long poll, so the next wait for that server is only two thirds as long. All
     ///   replies of a run together get 15 times the patience. Then the test warns, unless the
@@ -237,8 +238,8 @@ impl Clocks {
     /// the real time for a reply. The default is 2 s for `run_for` and 0.5 s for `skip`, multiplied
     /// by `PEER_TIMETRAP_FACTOR`. A computation always gets 100 ms.
     ///
-    /// With `Duration::ZERO`, no step waits for an open request, and the test gets no warning or note
-    /// about work in progress.
+    /// With `Duration::ZERO`, no step waits for an open request, and the test gets no warning or
+    /// note about work in progress.
     ///
     /// ```test_harness,no_run
     /// use peer::prelude::*;

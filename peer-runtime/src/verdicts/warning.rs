@@ -110,11 +110,11 @@ pub enum Warning {
     /// The program of a peer is older than its sources, or [`cargo_bin`](crate::cargo_bin) cannot
     /// build it with the features of the run.
     Outdated,
-    /// After a clock was changed, a process or a kind of timer did not follow it, or a run went ahead
-    /// of work in progress. Allowing [`Fault`](Self::Fault) also allows this kind.
+    /// After a clock was changed, a process or a kind of timer did not follow it, or a run went
+    /// ahead of work in progress. Allowing [`Fault`](Self::Fault) also allows this kind.
     ///
-    /// Where `peer` cannot tell whether that matters, the line begins with `note (clock)`, and fails
-    /// no strict test.
+    /// Where `peer` cannot tell whether that matters, the line begins with `note (clock)`, and
+    /// fails no strict test.
     Clock,
     /// No code of the test received an error, or a message was lost:
     /// - A cast could not run, or its function returned an `Err`.

@@ -35,7 +35,8 @@ mod machine {
     use super::SECCOMP_BYPASS_MARK;
 
     /// Readings of the machine's monotonic clock and of `Instant` at the same moment. `None` in a
-    /// process without a seccomp filter, which has no clock of its own and can save the system call.
+    /// process without a seccomp filter, which has no clock of its own and can save the system
+    /// call.
     static ANCHOR: LazyLock<Option<(Duration, Instant)>> = LazyLock::new(|| {
         // SAFETY: this request takes no further argument.
         let seccomp_mode = unsafe { libc::prctl(libc::PR_GET_SECCOMP) };

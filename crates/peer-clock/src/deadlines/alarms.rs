@@ -1,8 +1,8 @@
 //! Runs the timer of `alarm` and `setitimer` in place of the kernel.
 //!
 //! Only a process itself can set that timer, so a skip could not shorten the kernel's. Instead, the
-//! clock answers those calls, and its deadline thread sends SIGALRM. As in the kernel, a process has
-//! one such timer, which lasts over `execve` and which a fork does not inherit.
+//! clock answers those calls, and its deadline thread sends SIGALRM. As in the kernel, a process
+//! has one such timer, which lasts over `execve` and which a fork does not inherit.
 
 use std::collections::HashMap;
 use std::io;
@@ -166,7 +166,8 @@ impl AlarmTimer {
             .map_or(0, |deadline| (deadline - node_now).max(MICROSECOND))
     }
 
-    /// Returns the result of `alarm`: the nearest number of seconds, but 0 only for a stopped timer.
+    /// Returns the result of `alarm`: the nearest number of seconds, but 0 only for a stopped
+    /// timer.
     fn seconds_left(self, node_now: Nanos) -> i64 {
         match self.left(node_now) {
             0 => 0,

@@ -117,8 +117,8 @@ pub(crate) fn pid_of_other_end(socket: &OwnedFd) -> Option<u32> {
         gid: 0,
     };
     let mut size = size_of::<libc::ucred>() as libc::socklen_t;
-    // SAFETY: the kernel writes at most `size` bytes. rustix has this call too, but assumes that the
-    // pid is not 0, as it is for a process in another pid namespace.
+    // SAFETY: the kernel writes at most `size` bytes. rustix has this call too, but assumes that
+    // the pid is not 0, as it is for a process in another pid namespace.
     unsafe {
         libc::getsockopt(
             socket.as_raw_fd(),

@@ -110,7 +110,8 @@ pub(crate) fn wall_clock_base() -> Nanos {
 pub(crate) fn lead_of(clock: libc::clockid_t) -> Nanos {
     match clock {
         libc::CLOCK_TAI => {
-            // The lead is a whole number of seconds, so rounding removes the time between the reads.
+            // The lead is a whole number of seconds, so rounding removes the time between the
+            // reads.
             let lead = read(clock) - read(libc::CLOCK_REALTIME);
             (lead + SECOND / 2) / SECOND * SECOND
         }

@@ -86,7 +86,8 @@ pub(super) struct ExpectedSilence {
 }
 
 impl ExpectedSilence {
-    /// Without evidence, the limit is a quarter of the patience, then an eighth, a twelfth and so on.
+    /// Without evidence, the limit is a quarter of the patience, then an eighth, a twelfth and so
+    /// on.
     pub(super) fn limit(&self, patience: Nanos) -> Nanos {
         let without_evidence = patience / 4 / (i64::from(self.waits_in_vain) + 1);
         without_evidence.max(self.learned.min(patience))

@@ -217,8 +217,9 @@ const NOTHING: Observation = Observation {
     age: 0,
 };
 
-/// Observes a socket without counters. A wake-up of its writers hides one of its readers, so after a
-/// request nothing tells whether the reply has come, unless the server has yet to read the request.
+/// Observes a socket without counters. A wake-up of its writers hides one of its readers, so after
+/// a request nothing tells whether the reply has come, unless the server has yet to read the
+/// request.
 fn observe_wake_ups(inode: u64, wake_ups: &WakeUps, is_request_unread: bool) -> Observation {
     let has_sent = wake_ups.sent.contains(&inode);
     let reply = if is_request_unread {

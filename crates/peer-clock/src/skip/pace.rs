@@ -87,8 +87,8 @@ impl Pace {
         self.slow_steps += 1;
         self.slow_progress += step;
 
-        // After the exact steps, only a single long step counts as progress, because steps of a grain
-        // would soon add up to enough.
+        // After the exact steps, only a single long step counts as progress, because steps of a
+        // grain would soon add up to enough.
         let progress = if self.slow_steps <= EXACT_STEPS {
             self.slow_progress
         } else {

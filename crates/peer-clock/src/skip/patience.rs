@@ -21,8 +21,8 @@ pub(super) struct WaitCost {
     pub(super) blocked_time: Nanos,
 }
 
-/// The limits of the next wait. Each wait in vain halves them, so that a node that never rests costs
-/// twice the patience, and not that much in each step. A rest restores them.
+/// The limits of the next wait. Each wait in vain halves them, so that a node that never rests
+/// costs twice the patience, and not that much in each step. A rest restores them.
 pub(super) struct Patience {
     pub(super) full: Nanos,
     /// The processor time that the nodes may use.
