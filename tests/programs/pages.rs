@@ -76,7 +76,8 @@ async fn the_pages_of_a_nextest_run_show_what_went_wrong() {
         );
         says(&page["healthy"], &["running", "idle thread"]);
         assert_eq!(page["rerun"], json!([first["rerun"]]));
-        assert_eq!(page["red"], json!(["crash", "failure"]));
+        // The markup that a node has printed has the word "error", and so is an error message.
+        assert_eq!(page["red"], json!(["crash", "failure", "output"]));
         assert_eq!(page["marks"], json!(["crash", "down", "failure", "fault"]));
         assert_eq!(page["blamed"], json!(["nodes[1]"]));
         assert_eq!(page["filtered"], json!(["[peer] paused by `pause`"]));
