@@ -8,13 +8,13 @@ mod member;
 
 use member::{sees, start};
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIME_LIMIT: Duration = Duration::from_secs(30);
 
 #[peer_test(nodes = 4, ports = ["gossip"])]
 async fn members_find_each_other(nodes: Nodes) -> peer::Result {
     let members = nodes.hold_all((), start).await?;
 
-    let live = members.agree(PATIENCE, 4, sees).await?;
+    let live = members.agree(TIME_LIMIT, 4, sees).await?;
     assert!(live.is_some_and(|live| live.contains(&nodes[3].node())));
     Ok(())
 }
@@ -38,7 +38,7 @@ async fn a_new_value_is_announced(nodes: Nodes) -> peer::Result {
     });
     set.await?;
 
-    assert_eq!(events.recv_within(PATIENCE).await?, "green");
+    assert_eq!(events.recv_within(TIME_LIMIT).await?, "green");
     Ok(())
 }
 
@@ -50,15 +50,15 @@ async fn install_logger(node: Peer, _rank: usize) -> peer::Result {
 #[peer_test(nodes = 4, ports = ["gossip"], each = install_logger)]
 async fn a_killed_member_comes_back(nodes: Nodes) -> peer::Result {
     let mut members = nodes.hold_all((), start).await?;
-    members.agree(PATIENCE, 4, sees).await?;
+    members.agree(TIME_LIMIT, 4, sees).await?;
 
     nodes[0].kill().await?;
-    let live = members[1..].agree(PATIENCE, 3, sees).await?;
+    let live = members[1..].agree(TIME_LIMIT, 3, sees).await?;
     assert!(live.is_some_and(|live| !live.contains(&nodes[0].node())));
 
     nodes[0].restart().await?;
     members[0] = members[0].hold_again().await?;
-    members.agree(PATIENCE, 4, sees).await?;
+    members.agree(TIME_LIMIT, 4, sees).await?;
     Ok(())
 }
 
@@ -66,19 +66,19 @@ async fn a_killed_member_comes_back(nodes: Nodes) -> peer::Result {
 async fn both_sides_see_a_partition_and_its_healing() -> peer::Result {
     let net = match peer::Net::create().await {
         Err(error) if error.is_not_available() => skip(error.to_string()),
-        net => net?,
+        result => result?,
     };
     let nodes = peer::cluster(4, ["gossip"], |_| Ok(StartOptions::new())).await?;
     let members = nodes.hold_all((), start).await?;
-    members.agree(PATIENCE, 4, sees).await?;
+    members.agree(TIME_LIMIT, 4, sees).await?;
 
     net.partition(nodes.chunks(2)).await?;
     for side in members.chunks(2) {
         // Each member counts itself, so two that agree on two names see each other.
-        side.agree(PATIENCE, 2, sees).await?;
+        side.agree(TIME_LIMIT, 2, sees).await?;
     }
 
     net.heal().await?;
-    members.agree(PATIENCE, 4, sees).await?;
+    members.agree(TIME_LIMIT, 4, sees).await?;
     Ok(())
 }

@@ -6,27 +6,35 @@ use std::net::TcpStream;
 use peer::Member;
 use peer::prelude::*;
 
-async fn etcd(members: usize) -> Result<Nodes, peer::Error> {
-    let url = |member: &Member, port| format!("http://{}", member.addr(member.port(port)));
-    peer::cluster(members, ["client", "raft"], |member| {
-        let all: Vec<_> = member
-            .all()
-            .map(|other| format!("m{}={}", other.rank(), url(&other, "raft")))
-            .collect();
-        let (client, raft) = (url(member, "client"), url(member, "raft"));
-        let options = StartOptions::new().program("etcd").args([
+/// Starts a cluster, and waits until all of its members are healthy.
+async fn etcd(size: usize) -> Result<Nodes, peer::Error> {
+    peer::cluster(size, ["client", "raft"], |member| Ok(options(member))).await
+}
+
+fn options(member: &Member) -> StartOptions {
+    let initial_cluster: Vec<_> = member
+        .all()
+        .map(|other| format!("m{}={}", other.rank(), url(&other, "raft")))
+        .collect();
+    let client_url = url(member, "client");
+    let raft_url = url(member, "raft");
+
+    StartOptions::new()
+        .program("etcd")
+        .args([
             format!("--name=m{}", member.rank()),
-            format!("--initial-cluster={}", all.join(",")),
-            format!("--listen-client-urls={client}"),
-            format!("--advertise-client-urls={client}"),
-            format!("--listen-peer-urls={raft}"),
-            format!("--initial-advertise-peer-urls={raft}"),
-        ]);
-        Ok(options
-            .own_dir(true)
-            .ready(Ready::Http(format!("{client}/health"))))
-    })
-    .await
+            format!("--initial-cluster={}", initial_cluster.join(",")),
+            format!("--listen-client-urls={client_url}"),
+            format!("--advertise-client-urls={client_url}"),
+            format!("--listen-peer-urls={raft_url}"),
+            format!("--initial-advertise-peer-urls={raft_url}"),
+        ])
+        .own_dir(true)
+        .ready(Ready::Http(format!("{client_url}/health")))
+}
+
+fn url(member: &Member, port_name: &str) -> String {
+    format!("http://{}", member.addr_of(port_name))
 }
 
 /// Sends a request to the JSON gateway, whose keys and values are Base64.
@@ -43,6 +51,8 @@ fn post(node: &Peer, method: &str, body: &str) -> io::Result<String> {
 #[peer_test(weight = 3)]
 async fn a_write_reaches_another_member() -> peer::Result {
     let nodes = etcd(3).await?;
+
+    // In Base64, `a2V5` is "key" and `dGVh` is "tea".
     post(&nodes[0], "put", r#"{"key":"a2V5","value":"dGVh"}"#)?;
     let reply = post(&nodes[2], "range", r#"{"key":"a2V5"}"#)?;
     assert!(reply.contains(r#""value":"dGVh""#), "{reply}");

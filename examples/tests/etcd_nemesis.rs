@@ -12,15 +12,26 @@ use peer::prelude::*;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-#[peer_test(nodes = 3, network, disks, strict, program = "etcd", args = |node| arguments(node),
-    ready = Ready::Line("ready to serve client requests"), timetrap = "3m")]
+#[peer_test(
+    nodes = 3,
+    network,
+    disks,
+    strict,
+    program = "etcd",
+    args = |node| arguments(node),
+    ready = Ready::Line("ready to serve client requests"),
+    timetrap = "3m"
+)]
 async fn it_is_linearizable(nodes: Nodes) -> peer::Result {
     let history = History::<Registers<u64>>::new().interval(Duration::from_millis(200));
     let workload = history.clients(3, async |client| {
-        let (node, key, value) = (&nodes[client.rank()], client.key(), client.unique());
+        let node = &nodes[client.rank()];
+        let key = client.key();
+        let value = client.unique();
         client.read(&key, get(node, &key)).await;
         client.write(&key, value, put(node, &key, value)).await;
     });
+
     Nemesis::new(&nodes)
         .role("leader", || leader(&nodes))
         .run(Duration::from_secs(15), workload)
@@ -43,6 +54,7 @@ fn arguments(node: &peer::Member) -> Vec<String> {
     ]
 }
 
+/// Returns the member that considers itself the leader.
 async fn leader(nodes: &Nodes) -> Option<&Peer> {
     for node in nodes {
         let status = post(node, "maintenance/status", json!({})).await;
@@ -58,23 +70,27 @@ async fn get(node: &Peer, key: &str) -> peer::Result<Option<u64>> {
     let Some(value) = reply["kvs"][0]["value"].as_str() else {
         return Ok(None);
     };
-    Ok(Some(String::from_utf8(BASE64.decode(value)?)?.parse()?))
+    let digits = String::from_utf8(BASE64.decode(value)?)?;
+    Ok(Some(digits.parse()?))
 }
 
 async fn put(node: &Peer, key: &str, value: u64) -> io::Result<()> {
     let pair = json!({ "key": BASE64.encode(key), "value": BASE64.encode(value.to_string()) });
-    post(node, "kv/put", pair).await.map(drop)
+    post(node, "kv/put", pair).await?;
+    Ok(())
 }
 
 /// Sends a request to the JSON gateway, whose keys and values are Base64.
 async fn post(node: &Peer, method: &str, body: Value) -> io::Result<Value> {
-    let (body, mut reply) = (body.to_string(), String::new());
+    let body = body.to_string();
     let request = format!(
         "POST /v3/{method} HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}",
         body.len()
     );
     let mut stream = tokio::net::TcpStream::connect(node.addr(2379)).await?;
     stream.write_all(request.as_bytes()).await?;
+
+    let mut reply = String::new();
     stream.read_to_string(&mut reply).await?;
     match reply.split_once("\r\n\r\n") {
         Some((head, body)) if head.contains(" 200 OK") => Ok(serde_json::from_str(body)?),

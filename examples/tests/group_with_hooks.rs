@@ -15,11 +15,8 @@ mod with_two_nodes {
 
     #[peer_test(nodes = 1)] // and one node of its own
     async fn a_new_node_joins(nodes: Nodes, cluster: &Cluster) {
-        assert!(
-            cluster
-                .0
-                .iter()
-                .all(|member| member.name() != nodes[0].name())
-        );
+        for member in &cluster.0 {
+            assert_ne!(member.name(), nodes[0].name());
+        }
     }
 }

@@ -11,6 +11,7 @@ async fn has_snapshot_isolation() -> peer::Result {
     let db = peer::servers::postgres().database().await?;
     db.sql("CREATE TABLE lists (key text PRIMARY KEY, list text)")
         .await?;
+
     let history = History::<Lists>::new()
         .isolation(Isolation::Snapshot)
         .timeout(Duration::from_secs(10));
@@ -19,18 +20,40 @@ async fn has_snapshot_isolation() -> peer::Result {
         client.transact(&steps, execute(&db, &steps)).await;
     });
     workload.lasting(Duration::from_secs(5)).await?;
-    let read = async |client: Client<Lists>, key: &str| {
+
+    let final_read = async |client: Client<Lists>, key: &str| {
         let steps = [Step::Read(key.to_owned())];
         client.transact(&steps, execute(&db, &steps)).await
     };
-    history.finally(1, read).await?;
+    history.finally(1, final_read).await?;
     history.check().await
 }
 
 /// Runs the steps in one transaction, and returns one list for each read. `sql` starts a process
 /// for each call, so your own client library is much faster.
 async fn execute(db: &Database, steps: &[Step]) -> Result<Vec<Vec<u64>>, RequestError> {
-    let statement = |step: &Step| match step {
+    // The sleep lets more transactions overlap.
+    let begin =
+        "BEGIN ISOLATION LEVEL REPEATABLE READ; SET deadlock_timeout = 50; SELECT pg_sleep(0.02);";
+    let statements: String = steps.iter().map(statement).collect();
+    let rows = match db.sql(format!("{begin} {statements} COMMIT")).await {
+        Ok(rows) => rows,
+        Err(error) if is_rollback(&error.to_string()) => return Err(RequestError::aborted(error)),
+        // After any other error, the transaction may have been committed.
+        Err(error) => return Err(error.into()),
+    };
+
+    let mut lists = Vec::new();
+    for numbers in rows.lines().filter_map(|row| row.strip_prefix("list")) {
+        let list: Result<Vec<u64>, _> = numbers.split_whitespace().map(str::parse).collect();
+        lists.push(list?);
+    }
+    Ok(lists)
+}
+
+/// A read prints one row, such as `list 4 5 34`, even if its key does not exist.
+fn statement(step: &Step) -> String {
+    match step {
         Step::Read(key) => {
             format!("SELECT concat('list ', (SELECT list FROM lists WHERE key = '{key}'));")
         }
@@ -38,28 +61,10 @@ async fn execute(db: &Database, steps: &[Step]) -> Result<Vec<Vec<u64>>, Request
             "INSERT INTO lists VALUES ('{key}', '{value}') ON CONFLICT (key) DO UPDATE SET list = \
              lists.list || ' {value}';"
         ),
-    };
-    // The sleep lets more transactions overlap.
-    let begin =
-        "BEGIN ISOLATION LEVEL REPEATABLE READ; SET deadlock_timeout = 50; SELECT pg_sleep(0.02);";
-    let rows = match db
-        .sql(format!(
-            "{begin} {} COMMIT",
-            String::from_iter(steps.iter().map(statement))
-        ))
-        .await
-    {
-        Err(error)
-            if ["could not serialize", "deadlock detected"]
-                .iter()
-                .any(|it| error.to_string().contains(it)) =>
-        {
-            return Err(RequestError::aborted(error));
-        }
-        rows => rows?,
-    };
-    let lists = rows.lines().filter_map(|row| row.strip_prefix("list"));
-    Ok(lists
-        .map(|list| list.split_whitespace().map(str::parse).collect())
-        .collect::<Result<_, _>>()?)
+    }
+}
+
+/// Whether an error message proves that PostgreSQL has rolled the transaction back.
+fn is_rollback(message: &str) -> bool {
+    message.contains("could not serialize") || message.contains("deadlock detected")
 }

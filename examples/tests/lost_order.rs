@@ -12,16 +12,19 @@ async fn place_order(db: &Server) -> peer::Result<String> {
 
 #[peer_test(disks)]
 async fn a_confirmed_order_survives() -> peer::Result {
-    // "off" loses the order
+    // With `SYNCHRONOUS_COMMIT=off`, PostgreSQL loses the order.
     let commit = std::env::var("SYNCHRONOUS_COMMIT").unwrap_or("on".into());
     let db = postgres()
         .migrations("examples/tests/migrations")
         .setting("synchronous_commit", commit)
         .start()
         .await?;
-    db.disk().delay_syncs(Duration::from_secs(2)).await?; // a slow disk leaves nothing to luck
+
+    // On a slow disk, the power loss comes before any sync that the commit has not waited for.
+    db.disk().delay_syncs(Duration::from_secs(2)).await?;
     let order = place_order(&db).await?;
     db.power_off().await?;
+
     db.disk().heal().await?;
     db.restart().await?;
     let stored = db.sql("SELECT id FROM orders").await?;

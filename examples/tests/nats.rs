@@ -12,14 +12,16 @@ async fn nats() -> peer::Result<SocketAddr> {
         args: ["--addr", "127.0.0.1", "--port", port, "--jetstream", "--store_dir", "."],
         own_dir: true,
         ready: Ready::Line("Server is ready"),
-    });
-    Ok(server.await?.addr(port))
+    })
+    .await?;
+    Ok(server.addr(port))
 }
 
 #[peer_test]
 async fn a_subscriber_gets_a_message() -> peer::Result {
     let mut client = TcpStream::connect(nats().await?)?;
     client.write_all(b"CONNECT {\"verbose\":false}\r\nSUB orders 1\r\nPUB orders 3\r\ntea\r\n")?;
+
     let after_greeting: Vec<_> = BufReader::new(client)
         .lines()
         .skip(1)

@@ -12,13 +12,20 @@ fn redis(node: &Peer, command: &str) -> std::io::Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
-#[peer_test(nodes = 2, network, own_dirs, program = "redis-server", ready = Ready::Tcp(6379),
-    args = ["--protected-mode", "no", "--repl-diskless-sync-delay", "0"])]
+#[peer_test(
+    nodes = 2,
+    network,
+    own_dirs,
+    program = "redis-server",
+    args = ["--protected-mode", "no", "--repl-diskless-sync-delay", "0"],
+    ready = Ready::Tcp(6379)
+)]
 async fn a_replica_catches_up(nodes: Nodes, net: peer::Net) -> peer::Result {
-    let (primary, replica) = (&nodes[0], &nodes[1]);
+    let primary = &nodes[0];
+    let replica = &nodes[1];
     redis(replica, &format!("REPLICAOF {} 6379", primary.ip()))?;
     primary
-        .wait_for_line("succeeded")
+        .wait_for_line("succeeded") // the replica has its first copy
         .timeout(Duration::from_secs(20))
         .await?;
 

@@ -7,16 +7,25 @@ use peer::prelude::*;
 
 /// Asks these servers for a lock that lasts an hour. A client holds it if three of the five agree.
 fn acquires(servers: &[Peer], client: &str) -> bool {
-    let grants = |server: &&Peer| {
-        let request = format!("-p {} SET lock {client} NX GET EX 3600", server.port("db"));
-        let holder = Command::new("redis-cli")
-            .args(request.split(' '))
-            .output()
-            .expect("redis-cli")
-            .stdout;
-        holder == b"\n" || holder.trim_ascii() == client.as_bytes()
-    };
-    servers.iter().filter(grants).count() >= 3
+    let mut votes = 0;
+    for server in servers {
+        if grants_lock(server, client) {
+            votes += 1;
+        }
+    }
+    votes >= 3
+}
+
+fn grants_lock(server: &Peer, client: &str) -> bool {
+    let request = format!("-p {} SET lock {client} NX GET EX 3600", server.port("db"));
+    let output = Command::new("redis-cli")
+        .args(request.split(' '))
+        .output()
+        .expect("redis-cli is installed");
+
+    // With `GET`, Redis answers with the previous holder, or with an empty line if there was none.
+    let holder = output.stdout;
+    holder == b"\n" || holder.trim_ascii() == client.as_bytes()
 }
 
 #[peer_test(

@@ -55,7 +55,9 @@ async fn a_node_echoes_a_message(nodes: Nodes) -> peer::Result {
 async fn all_know_the_leader(rank: Rank) -> peer::Result {
     let leader = rank.mailbox::<String>("leader");
     if rank.rank() == 0 {
-        (0..rank.size()).for_each(|to| rank.send(to, "leader", rank.name()));
+        for receiver in 0..rank.size() {
+            rank.send(receiver, "leader", rank.name());
+        }
     }
     assert_eq!(leader.recv().await?, rank.names()[0]);
     rank.barrier("elected").await?; // waits until all three are here

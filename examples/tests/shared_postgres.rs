@@ -5,28 +5,21 @@
 use peer::servers::{Database, postgres};
 
 async fn database() -> peer::Result<Database> {
-    Ok(postgres()
-        .migrations("examples/tests/migrations")
-        .database()
-        .await?)
+    let postgres = postgres().migrations("examples/tests/migrations");
+    Ok(postgres.database().await?)
 }
 
 #[tokio::test]
 async fn stores_an_order() -> peer::Result {
     let db = database().await?; // your own client connects to `db.url()`
-    assert_eq!(
-        db.sql("INSERT INTO orders (item) VALUES ('tea') RETURNING id, item")
-            .await?,
-        "1|tea"
-    );
+    let insert = "INSERT INTO orders (item) VALUES ('tea') RETURNING id, item";
+    assert_eq!(db.sql(insert).await?, "1|tea");
     Ok(())
 }
 
 #[tokio::test]
 async fn sees_no_order_of_another_test() -> peer::Result {
-    assert_eq!(
-        database().await?.sql("SELECT count(*) FROM orders").await?,
-        "0"
-    );
+    let db = database().await?;
+    assert_eq!(db.sql("SELECT count(*) FROM orders").await?, "0");
     Ok(())
 }

@@ -5,6 +5,7 @@ use peer::prelude::*;
 async fn the_shop_stores_an_order() -> peer::Result {
     let postgres = peer::servers::postgres().migrations("migrations");
     let db = postgres.database().await?; // a fresh database
+
     let port = free_port()?;
     ct_peer!({
         program: peer::cargo_bin("shop")?, // your service
@@ -14,8 +15,11 @@ async fn the_shop_stores_an_order() -> peer::Result {
     })
     .await?;
 
-    let orders = format!("http://127.0.0.1:{port}/orders");
-    peer::run(std::process::Command::new("curl").args(["-fsS", "-d", "tea", &orders])).await?;
+    let url = format!("http://127.0.0.1:{port}/orders");
+    let mut curl = std::process::Command::new("curl");
+    curl.args(["-fsS", "--data", "tea", &url]);
+    peer::run(curl).await?;
+
     assert_eq!(db.sql("SELECT item FROM orders").await?, "tea");
     Ok(())
 }
