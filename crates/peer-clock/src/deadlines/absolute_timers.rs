@@ -8,9 +8,10 @@ use std::collections::HashMap;
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 
+use peer_base::os::copy_descriptor;
 use peer_base::os::processes;
 use peer_base::os::procfs::{ProcDir, ProcFields};
-use peer_inspect::{copy_descriptor, started};
+use peer_inspect::started;
 
 use crate::escapes::{self, EscapeReporter};
 use crate::formula::{ClockFormula, Nanos, SECOND};

@@ -5,8 +5,8 @@ use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use peer_base::os::copy_descriptor;
 use peer_base::os::procfs::{ProcDir, ProcFields};
-use peer_inspect::copy_descriptor;
 
 use super::absolute_timers;
 use super::edits::CancelTimer;

@@ -4,8 +4,8 @@
 use std::collections::HashMap;
 use std::io;
 
+use peer_base::os::copy_descriptor;
 use peer_base::os::procfs::ProcDir;
-use peer_inspect::copy_descriptor;
 use rustix::net::sockopt::{Timeout, socket_timeout};
 
 use super::node_threads::{ThreadsByProcess, blocked_call};

@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
-use peer_base::os::processes;
+use peer_base::os::{processes, read_memory, write_memory};
 use peer_seccomp::{Answer, Listener, Notification};
 
 use super::time::Fraction;
@@ -56,7 +56,8 @@ impl Caller {
     }
 
     fn read(&self, address: u64, bytes: &mut [u8]) -> io::Result<()> {
-        copy_memory(self.call.tid, address, bytes, Direction::FromThread)
+        let count = read_memory(self.call.tid, address, bytes)?;
+        check_complete(count, bytes.len())
     }
 
     pub(crate) fn write(&self, address: u64, values: &[i64]) -> io::Result<()> {
@@ -78,48 +79,18 @@ impl Caller {
 
 /// Writes to the memory of a thread that is suspended or stopped.
 pub(crate) fn write(tid: u32, address: u64, values: &[i64]) -> io::Result<()> {
-    let mut bytes: Vec<u8> = values
+    let bytes: Vec<u8> = values
         .iter()
         .flat_map(|value| value.to_ne_bytes())
         .collect();
-    copy_memory(tid, address, &mut bytes, Direction::ToThread)
+    // SAFETY: the thread belongs to a peer, and not to this process.
+    let count = unsafe { write_memory(tid, address, &bytes) }?;
+    check_complete(count, bytes.len())
 }
 
-enum Direction {
-    FromThread,
-    ToThread,
-}
-
-/// Copies between `bytes` and the memory of the thread `tid` at `address`.
-fn copy_memory(tid: u32, address: u64, bytes: &mut [u8], direction: Direction) -> io::Result<()> {
-    let local = libc::iovec {
-        iov_base: bytes.as_mut_ptr().cast(),
-        iov_len: bytes.len(),
-    };
-    let remote = libc::iovec {
-        iov_base: std::ptr::without_provenance_mut(address as usize),
-        iov_len: bytes.len(),
-    };
-    let copy = match direction {
-        Direction::FromThread => libc::process_vm_readv,
-        Direction::ToThread => libc::process_vm_writev,
-    };
-
-    // SAFETY: in this process, the kernel accesses only `bytes`.
-    let copied = unsafe {
-        copy(
-            tid.cast_signed(),
-            &raw const local,
-            1,
-            &raw const remote,
-            1,
-            0,
-        )
-    };
-    if copied < 0 {
-        return Err(io::Error::last_os_error());
-    }
-    if copied.unsigned_abs() < bytes.len() {
+/// Turns a partial copy into the error that the caller's system call would have returned.
+fn check_complete(copied: usize, wanted: usize) -> io::Result<()> {
+    if copied < wanted {
         return Err(rustix::io::Errno::FAULT.into());
     }
     Ok(())

@@ -1,37 +1,11 @@
 //! Reads what the kernel knows about the traffic of a socket.
 
 use std::io;
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+
+use peer_base::os::TcpInfo;
 
 use crate::formula::{MILLISECOND, Nanos};
-
-/// The beginning of the kernel's `tcp_info`. Old releases of `libc` lack the later fields.
-#[derive(Default)]
-#[repr(C)]
-struct TcpInfo {
-    state: u8,
-    _options: [u8; 7],
-    _timeouts_and_sizes: [u32; 4],
-    unacked: u32,
-    _losses: [u32; 4],
-    last_data_sent: u32,
-    _last_ack_sent: u32,
-    last_data_recv: u32,
-    last_ack_recv: u32,
-    _path_metrics: [u32; 11],
-    _pacing_rates: [u64; 2],
-    _bytes_acked: u64,
-    bytes_received: u64,
-    _segments: [u32; 2],
-    notsent_bytes: u32,
-    _min_rtt: u32,
-    data_segs_in: u32,
-    data_segs_out: u32,
-    _delivery_rate_and_times: [u64; 4],
-    _delivered: [u32; 2],
-    bytes_sent: u64,
-    bytes_retrans: u64,
-}
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) enum TcpPhase {
@@ -60,37 +34,17 @@ pub(crate) struct TcpCounters {
 }
 
 pub(crate) fn tcp_counters(socket: &OwnedFd) -> io::Result<TcpCounters> {
-    // The values of `state`.
-    const ESTABLISHED: u8 = 1;
-    const SYN_SENT: u8 = 2;
-    const FIN_WAIT1: u8 = 4;
-    const FIN_WAIT2: u8 = 5;
-
-    let mut info = TcpInfo::default();
-    let mut size = size_of::<TcpInfo>() as libc::socklen_t;
-    // SAFETY: the kernel writes at most `size` bytes, and `TcpInfo` consists of integers.
-    let status = unsafe {
-        libc::getsockopt(
-            socket.as_raw_fd(),
-            libc::IPPROTO_TCP,
-            libc::TCP_INFO,
-            (&raw mut info).cast(),
-            &raw mut size,
-        )
-    };
-    if status != 0 {
-        return Err(io::Error::last_os_error());
-    }
+    let info = TcpInfo::read(socket.as_fd())?;
 
     let phase = match info.state {
-        SYN_SENT => TcpPhase::Connecting,
-        ESTABLISHED | FIN_WAIT1 | FIN_WAIT2 => TcpPhase::Open,
+        TcpInfo::SYN_SENT => TcpPhase::Connecting,
+        TcpInfo::ESTABLISHED | TcpInfo::FIN_WAIT1 | TcpInfo::FIN_WAIT2 => TcpPhase::Open,
         _ => TcpPhase::Other,
     };
-    let sent_once = info.bytes_sent.saturating_sub(info.bytes_retrans);
+
     Ok(TcpCounters {
         phase,
-        bytes_written: sent_once + u64::from(info.notsent_bytes),
+        bytes_written: info.bytes_sent_once() + u64::from(info.notsent_bytes),
         bytes_received: info.bytes_received,
         segments_sent: info.data_segs_out,
         segments_received: info.data_segs_in,

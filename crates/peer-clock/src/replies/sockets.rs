@@ -4,8 +4,8 @@ use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
 use std::os::fd::{OwnedFd, RawFd};
 
+use peer_base::os::copy_descriptor;
 use peer_base::os::procfs::ProcDir;
-use peer_inspect::copy_descriptor;
 use rustix::net::sockopt::{socket_acceptconn, socket_type};
 use rustix::net::{SocketAddrAny, SocketAddrUnix, SocketType, getpeername, getsockname};
 

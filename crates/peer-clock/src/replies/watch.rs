@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::net::SocketAddr;
 
-use peer_inspect::copy_descriptor;
+use peer_base::os::copy_descriptor;
 
 use super::exchange::{Awaited, ConnectionState, Decision, Observation, Reply, ReplyLimits};
 use super::server_record::ServerRecord;

@@ -4,8 +4,8 @@ use std::fs::{self, File, OpenOptions};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::Path;
 
+use peer_base::os::copy_descriptor;
 use rustix::fs::{OFlags, fcntl_setfl};
-use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
 use crate::os::procfs::ProcDir;
 
@@ -35,7 +35,6 @@ pub fn open_stderr_of(pid: u32) -> Option<File> {
 /// descriptor.
 fn open_stderr(pid: u32, flags: OFlags) -> Option<File> {
     let path = ProcDir::Id(pid).descriptor_path(libc::STDERR_FILENO);
-    let pid = Pid::from_raw(pid.try_into().ok()?)?;
 
     // A regular file must not be reopened: it would get a separate offset, and its owner would
     // overwrite what this process writes.
@@ -59,8 +58,7 @@ fn reopen(path: &Path, flags: OFlags) -> Option<File> {
     Some(file)
 }
 
-fn duplicate_stderr(pid: Pid) -> Option<File> {
-    let process = pidfd_open(pid, PidfdFlags::empty()).ok()?;
-    let stderr = pidfd_getfd(process, libc::STDERR_FILENO, PidfdGetfdFlags::empty()).ok()?;
+fn duplicate_stderr(pid: u32) -> Option<File> {
+    let stderr = copy_descriptor(pid, libc::STDERR_FILENO).ok()?;
     Some(File::from(stderr))
 }
