@@ -9,7 +9,7 @@
 //! ```test_harness
 //! use peer::prelude::*;
 //!
-//! #[peer_test(nodes = 4)] // four booted, linked, named nodes
+//! #[peer_test(nodes = 4)] // starts four processes for this test
 //! async fn every_node_adds_up(nodes: Nodes) -> peer::Result {
 //!     for node in &nodes {
 //!         let sum = node.call(|a: u32, b: u32| a + b, (1, 2)).await?;
