@@ -4,116 +4,114 @@ mod node_facts;
 mod summary;
 mod timeline;
 
+use std::fmt::Write;
+
 use peer_base::util::name;
 
 pub use self::summary::Run;
-use super::render::nodes::seconds;
-use super::render::palette::Palette;
-use super::render::result::Rendered;
-use super::render::short_names::local;
-use super::render::stacks;
 use crate::facts::description::Description;
 use crate::facts::files::Core;
 use crate::facts::line::Line;
 use crate::foreign::log_groups;
 use crate::page;
+use crate::render::palette::Palette;
+use crate::render::phrases::seconds;
+use crate::render::result::Rendered;
+use crate::render::short_names::without_host;
+use crate::render::stacks;
 use crate::report::Report;
 
-/// The maximum number of bytes of output in a bundle. The newest lines are kept.
-const OUTPUT: usize = 4 << 20;
-/// The maximum number of bytes of a node name that are used in a file name. File systems allow 255
-/// bytes.
-const LONGEST: usize = 200;
+/// The maximum size of the output in a bundle. The newest lines are kept.
+const MAX_OUTPUT_BYTES: usize = 4 << 20;
+/// The maximum length of a node name within a file name. File systems allow names of 255 bytes.
+const MAX_NODE_NAME_BYTES: usize = 200;
 
 /// Returns the name and the contents of each text file for the last attempt in `report`. The page
 /// comes last.
 pub fn of(report: &Report, run: &Run) -> Vec<(String, String)> {
     let mut result = Rendered::of(report);
-    (result.details.output, result.details.repeats) = (newest(result.details.output), true);
+    result.details.output = newest_lines_that_fit(result.details.output);
+    result.details.repeats_live_output = true;
+
+    let mut files = render_plain_text_files(&result);
+    let plain_text_names = files.iter().map(|(name, _)| name.clone()).collect();
+
+    let line_classes = log_groups::sort(result.last.output.iter().map(|line| &*line.text));
+    let summary = summary::render_summary(&result, &line_classes, run, plain_text_names);
+    let timeline = timeline::render_timeline(&result, &line_classes);
+    let page = page::render_bundle_page(&report.name, &summary, &timeline);
+
+    files.push(("summary.json".to_owned(), summary));
+    files.push(("timeline.jsonl".to_owned(), timeline));
+    files.push((page::FILE.to_owned(), page));
+    files
+}
+
+/// Returns the name and the contents of each `.txt` file that is not empty.
+fn render_plain_text_files(result: &Rendered<'_>) -> Vec<(String, String)> {
     let facts = &result.last.bundle;
-    let mut texts = vec![
+    let mut files = vec![
         ("report.txt".to_owned(), result.failure(Palette::Plain)),
         (
             "stacks.txt".to_owned(),
             stacks::listing(&facts.stacks, &facts.awaits),
         ),
     ];
-    let dumps = result
-        .last
-        .nodes
-        .all()
-        .filter_map(|(node, _)| crash_dump(node, result.details.output, &facts.cores));
-    for (number, (node, dump)) in (1..).zip(dumps) {
-        texts.push((
-            format!("crash_dump.{number}.{}.txt", name::for_file(node, LONGEST)),
-            dump,
-        ));
+
+    let mut dump_number = 0;
+    for (node, _) in result.last.nodes.all() {
+        if let Some(dump) = render_crash_dump(node, result.details.output, &facts.cores) {
+            dump_number += 1;
+            let name = name::for_file(without_host(&node.node), MAX_NODE_NAME_BYTES);
+            files.push((format!("crash_dump.{dump_number}.{name}.txt"), dump));
+        }
     }
-    texts.retain(|(_, text)| !text.is_empty());
-    texts
-        .iter_mut()
-        .for_each(|(_, text)| *text = Palette::Plain.sanitize(text).into_owned());
-    let sorted = log_groups::sort(result.last.output.iter().map(|line| &*line.text));
-    let summary = summary::json(
-        &result,
-        &sorted,
-        run,
-        texts.iter().map(|(name, _)| name.clone()).collect(),
-    );
-    let timeline = timeline::json(&result, &sorted);
-    let page = page::of_test(&report.name, &summary, &timeline);
-    let last = [
-        ("summary.json", summary),
-        ("timeline.jsonl", timeline),
-        (page::FILE, page),
-    ];
-    texts.extend(last.map(|(name, text)| (name.to_owned(), text)));
-    texts
+
+    files.retain(|(_, text)| !text.is_empty());
+    for (_, text) in &mut files {
+        *text = Palette::Plain.sanitize(text).into_owned();
+    }
+    files
 }
 
 /// Returns as many of the last lines of `output` as fit into a bundle.
-fn newest(output: &[Line]) -> &[Line] {
-    let mut room = OUTPUT;
-    let fits = |line: &&Line| {
-        room.checked_sub(line.bytes())
-            .map(|rest| room = rest)
-            .is_some()
-    };
-    &output[output.len() - output.iter().rev().take_while(fits).count()..]
+fn newest_lines_that_fit(output: &[Line]) -> &[Line] {
+    let mut total_bytes = 0;
+    for (index, line) in output.iter().enumerate().rev() {
+        total_bytes += line.bytes();
+        if total_bytes > MAX_OUTPUT_BYTES {
+            return &output[index + 1..];
+        }
+    }
+    output
 }
 
-/// If the node crashed, returns its name and the text of its crash dump.
-fn crash_dump<'a>(
-    node: &'a Description,
-    output: &[Line],
-    cores: &[Core],
-) -> Option<(&'a str, String)> {
-    let (why, name) = (node.crash.as_ref()?, local(&node.node));
-    let lines = output.iter().filter(|line| local(&line.node) == name);
-    let lines: String = lines
-        .map(|line| format!("{:>9} {}\n", seconds(line.at), line.text))
-        .collect();
+/// Returns the text of a node's crash dump, or `None` if the node has not crashed.
+fn render_crash_dump(node: &Description, output: &[Line], cores: &[Core]) -> Option<String> {
+    let reason = node.crash.as_ref()?;
+    let name = without_host(&node.node);
+
+    let mut node_output = String::new();
+    for line in output {
+        if without_host(&line.node) == name {
+            let _ = writeln!(node_output, "{:>9} {}", seconds(line.at), line.text);
+        }
+    }
     // A group's node may have printed nothing during this test. In that case use its full
     // description, which includes its last lines of output.
-    let rest = if lines.is_empty() {
+    let description = if node_output.is_empty() {
         node.to_string()
     } else {
-        format!("{}\noutput:\n{lines}", node.head())
+        format!("{}\noutput:\n{node_output}", node.head())
     };
-    let core = cores.iter().find(|core| core.node == name);
-    let core = core
-        .map(
-            |Core {
-                 command: Ok(text) | Err(text),
-                 ..
-             }| format!("\ncore file: {text}\n"),
-        )
-        .unwrap_or_default();
-    Some((
-        name,
-        format!(
-            "{name} went down: {why}\n\n{rest}\n{}{core}",
-            node.crash_details
-        ),
-    ))
+
+    let mut dump = format!(
+        "{name} went down: {reason}\n\n{description}\n{}",
+        node.crash_details
+    );
+    if let Some(core) = cores.iter().find(|core| core.node == name) {
+        let (Ok(command_or_reason) | Err(command_or_reason)) = &core.command;
+        let _ = writeln!(dump, "\ncore file: {command_or_reason}");
+    }
+    Some(dump)
 }

@@ -1,11 +1,21 @@
 //! The summary of a campaign, as data, as a line and as JSON. `docs/src/formats.md` documents the
 //! fields.
+//!
+//! A campaign runs seeded rounds of one test until a time limit. Its failures are grouped by their
+//! cause into *findings*. For each finding, the shrinker searches for a smaller schedule of faults
+//! that still fails.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::fmt::Write;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::json::object::Object;
+use crate::json::result_json;
+pub use crate::render::phrases::counted;
+
+/// The format version of a campaign's JSON object.
+const FORMAT_VERSION: u32 = 1;
 
 /// The rounds of one test so far.
 #[derive(Clone, Debug, Default)]
@@ -17,23 +27,25 @@ pub struct Campaign {
     pub limit: Duration,
     pub took: Duration,
     pub state: State,
-    /// The rounds that have ended, and those of them that have failed.
+    /// How many rounds have ended.
     pub rounds: usize,
+    /// How many rounds have failed.
     pub failed: usize,
     pub faults: usize,
     pub operations: usize,
     pub findings: Vec<CampaignFinding>,
-    /// The failures whose cause has no finding, because there are too many.
+    /// How many failures have no finding, because there are too many causes.
     pub unlisted: usize,
     pub meetings: Vec<Meeting>,
     /// The rare log messages and the synced files, named as the events of a schedule.
-    pub events: BTreeMap<String, Seen>,
+    pub events: BTreeMap<String, Occurrences>,
     /// The first warning of each kind, and how many there were.
     pub warnings: Vec<(String, usize)>,
     /// The path of the summary's page, once it is written.
     pub page: Option<PathBuf>,
 }
 
+/// Whether a campaign has ended, and how.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum State {
     #[default]
@@ -75,48 +87,35 @@ pub struct Shrunk {
     pub passes: u32,
     /// Whether the search tried all candidates before its time ran out.
     pub is_complete: bool,
-    /// The schedule has failed in `failed` of `runs`. `is_measured` is false if the time ran out
-    /// during these runs.
+    /// In how many of the `runs` the schedule has failed.
     pub failed: usize,
+    /// How often the schedule was run to measure its failure rate.
     pub runs: usize,
+    /// False if the time ran out during these runs.
     pub is_measured: bool,
 }
 
 impl Shrunk {
+    /// Describes the result in one line: `shrunk to 2 faults, which failed 9 of 10 runs`.
     pub fn summary(&self) -> String {
-        let Self {
-            ref faults,
-            passes,
-            is_complete,
-            failed,
-            runs,
-            is_measured,
-            ..
-        } = *self;
-        let how = if is_complete {
-            "shrunk to"
+        let faults = counted(self.faults.len(), "fault");
+        let mut text = if self.is_complete {
+            format!("shrunk to {faults}")
         } else {
-            "shrinking stopped early with"
+            format!("shrinking stopped early with {faults}")
         };
-        let rate = if runs == 0 {
-            String::new()
-        } else {
-            format!(", which failed {failed} of {}", counted(runs, "run"))
-        };
-        let rest = if runs == 0 || is_measured {
-            ""
-        } else {
-            " before the time ran out"
-        };
-        let passes = if passes > 1 {
-            format!(", played {passes} times")
-        } else {
-            String::new()
-        };
-        format!(
-            "{how} {}{passes}{rate}{rest}",
-            counted(faults.len(), "fault")
-        )
+        if self.passes > 1 {
+            let _ = write!(text, ", played {} times", self.passes);
+        }
+
+        if self.runs > 0 {
+            let runs = counted(self.runs, "run");
+            let _ = write!(text, ", which failed {} of {runs}", self.failed);
+            if !self.is_measured {
+                text.push_str(" before the time ran out");
+            }
+        }
+        text
     }
 
     /// Says how often the schedule has failed.
@@ -133,28 +132,33 @@ impl Shrunk {
 
     /// Returns the name and the text of each file for the bundle.
     pub fn files(&self) -> [(&'static str, String); 2] {
-        let mut fence = "#".to_owned();
-        while self.schedule.contains(&format!("\"{fence}")) {
-            fence.push('#');
-        }
-        let lines: String = self
-            .schedule
-            .lines()
-            .flat_map(|line| ["    ", line, "\n"])
-            .collect();
-        let advice = "For a regression test, copy the test, and paste this call before the \
-                      `.run(..)` of its nemesis.";
-        let call = format!(
-            "// {advice}\n// With the bug, {}.\n.schedule(r{fence}\"\n{lines}\"{fence})\n",
-            self.rate()
-        );
         [
             (SHRUNK_FILE, self.schedule.clone()),
-            (REGRESSION_FILE, call),
+            (REGRESSION_FILE, self.regression_test_code()),
         ]
     }
 
-    fn json(&self) -> Object<'_> {
+    /// Returns the Rust code that makes a nemesis play this schedule.
+    fn regression_test_code(&self) -> String {
+        // The raw string needs more hashes than follow any quote in the schedule.
+        let mut hashes = "#".to_owned();
+        while self.schedule.contains(&format!("\"{hashes}")) {
+            hashes.push('#');
+        }
+
+        let mut code = "// For a regression test, copy the test, and paste this call before the \
+                        `.run(..)` of its nemesis.\n"
+            .to_owned();
+        let _ = writeln!(code, "// With the bug, {}.", self.rate());
+        let _ = writeln!(code, ".schedule(r{hashes}\"");
+        for line in self.schedule.lines() {
+            let _ = writeln!(code, "    {line}");
+        }
+        let _ = writeln!(code, "\"{hashes})");
+        code
+    }
+
+    fn to_json(&self) -> Object<'_> {
         Object::default()
             .with("schedule", &*self.schedule)
             .with("complete", self.is_complete)
@@ -171,121 +175,120 @@ pub struct Meeting {
     pub role: String,
     pub event: String,
     pub count: usize,
-    /// The rounds that had such a fault, and those of them that have failed.
+    /// How many rounds had such a fault.
     pub rounds: usize,
+    /// How many of those rounds have failed.
     pub failed: usize,
 }
 
 /// How often an event has occurred, and in how many rounds.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Seen {
+pub struct Occurrences {
     pub count: usize,
     pub rounds: usize,
 }
 
-/// Writes a number with its noun: `1 fault`, `2 faults`.
-pub fn counted(count: usize, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
-}
-
-/// Writes a time in whole seconds: `45s`, `1h 30m`.
-pub(crate) fn clock(time: Duration) -> String {
+/// Formats a time without its fractions of a second: `45s`, `1h 30m`.
+pub(crate) fn format_whole_seconds(time: Duration) -> String {
     let seconds = time.as_secs();
-    let parts = [
+    if seconds == 0 {
+        return "0s".to_owned();
+    }
+
+    let amounts = [
         (seconds / 3600, "h"),
         (seconds / 60 % 60, "m"),
         (seconds % 60, "s"),
     ];
-    let parts: Vec<_> = parts
+    let parts: Vec<String> = amounts
         .iter()
-        .filter(|(number, _)| *number > 0)
-        .map(|(number, unit)| format!("{number}{unit}"))
+        .filter(|(amount, _)| *amount > 0)
+        .map(|(amount, unit)| format!("{amount}{unit}"))
         .collect();
-    if parts.is_empty() {
-        "0s".to_owned()
-    } else {
-        parts.join(" ")
-    }
+    parts.join(" ")
 }
 
 impl Campaign {
-    /// Counts the rounds and the findings.
+    /// Counts the rounds and the findings: `40 rounds, 1 finding in 3 failed rounds`.
     pub fn brief(&self) -> String {
-        let failed = if self.failed > 0 {
-            format!(" in {}", counted(self.failed, "failed round"))
-        } else {
-            String::new()
-        };
-        let shrinking = if self.findings.iter().any(|it| it.is_shrinking) {
-            "; shrinking"
-        } else {
-            ""
-        };
-        format!(
-            "{}, {}{failed}{shrinking}",
-            counted(self.rounds, "round"),
-            counted(self.findings.len(), "finding")
-        )
+        let rounds = counted(self.rounds, "round");
+        let findings = counted(self.findings.len(), "finding");
+        let mut text = format!("{rounds}, {findings}");
+
+        if self.failed > 0 {
+            let _ = write!(text, " in {}", counted(self.failed, "failed round"));
+        }
+        if self.findings.iter().any(|finding| finding.is_shrinking) {
+            text.push_str("; shrinking");
+        }
+        text
     }
 
     /// Describes the progress or the end in one line.
     pub fn line(&self) -> String {
-        let (took, limit, brief) = (clock(self.took), clock(self.limit), self.brief());
-        let time = match self.state {
+        let took = format_whole_seconds(self.took);
+        let limit = format_whole_seconds(self.limit);
+        let counts = self.brief();
+        let ending = match self.state {
             State::Running => {
-                return format!("the campaign has run for {took} of {limit}: {brief}");
+                return format!("the campaign has run for {took} of {limit}: {counts}");
             }
             State::Over => format!("ended after {took}"),
             State::Stopped => format!("stopped after {took} of {limit}"),
         };
-        let (faults, operations) = (
-            counted(self.faults, "fault"),
-            counted(self.operations, "operation"),
-        );
+
+        let faults = counted(self.faults, "fault");
+        let operations = counted(self.operations, "operation");
         format!(
-            "the campaign {time}: {brief}; {faults} beside {operations}; PEER_SEED={}",
+            "the campaign {ending}: {counts}; {faults} beside {operations}; PEER_SEED={}",
             self.seed
         )
     }
 
     /// Counts the faults by their kind, their role and their event, in one line.
     pub fn coverage(&self) -> String {
-        let by = |name: fn(&Meeting) -> &str| {
-            let mut counts = BTreeMap::<&str, usize>::new();
-            self.meetings
-                .iter()
-                .for_each(|meeting| *counts.entry(name(meeting)).or_default() += meeting.count);
-            counts.into_iter().filter(|(name, _)| !name.is_empty())
-        };
-        let kinds =
-            Vec::from_iter(by(|it| &it.fault).map(|(fault, count)| format!("{count} × {fault}")));
-        let roles: String = by(|it| &it.role)
-            .map(|(role, count)| format!("; {count} hit `{role}`"))
+        let kinds: Vec<String> = self
+            .count_faults_by(|meeting| &meeting.fault)
+            .iter()
+            .map(|(kind, count)| format!("{count} × {kind}"))
             .collect();
-        let (events, triggered) = (
-            by(|it| &it.event).count(),
-            by(|it| &it.event).map(|it| it.1).sum::<usize>(),
-        );
-        let events = (events > 0).then(|| {
-            format!(
-                "; {triggered} came from triggers on {}",
-                counted(events, "event")
-            )
-        });
-        format!(
-            "its faults: {}{roles}{}",
-            kinds.join(", "),
-            events.unwrap_or_default()
-        )
+        let mut text = format!("its faults: {}", kinds.join(", "));
+
+        for (role, count) in self.count_faults_by(|meeting| &meeting.role) {
+            let _ = write!(text, "; {count} hit `{role}`");
+        }
+
+        let counts_by_event = self.count_faults_by(|meeting| &meeting.event);
+        if !counts_by_event.is_empty() {
+            let triggered: usize = counts_by_event.values().sum();
+            let events = counted(counts_by_event.len(), "event");
+            let _ = write!(text, "; {triggered} came from triggers on {events}");
+        }
+        text
+    }
+
+    /// Returns the number of faults for each key that is not empty.
+    fn count_faults_by(&self, key_of: fn(&Meeting) -> &str) -> BTreeMap<&str, usize> {
+        let mut counts = BTreeMap::new();
+        for meeting in &self.meetings {
+            let key = key_of(meeting);
+            if !key.is_empty() {
+                *counts.entry(key).or_default() += meeting.count;
+            }
+        }
+        counts
     }
 
     pub fn json(&self) -> Object<'_> {
-        let events = self.events.iter().map(|(event, Seen { count, rounds })| {
-            Object::default()
-                .with("event", &**event)
-                .with("count", *count)
-                .with("rounds", *rounds)
-        });
+        let events = self
+            .events
+            .iter()
+            .map(|(event, Occurrences { count, rounds })| {
+                Object::default()
+                    .with("event", &**event)
+                    .with("count", *count)
+                    .with("rounds", *rounds)
+            });
         let state = match self.state {
             State::Running => "running",
             State::Over => "over",
@@ -296,8 +299,9 @@ impl Campaign {
                 .with("text", &**text)
                 .with("count", *count)
         });
+
         Object::event("campaign", state)
-            .with("version", 1_u32)
+            .with("version", FORMAT_VERSION)
             .with("name", &*self.test)
             .with("seed", self.seed)
             .with("guided", self.is_guided)
@@ -307,9 +311,12 @@ impl Campaign {
             .with("failed", self.failed)
             .with("faults", self.faults)
             .with("operations", self.operations)
-            .with_all("findings", self.findings.iter().map(CampaignFinding::json))
+            .with_all(
+                "findings",
+                self.findings.iter().map(CampaignFinding::to_json),
+            )
             .with("unlisted", self.unlisted)
-            .with_all("meetings", self.meetings.iter().map(Meeting::json))
+            .with_all("meetings", self.meetings.iter().map(Meeting::to_json))
             .with_all("events", events)
             .with_all("warnings", warnings)
     }
@@ -318,41 +325,35 @@ impl Campaign {
 impl CampaignFinding {
     /// Returns the final result of the shrinker.
     pub fn settled(&self) -> Option<&Shrunk> {
-        self.shrunk.as_ref().filter(|_| !self.is_shrinking)
+        if self.is_shrinking {
+            return None;
+        }
+        self.shrunk.as_ref()
     }
 
-    /// The path of the bundle's directory, relative to that of the summary. It stays valid in a CI
-    /// artifact.
-    pub(crate) fn directory(&self) -> Option<String> {
-        let name = self
-            .bundle
-            .as_deref()
-            .and_then(Path::parent)
-            .and_then(Path::file_name)?;
-        Some(format!("../{}", name.to_string_lossy()))
+    /// The path of the bundle's directory, relative to that of the summary.
+    pub(crate) fn relative_bundle_path(&self) -> Option<String> {
+        result_json::relative_bundle_path(self.bundle.as_deref()?)
     }
 
-    fn json(&self) -> Object<'_> {
+    fn to_json(&self) -> Object<'_> {
         Object::default()
             .with("cause", &*self.headline)
             .with("count", self.count)
             .with("round", self.round)
             .with("seed", self.seed)
             .with("after", self.after.as_secs_f64())
-            .with_some("bundle", self.directory())
-            .with_some("shrunk", self.settled().map(Shrunk::json))
+            .with_some("bundle", self.relative_bundle_path())
+            .with_some("shrunk", self.settled().map(Shrunk::to_json))
     }
 }
 
 impl Meeting {
-    fn json(&self) -> Object<'_> {
+    fn to_json(&self) -> Object<'_> {
         Object::default()
             .with("fault", &*self.fault)
-            .with_some("role", Some(&*self.role).filter(|role| !role.is_empty()))
-            .with_some(
-                "event",
-                Some(&*self.event).filter(|event| !event.is_empty()),
-            )
+            .with_nonempty("role", &*self.role)
+            .with_nonempty("event", &*self.event)
             .with("count", self.count)
             .with("rounds", self.rounds)
             .with("failed", self.failed)
@@ -365,11 +366,11 @@ mod tests {
 
     #[test]
     fn no_text_of_a_trigger_ends_the_string_of_the_regression_test() {
-        let [_, (_, call)] = Shrunk {
+        let shrunk = Shrunk {
             schedule: "when \"#1\"\n".into(),
             ..Shrunk::default()
-        }
-        .files();
+        };
+        let [_, (_, call)] = shrunk.files();
         assert!(
             call.ends_with(".schedule(r##\"\n    when \"#1\"\n\"##)\n"),
             "{call}"

@@ -33,7 +33,7 @@ pub use html::{FILE, escaped};
 
 /// The script of a bundle's page. Each file uses the definitions of those before it, and the
 /// timeline has its strips in the order of their files.
-const SCRIPT: &str = concat!(
+const BUNDLE_SCRIPT: &str = concat!(
     include_str!("page/page.js"),
     include_str!("page/files.js"),
     include_str!("page/timeline.js"),
@@ -44,8 +44,8 @@ const SCRIPT: &str = concat!(
     include_str!("page/cycle.js"),
 );
 
-/// The page of the test `name`, which shows its `summary.json` and `timeline.jsonl`.
-pub fn of_test(name: &str, summary: &str, timeline: &str) -> String {
+/// Renders the page of a bundle of the test `name`, which shows its `summary.json` and `timeline.jsonl`.
+pub fn render_bundle_page(name: &str, summary: &str, timeline: &str) -> String {
     format!(
         include_str!("page/page.html"),
         name = escaped(name),
@@ -53,7 +53,7 @@ pub fn of_test(name: &str, summary: &str, timeline: &str) -> String {
         // Escape `<`, which could close the script element that contains the data.
         summary = summary.replace('<', "\\u003c"),
         timeline = timeline.replace('<', "\\u003c"),
-        script = SCRIPT,
+        script = BUNDLE_SCRIPT,
     )
 }
 
@@ -73,7 +73,7 @@ mod tests {
 
     #[test]
     fn no_text_ends_the_script_or_the_title() {
-        let page = of_test(
+        let page = render_bundle_page(
             "a::b<c>",
             r#"{"cause":"</script>{script}"}"#,
             r#"{"text":"<!--"}"#,

@@ -1,13 +1,22 @@
-//! Renders reports as text.
+//! Renders reports as text. The entry point is [`result::Rendered`], whose module lists the parts
+//! of a report.
+//!
+//! A report has two lengths. The *full* report has everything. The *brief* report is for the
+//! terminal, and leaves out what the bundle has. `shortened` lists the differences.
 
 pub(crate) mod cause;
+pub mod details;
 mod digest;
 mod facts;
+mod failure_text;
 pub(crate) mod findings;
+mod lasting_faults;
 pub mod nodes;
+mod output_lines;
 pub mod palette;
+pub mod phrases;
 pub mod result;
-pub mod short_names;
+pub(crate) mod short_names;
 mod shortened;
 mod source_code;
 pub mod stacks;

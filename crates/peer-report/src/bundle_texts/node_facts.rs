@@ -9,51 +9,44 @@ use crate::foreign::log_lines::Level;
 use crate::json::object::Object;
 
 /// How many of the earliest distinct errors are written. The latest error is written in addition.
-const FIRST: usize = 2;
+const MAX_EARLIEST_ERRORS: usize = 2;
 
-/// Adds the errors among its `messages`, and the resource usage, to the JSON object of a node.
-pub(super) fn add<'a>(
-    node: Object<'a>,
-    limits: Option<&Limits>,
-    messages: &[Message<'_>],
-) -> Object<'a> {
-    let errors: Vec<_> = messages
+/// Adds the errors among a node's `messages` to its JSON object.
+pub(super) fn add_errors<'a>(node: Object<'a>, messages: &[Message<'_>]) -> Object<'a> {
+    let errors: Vec<&Message<'_>> = messages
         .iter()
         .filter(|message| message.level == Level::Error)
         .collect();
-    let (first, others) = errors.split_at(FIRST.min(errors.len()));
-    let kept = first
+    let (earliest, later) = errors.split_at(MAX_EARLIEST_ERRORS.min(errors.len()));
+
+    let mut written = earliest.to_vec();
+    if let Some(latest) = later.iter().max_by_key(|error| error.last()) {
+        written.push(latest);
+    }
+    let omitted_count = errors.len() - written.len();
+    node.with_all("errors", written.into_iter().map(error_json))
+        .with("other_errors", omitted_count)
+}
+
+/// Adds a node's resource usage to its JSON object.
+pub(super) fn add_limits<'a>(node: Object<'a>, limits: &Limits) -> Object<'a> {
+    let memory_limits = limits
+        .memory
         .iter()
-        .chain(others.iter().max_by_key(|error| error.last()));
-    let node = node
-        .with_all("errors", kept.map(|it| error(it)))
-        .with("other_errors", others.len().saturating_sub(1));
-    let Some(Limits {
-        descriptors,
-        resident,
-        memory,
-        listeners,
-        ..
-    }) = limits
-    else {
-        return node;
-    };
-    node.with_some("descriptors", descriptors.map(usage))
-        .with_some("resident_bytes", *resident)
-        .with_all(
-            "memory_limits",
-            memory
-                .iter()
-                .map(|(kind, bytes)| usage(*bytes).with("kind", name(*kind))),
-        )
-        .with_all("listeners", listeners.iter().map(listener))
+        .map(|&(kind, usage)| usage_json(usage).with("kind", memory_limit_name(kind)));
+    node.with_some("descriptors", limits.descriptors.map(usage_json))
+        .with_some("resident_bytes", limits.resident)
+        .with_all("memory_limits", memory_limits)
+        .with_all("listeners", limits.listeners.iter().map(listener_json))
 }
 
-fn usage<'a>(Usage { used, limit }: Usage) -> Object<'a> {
-    Object::default().with("used", used).with("limit", limit)
+fn usage_json<'a>(usage: Usage) -> Object<'a> {
+    Object::default()
+        .with("used", usage.used)
+        .with("limit", usage.limit)
 }
 
-fn name(kind: MemoryLimit) -> &'static str {
+fn memory_limit_name(kind: MemoryLimit) -> &'static str {
     match kind {
         MemoryLimit::AddressSpace => "address_space",
         MemoryLimit::Data => "data",
@@ -61,13 +54,13 @@ fn name(kind: MemoryLimit) -> &'static str {
     }
 }
 
-fn listener<'a>(listener: &Listener) -> Object<'a> {
+fn listener_json<'a>(listener: &Listener) -> Object<'a> {
     Object::default()
         .with("port", u32::from(listener.port))
         .with("unaccepted", listener.unaccepted)
 }
 
-fn error<'a>(error: &Message<'_>) -> Object<'a> {
+fn error_json<'a>(error: &Message<'_>) -> Object<'a> {
     Object::default()
         .with("text", sanitize::text(&error.text()).into_owned())
         .with("count", error.lines.len())

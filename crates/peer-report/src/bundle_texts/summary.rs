@@ -5,24 +5,25 @@ use std::time::SystemTime;
 
 use peer_base::diag::history_evidence::{OperationSpan, TransactionDependency, WorkloadPeriod};
 use peer_base::diag::location::Location;
-use peer_base::diag::node_id::NodeId;
-use peer_base::diag::stacks::StackGroup;
+use peer_base::diag::stack_frame::StackFrame;
+use peer_base::diag::stacks::{NodeStacks, StackGroup};
 use peer_base::text::sanitize;
 
 use super::node_facts;
-use super::timeline::VERSION;
+use super::timeline::FORMAT_VERSION;
 use crate::cause::first_cause::{Class, Finding};
 use crate::cause::node_facts::Message;
 use crate::cause::ranking::Diagnosis;
+use crate::facts::description::Description;
 use crate::facts::files::{Core, Excerpt, FileEntry};
 use crate::foreign::log_groups::Sorted;
 use crate::json::object::Object;
-use crate::json::result_json;
+use crate::json::result_json::{self, path_text};
 use crate::problem::Problem;
-use crate::render::cause::context;
+use crate::render::cause::render_context;
 use crate::render::findings;
-use crate::render::result::{Earlier, Rendered};
-use crate::render::short_names::local;
+use crate::render::result::{EarlierAttempt, Rendered};
+use crate::render::short_names::without_host;
 use crate::report::Attempt;
 
 /// What a summary says about the run of its attempt.
@@ -33,128 +34,121 @@ pub struct Run {
     pub nextest_attempt: Option<usize>,
 }
 
-/// `sorted` has an entry for each line of the attempt's output. `reports` names the bundle's text
-/// files.
-pub(super) fn json(
+/// Renders the file. `line_classes` has an entry for each line of the attempt's output.
+/// `text_files` names the bundle's `.txt` files.
+pub(super) fn render_summary(
     result: &Rendered<'_>,
-    sorted: &[Sorted],
+    line_classes: &[Sorted],
     run: &Run,
-    reports: Vec<String>,
+    text_files: Vec<String>,
 ) -> String {
-    let Rendered {
-        report,
-        last,
-        details,
-        ..
-    } = result;
-    let (facts, short_names) = (&last.bundle, details.short_names());
-    let nodes = last.nodes.all().map(|(node, of_group)| {
-        let name = local(&node.node);
-        let own = facts
-            .stacks
-            .iter()
-            .find(|stacks| (node.is_running || node.has_hung) && stacks.node == name);
-        let messages = Message::all(&last.output, sorted, |line| {
-            line.node == name && line.at <= facts.seen_at
-        });
-        let object = result_json::node_then((node, of_group))
-            .with("short_name", short_names.get(&node.id.name).to_owned())
-            .with("command_line", node.command_line.as_str())
-            .with_some("crash", node.crash.as_deref().map(plain))
-            .with_some(
-                "crash_details",
-                Some(plain(&node.crash_details)).filter(|text| !text.is_empty()),
-            )
-            .with_some(
-                "not_rust",
-                own.is_some_and(|own| !own.is_rust).then_some(true),
-            )
-            .with_all("stacks", own.iter().flat_map(|own| &own.stacks).map(stack))
-            .with("notes", own.map(|own| own.all_notes()).unwrap_or_default());
-        node_facts::add(object, node.limits.as_ref(), &messages)
-    });
+    let report = result.report;
+    let attempt = result.last;
+    let details = &result.details;
+    let facts = &attempt.bundle;
+
+    let started = facts.started.unwrap_or(SystemTime::UNIX_EPOCH);
+    let started = humantime::format_rfc3339_millis(started).to_string();
+    let location = attempt.problem.as_ref().and_then(Problem::location);
+    let comments: Vec<String> = details
+        .comments
+        .iter()
+        .map(|comment| sanitized(comment))
+        .collect();
+
+    let violation = &facts.violation;
+    let cycle: Vec<_> = violation.cycle.iter().map(dependency_json).collect();
+    let workloads: Vec<_> = facts
+        .workloads
+        .iter()
+        .filter(|(_, periods)| !periods.is_empty())
+        .map(|(history, periods)| workload_json(history, periods))
+        .collect();
+
     Object::default()
-        .with("version", VERSION)
+        .with("version", FORMAT_VERSION)
         .with("name", report.name.as_str())
         .with("executable", run.executable.as_str())
-        .with("verdict", result_json::words(&report.verdict).1)
-        .with(
-            "started",
-            humantime::format_rfc3339_millis(facts.started.unwrap_or(SystemTime::UNIX_EPOCH))
-                .to_string(),
-        )
-        .with("exec_time", last.took.as_secs_f64())
+        .with("verdict", result_json::verdict_name(&report.verdict))
+        .with("started", started)
+        .with("exec_time", attempt.took.as_secs_f64())
         .with("failed_at", facts.seen_at.as_secs_f64())
         .with("attempt", report.attempt)
         .with("retried", run.is_retried)
         .with_some("nextest_attempt", run.nextest_attempt)
         .with("round", report.round)
         .with("rounds", report.rounds)
-        .with("headline", plain(&result.headline))
-        .with("cause", plain(result.cause_text().trim_end()))
-        .with_some("first_cause", first_cause(&result.diagnosis, last))
-        .with_some(
-            "location",
-            last.problem
-                .as_ref()
-                .and_then(Problem::location)
-                .map(Location::to_string),
-        )
-        .with_some("rerun", details.rerun)
+        .with("headline", sanitized(&result.headline))
+        .with("cause", sanitized(result.cause_text().trim_end()))
+        .with_some("first_cause", first_cause_json(&result.diagnosis, attempt))
+        .with_some("location", location.map(Location::to_string))
+        .with_some("rerun", details.rerun_command)
         .with_some("rerun_note", facts.rerun_note.as_deref())
-        .with(
-            "comments",
-            details
-                .comments
-                .iter()
-                .map(|comment| plain(comment))
-                .collect::<Vec<_>>(),
-        )
+        .with("comments", comments)
         .with("barriers", &*details.barriers)
-        .with_all("earlier", result.earlier.iter().map(earlier))
-        .with_all("counterexample", facts.violation.rows.iter().map(operation))
-        .with_some(
-            "violation",
-            Some(plain(&facts.violation.headline)).filter(|text| !text.is_empty()),
-        )
-        .with_some(
-            "cycle",
-            unless_empty(facts.violation.cycle.iter().map(dependency)),
-        )
-        .with_some(
-            "workloads",
-            unless_empty(
-                facts
-                    .workloads
-                    .iter()
-                    .filter(|it| !it.1.is_empty())
-                    .map(workload),
-            ),
-        )
-        .with_all("nodes", nodes)
-        .with_all("sources", facts.sources.iter().map(source))
-        .with("reports", reports)
+        .with_all("earlier", result.earlier.iter().map(earlier_attempt_json))
+        .with_all("counterexample", violation.rows.iter().map(operation_json))
+        .with_nonempty("violation", sanitized(&violation.headline))
+        .with_nonempty("cycle", cycle)
+        .with_nonempty("workloads", workloads)
+        .with("nodes", nodes_json(result, line_classes))
+        .with_all("sources", facts.sources.iter().map(excerpt_json))
+        .with("reports", text_files)
         .with("attachments", &*facts.attachments)
-        .with_some(
-            "directory",
-            result_json::directory(last.directory.as_deref()),
-        )
-        .with_all("files", facts.files.iter().map(file))
-        .with_all("cores", facts.cores.iter().map(core))
+        .with_some("directory", attempt.directory.as_deref().map(path_text))
+        .with_all("files", facts.files.iter().map(file_json))
+        .with_all("cores", facts.cores.iter().map(core_json))
         .line()
 }
 
-/// Describes the findings, or else the facts about the nodes, whose class is `unknown`.
-fn first_cause<'a>(diagnosis: &'a Diagnosis, last: &Attempt) -> Option<Object<'a>> {
-    let Some(cause) = &diagnosis.cause else {
-        let is_open = !last.evidence.as_ref()?.symptom.is_explained;
-        let has_facts = diagnosis.missing.is_some() || diagnosis.facts.has_trouble();
-        return (is_open && has_facts).then(|| {
-            Object::default()
-                .with("text", text_of_cause(diagnosis, last))
-                .with("class", "unknown")
-                .with_all("sites", std::iter::empty())
+fn nodes_json<'a>(result: &Rendered<'a>, line_classes: &[Sorted]) -> Vec<Object<'a>> {
+    let attempt = result.last;
+    let short_names = result.details.short_names();
+
+    let mut objects = Vec::new();
+    for (node, is_shared) in attempt.nodes.all() {
+        let mut object = result_json::node_json(node, is_shared)
+            .with("short_name", short_names.get(&node.id.name).to_owned())
+            .with("command_line", node.command_line.as_str())
+            .with_some("crash", node.crash.as_deref().map(sanitized))
+            .with_nonempty("crash_details", sanitized(&node.crash_details));
+        object = add_stacks(object, find_stacks(node, attempt));
+
+        let messages = Message::all(&attempt.output, line_classes, |line| {
+            line.node == without_host(&node.node) && line.at <= attempt.bundle.seen_at
         });
+        object = node_facts::add_errors(object, &messages);
+        if let Some(limits) = &node.limits {
+            object = node_facts::add_limits(object, limits);
+        }
+        objects.push(object);
+    }
+    objects
+}
+
+/// Returns the stacks of a node that still runs, or that was sampled because its stop hung.
+fn find_stacks<'a>(node: &Description, attempt: &'a Attempt) -> Option<&'a NodeStacks> {
+    if !node.is_running && !node.has_hung {
+        return None;
+    }
+    let name = without_host(&node.node);
+    let all_stacks = &attempt.bundle.stacks;
+    all_stacks.iter().find(|stacks| stacks.node == name)
+}
+
+/// Adds a node's stacks and the notes about them to its JSON object. Both lists are always written.
+fn add_stacks<'a>(node: Object<'a>, stacks: Option<&'a NodeStacks>) -> Object<'a> {
+    let groups = stacks.iter().flat_map(|stacks| &stacks.stacks);
+    let notes = stacks.map(NodeStacks::all_notes).unwrap_or_default();
+    node.with_flag("not_rust", stacks.is_some_and(|stacks| !stacks.is_rust))
+        .with_all("stacks", groups.map(stack_json))
+        .with("notes", notes)
+}
+
+/// Describes the findings, or else the facts about the nodes.
+fn first_cause_json<'a>(diagnosis: &'a Diagnosis, attempt: &Attempt) -> Option<Object<'a>> {
+    let Some(cause) = &diagnosis.cause else {
+        return unknown_cause_json(diagnosis, attempt);
     };
 
     let class = match cause.class() {
@@ -162,183 +156,138 @@ fn first_cause<'a>(diagnosis: &'a Diagnosis, last: &Attempt) -> Option<Object<'a
         Class::Path => "path",
         Class::Unknown => "unknown",
     };
+    let summary =
+        findings::render_in_one_line(cause).map(|line| sanitized(&attempt.labels.apply(&line)));
+    let time = cause
+        .before()
+        .map(|before| attempt.bundle.seen_at.saturating_sub(before));
+
     let sites = cause.head().map(Finding::sites).unwrap_or_default();
-    let site = |(node, location): &(&'a NodeId, &Location)| {
+    let first_location = sites.first().map(|(_, location)| location.to_string());
+    let site_objects = sites.iter().map(|&(node, location)| {
         Object::default()
             .with("node", &*node.name)
             .with("location", location.to_string())
-    };
+    });
+
     let object = Object::default()
-        .with("text", text_of_cause(diagnosis, last))
+        .with("text", first_cause_text(diagnosis, attempt))
         .with("class", class)
-        .with_some(
-            "summary",
-            findings::summary(cause).map(|line| plain(&last.labels.apply(&line))),
-        )
+        .with_some("summary", summary)
         .with_some("node", cause.node().map(|node| &*node.name))
-        .with_some(
-            "location",
-            sites.first().map(|(_, location)| location.to_string()),
-        )
-        .with_all("sites", sites.iter().map(site))
-        .with_some(
-            "at",
-            cause
-                .before()
-                .map(|before| last.bundle.seen_at.saturating_sub(before).as_secs_f64()),
-        );
+        .with_some("location", first_location)
+        .with_all("sites", site_objects)
+        .with_some("at", time.map(|time| time.as_secs_f64()));
+    Some(object)
+}
+
+/// Describes the facts about the nodes in place of a cause. Returns `None` if the failure states
+/// its own cause, or if the facts show no trouble.
+fn unknown_cause_json<'a>(diagnosis: &Diagnosis, attempt: &Attempt) -> Option<Object<'a>> {
+    let is_explained = attempt.evidence.as_ref()?.symptom.is_explained;
+    let has_trouble = diagnosis.missing.is_some() || diagnosis.facts.has_trouble();
+    if is_explained || !has_trouble {
+        return None;
+    }
+
+    let object = Object::default()
+        .with("text", first_cause_text(diagnosis, attempt))
+        .with("class", "unknown")
+        .with_all("sites", std::iter::empty());
     Some(object)
 }
 
 /// Renders the proofs, or else all that follows the failure.
-fn text_of_cause(diagnosis: &Diagnosis, last: &Attempt) -> String {
+fn first_cause_text(diagnosis: &Diagnosis, attempt: &Attempt) -> String {
     let text = match diagnosis.proven_cause() {
         Some(cause) => findings::block(cause),
-        None => context(diagnosis).join("\n"),
+        None => render_context(diagnosis).join("\n"),
     };
-    plain(&last.labels.apply(&text))
+    sanitized(&attempt.labels.apply(&text))
 }
 
-fn source(
-    Excerpt {
-        location,
-        first_line,
-        text,
-    }: &Excerpt,
-) -> Object<'_> {
+fn earlier_attempt_json<'a>(earlier: &EarlierAttempt<'_>) -> Object<'a> {
+    let page = earlier.attempt.bundle.page.as_deref();
     Object::default()
-        .with("location", location.to_string())
-        .with("line", location.line)
-        .with("first_line", *first_line)
-        .with("text", text.as_str())
+        .with("headline", sanitized(&earlier.headline))
+        .with_some("bundle", page.and_then(result_json::relative_bundle_path))
 }
 
-fn plain(text: &str) -> String {
-    sanitize::text(text).into_owned()
-}
-
-fn earlier<'a>(earlier: &Earlier<'_>) -> Object<'a> {
-    let name = earlier
-        .attempt
-        .bundle
-        .page
-        .as_ref()
-        .and_then(|page| page.parent()?.file_name());
+fn operation_json(operation: &OperationSpan) -> Object<'_> {
     Object::default()
-        .with("headline", plain(&earlier.headline))
-        .with_some("bundle", name.map(|name| format!("../{}", name.display())))
+        .with("kind", operation.kind.name())
+        .with("at", operation.begin.as_secs_f64())
+        .with("took", (operation.end - operation.begin).as_secs_f64())
+        .with("client", operation.client)
+        .with("text", sanitized(&operation.text))
+        .with("note", sanitized(&operation.note))
+        .with_some("label", operation.label.as_deref())
 }
 
-fn operation(
-    OperationSpan {
-        kind,
-        begin,
-        end,
-        client,
-        label,
-        text,
-        note,
-    }: &OperationSpan,
-) -> Object<'_> {
+fn dependency_json(dependency: &TransactionDependency) -> Object<'_> {
     Object::default()
-        .with("kind", kind.name())
-        .with("at", begin.as_secs_f64())
-        .with("took", (*end - *begin).as_secs_f64())
-        .with("client", *client)
-        .with("text", plain(text))
-        .with("note", plain(note))
-        .with_some("label", label.as_deref())
+        .with("from", dependency.from.as_str())
+        .with("to", dependency.to.as_str())
+        .with("kind", dependency.kind)
+        .with("text", sanitized(&dependency.text))
 }
 
-fn unless_empty<'a>(objects: impl Iterator<Item = Object<'a>>) -> Option<Vec<Object<'a>>> {
-    Some(objects.collect::<Vec<_>>()).filter(|objects| !objects.is_empty())
-}
-
-fn dependency(
-    TransactionDependency {
-        from,
-        to,
-        kind,
-        text,
-    }: &TransactionDependency,
-) -> Object<'_> {
+fn workload_json<'a>(history: &'a str, periods: &[WorkloadPeriod]) -> Object<'a> {
     Object::default()
-        .with("from", from.as_str())
-        .with("to", to.as_str())
-        .with("kind", *kind)
-        .with("text", plain(text))
+        .with("history", history)
+        .with_all("periods", periods.iter().map(period_json))
 }
 
-fn workload((history, periods): &(String, Vec<WorkloadPeriod>)) -> Object<'_> {
-    let period = |&WorkloadPeriod {
-                      at,
-                      took,
-                      ok,
-                      fail,
-                      unknown,
-                      median,
-                      slowest,
-                  }: &WorkloadPeriod| {
-        Object::default()
-            .with("at", at.as_secs_f64())
-            .with("took", took.as_secs_f64())
-            .with("ok", ok)
-            .with("fail", fail)
-            .with("unknown", unknown)
-            .with_some("median", median.map(|latency| latency.as_secs_f64()))
-            .with_some("slowest", slowest.map(|latency| latency.as_secs_f64()))
-    };
+fn period_json<'a>(period: &WorkloadPeriod) -> Object<'a> {
     Object::default()
-        .with("history", history.as_str())
-        .with_all("periods", periods.iter().map(period))
+        .with("at", period.at.as_secs_f64())
+        .with("took", period.took.as_secs_f64())
+        .with("ok", period.ok)
+        .with("fail", period.fail)
+        .with("unknown", period.unknown)
+        .with_some("median", period.median.map(|time| time.as_secs_f64()))
+        .with_some("slowest", period.slowest.map(|time| time.as_secs_f64()))
 }
 
-fn stack(stack: &StackGroup) -> Object<'_> {
-    let frames = stack.frames.iter().map(|frame| {
-        Object::default()
-            .with("function", frame.function.as_str())
-            .with_some("location", frame.location.as_ref().map(ToString::to_string))
-    });
+fn stack_json(stack: &StackGroup) -> Object<'_> {
+    let evidence: Vec<String> = stack.evidence.iter().map(ToString::to_string).collect();
     Object::default()
         .with("kind", stack.kind)
         .with("count", stack.count)
-        .with(
-            "evidence",
-            stack
-                .evidence
-                .iter()
-                .map(ToString::to_string)
-                .collect::<Vec<_>>(),
-        )
-        .with_all("frames", frames)
+        .with("evidence", evidence)
+        .with_all("frames", stack.frames.iter().map(frame_json))
 }
 
-fn file(
-    FileEntry {
-        source,
-        bytes,
-        path,
-        note,
-    }: &FileEntry,
-) -> Object<'_> {
+fn frame_json(frame: &StackFrame) -> Object<'_> {
     Object::default()
-        .with("source", source.display().to_string())
-        .with("bytes", *bytes)
-        .with_some("path", path.as_deref())
-        .with_some("note", note.as_deref())
+        .with("function", frame.function.as_str())
+        .with_some("location", frame.location.as_ref().map(Location::to_string))
 }
 
-fn core(
-    Core {
-        node,
-        path,
-        command,
-        ..
-    }: &Core,
-) -> Object<'_> {
+fn excerpt_json(excerpt: &Excerpt) -> Object<'_> {
     Object::default()
-        .with("node", node.as_str())
-        .with_some("source", result_json::directory(path.as_deref()))
-        .with_some("command", command.as_deref().ok())
-        .with_some("note", command.clone().err())
+        .with("location", excerpt.location.to_string())
+        .with("line", excerpt.location.line)
+        .with("first_line", excerpt.first_line)
+        .with("text", excerpt.text.as_str())
+}
+
+fn file_json(file: &FileEntry) -> Object<'_> {
+    Object::default()
+        .with("source", path_text(&file.source))
+        .with("bytes", file.bytes)
+        .with_some("path", file.path.as_deref())
+        .with_some("note", file.note.as_deref())
+}
+
+fn core_json(core: &Core) -> Object<'_> {
+    Object::default()
+        .with("node", core.node.as_str())
+        .with_some("source", core.path.as_deref().map(path_text))
+        .with_some("command", core.command.as_deref().ok())
+        .with_some("note", core.command.clone().err())
+}
+
+fn sanitized(text: &str) -> String {
+    sanitize::text(text).into_owned()
 }

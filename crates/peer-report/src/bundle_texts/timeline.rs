@@ -1,6 +1,7 @@
 //! `timeline.jsonl`: the output and the activities of the test and its nodes, sorted by time.
 //! `docs/src/formats.md` documents the fields.
 
+use std::fmt::Write;
 use std::time::Duration;
 
 use peer_base::diag::location::Location;
@@ -12,31 +13,33 @@ use crate::cause::first_cause::Finding;
 use crate::facts::description::Description;
 use crate::facts::labels::Labels;
 use crate::facts::line::{Line, LineKind};
-use crate::facts::timeline::{ActivityKind, TestActivity};
+use crate::facts::timeline::{ActivityKind, BandSpan, TestActivity};
 use crate::foreign::log_groups::Sorted;
 use crate::foreign::log_lines::{Level, Logged, structured};
 use crate::foreign::places;
-use crate::json::object;
-use crate::render::nodes::seconds;
+use crate::json::object::to_json_line;
+use crate::render::phrases::seconds;
 use crate::render::result::Rendered;
-use crate::render::short_names::local;
+use crate::render::short_names::without_host;
 
 /// The format version of `summary.json` and `timeline.jsonl`. Adding fields or event kinds does not
 /// change the version.
-pub(super) const VERSION: u32 = 1;
+pub(super) const FORMAT_VERSION: u32 = 1;
 
 /// One line of the file.
 #[derive(Default, Serialize)]
 struct Event<'a> {
     version: u32,
-    #[serde(serialize_with = "as_seconds")]
+    #[serde(serialize_with = "serialize_as_seconds")]
     at: Duration,
     kind: &'static str,
+    /// The name of the node, or an empty string for the test itself.
     node: &'a str,
     text: String,
     /// The level and the message of a structured log line.
     #[serde(skip_serializing_if = "Option::is_none")]
     message: Option<String>,
+    /// For an event that lasts, its duration in seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     took: Option<f64>,
     /// For a band (a long-lasting fault), the nodes that it affects.
@@ -54,16 +57,23 @@ struct Event<'a> {
 impl Event<'_> {
     /// Creates an event that belongs to the test itself, not to a node.
     fn new(at: Duration, kind: &'static str, text: impl AsRef<str>) -> Self {
-        let plain = |text: &str| sanitize::text(text).into_owned();
-        let message =
-            structured(text.as_ref()).map(|(level, text)| plain(&format!("{level} {text}")));
+        let text = text.as_ref();
+        let message = structured(text)
+            .map(|(level, message)| sanitize::text(&format!("{level} {message}")).into_owned());
         Self {
-            version: VERSION,
+            version: FORMAT_VERSION,
             at,
             kind,
-            text: plain(text.as_ref()),
+            text: sanitize::text(text).into_owned(),
             message,
             ..Self::default()
+        }
+    }
+
+    fn with_duration(self, duration: Duration) -> Self {
+        Self {
+            took: Some(duration.as_secs_f64()),
+            ..self
         }
     }
 
@@ -76,154 +86,175 @@ impl Event<'_> {
     }
 }
 
-fn as_seconds<S: Serializer>(time: &Duration, to: S) -> Result<S::Ok, S::Error> {
-    to.serialize_f64(time.as_secs_f64())
+fn serialize_as_seconds<S: Serializer>(time: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_f64(time.as_secs_f64())
 }
 
-/// `sorted` has an entry for each line of the attempt's output.
-pub(super) fn json(result: &Rendered<'_>, sorted: &[Sorted]) -> String {
-    let (last, reported) = (result.last, reported_panics(result));
-    let mut events: Vec<_> = last
-        .nodes
-        .all()
-        .flat_map(|(node, _)| activities(node))
-        .collect();
-    for band in &last.bands {
-        events.push(Event {
-            took: Some(band.took.as_secs_f64()),
-            nodes: Some(&band.nodes),
-            ..Event::new(band.at, "band", &band.text)
-        });
-        if band.is_healed {
-            events.push(Event::new(
-                band.at + band.took,
-                "healed",
-                format!("healed: {}", band.text),
-            ));
-        }
+/// Renders the file. `line_classes` has an entry for each line of the attempt's output.
+pub(super) fn render_timeline(result: &Rendered<'_>, line_classes: &[Sorted]) -> String {
+    let attempt = result.last;
+
+    // The sort is stable, so this is the order of events that have the same time.
+    let mut events = Vec::new();
+    for (node, _) in attempt.nodes.all() {
+        events.extend(node_events(node));
     }
-    let dropped = last.output.len() - result.details.output.len();
-    events.extend(
-        result
-            .details
-            .left_out()
-            .map(|note| Event::new(Duration::ZERO, "note", note)),
-    );
-    events.extend(
-        result
-            .details
-            .output
-            .iter()
-            .zip(&sorted[dropped..])
-            .map(|(line, it)| output(line, *it, &reported)),
-    );
-    events.extend(
-        last.bundle
-            .test
-            .iter()
-            .map(|activity| of_test(activity, &last.labels)),
-    );
-    events.push(Event::new(last.bundle.seen_at, "failure", &result.headline));
+    for band in &attempt.bands {
+        events.extend(band_events(band));
+    }
+    events.extend(output_events(result, line_classes));
+    for activity in &attempt.bundle.test {
+        events.push(test_event(activity, &attempt.labels));
+    }
+    events.push(Event::new(
+        attempt.bundle.seen_at,
+        "failure",
+        &result.headline,
+    ));
+
     sort::by_key(&mut events, |event| event.at);
-    events.iter().map(object::line).collect()
+    events.iter().map(to_json_line).collect()
 }
 
 /// Returns the events for a peer's activities.
-fn activities(
-    Description {
-        id,
-        activities,
-        crash,
-        ..
-    }: &Description,
-) -> Vec<Event<'_>> {
-    let last_end = activities
+fn node_events(node: &Description) -> Vec<Event<'_>> {
+    // A peer that was restarted has several ends. Its crash is the last of them.
+    let last_end = node
+        .activities
         .iter()
         .rposition(|activity| activity.kind == ActivityKind::End);
+
     let mut events = Vec::new();
-    for (number, activity) in activities.iter().enumerate() {
-        let (kind, lasts) = match activity.kind {
-            ActivityKind::Boot => ("boot", true),
-            ActivityKind::Call => ("call", true),
-            ActivityKind::Barrier => ("barrier", true),
-            ActivityKind::Cast => ("cast", false),
-            ActivityKind::Crash => ("crash", false),
-            ActivityKind::End => ("down", false),
+    for (index, activity) in node.activities.iter().enumerate() {
+        let mut event = match &node.crash {
+            Some(reason) if last_end == Some(index) => {
+                Event::new(activity.at, "crash", format!("crashed: {reason}"))
+            }
+            _ => Event::new(
+                activity.at,
+                activity_name(activity.kind),
+                activity.to_string(),
+            ),
         };
-        let event = match crash.as_ref().filter(|_| last_end == Some(number)) {
-            Some(why) => Event::new(activity.at, "crash", format!("crashed: {why}")),
-            None => Event::new(activity.at, kind, activity.to_string()),
-        };
-        events.push(Event {
-            took: lasts.then_some(activity.took.as_secs_f64()),
-            node: &id.name,
-            ..event
-        });
+        event.node = &node.id.name;
+        if has_duration(activity.kind) {
+            event = event.with_duration(activity.took);
+        }
+        events.push(event);
     }
     events
 }
 
-/// Returns the event for a line of console output.
-fn output<'a>(line: &'a Line, sorted: Sorted, reported: &[Location]) -> Event<'a> {
+fn activity_name(kind: ActivityKind) -> &'static str {
+    match kind {
+        ActivityKind::Boot => "boot",
+        ActivityKind::Call => "call",
+        ActivityKind::Barrier => "barrier",
+        ActivityKind::Cast => "cast",
+        ActivityKind::Crash => "crash",
+        ActivityKind::End => "down",
+    }
+}
+
+fn has_duration(kind: ActivityKind) -> bool {
+    match kind {
+        ActivityKind::Boot | ActivityKind::Call | ActivityKind::Barrier => true,
+        ActivityKind::Cast | ActivityKind::Crash | ActivityKind::End => false,
+    }
+}
+
+/// Returns the event for a lasting fault, and one for its end if it was healed.
+fn band_events(band: &BandSpan) -> Vec<Event<'_>> {
+    let mut events = vec![Event {
+        nodes: Some(&band.nodes),
+        ..Event::new(band.at, "band", &band.text).with_duration(band.took)
+    }];
+    if band.is_healed {
+        let text = format!("healed: {}", band.text);
+        events.push(Event::new(band.at + band.took, "healed", text));
+    }
+    events
+}
+
+/// Returns the events for the console output that fits into the bundle.
+fn output_events<'a>(result: &Rendered<'a>, line_classes: &[Sorted]) -> Vec<Event<'a>> {
+    let mut events = Vec::new();
+    if let Some(note) = result.details.omitted_lines_note() {
+        events.push(Event::new(Duration::ZERO, "note", note));
+    }
+
+    let reported_panics = reported_panic_locations(result);
+    let kept_lines = result.details.output;
+    let omitted_count = result.last.output.len() - kept_lines.len();
+    for (line, class) in kept_lines.iter().zip(&line_classes[omitted_count..]) {
+        events.push(line_event(line, *class, &reported_panics));
+    }
+    events
+}
+
+fn line_event<'a>(line: &'a Line, class: Sorted, reported_panics: &[Location]) -> Event<'a> {
     let kind = match line.kind {
         LineKind::Fault => "fault",
-        _ if places::of_panic(&line.text).is_some_and(|at| reported.contains(&at)) => "panic",
+        _ if announces_panic_at(line, reported_panics) => "panic",
         LineKind::Note | LineKind::Gap(_) => "note",
         LineKind::Output => "output",
     };
-    let sorted = Some(sorted).filter(|_| line.kind == LineKind::Output);
-    let (level, group) = (
-        sorted.map_or(Level::Info, |it| it.level),
-        sorted.map(|it| it.group),
-    );
-    Event {
-        node: local(&line.node),
-        group,
-        ..Event::new(line.at, kind, &line.text).with_level(level)
+    let mut event = Event::new(line.at, kind, &line.text);
+    event.node = without_host(&line.node);
+
+    // Our own notes have no level and no group.
+    if line.kind == LineKind::Output {
+        event = event.with_level(class.level);
+        event.group = Some(class.group);
     }
+    event
+}
+
+fn announces_panic_at(line: &Line, locations: &[Location]) -> bool {
+    places::of_panic(&line.text).is_some_and(|location| locations.contains(&location))
 }
 
 /// The locations of the panics that are reported as a finding, a failure or the reason for a crash.
 /// Any other panic was caught or expected.
-fn reported_panics(
-    Rendered {
-        last, diagnosis, ..
-    }: &Rendered<'_>,
-) -> Vec<Location> {
-    let findings = diagnosis
-        .cause
-        .iter()
-        .flat_map(|cause| &cause.proofs)
-        .chain(&diagnosis.bystanders)
-        .chain(&diagnosis.asides)
-        .map(|it| &it.finding);
-    let found = findings
-        .filter(|it| matches!(it, Finding::Panic(_) | Finding::Exit(_)))
-        .flat_map(Finding::locations);
-    let crashes = last
-        .nodes
-        .all()
-        .filter_map(|(node, _)| node.crash_location.as_ref());
-    let problems = last.problem.iter().chain(last.later.iter().map(|it| &it.1));
-    found
-        .map(|(_, location)| location)
-        .chain(crashes)
-        .cloned()
-        .chain(problems.flat_map(|it| it.locations()))
-        .collect()
+fn reported_panic_locations(result: &Rendered<'_>) -> Vec<Location> {
+    let attempt = result.last;
+    let diagnosis = &result.diagnosis;
+    let mut locations = Vec::new();
+
+    let proofs = diagnosis.cause.iter().flat_map(|cause| &cause.proofs);
+    for counted in proofs.chain(&diagnosis.bystanders).chain(&diagnosis.asides) {
+        if matches!(counted.finding, Finding::Panic(_) | Finding::Exit(_)) {
+            for (_, location) in counted.finding.locations() {
+                locations.push(location.clone());
+            }
+        }
+    }
+
+    for (node, _) in attempt.nodes.all() {
+        if let Some(location) = &node.crash_location {
+            locations.push(location.clone());
+        }
+    }
+
+    if let Some(problem) = &attempt.problem {
+        locations.extend(problem.locations());
+    }
+    for (_hook, problem) in &attempt.later {
+        locations.extend(problem.locations());
+    }
+    locations
 }
 
 /// Returns the event for something that the test itself did.
-fn of_test<'a>(activity: &'a TestActivity, labels: &Labels) -> Event<'a> {
+fn test_event<'a>(activity: &'a TestActivity, labels: &Labels) -> Event<'a> {
     match activity {
         TestActivity::Line { at, text } => {
             Event::new(*at, "output", text).with_level(Logged::of(text).level)
         }
-        TestActivity::Dropped { at, lines } => Event::new(
-            *at,
-            "note",
-            format!("[peer] the first {lines} lines of the test are left out"),
-        ),
+        TestActivity::Dropped { at, lines } => {
+            let text = format!("[peer] the first {lines} lines of the test are left out");
+            Event::new(*at, "note", text)
+        }
         TestActivity::Attempts {
             at,
             took,
@@ -232,20 +263,17 @@ fn of_test<'a>(activity: &'a TestActivity, labels: &Labels) -> Event<'a> {
             last,
             failure,
         } => {
-            let which = if first == last {
+            let attempts = if first == last {
                 format!("attempt {first}")
             } else {
                 format!("attempts {first} to {last}")
             };
-            let result = failure.as_ref().map_or_else(
-                || "succeeded".to_owned(),
-                |why| format!("failed: {}", labels.apply(why)),
-            );
-            let text = format!("`eventually` at {location}, {which} {result}");
-            Event {
-                took: Some(took.as_secs_f64()),
-                ..Event::new(*at, "eventually", text)
-            }
+            let outcome = match failure {
+                Some(reason) => format!("failed: {}", labels.apply(reason)),
+                None => "succeeded".to_owned(),
+            };
+            let text = format!("`eventually` at {location}, {attempts} {outcome}");
+            Event::new(*at, "eventually", text).with_duration(*took)
         }
         TestActivity::Connection {
             at,
@@ -257,15 +285,13 @@ fn of_test<'a>(activity: &'a TestActivity, labels: &Labels) -> Event<'a> {
             let mut text = format!("a connection to {node} (port {port})");
             // Connections are only sampled, so the answer may have come after the last sample.
             if let Some(sent) = unanswered {
-                text.push_str(&format!(
+                let _ = write!(
+                    text,
                     "; a request sent at {} was still waiting when it was last sampled",
                     seconds(*sent)
-                ));
+                );
             }
-            Event {
-                took: Some(took.as_secs_f64()),
-                ..Event::new(*at, "connection", labels.apply(&text))
-            }
+            Event::new(*at, "connection", labels.apply(&text)).with_duration(*took)
         }
     }
 }
@@ -290,7 +316,7 @@ mod tests {
             unanswered: Some(sent),
         };
 
-        let text = of_test(&connection, &Labels::default()).text;
+        let text = test_event(&connection, &Labels::default()).text;
         let expected = "a request sent at 1.500s was still waiting when it was last sampled";
         assert!(text.ends_with(expected), "{text}");
     }

@@ -6,120 +6,129 @@ use super::object::Object;
 use crate::facts::description::Description;
 use crate::facts::line::Line;
 use crate::render::palette::Palette;
-use crate::render::result::{Earlier, Rendered, skip_reason};
+use crate::render::result::{EarlierAttempt, Rendered, skip_reason};
 use crate::verdict::TestVerdict;
 
-/// Returns `None` for an empty list, so that its field is left out.
-pub fn some(texts: &[String]) -> Option<&[String]> {
-    (!texts.is_empty()).then_some(texts)
+/// The JSON object for a result.
+pub fn result<'a>(result: &'a Rendered<'_>) -> Object<'a> {
+    let report = result.report;
+    let attempt = result.last;
+    let details = &result.details;
+
+    let event_type = match report.test() {
+        Some(_) => "test",
+        None => "hook",
+    };
+    let reason = match &report.verdict {
+        TestVerdict::TimedOut(_) => Some("time limit exceeded".to_owned()),
+        verdict => skip_reason(verdict),
+    };
+    let earlier: Vec<_> = result.earlier.iter().map(earlier_attempt_json).collect();
+    let nodes = attempt
+        .nodes
+        .all()
+        .map(|(node, is_shared)| node_json(node, is_shared));
+    let text_report = report
+        .verdict
+        .fails()
+        .then(|| result.failure(Palette::Plain));
+
+    Object::event(event_type, libtest_event_name(&report.verdict))
+        .with("name", report.name.as_str())
+        .with("exec_time", attempt.took.as_secs_f64())
+        .with("verdict", verdict_name(&report.verdict))
+        .with("attempt", report.attempt)
+        .with("round", report.round)
+        .with("rounds", report.rounds)
+        .with_some("reason", reason)
+        .with_some("cause", result.cause.as_deref())
+        .with_nonempty("earlier", earlier)
+        .with("comments", &*details.comments)
+        .with_nonempty("barriers", &*details.barriers)
+        .with_some("directory", attempt.directory.as_deref().map(path_text))
+        .with_some("bundle", attempt.bundle.page.as_deref().map(path_text))
+        .with_some("rerun", details.rerun_command)
+        .with("abandoned", !attempt.blocked.is_empty())
+        .with_all("nodes", nodes)
+        .with_all("output", details.lines().map(line_json))
+        // `stdout` is the field in which libtest puts the text report.
+        .with_some("stdout", text_report)
 }
 
-/// The JSON object for a node as it was when its test ended. `of_group` says whether other tests
-/// share the node.
-pub(crate) fn node_then((node, of_group): (&Description, bool)) -> Object<'_> {
+fn earlier_attempt_json<'a>(earlier: &'a EarlierAttempt<'_>) -> Object<'a> {
+    let attempt = earlier.attempt;
+    let unshown_lines = attempt.output.iter().filter(|line| !line.is_shown);
+    Object::default()
+        .with("verdict", verdict_name(&attempt.verdict()))
+        .with("cause", earlier.cause.as_str())
+        .with_some("directory", attempt.directory.as_deref().map(path_text))
+        .with_some("bundle", attempt.bundle.page.as_deref().map(path_text))
+        .with_all("output", unshown_lines.map(line_json))
+}
+
+/// The JSON object for a node as it was when its test ended. `is_shared` says whether other tests
+/// use the node, too.
+pub(crate) fn node_json(node: &Description, is_shared: bool) -> Object<'_> {
     Object::default()
         .with("name", node.node.as_str())
         .with_some("label", node.id.label.as_deref())
         .with("state", node.state.as_str())
-        .with_some("of_group", of_group.then_some(true))
-        .with_some("barriers", some(&node.barriers))
-        .with_some("calls", some(&node.calls))
+        .with_flag("of_group", is_shared)
+        .with_nonempty("barriers", &*node.barriers)
+        .with_nonempty("calls", &*node.calls)
         .with("options", node.options.as_str())
 }
 
-fn output_line(line: &Line) -> Object<'_> {
+fn line_json(line: &Line) -> Object<'_> {
     Object::default()
         .with("at", line.at.as_secs_f64())
         .with("node", line.node.as_str())
         .with("text", line.text.as_str())
 }
 
-pub(crate) fn directory(path: Option<&Path>) -> Option<String> {
-    path.map(|path| path.to_string_lossy().into_owned())
+pub(crate) fn path_text(path: &Path) -> String {
+    path.to_string_lossy().into_owned()
 }
 
-fn attempt<'a>(earlier: &'a Earlier<'_>) -> Object<'a> {
-    Object::default()
-        .with("verdict", words(&earlier.attempt.verdict()).1)
-        .with("cause", earlier.cause.as_str())
-        .with_some("directory", directory(earlier.attempt.directory.as_deref()))
-        .with_some("bundle", directory(earlier.attempt.bundle.page.as_deref()))
-        .with(
-            "output",
-            earlier
-                .attempt
-                .output
-                .iter()
-                .filter(|line| !line.is_shown)
-                .map(output_line)
-                .collect::<Vec<_>>(),
-        )
+/// Returns the directory of the bundle with this `page`, relative to another directory of the same
+/// run. Such a path stays valid in a CI artifact.
+pub(crate) fn relative_bundle_path(page: &Path) -> Option<String> {
+    let name = page.parent()?.file_name()?;
+    Some(format!("../{}", name.display()))
 }
 
-/// The JSON object for a result.
-pub fn result<'a>(result: &'a Rendered<'_>) -> Object<'a> {
-    let Rendered {
-        report,
-        last,
-        details,
-        ..
-    } = result;
-    let (event, verdict) = words(&report.verdict);
-    let time_limit = matches!(report.verdict, TestVerdict::TimedOut(_))
-        .then(|| "time limit exceeded".to_owned());
-    let earlier: Vec<_> = result.earlier.iter().map(attempt).collect();
-    Object::event(
-        if report.test().is_some() {
-            "test"
-        } else {
-            "hook"
-        },
-        event,
-    )
-    .with("name", report.name.as_str())
-    .with("exec_time", last.took.as_secs_f64())
-    .with("verdict", verdict)
-    .with("attempt", report.attempt)
-    .with("round", report.round)
-    .with("rounds", report.rounds)
-    .with_some(
-        "reason",
-        time_limit.or_else(|| skip_reason(&report.verdict)),
-    )
-    .with_some("cause", result.cause.as_deref())
-    .with_some("earlier", (!earlier.is_empty()).then_some(earlier))
-    .with("comments", &*details.comments)
-    .with_some("barriers", some(&details.barriers))
-    .with_some("directory", directory(last.directory.as_deref()))
-    .with_some("bundle", directory(last.bundle.page.as_deref()))
-    .with_some("rerun", details.rerun)
-    .with("abandoned", !last.blocked.is_empty())
-    .with("nodes", last.nodes.all().map(node_then).collect::<Vec<_>>())
-    .with(
-        "output",
-        details.lines().map(output_line).collect::<Vec<_>>(),
-    )
-    // `stdout` is the field in which libtest puts the text report.
-    .with_some(
-        "stdout",
-        report
-            .verdict
-            .fails()
-            .then(|| result.failure(Palette::Plain)),
-    )
+/// Returns `None` for an empty list, so that its field is left out.
+pub fn some(texts: &[String]) -> Option<&[String]> {
+    (!texts.is_empty()).then_some(texts)
 }
 
-/// Returns two names for a verdict: libtest's event name, and the value of our `verdict` field.
+/// Returns [`libtest_event_name`] and [`verdict_name`].
 pub fn words(verdict: &TestVerdict) -> (&'static str, &'static str) {
+    (libtest_event_name(verdict), verdict_name(verdict))
+}
+
+/// The value of libtest's `event` field for a result.
+pub fn libtest_event_name(verdict: &TestVerdict) -> &'static str {
+    if verdict.is_ok() {
+        "ok"
+    } else if verdict.is_skip() {
+        "ignored"
+    } else {
+        "failed"
+    }
+}
+
+/// The value of our own `verdict` field.
+pub fn verdict_name(verdict: &TestVerdict) -> &'static str {
     match verdict {
-        TestVerdict::Passed => ("ok", "passed"),
-        TestVerdict::Flaky { .. } => ("ok", "flaky"),
-        TestVerdict::Failed => ("failed", "failed"),
-        TestVerdict::TimedOut(_) => ("failed", "timed_out"),
-        TestVerdict::Infrastructure => ("failed", "infrastructure"),
-        TestVerdict::Leaked => ("failed", "leaked"),
-        TestVerdict::Crashed => ("failed", "crashed"),
-        TestVerdict::Ignored(_) | TestVerdict::Skipped(_) => ("ignored", "skipped"),
-        TestVerdict::Interrupted => ("failed", "interrupted"),
+        TestVerdict::Passed => "passed",
+        TestVerdict::Flaky { .. } => "flaky",
+        TestVerdict::Failed => "failed",
+        TestVerdict::TimedOut(_) => "timed_out",
+        TestVerdict::Infrastructure => "infrastructure",
+        TestVerdict::Leaked => "leaked",
+        TestVerdict::Crashed => "crashed",
+        TestVerdict::Ignored(_) | TestVerdict::Skipped(_) => "skipped",
+        TestVerdict::Interrupted => "interrupted",
     }
 }

@@ -1,403 +1,249 @@
-//! Renders what went wrong in an attempt and where, as a paragraph and as one line.
+//! Renders what went wrong in an attempt and where, as a paragraph and as a one-line headline.
+//!
+//! Only a proof precedes the test's own failure. All other evidence is *context*, which follows the
+//! failure and is not in the headline.
+//!
+//! ```text
+//! `a` panicked at src/kv.rs:7:5: no disk                   <- the proven cause
+//! 0.250s later, peer test `get` failed at kv.rs:9:5:       <- the failure
+//!   connection refused
+//! the test's last faults: `b` stopped at 4.000s            <- the context
+//! ```
 
 use std::fmt;
+use std::time::Duration;
 
 use peer_base::diag::location::Location;
 use peer_base::text::truncate;
-use peer_base::util::timeouts;
 
-use super::nodes::seconds;
+use super::failure_text::FailureText;
+use super::phrases::seconds;
 use super::{facts, findings, shortened};
 use crate::cause::first_cause::FirstCause;
 use crate::cause::ranking::Diagnosis;
 use crate::foreign::backtraces;
-use crate::problem::{PanicProblem, Problem};
-use crate::report::{Declaration, InvalidHistory, Report};
-use crate::verdict::ShouldPanic;
+use crate::report::{Attempt, InvalidHistory, Report, Unit};
 
 /// The maximum number of message lines that a headline includes after the first line.
-const ANNOUNCED: usize = 4;
+const MAX_CONTINUATION_LINES: usize = 4;
 
 /// The prefixes of the two lines in which `assert_eq!` shows the compared values.
-const SIDES: [&str; 2] = ["left: ", "right: "];
+const COMPARED_VALUE_PREFIXES: [&str; 2] = ["left: ", "right: "];
 
-/// What went wrong in an attempt.
+/// What went wrong in an attempt. It is displayed as a paragraph.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Cause {
+pub(super) struct Cause {
     /// What is proven to have gone wrong on a node before the test or hook failed.
     proven: Option<FirstCause>,
-    /// The opening phrase, which names the test or hook and says where and how it failed.
-    subject: String,
-    /// The failure message from the test, the hook or the node. May be empty.
-    what: String,
-    /// The text that replaces `what` in the headline, if any.
-    short: Option<String>,
-    backtrace: Option<String>,
-    /// The source location that `subject` names.
+    failure: FailureText,
+    /// The source location that the subject of `failure` names.
     location: Option<Location>,
+    /// The histories that were found to be invalid after the failure.
     invalid_histories: Vec<InvalidHistory>,
     /// The findings and facts that follow the failure, because they prove nothing about it.
     context: Vec<String>,
 }
 
 impl Cause {
-    /// The cause of the failure of a test.
-    pub(crate) fn of_test(report: &Report, test: &Declaration, problem: Option<&Problem>) -> Self {
-        let cause = Self {
-            backtrace: problem.and_then(backtrace),
-            ..of_body(report, test, problem)
-        };
-        let name = &report.name;
-        let unexpected = match (test.should_panic, problem) {
-            (ShouldPanic::With(expected), Some(problem))
-                if problem.panic_message().is_some()
-                    && !test.should_panic.accepts(Some(problem)) =>
-            {
-                format!("panic did not contain expected string {expected:?}\n")
-            }
-            _ => String::new(),
+    /// Combines the failure of an attempt with the diagnosis of its evidence.
+    pub(super) fn for_attempt(report: &Report, attempt: &Attempt) -> Self {
+        let diagnosis = attempt.diagnosis();
+        let mut problem = attempt.problem.clone();
+        if diagnosis.cause.as_ref().is_some_and(FirstCause::is_hang) {
+            // A longer time limit does not help if a node hangs.
+            problem = problem.map(|problem| problem.without_timeout_hint());
+        }
+
+        let failure = match (&report.unit, &problem) {
+            (Unit::Test(test), problem) => FailureText::for_test(report, test, problem.as_ref()),
+            (Unit::PlainTest, Some(problem)) => FailureText::for_plain_test(&report.name, problem),
+            (Unit::Hook, Some(problem)) => FailureText::for_hook(report, &report.name, problem),
+            (_, None) => FailureText::default(),
         };
         Self {
-            subject: format!("{unexpected}peer test `{name}` {}", cause.subject),
-            ..cause
+            proven: diagnosis.proven_cause().cloned(),
+            failure,
+            location: problem.and_then(|problem| problem.location().cloned()),
+            invalid_histories: attempt.invalid_histories.clone(),
+            context: render_context(&diagnosis),
         }
     }
 
-    /// The cause of a plain test's failure. It has no backtrace, because the standard library
-    /// prints one for the panic.
-    pub(crate) fn of_plain_test(name: &str, problem: &Problem) -> Self {
-        let at = problem
-            .location()
-            .map(|location| format!(" at {location}"))
-            .unwrap_or_default();
-        match problem {
-            Problem::Panicked(_) => {
-                Self::new(format!("test `{name}` panicked{at}"), &problem.to_string())
-            }
-            // Say that the run fails, not that the test fails, because libtest may have counted the
-            // test as passed.
-            Problem::UnnoticedCrash(_) | Problem::Crashed(_) => Self::new(
-                format!("{problem}\ntest `{name}` did not expect this, so the run fails"),
-                "",
-            ),
-            Problem::TimedOut(limit) => Self::new(
-                format!(
-                    "test `{name}` is still running after {}",
-                    timeouts::format_duration(*limit)
-                ),
-                "",
-            ),
-            Problem::Warned { .. } | Problem::Leaked(_) => Self::new(
-                format!("test `{name}` has warnings, so the run fails"),
-                &problem.to_string(),
-            ),
-            _ => Self::new(format!("test `{name}` failed{at}"), &problem.to_string()),
-        }
-    }
-
-    /// The cause of the failure of a hook.
-    pub(crate) fn of_hook(report: &Report, name: &str, problem: &Problem) -> Self {
-        match problem {
-            Problem::Crashed(report) => {
-                Self::new(format!("`{name}` failed because a node went down"), report)
-            }
-            // No test can wait for the exit of a fixture that another process owns, so this hint
-            // differs from that of a test.
-            Problem::UnnoticedCrash(exits) => {
-                let what = if exits.iter().all(|it| it.has_hung) {
-                    "hung while stopping"
-                } else {
-                    "crashed, which no test expected"
-                };
-                let lines: Vec<&str> = exits.iter().map(|exit| &*exit.text).collect();
-                let hint = "\n  help: if a test expects this, give the peer the option `crashes`";
-                Self::new(
-                    format!("a node of `{name}` {what}"),
-                    &(lines.join("\n") + hint),
-                )
-            }
-            Problem::Warned { .. } => Self::new(
-                format!("the group of `{name}` has warnings"),
-                &problem.to_string(),
-            ),
-            _ => Self {
-                backtrace: backtrace(problem),
-                ..Self::new(hook_subject(report, name, problem), &problem.to_string())
-            },
-        }
-    }
-
-    fn new(subject: impl Into<String>, what: &str) -> Self {
+    pub(super) fn without_evidence(failure: FailureText) -> Self {
         Self {
-            subject: subject.into(),
-            what: what.to_owned(),
+            failure,
             ..Self::default()
         }
     }
 
-    /// Adds the diagnosis of the failure, which was at `location`.
-    pub(crate) fn with_diagnosis(self, diagnosis: &Diagnosis, location: Option<Location>) -> Self {
-        Self {
-            proven: diagnosis.proven_cause().cloned(),
-            context: context(diagnosis),
-            location,
-            ..self
-        }
-    }
-
-    /// Adds the histories that were found to be invalid after the failure.
-    pub(crate) fn with_histories(self, invalid: &[InvalidHistory]) -> Self {
-        Self {
-            invalid_histories: invalid.to_vec(),
-            ..self
-        }
-    }
-
     /// Cuts the backtraces to the user's frames, and a long message to its beginning and its end.
-    pub(crate) fn shortened(mut self) -> Self {
-        self.invalid_histories
-            .iter_mut()
-            .for_each(|history| history.why = shortened::message(&history.why));
-        let backtrace = self
-            .backtrace
-            .map(|frames| backtraces::cut(&format!("  backtrace:\n{frames}")));
-        // A single frame is the line of the panic, which the subject has.
-        let backtrace = backtrace
-            .filter(|it| it.lines().count() > 2)
-            .and_then(|it| Some(it.split_once('\n')?.1.to_owned()));
-        Self {
-            what: shortened::message(&self.what),
-            backtrace,
-            ..self
+    pub(super) fn shortened(mut self) -> Self {
+        for history in &mut self.invalid_histories {
+            history.why = shortened::shorten_message(&history.why);
         }
-    }
 
-    /// Renders the proven cause, and how much later the test failed.
-    fn before(&self, in_one_line: bool) -> String {
-        let Some(first) = &self.proven else {
-            return String::new();
-        };
-        let before = first
-            .before()
-            .filter(|_| in_one_line || findings::is_one_event(first));
-        let later = before
-            .map(|before| format!("{} later, ", seconds(before)))
-            .unwrap_or_default();
-        match in_one_line {
-            true => findings::summary(first)
-                .map(|line| format!("{line}; {later}"))
-                .unwrap_or_default(),
-            false => format!("{}\n{later}", findings::block(first)),
-        }
+        let failure = &mut self.failure;
+        failure.message = shortened::shorten_message(&failure.message);
+        failure.backtrace = failure.backtrace.as_deref().and_then(shorten_backtrace);
+        self
     }
 
     /// Says in one line what went wrong and where, for nextest and JUnit.
-    pub(crate) fn headline(&self) -> String {
-        let what = self.short.as_ref().unwrap_or(&self.what);
-        let mut lines = what
+    pub(super) fn headline(&self) -> String {
+        let mut headline = String::new();
+        if let Some(proven) = &self.proven
+            && let Some(summary) = findings::render_in_one_line(proven)
+        {
+            headline = format!("{summary}; {}", format_delay(proven.before()));
+        }
+        headline.push_str(&self.failure.subject.replace('\n', "; "));
+
+        let message = match &self.failure.headline_message {
+            Some(message) => message,
+            None => &self.failure.message,
+        };
+        let first_paragraph: Vec<&str> = message
             .lines()
             .map(str::trim)
-            .take_while(|line| !line.is_empty());
-        let mut headline = self.before(true) + &self.subject.replace('\n', "; ");
-        let Some(first) = lines.next() else {
+            .take_while(|line| !line.is_empty())
+            .collect();
+        let Some((first_line, later_lines)) = first_paragraph.split_first() else {
             return headline;
         };
-        // An error such as that of `eventually` begins with the location that the subject has.
-        let repeated = self.location.as_ref().map(|at| format!(" at {at} "));
-        headline = format!(
-            "{headline}: {}",
-            repeated.map_or_else(|| first.to_owned(), |it| first.replacen(&it, " ", 1))
-        );
-        let rest: Vec<&str> = lines.collect();
-        // Of several labelled parts, such as `arrived:` and `missing:`, the last is the conclusion
-        // if it announces a list.
-        let is_labelled = |line: &&str| {
-            line.split_once(':')
-                .is_some_and(|(word, _)| word != "help" && word.chars().all(char::is_alphabetic))
-        };
-        let more = match rest
-            .iter()
-            .rposition(is_labelled)
-            .filter(|at| rest[*at].ends_with(':'))
-        {
-            _ if first.ends_with(':') => &rest[..],
-            Some(list) => &rest[list..],
-            None => {
-                &rest[..rest
-                    .iter()
-                    .take_while(|line| SIDES.iter().any(|side| line.starts_with(side)))
-                    .count()]
-            }
-        };
-        for line in more.iter().take(ANNOUNCED) {
-            headline.push_str(if headline.ends_with(':') { " " } else { "; " });
+        headline.push_str(": ");
+        headline.push_str(&self.without_repeated_location(first_line));
+
+        let continuation = continuation_lines(first_line, later_lines);
+        for line in continuation.iter().take(MAX_CONTINUATION_LINES) {
+            let separator = if headline.ends_with(':') { " " } else { "; " };
+            headline.push_str(separator);
             headline.push_str(line);
         }
         headline
+    }
+
+    /// Removes the location that the subject already has from a line of the message. The error of
+    /// `eventually`, for example, begins with that location.
+    fn without_repeated_location(&self, line: &str) -> String {
+        match &self.location {
+            Some(location) => line.replacen(&format!(" at {location} "), " ", 1),
+            None => line.to_owned(),
+        }
     }
 }
 
 impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", self.before(false), self.subject)?;
-        if !self.what.is_empty() {
-            write!(f, ":\n{}", indent(&self.what))?;
+        if let Some(proven) = &self.proven {
+            writeln!(f, "{}", findings::block(proven))?;
+            if findings::is_one_event(proven) {
+                f.write_str(&format_delay(proven.before()))?;
+            }
         }
-        if let Some(backtrace) = &self.backtrace {
+
+        f.write_str(&self.failure.subject)?;
+        if !self.failure.message.is_empty() {
+            write!(f, ":\n{}", truncate_and_indent(&self.failure.message))?;
+        }
+        if let Some(backtrace) = &self.failure.backtrace {
             write!(f, "\n  backtrace:\n{}", backtrace.trim_end())?;
         }
+
         for InvalidHistory { file, why } in &self.invalid_histories {
             write!(
                 f,
                 "\nthe test did not get to check `{file}`, which is invalid so far:\n{}",
-                indent(why)
+                truncate_and_indent(why)
             )?;
         }
-        self.context
-            .iter()
-            .try_for_each(|fact| write!(f, "\n{fact}"))
+        for part in &self.context {
+            write!(f, "\n{part}")?;
+        }
+        Ok(())
     }
 }
 
 /// Renders what follows the failure: the findings if none of them is a proof, the defects that do
 /// not explain the failure, and the facts about the nodes.
-pub(crate) fn context(diagnosis: &Diagnosis) -> Vec<String> {
+pub(crate) fn render_context(diagnosis: &Diagnosis) -> Vec<String> {
     let mut parts = Vec::new();
-    if diagnosis.proven_cause().is_none() {
-        parts.extend(diagnosis.cause.iter().map(findings::block));
+    if let Some(cause) = &diagnosis.cause
+        && diagnosis.proven_cause().is_none()
+    {
+        parts.push(findings::block(cause));
     }
-    parts.extend(diagnosis.bystanders.iter().map(findings::bystander));
-    parts.extend(diagnosis.missing.iter().map(findings::missing));
-    parts.extend(facts::lines(&diagnosis.facts));
+    for bystander in &diagnosis.bystanders {
+        parts.push(findings::render_bystander(bystander));
+    }
+    if let Some(missing) = &diagnosis.missing {
+        parts.push(findings::render_missing_parties(missing));
+    }
+    parts.extend(facts::render_facts(&diagnosis.facts));
     parts
 }
 
-/// Returns the cause of a test's failure, with a subject that does not include the test name yet.
-fn of_body(report: &Report, test: &Declaration, problem: Option<&Problem>) -> Cause {
-    let place = &test.location;
-    let bare = |text: String| Cause::new(text, "");
-    match problem {
-        None if test.should_panic != ShouldPanic::No => {
-            bare(format!("({place}) did not panic as expected"))
-        }
-        None => bare("passed".to_owned()),
-        Some(Problem::Skipped(why)) => bare(format!("was skipped: {why}")),
-        Some(problem @ Problem::Init { .. }) => Cause::new("could not run", &problem.to_string()),
-        Some(Problem::End {
-            hook,
-            after_skip,
-            problem,
-        }) => {
-            let before = if *after_skip { "was skipped" } else { "passed" };
-            Cause::new(
-                format!("{before}, then {}", hook_subject(report, hook, problem)),
-                &problem.to_string(),
-            )
-        }
-        Some(problem @ Problem::Drop(_)) => Cause::new("failed", &problem.to_string()),
-        Some(Problem::Interrupted) => bare("was interrupted".to_owned()),
-        Some(Problem::Panicked(PanicProblem {
-            message, location, ..
-        })) => {
-            let at = location
-                .as_ref()
-                .map(|location| format!(" at {location}"))
-                .unwrap_or_default();
-            Cause::new(format!("panicked{at}"), message)
-        }
-        Some(Problem::Returned(_)) => match problem.and_then(Problem::location) {
-            Some(location) => Cause::new(format!("failed at {location}"), &text(problem)),
-            None => Cause::new(format!("({place}) returned an error"), &text(problem)),
-        },
-        Some(Problem::Rank(failure)) => {
-            let short = if failure.is_panic() {
-                failure.located_reason()
-            } else {
-                failure.reason()
-            };
-            let subject = format!("({place}) failed in {}", failure.subject());
-            Cause {
-                short: Some(short),
-                ..Cause::new(subject, &failure.to_string())
-            }
-        }
-        Some(Problem::Boot(_)) => Cause::new(
-            format!("({place}) failed to start its nodes"),
-            &text(problem),
-        ),
-        Some(Problem::Crashed(report)) => {
-            Cause::new(format!("({place}) failed because a node went down"), report)
-        }
-        Some(Problem::TimedOut(limit)) => bare(format!(
-            "({place}) timed out after {}",
-            timeouts::format_duration(*limit)
-        )),
-        Some(Problem::GraceExpired(limit)) => {
-            let limit = timeouts::format_duration(*limit);
-            bare(format!(
-                "({place}) was still running {limit} after the interrupt"
-            ))
-        }
-        Some(Problem::Leaked(leaks)) => {
-            let what = if leaks.len() == 1 {
-                "a process"
-            } else {
-                "processes"
-            };
-            let leaks: Vec<String> = leaks.iter().map(ToString::to_string).collect();
-            Cause::new(
-                format!("({place}) leaked {what}, which `leaks = \"fail\"` and `strict` forbid"),
-                &leaks.join("\n"),
-            )
-        }
-        Some(problem @ Problem::UnnoticedCrash(exits)) => {
-            let who = if exits.len() == 1 { "a node" } else { "nodes" };
-            let what = if exits.iter().all(|it| it.has_hung) {
-                "hung while stopping"
-            } else {
-                "crashed unnoticed"
-            };
-            Cause::new(
-                format!("({place}) passed, but {who} {what}"),
-                &problem.to_string(),
-            )
-        }
-        Some(Problem::Warned { .. }) => Cause::new(
-            format!("({place}) has warnings, which `strict` and `PEER_STRICT` forbid"),
-            &text(problem),
-        ),
-        Some(Problem::NotRun(error)) => bare(format!("({place}) could not run: {error}")),
+/// Says how long after the proven cause the test failed. An ongoing cause, such as a deadlock, has
+/// no `delay`.
+fn format_delay(delay: Option<Duration>) -> String {
+    match delay {
+        Some(delay) => format!("{} later, ", seconds(delay)),
+        None => String::new(),
     }
 }
 
-fn text(problem: Option<&Problem>) -> String {
-    problem.map(ToString::to_string).unwrap_or_default()
-}
-
-/// Names a hook that did not pass, with the location of its failure, or else the location of its
-/// definition.
-fn hook_subject(report: &Report, name: &str, problem: &Problem) -> String {
-    let verb = if problem.is_skip() {
-        "skipped"
-    } else {
-        "failed"
-    };
-    match (
-        problem.location(),
-        report.hooks.iter().find(|(hook, _)| hook == name),
-    ) {
-        (Some(location), _) => format!("`{name}` {verb} at {location}"),
-        (None, Some((_, place))) => format!("`{name}` ({place}) {verb}"),
-        (None, None) => format!("`{name}` {verb}"),
+/// Chooses the lines of a message that complete its first line, and so belong in the headline.
+///
+/// The message may come from any library, so the choice uses only its layout:
+///
+/// ```text
+/// the first line announces a list:      the last labelled part is a list:     `assert_eq!`:
+///   these keys differ:                    timed out after 3s                    not equal
+/// >   a                                     arrived:                          >   left: 1
+/// >   b                                       the test                        >  right: 2
+///                                       >   missing:                            and so on
+///                                       >     `n-1`: idle
+/// ```
+fn continuation_lines<'a>(first_line: &str, later_lines: &'a [&'a str]) -> &'a [&'a str] {
+    if first_line.ends_with(':') {
+        return later_lines;
     }
+
+    // Of several labelled parts, the last is the conclusion if it announces a list.
+    if let Some(last_part) = later_lines.iter().rposition(|line| is_labelled(line))
+        && later_lines[last_part].ends_with(':')
+    {
+        return &later_lines[last_part..];
+    }
+
+    let compared_values = later_lines
+        .iter()
+        .take_while(|line| is_compared_value(line))
+        .count();
+    &later_lines[..compared_values]
 }
 
-fn backtrace(problem: &Problem) -> Option<String> {
-    problem.backtrace().map(str::to_owned)
+/// Whether a line begins with one word and a colon, such as `missing:`. A hint does not count.
+fn is_labelled(line: &str) -> bool {
+    line.split_once(':')
+        .is_some_and(|(word, _)| word != "help" && word.chars().all(char::is_alphabetic))
 }
 
-/// Truncates `text` if it is too long, and indents each line.
-fn indent(text: &str) -> String {
+fn is_compared_value(line: &str) -> bool {
+    COMPARED_VALUE_PREFIXES
+        .iter()
+        .any(|prefix| line.starts_with(prefix))
+}
+
+/// Cuts a backtrace to the user's frames. Returns `None` if at most one frame remains, because that
+/// is the line of the panic, which the subject has.
+fn shorten_backtrace(frames: &str) -> Option<String> {
+    // `cut` recognizes a backtrace by its heading.
+    let with_heading = backtraces::cut(&format!("  backtrace:\n{frames}"));
+    let (_heading, user_frames) = with_heading.split_once('\n')?;
+    (user_frames.lines().count() > 1).then(|| user_frames.to_owned())
+}
+
+fn truncate_and_indent(text: &str) -> String {
     truncate::omit_middle(text)
         .lines()
         .map(|line| format!("  {line}"))
@@ -411,7 +257,8 @@ mod tests {
 
     #[test]
     fn the_headline_says_where_and_what() {
-        let headline = |what: &str| Cause::new("a", what).headline();
+        let headline =
+            |message: &str| Cause::without_evidence(FailureText::new("a", message)).headline();
         assert_eq!(
             (headline(""), headline("no disk\nnor tape\n")),
             ("a".to_owned(), "a: no disk".to_owned())

@@ -1,11 +1,14 @@
 //! Renders the facts about the nodes of a failed test: their limits, their state, their logs and
 //! the test's faults.
 
+use std::fmt::Write;
+
+use peer_base::diag::hang::ServingChild;
 use peer_base::diag::node_id::NodeId;
 use peer_base::text::sanitize;
 
-use super::nodes::seconds;
-use super::waits::{child, list};
+use super::phrases::{counted, is_or_are, join_with_and, more_nodes, seconds};
+use super::waits;
 use crate::cause::node_facts::{Address, Fault, LogFact, NodeFacts, Pressure, Source};
 use crate::facts::files::LogFile;
 use crate::facts::limits::{MemoryLimit, Usage};
@@ -14,201 +17,145 @@ use crate::foreign::log_lines::Level;
 use crate::foreign::titles::Work;
 
 /// The maximum number of resource pressures that get their own line.
-const PRESSURES: usize = 3;
-/// The maximum number of lines about what does not follow a clock. The output of the nodes has them
-/// all.
-const ESCAPES: usize = 6;
+const MAX_PRESSURES: usize = 3;
+/// The maximum number of lines about what does not follow a changed clock. The output of the nodes
+/// has them all.
+const MAX_CLOCK_ESCAPES: usize = 6;
 /// The maximum number of log files that are named.
-const LOG_FILES: usize = 5;
+const MAX_LOG_FILES: usize = 5;
 
-/// Renders the facts, the most telling first. Returns no lines if all nodes are healthy.
-pub(crate) fn lines(facts: &NodeFacts) -> Vec<String> {
-    let (shown, others) = facts
-        .pressures
-        .split_at(PRESSURES.min(facts.pressures.len()));
-    let mut lines: Vec<String> = shown
-        .iter()
-        .map(|(found, nodes)| pressure(found, nodes))
-        .collect();
-    let others: Vec<NodeId> = others
-        .iter()
-        .flat_map(|(_, nodes)| nodes)
-        .cloned()
-        .collect();
-    if !others.is_empty() {
-        let verb = if others.len() == 1 { "is" } else { "are" };
-        lines.push(format!(
-            "{} {verb} also near a resource limit, or slow to accept connections",
-            subject(&others)
-        ));
-    }
-    let (locked, sessions): (Vec<_>, Vec<_>) = facts
+/// Renders the facts as lines, the most telling first. Returns no lines if all nodes are healthy.
+pub(super) fn render_facts(facts: &NodeFacts) -> Vec<String> {
+    let mut lines = render_pressures(&facts.pressures);
+
+    let (blocked_sessions, other_sessions): (Vec<_>, Vec<_>) = facts
         .sessions
         .iter()
-        .partition(|it| Work::of(&it.title) == Work::WaitsForLock);
-    let session = |it| format!("a connection leads to {}", child(it));
-    lines.extend(locked.into_iter().map(session));
+        .partition(|session| Work::of(&session.title) == Work::WaitsForLock);
+    lines.extend(blocked_sessions.into_iter().map(render_session));
 
-    lines.extend(facts.logs.shown.iter().map(logged));
+    lines.extend(facts.logs.shown.iter().map(render_logged_message));
     if facts.logs.left_out > 0 {
+        let messages = counted(facts.logs.left_out, "other message");
         lines.push(format!(
-            "the output has {} with a warning or an error",
-            counted(facts.logs.left_out as u64, "other message")
+            "the output has {messages} with a warning or an error"
         ));
     }
-    lines.extend(log_files(&facts.log_files));
+    lines.extend(render_log_files(&facts.log_files));
 
-    lines.extend(absent(&facts.absent));
-    lines.extend(closed(&facts.closed));
-    lines.extend(sessions.into_iter().map(session));
-    lines.extend(facts.escapes.iter().flatten().take(ESCAPES).cloned());
-    if !facts.faults.is_empty() {
-        lines.push(format!(
-            "the test's last faults: {}",
-            facts
-                .faults
-                .iter()
-                .map(fault)
-                .collect::<Vec<_>>()
-                .join("; ")
-        ));
+    if !facts.absent.is_empty() {
+        lines.push(render_absent_nodes(&facts.absent));
     }
-    if facts.escapes.is_some() {
+    if !facts.closed.is_empty() {
+        lines.push(render_closed_ports(&facts.closed));
+    }
+    lines.extend(other_sessions.into_iter().map(render_session));
+
+    if let Some(escapes) = &facts.escapes {
+        lines.extend(escapes.iter().take(MAX_CLOCK_ESCAPES).cloned());
+    }
+    if !facts.faults.is_empty() {
+        let faults: Vec<String> = facts.faults.iter().map(describe_fault).collect();
+        lines.push(format!("the test's last faults: {}", faults.join("; ")));
+    }
+    let has_changed_clock = facts.escapes.is_some();
+    if has_changed_clock {
         lines.push(
             "file times stay real when a clock changes, and only a skip moves `Instant` and sleeps"
                 .to_owned(),
         );
     }
-    lines.extend(
-        facts
-            .addresses
-            .iter()
-            .map(|it| format!("in the failure, {}", address(it))),
-    );
+
+    for address in &facts.addresses {
+        lines.push(format!("in the failure, {}", describe_address(address)));
+    }
     lines
 }
 
-fn absent(nodes: &[(NodeId, String)]) -> Option<String> {
-    let is_first = |at: &usize| nodes[..*at].iter().all(|(_, why)| *why != nodes[*at].1);
-    let reasons = (0..nodes.len()).filter(is_first).map(|at| {
-        let all = Vec::from_iter(
-            nodes
-                .iter()
-                .filter(|(_, why)| *why == nodes[at].1)
-                .map(|(node, _)| node),
-        );
-        format!(
-            "{} {} {}",
-            list(&all),
-            if all.len() == 1 { "is" } else { "are" },
-            nodes[at].1
-        )
-    });
-    (!nodes.is_empty()).then(|| Vec::from_iter(reasons).join("; "))
+/// Renders a line for each of the first pressures, and one for the nodes under all the others.
+fn render_pressures(pressures: &[(Pressure, Vec<NodeId>)]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (pressure, nodes) in pressures.iter().take(MAX_PRESSURES) {
+        lines.push(render_pressure(pressure, nodes));
+    }
+
+    let other_nodes: Vec<NodeId> = pressures
+        .iter()
+        .skip(MAX_PRESSURES)
+        .flat_map(|(_, nodes)| nodes)
+        .cloned()
+        .collect();
+    if !other_nodes.is_empty() {
+        lines.push(format!(
+            "{} {} also near a resource limit, or slow to accept connections",
+            name_first_node(&other_nodes),
+            is_or_are(other_nodes.len())
+        ));
+    }
+    lines
 }
 
-fn closed(ports: &[(NodeId, Port)]) -> Option<String> {
-    let port = |(node, Port { number, name }): &(NodeId, Port)| match name {
-        Some(name) => format!("the port {name:?} ({number}) of {node}"),
-        None => format!("the port {number} of {node}"),
-    };
-    (!ports.is_empty()).then(|| {
-        format!(
-            "nothing listens on {}",
-            list(&ports.iter().map(port).collect::<Vec<_>>())
-        )
-    })
-}
-
-fn fault(Fault { node, text, at, .. }: &Fault) -> String {
-    let node = node
-        .as_ref()
-        .map(|node| format!("{node} "))
-        .unwrap_or_default();
-    format!("{node}{text} at {}", seconds(*at))
-}
-
-fn address(
-    Address {
-        text,
-        node,
-        port_name,
-        ..
-    }: &Address,
-) -> String {
-    port_name.as_ref().map_or_else(
-        || format!("{text} is {node}"),
-        |name| format!("{text} is {name:?} of {node}"),
-    )
-}
-
-fn pressure(pressure: &Pressure, nodes: &[NodeId]) -> String {
-    let descriptors = pressure
-        .descriptors
-        .map(|Usage { used, limit }| format!("{used} of {limit} descriptors open"));
-    let memory = pressure
-        .memory
-        .map(|(kind, Usage { used, limit })| match kind {
+fn render_pressure(pressure: &Pressure, nodes: &[NodeId]) -> String {
+    let mut parts = Vec::new();
+    if let Some(Usage { used, limit }) = pressure.descriptors {
+        parts.push(format!("{used} of {limit} descriptors open"));
+    }
+    if let Some((kind, Usage { used, limit })) = pressure.memory {
+        parts.push(match kind {
             MemoryLimit::AddressSpace => format!("{used} of {limit} MiB of address space in use"),
             MemoryLimit::Data => format!("{used} of {limit} MiB of data memory in use"),
             MemoryLimit::ControlGroup => {
                 format!("a control group with {used} of {limit} MiB of memory in use")
             }
         });
-    let unaccepted = (pressure.unaccepted > 0).then(|| {
-        format!(
-            "{} that it has not accepted",
-            counted(pressure.unaccepted, "connection")
-        )
-    });
-    let parts: Vec<String> = [descriptors, memory, unaccepted]
-        .into_iter()
-        .flatten()
-        .collect();
+    }
+    if pressure.unaccepted > 0 {
+        let connections = counted(pressure.unaccepted as usize, "connection");
+        parts.push(format!("{connections} that it has not accepted"));
+    }
+
+    let subject = name_first_node(nodes);
     let each = if nodes.len() == 1 { "" } else { ": each" };
-    format!("{}{each} has {}", subject(nodes), parts.join(", and "))
+    format!("{subject}{each} has {}", parts.join(", and "))
 }
 
-fn logged(fact: &LogFact) -> String {
-    let verb = if fact.level == Level::Error {
-        "logged"
-    } else {
-        "warned"
+fn render_session(session: &ServingChild) -> String {
+    format!("a connection leads to {}", waits::describe_child(session))
+}
+
+fn render_logged_message(fact: &LogFact) -> String {
+    let verb = match fact.level {
+        Level::Error => "logged",
+        _ => "warned",
     };
-    let times = match fact.count {
-        1 => String::new(),
-        count => format!(" {count} times, last"),
-    };
-    let source = match fact.source {
+    let mut line = format!("{} {verb}", name_first_node(&fact.nodes));
+    if fact.count != 1 {
+        let _ = write!(line, " {} times, last", fact.count);
+    }
+    let _ = write!(line, " at {}", seconds(fact.last));
+
+    line.push_str(match fact.source {
         Source::FailedPeer | Source::Test => "",
         Source::AnyTest => ", perhaps for another test",
         Source::SetUp if fact.count == 1 => ", during the set-up",
         Source::SetUp => ", first during the set-up",
-    };
-    let known = if fact.is_known {
-        ", also seen in passing tests"
-    } else {
-        ""
-    };
-    let owners: String = fact
-        .addresses
-        .iter()
-        .map(|it| format!(" [{}]", address(it)))
-        .collect();
+    });
+    if fact.is_known {
+        line.push_str(", also seen in passing tests");
+    }
 
-    format!(
-        "{} {verb}{times} at {}{source}{known}: {}{owners}",
-        subject(&fact.nodes),
-        seconds(fact.last),
-        foreign_text(&fact.text)
-    )
+    let _ = write!(line, ": {}", sanitize_peer_text(&fact.text));
+    for address in &fact.addresses {
+        let _ = write!(line, " [{}]", describe_address(address));
+    }
+    line
 }
 
-fn log_files(files: &[LogFile]) -> Vec<String> {
+fn render_log_files(files: &[LogFile]) -> Vec<String> {
     let mut lines = Vec::new();
-    for file in files.iter().take(LOG_FILES) {
+    for file in files.iter().take(MAX_LOG_FILES) {
         let kind = if file.is_shared { "shared log" } else { "log" };
-        let path = foreign_text(&file.path);
+        let path = sanitize_peer_text(&file.path);
         if file.last_messages.is_empty() {
             lines.push(format!("the {kind} {path} has changed"));
         } else {
@@ -217,37 +164,78 @@ fn log_files(files: &[LogFile]) -> Vec<String> {
             ));
         }
         for message in &file.last_messages {
-            lines.push(format!("  {}", foreign_text(message)));
+            lines.push(format!("  {}", sanitize_peer_text(message)));
         }
     }
 
-    if files.len() > LOG_FILES {
-        let others = (files.len() - LOG_FILES) as u64;
-        lines.push(format!("and {}", counted(others, "other log")));
+    if files.len() > MAX_LOG_FILES {
+        let others = counted(files.len() - MAX_LOG_FILES, "other log");
+        lines.push(format!("and {others}"));
     }
     lines
 }
 
+/// Renders the nodes that cannot answer. Nodes with the same reason share a clause:
+/// `` `a` and `c` are paused; `b` is down: killed``.
+fn render_absent_nodes(absent: &[(NodeId, String)]) -> String {
+    let mut nodes_by_reason: Vec<(&str, Vec<&NodeId>)> = Vec::new();
+    for (node, reason) in absent {
+        match nodes_by_reason
+            .iter_mut()
+            .find(|(known, _)| known == reason)
+        {
+            Some((_, nodes)) => nodes.push(node),
+            None => nodes_by_reason.push((reason, vec![node])),
+        }
+    }
+
+    let mut clauses = Vec::new();
+    for (reason, nodes) in nodes_by_reason {
+        let verb = is_or_are(nodes.len());
+        clauses.push(format!("{} {verb} {reason}", join_with_and(&nodes)));
+    }
+    clauses.join("; ")
+}
+
+fn render_closed_ports(closed: &[(NodeId, Port)]) -> String {
+    let ports: Vec<String> = closed
+        .iter()
+        .map(|(node, port)| match &port.name {
+            Some(name) => format!("the port {name:?} ({}) of {node}", port.number),
+            None => format!("the port {} of {node}", port.number),
+        })
+        .collect();
+    format!("nothing listens on {}", join_with_and(&ports))
+}
+
+fn describe_fault(fault: &Fault) -> String {
+    let time = seconds(fault.at);
+    match &fault.node {
+        Some(node) => format!("{node} {} at {time}", fault.text),
+        None => format!("{} at {time}", fault.text),
+    }
+}
+
+/// Says which node an address or a port number belongs to.
+fn describe_address(address: &Address) -> String {
+    match &address.port_name {
+        Some(name) => format!("{} is {name:?} of {}", address.text, address.node),
+        None => format!("{} is {}", address.text, address.node),
+    }
+}
+
 /// Makes a peer's text safe for terminals and for the logs of CI.
-fn foreign_text(text: &str) -> String {
+fn sanitize_peer_text(text: &str) -> String {
     sanitize::escape_workflow_commands(&sanitize::text(text)).to_string()
 }
 
 /// Names the first node, and counts the others.
-fn subject(nodes: &[NodeId]) -> String {
+fn name_first_node(nodes: &[NodeId]) -> String {
     match nodes {
         [] => String::new(),
         [only] => only.to_string(),
         [first, others @ ..] => format!("{first} and {}", more_nodes(others)),
     }
-}
-
-pub(super) fn more_nodes(others: &[NodeId]) -> String {
-    counted(others.len() as u64, "more node")
-}
-
-fn counted(count: u64, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 #[cfg(test)]
@@ -262,62 +250,68 @@ mod tests {
 
     fn nodes() -> Vec<NodeId> {
         (0..8)
-            .map(|at| NodeId {
-                name: format!("n{at}").into(),
-                label: Some(format!("nodes[{at}]").into()),
+            .map(|index| NodeId {
+                name: format!("n{index}").into(),
+                label: Some(format!("nodes[{index}]").into()),
             })
             .collect()
     }
 
-    fn of_limits(limits: impl IntoIterator<Item = Limits>) -> NodeFacts {
-        let node = |(id, limits)| Standing {
-            limits: Some(limits),
-            ..Standing::of(id)
-        };
+    fn facts_of_limits(limits: impl IntoIterator<Item = Limits>) -> NodeFacts {
+        let mut limited_nodes = Vec::new();
+        for (id, limits) in nodes().into_iter().zip(limits) {
+            limited_nodes.push(Standing {
+                limits: Some(limits),
+                ..Standing::of(id)
+            });
+        }
         NodeFacts::of(Scene {
-            nodes: &nodes()
-                .into_iter()
-                .zip(limits)
-                .map(node)
-                .collect::<Vec<_>>(),
+            nodes: &limited_nodes,
             ..Scene::default()
         })
     }
 
-    fn of_output(output: &[(u64, &str, &str)]) -> NodeFacts {
-        of_scene(
-            &nodes()
-                .into_iter()
-                .map(|id| Standing {
-                    role: String::new(),
-                    ..Standing::of(id)
-                })
-                .collect::<Vec<_>>(),
-            output,
-            "",
-        )
+    /// The time of a line in seconds, its node and its text.
+    type TimedLine<'a> = (u64, &'a str, &'a str);
+
+    fn facts_of_output(output: &[TimedLine<'_>]) -> NodeFacts {
+        let nodes_with_one_role: Vec<Standing> = nodes()
+            .into_iter()
+            .map(|id| Standing {
+                role: String::new(),
+                ..Standing::of(id)
+            })
+            .collect();
+        facts_of_scene(&nodes_with_one_role, output, "")
     }
 
-    fn of_scene(nodes: &[Standing], output: &[(u64, &str, &str)], message: &str) -> NodeFacts {
-        let line = |&(at, node, text): &(u64, &str, &str)| Line {
-            at: Duration::from_secs(at),
-            node: node.to_owned(),
-            text: text.to_owned(),
-            is_shown: false,
-            kind: match text {
-                _ if text.starts_with("[peer] killed") => LineKind::Fault,
-                _ if text.starts_with("[peer]") => LineKind::Note,
-                _ => LineKind::Output,
-            },
-        };
-        let output = &output.iter().map(line).collect::<Vec<_>>();
+    /// The facts of a test that has failed with `message` after 9 seconds.
+    fn facts_of_scene(nodes: &[Standing], output: &[TimedLine<'_>], message: &str) -> NodeFacts {
+        let output: Vec<Line> = output.iter().copied().map(make_line).collect();
         NodeFacts::of(Scene {
             nodes,
-            output,
+            output: &output,
             message,
             until: Duration::from_secs(9),
             ..Scene::default()
         })
+    }
+
+    fn make_line((second, node, text): TimedLine<'_>) -> Line {
+        let kind = if text.starts_with("[peer] killed") {
+            LineKind::Fault
+        } else if text.starts_with("[peer]") {
+            LineKind::Note
+        } else {
+            LineKind::Output
+        };
+        Line {
+            at: Duration::from_secs(second),
+            node: node.to_owned(),
+            text: text.to_owned(),
+            is_shown: false,
+            kind,
+        }
     }
 
     fn sockets(used: u64, unaccepted: u64) -> Limits {
@@ -348,13 +342,13 @@ mod tests {
 
     #[test]
     fn healthy_nodes_have_no_facts() {
-        let facts = of_limits([
+        let facts = facts_of_limits([
             sockets(86, 0),
             memory(MemoryLimit::Data, 179),
             Limits::default(),
         ]);
         assert!(facts == NodeFacts::default());
-        let facts = of_output(&[
+        let facts = facts_of_output(&[
             (1, "n0", "INFO kv: 0 errors"),
             (
                 2,
@@ -364,12 +358,12 @@ mod tests {
             (3, "", "ERROR the test has logged this"),
             (10, "n0", "ERROR after the failure"),
         ]);
-        assert!(facts == NodeFacts::default() && lines(&facts).is_empty());
+        assert!(facts == NodeFacts::default() && render_facts(&facts).is_empty());
     }
 
     #[test]
     fn a_node_at_its_limit_comes_first_and_equal_findings_are_counted() {
-        let facts = of_limits([
+        let facts = facts_of_limits([
             sockets(9, 1),
             sockets(96, 12),
             sockets(90, 0),
@@ -381,12 +375,12 @@ mod tests {
             "`nodes[0]` has 1 connection that it has not accepted",
             "`nodes[2]` and 2 more nodes: each has 90 of 96 descriptors open",
         ];
-        assert_eq!(lines(&facts), expected);
+        assert_eq!(render_facts(&facts), expected);
     }
 
     #[test]
     fn a_full_control_group_singles_out_no_node() {
-        let facts = of_limits([
+        let facts = facts_of_limits([
             memory(MemoryLimit::ControlGroup, 200),
             memory(MemoryLimit::AddressSpace, 199),
         ]);
@@ -394,22 +388,24 @@ mod tests {
             "`nodes[1]` has 199 of 200 MiB of address space in use",
             "`nodes[0]` has a control group with 200 of 200 MiB of memory in use",
         ];
-        assert_eq!(lines(&facts), expected);
+        assert_eq!(render_facts(&facts), expected);
     }
 
     #[test]
     fn further_findings_are_counted() {
-        let lines = lines(&of_limits((1..=8).map(|unaccepted| sockets(9, unaccepted))));
+        let lines = render_facts(&facts_of_limits(
+            (1..=8).map(|unaccepted| sockets(9, unaccepted)),
+        ));
         assert_eq!(
             lines[3..],
-            [subject(&nodes()[3..])
+            [name_first_node(&nodes()[3..])
                 + " are also near a resource limit, or slow to accept connections"]
         );
     }
 
     #[test]
     fn equal_messages_are_one_line() {
-        let facts = of_output(&[
+        let facts = facts_of_output(&[
             (2, "n2", "2026-12-26T13:20:02Z ERROR lost 127.0.0.1:7002"),
             (3, "n2", "WARN the disk is \x07slow"),
             (6, "n0", "2026-12-26T13:20:06Z ERROR lost 127.0.0.1:7000"),
@@ -423,8 +419,14 @@ mod tests {
             ("lost 127.0.0.1:7000", 3, 6)
         );
         assert_eq!(lost.nodes, [1, 2, 0].map(|at| nodes()[at].clone()));
-        assert_eq!(lines(&facts), [logged(slow), logged(lost)]);
-        assert!(logged(slow).contains("the disk is ") && !logged(slow).contains('\x07'));
+        assert_eq!(
+            render_facts(&facts),
+            [render_logged_message(slow), render_logged_message(lost)]
+        );
+        assert!(
+            render_logged_message(slow).contains("the disk is ")
+                && !render_logged_message(slow).contains('\x07')
+        );
     }
 
     #[test]
@@ -441,11 +443,12 @@ mod tests {
             .zip([7000, 28907, 28908, 28909])
             .map(node)
             .collect();
-        (nodes[0].limits, nodes[3].limits) = (Some(sockets(9, 0)), Some(sockets(9, 0)));
-        nodes[1..3]
-            .iter_mut()
-            .for_each(|node| node.absence = Some("down: killed".to_owned()));
+        nodes[0].limits = Some(sockets(9, 0));
+        nodes[3].limits = Some(sockets(9, 0));
+        nodes[1].absence = Some("down: killed".to_owned());
+        nodes[2].absence = Some("down: killed".to_owned());
         nodes[2].stops.push(Duration::from_secs(4));
+
         let output = [
             (1, "n3", "WARN slow"),
             (1, "n3", "WARN slow"),
@@ -463,17 +466,21 @@ mod tests {
             "in the failure, 127.0.0.1:28909 is \"rpc\" of `nodes[3]`",
         ];
         assert_eq!(
-            lines(&of_scene(&nodes, &output, "127.0.0.1:28909: refused")),
+            render_facts(&facts_of_scene(&nodes, &output, "127.0.0.1:28909: refused")),
             expected
         );
     }
 
     #[test]
     fn a_message_has_its_marks() {
-        let mut fact = of_output(&[(1, "n0", "WARN slow")]).logs.shown.remove(0);
-        (fact.source, fact.is_known) = (Source::SetUp, true);
+        let mut fact = facts_of_output(&[(1, "n0", "WARN slow")])
+            .logs
+            .shown
+            .remove(0);
+        fact.source = Source::SetUp;
+        fact.is_known = true;
         assert_eq!(
-            logged(&fact),
+            render_logged_message(&fact),
             "`nodes[0]` warned at 1.000s, during the set-up, also seen in passing tests: slow"
         );
     }
@@ -488,7 +495,7 @@ mod tests {
         let mut files = vec![file(None); 7];
         files[0] = file(Some("no upstream"));
 
-        let lines = log_files(&files);
+        let lines = render_log_files(&files);
         assert_eq!(
             [&lines[0], &lines[1], &lines[2], &lines[6]],
             [
@@ -502,11 +509,8 @@ mod tests {
 
     #[test]
     fn a_long_message_is_shortened() {
-        let lines = lines(&of_output(&[(
-            1,
-            "n0",
-            &format!("ERROR {}", "é".repeat(9000)),
-        )]));
+        let message = format!("ERROR {}", "é".repeat(9000));
+        let lines = render_facts(&facts_of_output(&[(1, "n0", &message)]));
         assert!(
             lines.len() == 1 && lines[0].ends_with(&format!(" {0} .. {0}", "é".repeat(50))),
             "{lines:?}"

@@ -1,11 +1,15 @@
 //! Renders the first cause of a failure, and each kind of finding.
+//!
+//! [`FirstCause`] has three classes of findings, which are rendered in this order: the *proofs* of
+//! defects, the *paths* on which the test was waiting, and the *candidates* for the cause.
 
 use std::fmt::Write;
 
-use peer_base::diag::hang::{ChainEnd, MissingParties, UnansweredRequest, WaitChain};
+use peer_base::diag::hang::{ChainEnd, MissingParties, UnansweredRequest, WaitParty};
+use peer_base::diag::node_id::NodeId;
 use peer_base::util::timeouts::format_tenths;
 
-use super::facts::more_nodes;
+use super::phrases::{join_with_and, more_nodes};
 use super::waits;
 use crate::cause::evidence::{Call, LostError, Panic};
 use crate::cause::first_cause::{Class, Counted, Finding, FirstCause};
@@ -13,240 +17,225 @@ use crate::cause::first_cause::{Class, Counted, Finding, FirstCause};
 #[cfg(test)]
 mod tests;
 
-const UNKNOWN: &str = "the cause is unknown";
+const UNKNOWN_CAUSE: &str = "the cause is unknown";
+
+/// Whether the text of an event, such as a panic, says how long before the failure it happened.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum EventAge {
+    Shown,
+    Omitted,
+}
 
 /// Renders all findings of the first cause.
 pub(crate) fn block(cause: &FirstCause) -> String {
     let mut parts = Vec::new();
     let proofs: Vec<&Finding> = cause.proofs.iter().map(|proof| &proof.finding).collect();
-    let after = |earlier: &[&Finding], it: &Counted| Counted {
-        finding: it.finding.without_repeated_holders(earlier),
-        others: it.others.clone(),
+
+    // After a single event, the failure itself says how much later it happened.
+    let age = if is_one_event(cause) {
+        EventAge::Omitted
+    } else {
+        EventAge::Shown
     };
-    for (at, proof) in cause.proofs.iter().enumerate() {
-        let text = counted(&after(&proofs[..at], proof), !is_one_event(cause));
-        parts.push(format!("{}{text}", if at == 0 { "" } else { "also, " }));
-    }
-    for path in &cause.paths {
-        // If the request or call is waiting at a point that a proof already shows, do not repeat
-        // the source lines.
-        let is_shown = |party| {
-            cause
-                .proofs
-                .iter()
-                .flat_map(|it| it.finding.parties())
-                .any(|it| it.has_same_node_and_trace(party))
-        };
-        parts.push(match (&path.finding, path.finding.parties()) {
-            (Finding::Request(request), [only]) if is_shown(only) => {
-                format!("{} because of this", unanswered(request))
-            }
-            (Finding::Call(call), [only]) if is_shown(only) => runs(call).lines().take(1).collect(),
-            _ => counted(&after(&proofs, path), false),
-        });
+    for (index, proof) in cause.proofs.iter().enumerate() {
+        let prefix = if index == 0 { "" } else { "also, " };
+        let text = render_after(proof, &proofs[..index], age);
+        parts.push(format!("{prefix}{text}"));
     }
 
-    let candidates: Vec<String> = cause
-        .candidates
-        .iter()
-        .map(|candidate| counted(candidate, true))
-        .collect();
-    // Say that the cause is unknown if there are only candidates. Also say so if the first finding
-    // is an unanswered request, because a reader could mistake that request for the cause. A finding
-    // that only gives the source location of a call or of the test needs no such warning.
-    let needs_warning = matches!(cause.head(), None | Some(Finding::Request(_)));
-    let list = indent(&candidates.join("\n"));
-    match (needs_warning, candidates.is_empty()) {
-        (true, true) => parts.push(format!(
-            "{UNKNOWN}: a healthy server can wait like this, too"
-        )),
-        (true, false) => parts.push(format!("{UNKNOWN}; candidates:\n{list}")),
-        (false, false) => parts.push(format!("candidates:\n{list}")),
-        (false, true) => {}
+    for path in &cause.paths {
+        parts.push(render_path(path, &proofs));
+    }
+    if let Some(candidates) = render_candidates(cause) {
+        parts.push(candidates);
     }
     parts.join("\n")
 }
 
 /// Whether the cause is a single exit or panic, so that the report can say how much later the test
 /// failed.
-pub(crate) fn is_one_event(cause: &FirstCause) -> bool {
+pub(super) fn is_one_event(cause: &FirstCause) -> bool {
     cause.before().is_some() && cause.proofs.len() == 1 && cause.paths.is_empty()
 }
 
-/// Renders the cause in one line. Returns `None` if there is no finding to show.
-pub(crate) fn summary(cause: &FirstCause) -> Option<String> {
-    let line = match cause.head()? {
-        Finding::Request(UnansweredRequest {
-            node,
-            chain:
-                WaitChain {
-                    end: ChainEnd::Child(child),
-                    ..
-                },
-            ..
-        }) if child.is_busy => {
-            format!("a request to {node} waited for {}", waits::child(child))
-        }
-        Finding::Request(UnansweredRequest {
-            node,
-            chain:
-                WaitChain {
-                    parties,
-                    end: ChainEnd::Unaccepted(_),
-                },
-            ..
-        }) if parties.is_empty() => {
-            format!("{node} did not accept the connection of a request")
-        }
-        Finding::Cycle(cycle) => waits::cycle_in_one_line(cycle),
-        Finding::Request(UnansweredRequest { node, chain, .. }) => match chain.parties.last() {
-            Some(last) if last.node == *node => {
-                format!(
-                    "a request to {node} waited {}",
-                    last.trace.format_location()
-                )
-            }
-            Some(last) => format!(
-                "a request to {node} waited on {} {}",
-                last.node,
-                last.trace.format_location()
-            ),
-            None => format!("a request to {node} was waiting for its answer"),
-        },
-        head => text(head, false).lines().take(1).collect(),
+/// Renders where a request, a call or the test was waiting. If one of the `proofs` already shows
+/// that point, its source lines are not repeated.
+fn render_path(path: &Counted, proofs: &[&Finding]) -> String {
+    let is_in_proof = |party: &WaitParty| {
+        proofs
+            .iter()
+            .flat_map(|proof| proof.parties())
+            .any(|shown| shown.has_same_node_and_trace(party))
     };
-    Some(match cause.proofs.first().map(|proof| &proof.others[..]) {
-        Some(others @ [_, ..]) => format!("{line} (and {})", more_nodes(others)),
-        _ if cause.class() == Class::Path && matches!(cause.head(), Some(Finding::Request(_))) => {
-            format!("{UNKNOWN}; {line}")
-        }
-        _ => line,
-    })
-}
 
-/// Renders a finding that may be unrelated to the failure, for the report's comments.
-pub(crate) fn aside(aside: &Counted) -> String {
-    match aside.finding {
-        Finding::Panic(_) => counted(aside, true),
-        _ => format!("perhaps unrelated: {}", counted(aside, false)),
+    match (&path.finding, path.finding.parties()) {
+        (Finding::Request(request), [party]) if is_in_proof(party) => {
+            format!("{} because of this", describe_request(request))
+        }
+        (Finding::Call(call), [party]) if is_in_proof(party) => first_line(&describe_call(call)),
+        _ => render_after(path, proofs, EventAge::Omitted),
     }
 }
 
-/// Renders a defect that does not explain the failure.
-pub(crate) fn bystander(bystander: &Counted) -> String {
-    let replies = match bystander.finding {
-        Finding::Panic(Panic { replies, .. }) => {
-            format!("\n  the nodes served about {replies} requests or connections after that")
-        }
-        _ => String::new(),
-    };
-    format!("perhaps unrelated: {}{replies}", counted(bystander, true))
+/// Lists the candidates, and says that the cause is unknown where a reader might think otherwise.
+fn render_candidates(cause: &FirstCause) -> Option<String> {
+    // Say that the cause is unknown if there are only candidates. Also say so if the first finding
+    // is an unanswered request, because a reader could mistake that request for the cause. A
+    // finding that only gives the source location of a call or of the test needs no such warning.
+    let needs_warning = matches!(cause.head(), None | Some(Finding::Request(_)));
+    if cause.candidates.is_empty() {
+        return needs_warning
+            .then(|| format!("{UNKNOWN_CAUSE}: a healthy server can wait like this, too"));
+    }
+
+    let candidates: Vec<String> = cause
+        .candidates
+        .iter()
+        .map(|candidate| render_with_other_nodes(candidate, EventAge::Shown))
+        .collect();
+    let list = indent(&candidates.join("\n"));
+    if needs_warning {
+        Some(format!("{UNKNOWN_CAUSE}; candidates:\n{list}"))
+    } else {
+        Some(format!("candidates:\n{list}"))
+    }
 }
 
-fn counted(Counted { finding, others }: &Counted, with_time: bool) -> String {
-    let mut text = text(finding, with_time);
-    if !others.is_empty() {
-        let lead = if matches!(finding, Finding::Request(_)) {
-            "equal requests went to"
-        } else {
-            "and"
-        };
+/// Renders the cause in one line. Returns `None` if there is no finding to show.
+pub(crate) fn render_in_one_line(cause: &FirstCause) -> Option<String> {
+    let first_finding = cause.head()?;
+    let line = match first_finding {
+        Finding::Request(request) => render_request_in_one_line(request),
+        Finding::Cycle(cycle) => waits::render_cycle_in_one_line(cycle),
+        finding => first_line(&render_finding(finding, EventAge::Omitted)),
+    };
+
+    if let Some(proof) = cause.proofs.first()
+        && !proof.others.is_empty()
+    {
+        Some(format!("{line} (and {})", more_nodes(&proof.others)))
+    } else if cause.class() == Class::Path && matches!(first_finding, Finding::Request(_)) {
+        Some(format!("{UNKNOWN_CAUSE}; {line}"))
+    } else {
+        Some(line)
+    }
+}
+
+/// Names only the end of a request's wait chain, which is its most informative part.
+fn render_request_in_one_line(request: &UnansweredRequest) -> String {
+    let node = &request.node;
+    match (&request.chain.end, request.chain.parties.last()) {
+        (ChainEnd::Child(child), _) if child.is_busy => {
+            let child = waits::describe_child(child);
+            format!("a request to {node} waited for {child}")
+        }
+        (ChainEnd::Unaccepted(_), None) => {
+            format!("{node} did not accept the connection of a request")
+        }
+        (_, None) => format!("a request to {node} was waiting for its answer"),
+        (_, Some(last)) => {
+            let location = last.trace.format_location();
+            if last.node == *node {
+                format!("a request to {node} waited {location}")
+            } else {
+                format!("a request to {node} waited on {} {location}", last.node)
+            }
+        }
+    }
+}
+
+/// Renders a finding that may be unrelated to the failure, for the report's comments.
+pub(super) fn render_aside(aside: &Counted) -> String {
+    if matches!(aside.finding, Finding::Panic(_)) {
+        return render_with_other_nodes(aside, EventAge::Shown);
+    }
+    let text = render_with_other_nodes(aside, EventAge::Omitted);
+    format!("perhaps unrelated: {text}")
+}
+
+/// Renders a defect that does not explain the failure.
+pub(super) fn render_bystander(bystander: &Counted) -> String {
+    let mut text = render_with_other_nodes(bystander, EventAge::Shown);
+    if let Finding::Panic(panic) = &bystander.finding {
         let _ = write!(
             text,
-            "\n  {lead} {}: {}",
-            more_nodes(others),
-            waits::list(others)
+            "\n  the nodes served about {} requests or connections after that",
+            panic.replies
         );
+    }
+    format!("perhaps unrelated: {text}")
+}
+
+/// Renders a finding, without the possible holders of a lock if the `earlier` findings show them.
+fn render_after(counted: &Counted, earlier: &[&Finding], age: EventAge) -> String {
+    let without_repeats = Counted {
+        finding: counted.finding.without_repeated_holders(earlier),
+        others: counted.others.clone(),
+    };
+    render_with_other_nodes(&without_repeats, age)
+}
+
+/// Renders a finding, and names the other nodes that have the same finding.
+fn render_with_other_nodes(counted: &Counted, age: EventAge) -> String {
+    let mut text = render_finding(&counted.finding, age);
+    if !counted.others.is_empty() {
+        let opening = match counted.finding {
+            Finding::Request(_) => "equal requests went to",
+            _ => "and",
+        };
+        let count = more_nodes(&counted.others);
+        let names = join_with_and(&counted.others);
+        let _ = write!(text, "\n  {opening} {count}: {names}");
     }
     text
 }
 
-fn text(finding: &Finding, with_time: bool) -> String {
-    let before = finding.before().filter(|_| with_time);
-    let when = before
-        .map(|before| format!(" ({} before the failure)", format_tenths(before)))
-        .unwrap_or_default();
+fn render_finding(finding: &Finding, age: EventAge) -> String {
+    let age_suffix = match finding.before() {
+        Some(before) if age == EventAge::Shown => {
+            format!(" ({} before the failure)", format_tenths(before))
+        }
+        _ => String::new(),
+    };
+
     match finding {
-        Finding::Exit(exit) => format!("{} {}{when}", exit.node, exit.what),
-        Finding::Panic(it) => panic(it, &when),
-        Finding::LostError(lost) => lost_error(lost) + &when,
+        Finding::Exit(exit) => format!("{} {}{age_suffix}", exit.node, exit.what),
+        Finding::Panic(panic) => render_panic(panic, &age_suffix),
+        Finding::LostError(error) => render_lost_error(error) + &age_suffix,
         Finding::Stopped(node) => {
             format!("{node} is suspended: a signal such as SIGSTOP has stopped it")
         }
-        Finding::Cycle(cycle) => waits::cycle(cycle),
-        Finding::Chain(chain) => waits::chain(chain),
-        Finding::Request(request) => match (waits::steps(&request.chain, 0), request.age) {
-            (steps, _) if steps.is_empty() => unanswered(request),
-            (steps, Some(age)) => {
-                format!(
-                    "{}; this was the request's chain of waits {} before the failure:{steps}",
-                    unanswered(request),
-                    format_tenths(age)
-                )
-            }
-            (steps, None) => format!("{}:{steps}", unanswered(request)),
-        },
-        Finding::Call(call) => runs(call) + &waits::steps(&call.chain, 1),
-        Finding::Absent(node, barrier, call) => {
-            let place = call.as_ref().map(
-                |Call {
-                     function,
-                     place,
-                     chain,
-                     ..
-                 }| {
-                    format!(
-                        ": it still runs `{function}`, {}{}",
-                        place.path,
-                        waits::steps(chain, 1)
-                    )
-                },
-            );
-            format!(
-                "{node} did not arrive at the barrier `{barrier}`{}",
-                place.unwrap_or_default()
-            )
-        }
+        Finding::Cycle(cycle) => waits::render_cycle(cycle),
+        Finding::Chain(chain) => waits::render_chain(chain),
+        Finding::Request(request) => render_request(request),
+        Finding::Call(call) => describe_call(call) + &waits::render_steps_after_first(&call.chain),
+        Finding::Absent(node, barrier, call) => render_missed_barrier(node, barrier, call.as_ref()),
         Finding::Test(place) => format!("the test was still waiting {}", place.path),
     }
 }
 
-fn panic(
-    Panic {
-        node,
-        location,
-        message,
-        status,
-        raised_at,
-        lacks_backtrace,
-        ..
-    }: &Panic,
-    when: &str,
-) -> String {
-    let status = status
-        .as_ref()
-        .map(|status| format!(" ({status})"))
-        .unwrap_or_default();
-    let line = format!("{node} panicked at {location}: {message}{status}{when}");
-    match raised_at {
-        Some(library) => format!("{line}\n  raised at {library}"),
-        None if *lacks_backtrace => {
-            format!("{line}\n  help: set `RUST_BACKTRACE=1` to see the line of your code")
-        }
-        None => line,
+fn render_panic(panic: &Panic, age_suffix: &str) -> String {
+    let mut text = format!(
+        "{} panicked at {}: {}",
+        panic.node, panic.location, panic.message
+    );
+    if let Some(status) = &panic.status {
+        let _ = write!(text, " ({status})");
     }
+    text.push_str(age_suffix);
+
+    if let Some(library_location) = &panic.raised_at {
+        let _ = write!(text, "\n  raised at {library_location}");
+    } else if panic.lacks_backtrace {
+        text.push_str("\n  help: set `RUST_BACKTRACE=1` to see the line of your code");
+    }
+    text
 }
 
-fn lost_error(
-    LostError {
-        node,
-        text,
-        is_certain,
-        ..
-    }: &LostError,
-) -> String {
-    match node {
-        Some(node) if *is_certain => {
+fn render_lost_error(error: &LostError) -> String {
+    let text = &error.text;
+    match &error.node {
+        Some(node) if error.is_certain => {
             format!("{node} had an error that the test never received: {text}")
         }
         Some(node) => format!("{node} had an error that went to a spawned task: {text}"),
@@ -254,90 +243,117 @@ fn lost_error(
     }
 }
 
-fn unanswered(
-    UnansweredRequest {
-        node,
-        port,
-        port_name,
-        waited,
-        ended,
-        is_answered,
-        chain,
-        ..
-    }: &UnansweredRequest,
-) -> String {
-    let port = port_name
-        .as_ref()
-        .map_or_else(|| port.to_string(), |name| format!("{port}, {name:?}"));
-    let until = ended
-        .map(|ended| format!(", until {} before the failure", format_tenths(ended)))
-        .unwrap_or_default();
-    let line = match waited {
-        Some(waited) if *is_answered => {
-            format!(
-                "a request to {node} (port {port}) was slow: it took more than {}",
-                format_tenths(*waited)
-            )
-        }
-        Some(waited) => format!(
-            "a request to {node} (port {port}) had no answer for {}{until}",
-            format_tenths(*waited)
+/// Renders an unanswered request with its wait chain.
+fn render_request(request: &UnansweredRequest) -> String {
+    let description = describe_request(request);
+    let steps = waits::render_steps(&request.chain);
+    if steps.is_empty() {
+        return description;
+    }
+
+    match request.age {
+        Some(age) => format!(
+            "{description}; this was the request's chain of waits {} before the failure:{steps}",
+            format_tenths(age)
         ),
-        None => format!("a client of {node} (port {port}) may not have received an answer"),
-    };
-    match &chain.end {
-        ChainEnd::Child(child) if child.is_busy => {
-            format!("{line}, behind `{}` in {}", child.title, child.node)
-        }
-        _ => line,
+        None => format!("{description}:{steps}"),
     }
 }
 
-fn runs(
-    Call {
-        node,
-        function,
-        place,
-        ..
-    }: &Call,
-) -> String {
-    format!("{node} still runs `{function}`, {}", place.path)
+/// Says where a request went, and how long it had no answer.
+fn describe_request(request: &UnansweredRequest) -> String {
+    let server = match &request.port_name {
+        Some(name) => format!("{} (port {}, {name:?})", request.node, request.port),
+        None => format!("{} (port {})", request.node, request.port),
+    };
+    let until = match request.ended {
+        Some(ended) => format!(", until {} before the failure", format_tenths(ended)),
+        None => String::new(),
+    };
+
+    let mut text = match request.waited.map(format_tenths) {
+        Some(waited) if request.is_answered => {
+            format!("a request to {server} was slow: it took more than {waited}")
+        }
+        Some(waited) => format!("a request to {server} had no answer for {waited}{until}"),
+        // The request was seen only on the server's side of the connection.
+        None => format!("a client of {server} may not have received an answer"),
+    };
+    if let ChainEnd::Child(child) = &request.chain.end
+        && child.is_busy
+    {
+        let _ = write!(text, ", behind `{}` in {}", child.title, child.node);
+    }
+    text
 }
 
-/// Renders that a node lacks a kind of task.
-pub(crate) fn missing(
-    MissingParties {
-        node,
-        counts: [own, usual],
-        example,
-    }: &MissingParties,
-) -> String {
-    // Describe the task by its outermost named function, preferring one other than `main`. If the
-    // task is a closure or an async block, the function that it calls describes it better than the
-    // function that spawned it.
-    let mut frames = example
+fn describe_call(call: &Call) -> String {
+    format!(
+        "{} still runs `{}`, {}",
+        call.node, call.function, call.place.path
+    )
+}
+
+/// Says that a node has not arrived at a barrier. Its `call` shows where it is instead.
+fn render_missed_barrier(node: &NodeId, barrier: &str, call: Option<&Call>) -> String {
+    let mut text = format!("{node} did not arrive at the barrier `{barrier}`");
+    if let Some(call) = call {
+        let _ = write!(
+            text,
+            ": it still runs `{}`, {}{}",
+            call.function,
+            call.place.path,
+            waits::render_steps_after_first(&call.chain)
+        );
+    }
+    text
+}
+
+/// Says that a node lacks a kind of thread or task that the other nodes have.
+pub(super) fn render_missing_parties(missing: &MissingParties) -> String {
+    let example = &missing.example;
+    let kind = example.kind();
+    let in_function = match identifying_function(example) {
+        Some(function) => format!(" in `{function}`"),
+        None => String::new(),
+    };
+
+    let [own_count, usual_count] = missing.counts;
+    let shortage = if own_count == 0 {
+        format!("lacks a {kind}{in_function} that all other nodes have")
+    } else {
+        format!(
+            "has only {own_count} of the {usual_count} {kind}s{in_function} that every other node \
+             has"
+        )
+    };
+    format!(
+        "{} {shortage}: either that work has ended, or the node has another role; on {} it is {}",
+        missing.node,
+        example.node,
+        example.trace.format_location()
+    )
+}
+
+/// Returns the outermost named function of a thread or task, preferring one other than `main`.
+///
+/// If the task is a closure or an async block, the function that it calls describes it better than
+/// the function that spawned it.
+fn identifying_function(party: &WaitParty) -> Option<&str> {
+    let outermost_first: Vec<&str> = party
         .trace
         .frames
         .iter()
         .rev()
-        .filter(|frame| !frame.function.is_empty());
-    let function = frames
-        .clone()
-        .find(|it| it.function != "main")
-        .or(frames.next());
-    let function = function
-        .map(|it| format!(" in `{}`", it.function))
-        .unwrap_or_default();
-    let (kind, place) = (example.kind(), example.trace.format_location());
-    let has = match own {
-        0 => format!("lacks a {kind}{function} that all other nodes have"),
-        _ => format!("has only {own} of the {usual} {kind}s{function} that every other node has"),
-    };
-    format!(
-        "{node} {has}: either that work has ended, or the node has another role; on {} it is \
-         {place}",
-        example.node
-    )
+        .map(|frame| frame.function.as_str())
+        .filter(|function| !function.is_empty())
+        .collect();
+    let preferred = outermost_first.iter().find(|function| **function != "main");
+    preferred.or(outermost_first.first()).copied()
+}
+
+fn first_line(text: &str) -> String {
+    text.lines().next().unwrap_or_default().to_owned()
 }
 
 fn indent(text: &str) -> String {

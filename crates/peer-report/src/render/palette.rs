@@ -9,7 +9,7 @@ use peer_base::text::sanitize;
 use crate::verdict::TestVerdict;
 
 /// The colors that are assigned to nodes in rotation. No other text uses these colors.
-const NODES: [AnsiColor; 6] = [
+const NODE_COLORS: [AnsiColor; 6] = [
     AnsiColor::Cyan,
     AnsiColor::Magenta,
     AnsiColor::Blue,
@@ -43,17 +43,20 @@ impl Palette {
         self.paint(Style::new().dimmed(), text)
     }
 
+    /// Paints a failure or an error red.
     pub fn bad(self, text: impl Display) -> String {
         self.paint(AnsiColor::Red.on_default(), text)
     }
 
+    /// Paints a warning, or a result that is neither a pass nor a failure, yellow.
     pub fn doubtful(self, text: impl Display) -> String {
         self.paint(AnsiColor::Yellow.on_default(), text)
     }
 
     /// Paints text in the color of the node with this number.
     pub fn node(self, number: usize, text: impl Display) -> String {
-        self.paint(NODES[number % NODES.len()].on_default(), text)
+        let color = NODE_COLORS[number % NODE_COLORS.len()];
+        self.paint(color.on_default(), text)
     }
 
     fn paint(self, style: Style, text: impl Display) -> String {
@@ -67,6 +70,7 @@ impl Palette {
         self.paint(Style::new().bold(), text)
     }
 
+    /// Paints a pass green.
     pub fn good(self, text: impl Display) -> String {
         self.paint(AnsiColor::Green.on_default(), text)
     }

@@ -11,128 +11,142 @@
 //! 6. what all nodes printed, in one timeline with a mark at the failure
 //! 7. the directory of the test, its bundle, and the command that reruns the test
 //!
-//! The whole report names the directory and the bundle before the comments.
+//! The full report names the directory and the bundle before the comments.
 
 use std::fmt::Write;
 use std::sync::LazyLock;
 
+use peer_base::diag::location::Location;
 use peer_base::text::secrets;
-use peer_base::util::timeouts;
+use peer_base::util::timeouts::format_duration;
 
-use super::cause::{self, Cause};
-use super::nodes::Details;
+use super::cause::{Cause, render_context};
+use super::details::Details;
+use super::failure_text::FailureText;
 use super::palette::Palette;
+use super::shortened::ReportLength;
 use super::{findings, source_code};
 use crate::cause::first_cause::{Finding, FirstCause};
 use crate::cause::ranking::Diagnosis;
 use crate::foreign::backtraces;
 use crate::foreign::log_lines::pattern;
 use crate::problem::Problem;
-use crate::report::{Attempt, Blocked, OF_CAMPAIGN, Report, Unit};
+use crate::report::{Attempt, Blocked, OF_CAMPAIGN, Report};
 use crate::verdict::{SkippedBy, TestVerdict};
 
 /// How many lines [`Rendered::first_facts`] returns.
 const FIRST_FACT_LINES: usize = 6;
 
 /// Stands for the attempt of a test that did not run.
-static NOT_RUN: LazyLock<Attempt> = LazyLock::new(Attempt::default);
+static EMPTY_ATTEMPT: LazyLock<Attempt> = LazyLock::new(Attempt::default);
 
 /// The texts of a report.
 pub struct Rendered<'a> {
     pub report: &'a Report,
+    /// The last attempt. It is empty if the test did not run.
     pub last: &'a Attempt,
     /// The diagnosis of the last attempt.
     pub diagnosis: Diagnosis,
     /// What went wrong and where. For a flaky test, the first failure.
     pub cause: Option<String>,
-    /// The cause in one line.
+    /// The cause in one line, or else the name and the verdict.
     pub headline: String,
     /// The attempts before the last one.
-    pub earlier: Vec<Earlier<'a>>,
+    pub earlier: Vec<EarlierAttempt<'a>>,
     /// The details of the last attempt.
     pub details: Details<'a>,
 }
 
 /// A failed attempt that was retried.
-pub struct Earlier<'a> {
+pub struct EarlierAttempt<'a> {
     pub attempt: &'a Attempt,
+    /// What went wrong and where, followed by the threads that are still blocked.
     pub cause: String,
+    /// The cause in one line.
     pub headline: String,
-    is_brief: bool,
+    length: ReportLength,
 }
 
-impl Earlier<'_> {
-    /// Renders the attempt's cause, directory, bundle and output.
+impl<'a> EarlierAttempt<'a> {
+    fn new(report: &Report, attempt: &'a Attempt, length: ReportLength) -> Self {
+        let cause = Cause::for_attempt(report, attempt);
+        let mut text = render_cause(&cause, attempt, length);
+        for thread in &attempt.blocked {
+            let _ = write!(text, "\n  {}", blocked(thread));
+        }
+
+        Self {
+            attempt,
+            cause: text,
+            headline: attempt.labels.apply(&cause.headline()),
+            length,
+        }
+    }
+
+    /// Renders the attempt's cause, directory and bundle. A full report also has its output.
     pub fn text(&self) -> String {
-        let Attempt {
-            directory, bundle, ..
-        } = self.attempt;
-        let directory = directory
-            .as_ref()
-            .map(|directory| format!("\n  its directory: {}", directory.display()));
-        let bundle = bundle
-            .page
-            .as_ref()
-            .map(|page| format!("\n  its bundle: {}", page.display()));
-        let output = if self.is_brief {
-            String::new()
-        } else {
-            Details::of(self.attempt).timeline(Palette::Plain)
-        };
-        let output = output.trim().lines().map(|line| format!("\n  {line}"));
-        self.cause.clone()
-            + &directory.unwrap_or_default()
-            + &bundle.unwrap_or_default()
-            + &output.collect::<String>()
+        let details = Details::new(self.attempt);
+        let mut text = self.cause.clone();
+        for line in details.path_lines() {
+            let _ = write!(text, "\n  {line}");
+        }
+
+        if self.length == ReportLength::Full {
+            for line in details.timeline(Palette::Plain).trim().lines() {
+                let _ = write!(text, "\n  {line}");
+            }
+        }
+        text
     }
 }
 
 impl<'a> Rendered<'a> {
+    /// Renders the full report.
     pub fn of(report: &'a Report) -> Self {
         Self::new(report, false)
     }
 
-    /// Like [`of`](Self::of), but leaves out the details of each attempt that has a bundle, if
-    /// `may_shorten` is true.
+    /// Renders a report. If `may_shorten` is true, it is brief about each attempt that has a
+    /// bundle.
     pub fn new(report: &'a Report, may_shorten: bool) -> Self {
-        let is_brief = |attempt: &Attempt| may_shorten && attempt.bundle.page.is_some();
-        let (last, before) = report.attempts.split_last().unwrap_or((&NOT_RUN, &[]));
-        let earlier: Vec<Earlier<'a>> = before
-            .iter()
-            .map(|attempt| earlier(report, attempt, is_brief(attempt)))
-            .collect();
-        let decisive = report
-            .decisive()
-            .filter(|attempt| report.verdict.fails() || attempt.problem.is_some());
-        let cause = decisive
-            .filter(|_| !report.verdict.is_ok())
-            .map(|attempt| (cause(report, attempt), attempt));
-        let text = match &cause {
-            Some((cause, attempt)) => {
-                Some(paragraph(cause, attempt, is_brief(attempt)) + &alone(report))
+        let length_of = |attempt: &Attempt| {
+            if may_shorten && attempt.bundle.page.is_some() {
+                ReportLength::Brief
+            } else {
+                ReportLength::Full
             }
-            None => earlier.first().map(Earlier::text),
         };
-        let headline = cause.map_or_else(
-            || format!("{} {}", report.name, word(&report.verdict)),
-            |(cause, attempt)| attempt.labels.apply(&cause.headline()),
-        );
-        let diagnosis = last.diagnosis();
-        let mut details = Details {
-            is_brief: is_brief(last),
-            ..details(report, last, &diagnosis)
-        };
-        if details.is_brief {
-            details
-                .comments
-                .iter_mut()
-                .for_each(|comment| *comment = backtraces::cut(comment));
+        let (last, earlier_attempts) = report
+            .attempts
+            .split_last()
+            .unwrap_or((&EMPTY_ATTEMPT, &[]));
+        let earlier: Vec<_> = earlier_attempts
+            .iter()
+            .map(|attempt| EarlierAttempt::new(report, attempt, length_of(attempt)))
+            .collect();
+
+        let cause_text;
+        let headline;
+        if let Some(attempt) = attempt_to_explain(report) {
+            let cause = Cause::for_attempt(report, attempt);
+            let mut text = render_cause(&cause, attempt, length_of(attempt));
+            if let Some(note) = ran_alone_note(report) {
+                let _ = write!(text, "\n\n{note}");
+            }
+            cause_text = Some(text);
+            headline = attempt.labels.apply(&cause.headline());
+        } else {
+            cause_text = earlier.first().map(EarlierAttempt::text);
+            headline = format!("{} {}", report.name, word(&report.verdict));
         }
+
+        let diagnosis = last.diagnosis();
+        let details = collect_details(report, last, &diagnosis, length_of(last));
         Self {
             report,
             last,
             diagnosis,
-            cause: text,
+            cause: cause_text,
             headline,
             earlier,
             details,
@@ -141,20 +155,18 @@ impl<'a> Rendered<'a> {
 
     /// Renders the cause, followed by the threads that are still blocked.
     pub fn cause_text(&self) -> String {
-        let cause = self.cause.as_deref().unwrap_or_default();
-        self.last
-            .blocked
-            .iter()
-            .fold(format!("{cause}\n"), |text, by| {
-                text + "  " + &blocked(by) + "\n"
-            })
+        let mut text = format!("{}\n", self.cause.as_deref().unwrap_or_default());
+        for thread in &self.last.blocked {
+            let _ = writeln!(text, "  {}", blocked(thread));
+        }
+        text
     }
 
-    /// The attempts before the last one, indented by `indent` spaces.
+    /// Renders the attempts before the last one, indented by `indent` spaces.
     pub fn earlier_text(&self, indent: usize) -> String {
         let mut text = String::new();
-        for (attempt, earlier) in (1..).zip(&self.earlier) {
-            for line in format!("attempt {attempt}: {}", earlier.text()).lines() {
+        for (number, earlier) in (1..).zip(&self.earlier) {
+            for line in format!("attempt {number}: {}", earlier.text()).lines() {
                 let _ = writeln!(text, "{:indent$}{line}", "");
             }
         }
@@ -164,17 +176,7 @@ impl<'a> Rendered<'a> {
     /// Renders the complete text report of a failure, starting with a heading that names the test
     /// or hook.
     pub fn failure(&self, palette: Palette) -> String {
-        let attempt = (self.report.attempt > 1).then(|| format!("attempt {}", self.report.attempt));
-        let which: Vec<String> = attempt.into_iter().chain(round(self.report)).collect();
-        let which = if which.is_empty() {
-            String::new()
-        } else {
-            format!(" ({})", which.join(", "))
-        };
-        let mut text = format!(
-            "{}\n",
-            palette.bold(format_args!("---- {}{which} ----", self.report.name))
-        );
+        let mut text = format!("{}\n", palette.bold(self.heading()));
         text.push_str(&self.cause_text());
         if !self.earlier.is_empty() {
             let _ = write!(text, "\nearlier attempts:\n{}", self.earlier_text(2));
@@ -182,211 +184,229 @@ impl<'a> Rendered<'a> {
         text + &self.details.text(palette)
     }
 
-    /// The first lines that follow the failure, for the list of a run's tests. A single line could
-    /// be taken for the cause.
+    /// Returns a line such as `---- kv::get (attempt 2, round 1 of 5) ----`.
+    fn heading(&self) -> String {
+        let mut counters = Vec::new();
+        if self.report.attempt > 1 {
+            counters.push(format!("attempt {}", self.report.attempt));
+        }
+        if let Some(round) = round(self.report) {
+            counters.push(round);
+        }
+
+        let name = &self.report.name;
+        if counters.is_empty() {
+            format!("---- {name} ----")
+        } else {
+            format!("---- {name} ({}) ----", counters.join(", "))
+        }
+    }
+
+    /// The first lines that follow the failure, for the list of a run's tests. There are several,
+    /// because a single line could be taken for the cause.
     pub fn first_facts(&self) -> String {
-        let context = cause::context(&self.diagnosis);
-        let lines = context.iter().flat_map(|part| part.lines());
-        let text = Vec::from_iter(lines.take(FIRST_FACT_LINES)).join("\n");
-        self.last.labels.apply(&text)
+        let context = render_context(&self.diagnosis);
+        let lines: Vec<&str> = context
+            .iter()
+            .flat_map(|part| part.lines())
+            .take(FIRST_FACT_LINES)
+            .collect();
+        self.last.labels.apply(&lines.join("\n"))
     }
 
     /// A text that is equal for failures with the same cause: the same source location in a node,
-    /// or else the same failure at the same place.
+    /// or else the same kind of exit, or else the same failure at the same place.
     pub fn cause_key(&self) -> Option<String> {
-        let head = self.diagnosis.cause.as_ref().and_then(FirstCause::head);
-        let site = head.and_then(|head| Some(head.sites().first()?.1.clone()));
         let problem = self.last.problem.as_ref()?.innermost();
-        match (site, head, problem) {
-            (Some(site), ..) => Some(site.to_string()),
-            (_, Some(Finding::Exit(exit)), _) => Some(exit.what.clone()),
-            (.., Problem::UnnoticedCrash(crashes)) => {
-                Some(crashes.first()?.location.as_ref()?.to_string())
-            }
-            _ => Some(format!(
-                "{}: {}",
-                problem.location()?,
-                pattern(&secrets::mask(problem.message().lines().next()?))
-            )),
+
+        let first_finding = self.diagnosis.cause.as_ref().and_then(FirstCause::head);
+        if let Some(location) = first_finding.and_then(main_location) {
+            return Some(location.to_string());
         }
+        if let Some(Finding::Exit(exit)) = first_finding {
+            return Some(exit.what.clone());
+        }
+        if let Problem::UnnoticedCrash(crashes) = problem {
+            return crashes.first()?.location.as_ref().map(Location::to_string);
+        }
+
+        let location = problem.location()?;
+        let first_line = problem.message().lines().next()?;
+        let message_pattern = pattern(&secrets::mask(first_line));
+        Some(format!("{location}: {message_pattern}"))
     }
 
     /// The text that nextest should show as the reason for the failure, unless the test's own panic
     /// message says it all.
     pub fn reason_for_nextest(&self) -> Option<String> {
         let attempt = self.report.decisive()?;
-        match attempt.problem.as_ref().map(Problem::innermost) {
-            // Nextest shows the last panic message as the failure reason. It includes an `Error:`
-            // line only if that line directly precedes the panic message. So repeat the panic's
-            // first line after the headline.
-            Some(Problem::Panicked(panic)) => attempt.has_proof().then(|| {
-                let location = panic
-                    .location
-                    .as_ref()
-                    .map(ToString::to_string)
-                    .unwrap_or_default();
-                format!(
-                    "{}\nthread '{}' panicked at {location}",
-                    self.headline, self.report.name
-                )
-            }),
-            _ => Some(self.headline.clone()),
+        let problem = attempt.problem.as_ref().map(Problem::innermost);
+        let Some(Problem::Panicked(panic)) = problem else {
+            return Some(self.headline.clone());
+        };
+        if !attempt.has_proof() {
+            return None;
         }
+
+        // Nextest shows the last panic message as the failure reason. It includes an `Error:` line
+        // only if that line directly precedes the panic message. So repeat the panic's first line
+        // after the headline.
+        let location = match &panic.location {
+            Some(location) => location.to_string(),
+            None => String::new(),
+        };
+        Some(format!(
+            "{}\nthread '{}' panicked at {location}",
+            self.headline, self.report.name
+        ))
     }
 }
 
-fn cause(report: &Report, attempt: &Attempt) -> Cause {
-    let diagnosis = attempt.diagnosis();
-    let hangs = diagnosis.cause.as_ref().is_some_and(FirstCause::is_hang);
-    let problem = attempt.problem.clone().map(|problem| {
-        if hangs {
-            problem.without_timeout_hint()
-        } else {
-            problem
-        }
-    });
-    let cause = match (&report.unit, &problem) {
-        (Unit::Test(test), problem) => Cause::of_test(report, test, problem.as_ref()),
-        (Unit::PlainTest, Some(problem)) => Cause::of_plain_test(&report.name, problem),
-        (Unit::Hook, Some(problem)) => Cause::of_hook(report, &report.name, problem),
-        (_, None) => Cause::default(),
-    };
-    cause
-        .with_diagnosis(
-            &diagnosis,
-            problem.and_then(|problem| problem.location().cloned()),
-        )
-        .with_histories(&attempt.invalid_histories)
+/// Returns the attempt whose cause the report gives. There is none if the test has passed, or was
+/// skipped without an attempt that says why.
+fn attempt_to_explain(report: &Report) -> Option<&Attempt> {
+    if report.verdict.is_ok() {
+        return None;
+    }
+    report
+        .decisive()
+        .filter(|attempt| report.verdict.fails() || attempt.problem.is_some())
 }
 
-/// Renders a cause. A brief report shortens it, and adds the code of the first finding, or else
-/// that of the failure.
-fn paragraph(cause: &Cause, attempt: &Attempt, is_brief: bool) -> String {
-    if !is_brief {
+/// Renders a cause as a paragraph. A brief report shortens it, and quotes source code.
+fn render_cause(cause: &Cause, attempt: &Attempt, length: ReportLength) -> String {
+    if length == ReportLength::Full {
         return attempt.labels.apply(&cause.to_string());
     }
-    let (text, first) = (
-        attempt.labels.apply(&cause.clone().shortened().to_string()),
-        attempt.diagnosis().cause,
-    );
-    let mut locations = Vec::new();
-    match first.as_ref().and_then(FirstCause::head) {
-        Some(Finding::Test(place)) => locations.extend(place.location.clone()),
-        head => locations.extend(
-            head.map(Finding::sites)
-                .unwrap_or_default()
-                .first()
-                .map(|it| it.1.clone()),
-        ),
-    }
-    // The message of an error may name a line in a node, which says more than the line of its `?`.
-    let is_of_node = attempt
-        .evidence
-        .as_ref()
-        .is_some_and(|evidence| evidence.symptom.is_explained);
-    locations.extend(
-        attempt
-            .problem
-            .iter()
-            .flat_map(Problem::locations)
-            .skip(usize::from(is_of_node)),
-    );
-    locations.extend(
-        attempt
-            .problem
-            .iter()
-            .filter_map(Problem::location)
-            .cloned(),
-    );
-    locations
+
+    let text = attempt.labels.apply(&cause.clone().shortened().to_string());
+    locations_to_quote(attempt)
         .iter()
-        .find_map(|it| source_code::insert(&text, it, &attempt.bundle.sources))
+        .find_map(|location| source_code::insert_code(&text, location, &attempt.bundle.sources))
         .unwrap_or(text)
 }
 
-fn earlier<'a>(report: &Report, attempt: &'a Attempt, is_brief: bool) -> Earlier<'a> {
-    let cause = cause(report, attempt);
-    let blocked = attempt
-        .blocked
-        .iter()
-        .map(|by| format!("\n  {}", blocked(by)));
-    let headline = attempt.labels.apply(&cause.headline());
-    Earlier {
-        attempt,
-        headline,
-        is_brief,
-        cause: paragraph(&cause, attempt, is_brief) + &blocked.collect::<String>(),
+/// Returns the locations whose code a brief report may quote, in the order of preference: that of
+/// the first finding, and then those of the failure.
+fn locations_to_quote(attempt: &Attempt) -> Vec<Location> {
+    let mut locations = Vec::new();
+
+    let first_cause = attempt.diagnosis().cause;
+    let finding_location = match first_cause.as_ref().and_then(FirstCause::head) {
+        Some(Finding::Test(place)) => place.location.as_ref(),
+        finding => finding.and_then(main_location),
+    };
+    if let Some(location) = finding_location {
+        locations.push(location.clone());
     }
+
+    let Some(problem) = &attempt.problem else {
+        return locations;
+    };
+    let is_node_failure = attempt
+        .evidence
+        .as_ref()
+        .is_some_and(|evidence| evidence.symptom.is_explained);
+    if is_node_failure {
+        // The message of the error may name a line in the node, which says more than the line of
+        // the test's `?`. So the latter moves from the first position to the last.
+        locations.extend(problem.locations().into_iter().skip(1));
+    } else {
+        locations.extend(problem.locations());
+    }
+    if let Some(location) = problem.location() {
+        locations.push(location.clone());
+    }
+    locations
 }
 
-/// Collects the details of the last attempt. Any failures besides the main cause are added as
-/// comments.
-fn details<'a>(report: &'a Report, last: &'a Attempt, diagnosis: &Diagnosis) -> Details<'a> {
-    let later = last
-        .later
-        .iter()
-        .map(|(hook, problem)| Cause::of_hook(report, hook, problem).to_string());
-    let lost_skip = last.lost_skip.iter().map(|why| {
-        format!(
-            "`peer::skip(\"{why}\")` had no effect in a spawned task or thread: call it in the \
-             test itself"
-        )
-    });
-    let fails = report.verdict.fails();
-    let skipped = last
-        .problem
-        .iter()
-        .filter(|problem| problem.is_skip() && fails);
-    let skipped =
-        skipped.map(|problem| format!("attempt {} was skipped: {problem}", report.attempts.len()));
-    let comments = last
-        .comments
-        .iter()
-        .cloned()
-        .chain(diagnosis.asides.iter().map(findings::aside));
-    let comments = comments
-        .chain(later)
-        .chain(lost_skip)
-        .chain(skipped)
-        .map(|comment| last.labels.apply(&comment));
-    Details {
-        comments: comments
-            .chain(last.bundle.comments.iter().cloned())
-            .collect(),
-        failed_at: last.failed_at.filter(|_| fails),
-        rerun: report.rerun.as_deref(),
-        ..Details::of(last)
+/// The most important source location of a finding in a node.
+fn main_location(finding: &Finding) -> Option<&Location> {
+    finding.sites().first().map(|(_node, location)| *location)
+}
+
+fn collect_details<'a>(
+    report: &'a Report,
+    last: &'a Attempt,
+    diagnosis: &Diagnosis,
+    length: ReportLength,
+) -> Details<'a> {
+    let mut details = Details::new(last);
+    details.length = length;
+    details.rerun_command = report.rerun.as_deref();
+    if report.verdict.fails() {
+        details.failed_at = last.failed_at;
     }
+
+    details.comments = collect_comments(report, last, diagnosis);
+    if length == ReportLength::Brief {
+        for comment in &mut details.comments {
+            *comment = backtraces::cut(comment);
+        }
+    }
+    details
+}
+
+/// Returns the comments of the last attempt. Any failures besides the main cause become comments,
+/// too.
+fn collect_comments(report: &Report, last: &Attempt, diagnosis: &Diagnosis) -> Vec<String> {
+    let mut comments = last.comments.clone();
+    comments.extend(diagnosis.asides.iter().map(findings::render_aside));
+    for (hook, problem) in &last.later {
+        let failure = FailureText::for_hook(report, hook, problem);
+        comments.push(Cause::without_evidence(failure).to_string());
+    }
+
+    if let Some(reason) = &last.lost_skip {
+        comments.push(format!(
+            "`peer::skip(\"{reason}\")` had no effect in a spawned task or thread: call it in the \
+             test itself"
+        ));
+    }
+    // The cause is then that of an earlier attempt, and does not mention the skip.
+    if let Some(problem) = &last.problem
+        && problem.is_skip()
+        && report.verdict.fails()
+    {
+        let number = report.attempts.len();
+        comments.push(format!("attempt {number} was skipped: {problem}"));
+    }
+
+    for comment in &mut comments {
+        *comment = last.labels.apply(comment);
+    }
+    comments.extend_from_slice(&last.bundle.comments);
+    comments
 }
 
 /// If a test in a sequence ran without the tests before it, returns a sentence that says so,
-/// because that may be why the test failed. Otherwise returns an empty string.
-fn alone(report: &Report) -> String {
-    let which = match report.test().map_or(0, |test| test.left_out) {
-        0 => return String::new(),
+/// because that may be why the test failed.
+fn ran_alone_note(report: &Report) -> Option<String> {
+    let earlier_tests = match report.test()?.left_out {
+        0 => return None,
         1 => "the earlier test".to_owned(),
-        before => format!("the {before} earlier tests"),
+        count => format!("the {count} earlier tests"),
     };
-    format!(
-        "\n\nthis test ran alone: nextest runs each test of a sequence in its own process, so \
-         {which} did not run here"
-    )
+    Some(format!(
+        "this test ran alone: nextest runs each test of a sequence in its own process, so \
+         {earlier_tests} did not run here"
+    ))
 }
 
 /// Describes an abandoned thread.
-pub fn blocked(Blocked { hook, after }: &Blocked) -> String {
-    let thread = hook.as_ref().map_or_else(
-        || "its thread".to_owned(),
-        |hook| format!("the thread of `{hook}`"),
-    );
-    let after = timeouts::format_duration(*after);
+pub fn blocked(thread: &Blocked) -> String {
+    let subject = match &thread.hook {
+        Some(hook) => format!("the thread of `{hook}`"),
+        None => "its thread".to_owned(),
+    };
+    let waited = format_duration(thread.after);
     format!(
-        "{thread} was still blocked after {after} and was abandoned: it can no longer start or \
+        "{subject} was still blocked after {waited} and was abandoned: it can no longer start or \
          call nodes"
     )
 }
 
-/// The number of the round, if the test is repeated.
+/// Says which round this is, if the test is repeated.
 pub fn round(report: &Report) -> Option<String> {
     match report.rounds {
         OF_CAMPAIGN => Some(format!("round {} of a campaign", report.round)),
@@ -402,32 +422,32 @@ pub fn word(verdict: &TestVerdict) -> String {
         TestVerdict::Flaky { attempt } => format!("ok (flaky: passed on attempt {attempt})"),
         TestVerdict::Failed => "FAILED".to_owned(),
         TestVerdict::TimedOut(limit) => {
-            format!(
-                "FAILED (timed out after {})",
-                timeouts::format_duration(*limit)
-            )
+            format!("FAILED (timed out after {})", format_duration(*limit))
         }
         TestVerdict::Infrastructure => "FAILED (infrastructure)".to_owned(),
         TestVerdict::Leaked => "FAILED (leaked)".to_owned(),
         TestVerdict::Crashed => "FAILED (crashed)".to_owned(),
         TestVerdict::Interrupted => "FAILED (interrupted)".to_owned(),
-        TestVerdict::Ignored(_) | TestVerdict::Skipped(_) => skip_reason(verdict)
-            .map_or_else(|| "ignored".to_owned(), |why| format!("ignored, {why}")),
+        TestVerdict::Ignored(_) | TestVerdict::Skipped(_) => match skip_reason(verdict) {
+            Some(reason) => format!("ignored, {reason}"),
+            None => "ignored".to_owned(),
+        },
     }
 }
 
 /// Why a test was skipped. The reason is joined into one line, because a second line could be
 /// mistaken for another test's result.
 pub fn skip_reason(verdict: &TestVerdict) -> Option<String> {
-    let why = match verdict {
-        TestVerdict::Ignored(why) => why.clone(),
-        TestVerdict::Skipped(SkippedBy::Sequence(by)) => {
-            format!("`{by}` failed earlier in the sequence")
+    let reason = match verdict {
+        TestVerdict::Ignored(reason) => reason.clone(),
+        TestVerdict::Skipped(SkippedBy::Sequence(test)) => {
+            format!("`{test}` failed earlier in the sequence")
         }
-        TestVerdict::Skipped(SkippedBy::Init(init)) => format!("`{init}` failed"),
+        TestVerdict::Skipped(SkippedBy::Init(hook)) => format!("`{hook}` failed"),
         _ => return None,
     };
-    let lines: Vec<&str> = why
+
+    let lines: Vec<&str> = reason
         .split(['\n', '\r'])
         .map(str::trim)
         .filter(|line| !line.is_empty())

@@ -4,57 +4,70 @@
 use super::palette::Palette;
 use crate::facts::labels::Labels;
 
-/// Pairs each node name with its short name. A node's position in the list determines its color.
+/// The short names of the nodes of a report. A node's short name is its label, or else its name.
 #[derive(Debug)]
-pub struct ShortNames<'a>(Vec<(&'a str, String)>);
+pub(crate) struct ShortNames<'a> {
+    /// A node's position in this list determines its color.
+    nodes: Vec<NamedNode<'a>>,
+}
+
+#[derive(Debug)]
+struct NamedNode<'a> {
+    name: &'a str,
+    short_name: String,
+}
 
 impl<'a> ShortNames<'a> {
-    /// A node's short name is its label, or else its name.
-    pub(super) fn of(nodes: impl Iterator<Item = &'a str>, labels: &Labels) -> Self {
-        let mut names: Vec<&str> = Vec::new();
-        for name in nodes {
-            if !name.is_empty() && !names.contains(&name) {
-                names.push(name);
+    /// Ignores repeated names, and the empty name, which stands for the test itself.
+    pub(super) fn new(names: impl Iterator<Item = &'a str>, labels: &Labels) -> Self {
+        let mut nodes: Vec<NamedNode<'a>> = Vec::new();
+        for name in names {
+            if !name.is_empty() && nodes.iter().all(|node| node.name != name) {
+                let short_name = labels.of(name).unwrap_or(name).to_owned();
+                nodes.push(NamedNode { name, short_name });
             }
         }
-        Self(
-            names
-                .into_iter()
-                .map(|name| (name, labels.of(name).unwrap_or(name).to_owned()))
-                .collect(),
-        )
+        Self { nodes }
     }
 
-    pub fn get<'n>(&'n self, node: &'n str) -> &'n str {
-        self.0
-            .iter()
-            .find(|(name, _)| *name == node)
-            .map_or(node, |(_, short)| short)
+    /// Returns the short name of a node, or `name` itself if the node is unknown.
+    pub(crate) fn get<'n>(&'n self, name: &'n str) -> &'n str {
+        match self.position(name) {
+            Some(index) => &self.nodes[index].short_name,
+            None => name,
+        }
     }
 
-    /// Paints text in the color of its node.
-    pub(super) fn paint(&self, node: &str, text: &str, palette: Palette) -> String {
-        let number = self.0.iter().position(|(name, _)| *name == node);
-        number.map_or_else(|| text.to_owned(), |number| palette.node(number, text))
+    /// Paints text in the color of the node `name`.
+    pub(super) fn paint(&self, name: &str, text: &str, palette: Palette) -> String {
+        match self.position(name) {
+            Some(index) => palette.node(index, text),
+            None => text.to_owned(),
+        }
     }
 
     /// The node's short name, padded to the width of the longest short name and followed by a
     /// space. Empty if there is only one node.
-    pub(super) fn column(&self, node: &str, palette: Palette) -> String {
-        if self.0.len() == 1 {
+    pub(super) fn column(&self, name: &str, palette: Palette) -> String {
+        if self.nodes.len() == 1 {
             return String::new();
         }
         let width = self
-            .0
+            .nodes
             .iter()
-            .map(|(_, short)| short.chars().count())
+            .map(|node| node.short_name.chars().count())
             .max()
             .unwrap_or_default();
-        self.paint(node, &format!("{:<width$} ", self.get(node)), palette)
+        self.paint(name, &format!("{:<width$} ", self.get(name)), palette)
+    }
+
+    fn position(&self, name: &str) -> Option<usize> {
+        self.nodes.iter().position(|node| node.name == name)
     }
 }
 
-/// Strips the host from a node name. The host is not known while a node is booting.
-pub fn local(name: &str) -> &str {
+/// Strips the host from a node name. Names are compared in this form, because the host is not known
+/// while a node is booting.
+pub(crate) fn without_host(name: &str) -> &str {
     name.split_once('@').map_or(name, |(local, _)| local)
 }

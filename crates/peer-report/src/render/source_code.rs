@@ -1,4 +1,13 @@
 //! Quotes the source code of a location on the terminal.
+//!
+//! The quote is the line of the location. If rustfmt has wrapped the call on that line, the quote
+//! has the whole call, and `>` marks the line of the location:
+//!
+//! ```text
+//! at a.rs:9
+//! >  9 | node.call(f)
+//!   10 |     .await?;
+//! ```
 
 use std::ops::RangeInclusive;
 
@@ -8,49 +17,54 @@ use super::shortened;
 use crate::facts::files::Excerpt;
 use crate::foreign::backtraces::indentation;
 
-/// Adds the code at `location` below the first line of `text` that names it.
-pub(super) fn insert(text: &str, location: &Location, sources: &[Excerpt]) -> Option<String> {
+/// Adds the code at `location` below the first line of `text` that names it. Returns `None` if no
+/// line names the location, or if `sources` lacks its code.
+pub(super) fn insert_code(text: &str, location: &Location, sources: &[Excerpt]) -> Option<String> {
     let excerpt = sources
         .iter()
         .find(|excerpt| excerpt.location == *location)?;
-    let named = location.to_string();
+    let location = location.to_string();
     let mut lines: Vec<&str> = text.lines().collect();
-    let at = lines.iter().position(|line| line.contains(&named))?;
-    let code = numbered_code(excerpt, indentation(lines[at]))?;
-    // The message of a failure belongs to the colon before it.
-    let message = lines[at + 1..]
-        .iter()
-        .take_while(|line| lines[at].ends_with(':') && line.starts_with("  "))
-        .count();
-    lines.insert(at + 1 + message, &code);
+    let mention = lines.iter().position(|line| line.contains(&location))?;
+    let code = format_code(excerpt, indentation(lines[mention]))?;
+
+    // The indented message of a failure must stay directly below the colon that announces it.
+    let mut position = mention + 1;
+    if lines[mention].ends_with(':') {
+        position += lines[position..]
+            .iter()
+            .take_while(|line| line.starts_with("  "))
+            .count();
+    }
+    lines.insert(position, &code);
     Some(lines.join("\n"))
 }
 
-/// Formats the code at the location of an excerpt, with line numbers. If that takes several lines,
-/// `>` marks the line of the location.
-fn numbered_code(excerpt: &Excerpt, indent: usize) -> Option<String> {
+/// Formats the code at the location of an excerpt, with line numbers.
+fn format_code(excerpt: &Excerpt, indent: usize) -> Option<String> {
     let lines: Vec<&str> = excerpt.text.lines().collect();
     let located = (excerpt.location.line as usize).checked_sub(excerpt.first_line)?;
     let shown = wrapped_call(&lines, located)?;
     let is_wrapped = shown.start() < shown.end();
-    let least_depth = shown.clone().map(|index| indentation(lines[index])).min()?;
+    let common_indentation = shown.clone().map(|index| indentation(lines[index])).min()?;
     let digits = (excerpt.first_line + shown.end()).to_string().len();
 
-    let numbered = shown.map(|index| {
-        let mark = if is_wrapped && index == located {
-            '>'
-        } else {
-            ' '
-        };
+    let mut numbered_lines = Vec::new();
+    for index in shown {
+        let is_marked = is_wrapped && index == located;
+        let mark = if is_marked { '>' } else { ' ' };
         let number = excerpt.first_line + index;
-        let nesting = " ".repeat(indentation(lines[index]) - least_depth);
-        let code = shortened::line(lines[index].trim());
-        format!("{:indent$}{mark} {number:digits$} | {nesting}{code}", "")
-    });
-    Some(numbered.collect::<Vec<_>>().join("\n"))
+        let nesting = " ".repeat(indentation(lines[index]) - common_indentation);
+        let code = shortened::shorten_line(lines[index].trim());
+        numbered_lines.push(format!(
+            "{:indent$}{mark} {number:digits$} | {nesting}{code}",
+            ""
+        ));
+    }
+    Some(numbered_lines.join("\n"))
 }
 
-/// Returns the lines of the call at the line `located`, as far as `lines` contains them.
+/// Returns the indices of the lines of the call at the index `located`, as far as `lines` has them.
 ///
 /// When rustfmt wraps a call, the line of its location may hold only `client`, `.await` or
 /// `assert!(`. The indentation shows which other lines belong to it.
@@ -59,7 +73,7 @@ fn wrapped_call(lines: &[&str], located: usize) -> Option<RangeInclusive<usize>>
     let continues_call = |line: &str| {
         let is_sibling = indentation(line) == indentation(code);
         indentation(line) > indentation(code)
-            || is_sibling && line.trim_start().starts_with(['.', ')', ']', '}'])
+            || (is_sibling && line.trim_start().starts_with(['.', ')', ']', '}']))
     };
 
     let mut first = located;
@@ -141,7 +155,7 @@ mod tests {
             text: "    a();\n    node.call(f)\n        .await?;\n    b();".to_owned(),
         };
         assert_eq!(
-            insert("at a.rs:9", &location, &[excerpt]).unwrap(),
+            insert_code("at a.rs:9", &location, &[excerpt]).unwrap(),
             "at a.rs:9\n>  9 | node.call(f)\n  10 |     .await?;"
         );
     }

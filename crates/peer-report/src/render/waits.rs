@@ -1,4 +1,14 @@
-//! Renders threads and tasks that wait for each other: chains and cycles.
+//! Renders threads and tasks that wait for each other, as chains and as cycles. A *party* is one
+//! such thread or task.
+//!
+//! A chain has a line for each party, which says how the previous party depends on it, and may have
+//! a line about its end:
+//!
+//! ```text
+//! `a` has a task that blocks its async runtime, at kv.rs:1
+//!   the lock is held by a task that waits for a reply, at kv.rs:2
+//!   the chain is lost here: no thread or task was found that owes this reply
+//! ```
 
 use std::fmt::Write;
 
@@ -9,131 +19,109 @@ use peer_base::diag::hang::{
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::timeouts::format_tenths;
 
-/// The maximum number of cycle members that are shown, and the maximum number of names in a list.
-const MEMBERS: usize = 12;
-const NAMES: usize = 5;
+use super::phrases::join_with_and;
+
+/// The maximum number of cycle members that are shown.
+const MAX_CYCLE_MEMBERS: usize = 12;
 
 /// Renders a wait chain: a thread or a task, followed by the threads and tasks that it waits for.
-pub(super) fn chain(chain: &WaitChain) -> String {
+pub(super) fn render_chain(chain: &WaitChain) -> String {
     let Some(first) = chain.parties.first() else {
         return String::new();
     };
-    let (kind, does) = (first.kind(), does(first));
     format!(
-        "{} has a {kind} that {does}, {}{}",
+        "{} has a {} that {}, {}{}",
         first.node,
+        first.kind(),
+        describe_activity(first),
         first.trace.format_with_callers(),
-        steps(chain, 1)
+        render_steps_after_first(chain)
     )
 }
 
-/// Renders the members of a wait chain from index `from` onwards, and then how the chain ends. Each
-/// line is preceded by a newline.
-pub(super) fn steps(chain: &WaitChain, from: usize) -> String {
+/// Renders all parties of a wait chain, and then its end. Each line is preceded by a newline.
+pub(super) fn render_steps(chain: &WaitChain) -> String {
+    render_steps_from(chain, 0)
+}
+
+/// Like [`render_steps`], for a caller that has already described the first party.
+pub(super) fn render_steps_after_first(chain: &WaitChain) -> String {
+    render_steps_from(chain, 1)
+}
+
+fn render_steps_from(chain: &WaitChain, first_index: usize) -> String {
     let mut text = String::new();
-    for (at, party) in chain.parties.iter().enumerate().skip(from) {
-        let (kind, does) = (party.kind(), does(party));
-        let is_next_node = chain.parties[..at]
-            .last()
-            .is_none_or(|before| before.node != party.node);
-        let who = if is_next_node {
-            format!("a {kind} of {}", party.node)
-        } else {
-            format!("a {kind}")
-        };
-        let line = match party
-            .link
-            .filter(|link| at > 0 || *link == ChainLink::Listener)
-        {
-            Some(link) => format!("{} {who} that {does}", lead(link)),
-            None => format!("{who} {does}"),
-        };
-        add(&mut text, &line, party);
+    for (index, party) in chain.parties.iter().enumerate().skip(first_index) {
+        let previous = chain.parties[..index].last();
+        push_party_line(&mut text, &describe_step(party, previous), party);
     }
-    let _ = match &chain.end {
-        ChainEnd::Unknown
-            if chain
-                .parties
-                .last()
-                .is_some_and(|last| last.state == PartyActivity::Waits(Some(WaitKind::Reply))) =>
-        {
-            write!(
-                text,
-                "\n  the chain is lost here: no thread or task was found that owes this reply"
-            )
-        }
-        ChainEnd::Unknown | ChainEnd::Cycle | ChainEnd::Socket(_) => Ok(()),
-        ChainEnd::Child(it) => write!(text, "\n  the connection leads to {}", child(it)),
-        ChainEnd::Unseen(_) if chain.parties.is_empty() => Ok(()),
-        ChainEnd::Loop => write!(
-            text,
-            "\n  the last thread or task waits for one of those above"
-        ),
-        ChainEnd::Unaccepted(node) => write!(text, "\n  {node} has not accepted the connection"),
-        ChainEnd::Unread(node) => write!(
-            text,
-            "\n  {node} has not read what was sent on the connection"
-        ),
-        ChainEnd::Unseen(node) => write!(text, "\n  the connection leads to {node}"),
-        ChainEnd::NoPermit => {
-            write!(text, "\n  no thread or task was found that holds a permit")
-        }
-        ChainEnd::AnyOf(parties) => {
-            text.push_str(
-                "\n  the lock's holder is unknown; these threads and tasks refer to the lock \
-                 (unordered):",
-            );
-            for party in parties {
-                add(
-                    &mut text,
-                    &format!("a {} that {}", party.kind(), party.state.verb_phrase()),
-                    party,
-                );
-            }
-            Ok(())
-        }
-    };
+    if let Some(end) = render_chain_end(chain) {
+        let _ = write!(text, "\n  {end}");
+    }
     text
 }
 
-/// Says what a thread or a task was seen to do. A long computation cannot be told from an endless
-/// loop.
-fn does(party: &WaitParty) -> String {
-    party.computed.map_or_else(
-        || party.state.verb_phrase().to_owned(),
-        |time| format!("has computed for {}", format_tenths(time)),
-    )
-}
+/// Says what a party of a chain does, and how the `previous` party depends on it.
+fn describe_step(party: &WaitParty, previous: Option<&WaitParty>) -> String {
+    let is_on_same_node = previous.is_some_and(|previous| previous.node == party.node);
+    let subject = if is_on_same_node {
+        name_party(party)
+    } else {
+        name_party_with_node(party)
+    };
+    let activity = describe_activity(party);
 
-/// Names the node of a child process, with the titles of its processes.
-pub(super) fn child(
-    ServingChild {
-        node,
-        title,
-        others,
-        ..
-    }: &ServingChild,
-) -> String {
-    let others = Vec::from_iter(others.iter().map(|title| format!("`{title}`")));
-    match &others[..] {
-        [] => format!("{node}: `{title}`"),
-        [other] => format!("{node}: `{title}`; another of its processes is {other}"),
-        _ => format!(
-            "{node}: `{title}`; others of its processes are {}",
-            list(&others)
-        ),
+    match party.link {
+        // A link refers to the previous line. Only that of a listener is understood without one.
+        Some(link) if previous.is_some() || link == ChainLink::Listener => {
+            format!("{} {subject} that {activity}", describe_link(link))
+        }
+        _ => format!("{subject} {activity}"),
     }
 }
 
-fn add(text: &mut String, line: &str, party: &WaitParty) {
-    let _ = write!(
-        text,
-        "\n  {line}, {}",
-        party.trace.format_with_callers().replace('\n', "\n  ")
-    );
+/// Says what the last party of a chain waits for. Returns `None` if there is nothing to add.
+fn render_chain_end(chain: &WaitChain) -> Option<String> {
+    let last_activity = chain.parties.last().map(|party| party.state);
+    let text = match &chain.end {
+        ChainEnd::Unknown if last_activity == Some(PartyActivity::Waits(Some(WaitKind::Reply))) => {
+            "the chain is lost here: no thread or task was found that owes this reply".to_owned()
+        }
+        ChainEnd::Unknown | ChainEnd::Cycle | ChainEnd::Socket(_) => return None,
+        ChainEnd::Child(child) => format!("the connection leads to {}", describe_child(child)),
+        ChainEnd::Unseen(_) if chain.parties.is_empty() => return None,
+        ChainEnd::Unseen(node) => format!("the connection leads to {node}"),
+        ChainEnd::Loop => "the last thread or task waits for one of those above".to_owned(),
+        ChainEnd::Unaccepted(node) => format!("{node} has not accepted the connection"),
+        ChainEnd::Unread(node) => format!("{node} has not read what was sent on the connection"),
+        ChainEnd::NoPermit => "no thread or task was found that holds a permit".to_owned(),
+        ChainEnd::AnyOf(parties) => render_possible_holders(parties),
+    };
+    Some(text)
 }
 
-fn lead(link: ChainLink) -> &'static str {
+fn render_possible_holders(parties: &[WaitParty]) -> String {
+    let mut text = "the lock's holder is unknown; these threads and tasks refer to the lock \
+                    (unordered):"
+        .to_owned();
+    for party in parties {
+        let description = format!("{} that {}", name_party(party), party.state.verb_phrase());
+        push_party_line(&mut text, &description, party);
+    }
+    text
+}
+
+/// Says what a thread or a task was seen to do. For one that computes, it gives the observed time,
+/// because a long computation cannot be told from an endless loop.
+fn describe_activity(party: &WaitParty) -> String {
+    match party.computed {
+        Some(time) => format!("has computed for {}", format_tenths(time)),
+        None => party.state.verb_phrase().to_owned(),
+    }
+}
+
+/// Returns the words that precede the party to which `link` leads.
+fn describe_link(link: ChainLink) -> &'static str {
     match link {
         ChainLink::Holds(WaitKind::FullChannel) => "the receiver is in",
         ChainLink::Holds(WaitKind::Permit) => "a permit is held by",
@@ -147,29 +135,49 @@ fn lead(link: ChainLink) -> &'static str {
     }
 }
 
-pub(super) fn cycle(cycle: &WaitCycle) -> String {
-    let (mut text, is_distributed) = (title(cycle), nodes(cycle).len() > 1);
-    let who = |party: &WaitParty| match is_distributed {
-        true => format!("a {} of {}", party.kind(), party.node),
-        false => format!("a {}", party.kind()),
+/// Names the node of a child process, with the titles of its processes.
+pub(super) fn describe_child(child: &ServingChild) -> String {
+    let description = format!("{}: `{}`", child.node, child.title);
+    let other_titles: Vec<String> = child
+        .others
+        .iter()
+        .map(|title| format!("`{title}`"))
+        .collect();
+
+    match &other_titles[..] {
+        [] => description,
+        [title] => format!("{description}; another of its processes is {title}"),
+        titles => format!(
+            "{description}; others of its processes are {}",
+            join_with_and(titles)
+        ),
+    }
+}
+
+/// Renders a wait cycle: a title, and then a line for each party.
+pub(super) fn render_cycle(cycle: &WaitCycle) -> String {
+    let name = if distinct_nodes(cycle).len() > 1 {
+        name_party_with_node
+    } else {
+        name_party
     };
-    for (at, member) in cycle.members.iter().enumerate().take(MEMBERS) {
-        let next = &cycle.members[(at + 1) % cycle.members.len()];
-        let does = match member.state {
-            _ if next.node != member.node => format!("waits for {}", next.node),
-            PartyActivity::BlocksRuntime => "waits and blocks its async runtime".to_owned(),
-            state => state.verb_phrase().to_owned(),
-        };
-        add(&mut text, &format!("{} {does}", who(member)), member);
+    let mut text = cycle_title(cycle);
+
+    let members = &cycle.members;
+    for (index, member) in members.iter().enumerate().take(MAX_CYCLE_MEMBERS) {
+        let next = &members[(index + 1) % members.len()];
+        let description = format!("{} {}", name(member), describe_wait_in_cycle(member, next));
+        push_party_line(&mut text, &description, member);
     }
-    if cycle.members.len() > MEMBERS {
-        let _ = write!(text, "\n  and {} more", cycle.members.len() - MEMBERS);
+    if members.len() > MAX_CYCLE_MEMBERS {
+        let _ = write!(text, "\n  and {} more", members.len() - MAX_CYCLE_MEMBERS);
     }
+
     for waiter in &cycle.waiters {
         let _ = write!(
             text,
             "\n  {} also waits for such a lock, {}",
-            who(waiter),
+            name(waiter),
             waiter.trace.format_location()
         );
     }
@@ -186,61 +194,70 @@ pub(super) fn cycle(cycle: &WaitCycle) -> String {
     text
 }
 
-pub(super) fn cycle_in_one_line(cycle: &WaitCycle) -> String {
-    let mut places: Vec<String> = Vec::new();
-    for location in cycle
-        .members
-        .iter()
-        .filter_map(|member| member.trace.location())
-        .map(ToString::to_string)
-    {
-        if !places.contains(&location) {
-            places.push(location);
-        }
-    }
-    if places.is_empty() {
-        title(cycle)
+/// Says how a member of a cycle waits for the `next` one.
+fn describe_wait_in_cycle(member: &WaitParty, next: &WaitParty) -> String {
+    if next.node != member.node {
+        format!("waits for {}", next.node)
+    } else if member.state == PartyActivity::BlocksRuntime {
+        "waits and blocks its async runtime".to_owned()
     } else {
-        format!("{}, at {}", title(cycle), list(&places))
+        member.state.verb_phrase().to_owned()
     }
 }
 
-fn title(cycle: &WaitCycle) -> String {
-    let nodes = nodes(cycle);
-    let ([first, others @ ..], [member, ..]) = (&nodes[..], &cycle.members[..]) else {
+/// Renders the title of a cycle, with the distinct source locations of its members.
+pub(super) fn render_cycle_in_one_line(cycle: &WaitCycle) -> String {
+    let mut locations = Vec::new();
+    for member in &cycle.members {
+        if let Some(location) = member.trace.location().map(ToString::to_string)
+            && !locations.contains(&location)
+        {
+            locations.push(location);
+        }
+    }
+
+    let title = cycle_title(cycle);
+    if locations.is_empty() {
+        title
+    } else {
+        format!("{title}, at {}", join_with_and(&locations))
+    }
+}
+
+fn cycle_title(cycle: &WaitCycle) -> String {
+    let Some(first_member) = cycle.members.first() else {
         return String::new();
     };
-    let kind = member.kind();
-    let kinds = if cycle.members.iter().all(|it| it.kind() == kind) {
+    let kind = first_member.kind();
+    let parties = if cycle.members.iter().all(|member| member.kind() == kind) {
         format!("{kind}s")
     } else {
-        "threads and tasks".into()
+        "threads and tasks".to_owned()
     };
+
     // Use the cautious wording "may have" if the cycle might not be a deadlock. That is the case if
     // something other than a timer could end the cycle, and the cycle blocks no known request.
-    let what = if cycle.way_out == Some(CycleEscape::Other) && !cycle.holds_up_request {
-        "may have"
+    let is_uncertain = cycle.way_out == Some(CycleEscape::Other) && !cycle.holds_up_request;
+    let verb = if is_uncertain { "may have" } else { "has" };
+    let opening = format!("{} {verb} a deadlock", first_member.node);
+
+    let other_nodes = &distinct_nodes(cycle)[1..];
+    if !other_nodes.is_empty() {
+        let other_nodes = join_with_and(other_nodes);
+        format!("{opening} with {other_nodes}: their {parties} wait for each other")
+    } else if cycle.members.len() > 1 {
+        format!("{opening}: its {parties} wait for each other")
+    } else if first_member.state == PartyActivity::Waits(Some(WaitKind::Permit)) {
+        format!(
+            "{opening}: the {parties} that hold the permits of a semaphore wait for one more permit"
+        )
     } else {
-        "has"
-    };
-    match (others, cycle.members.len(), member.state) {
-        ([_, ..], ..) => format!(
-            "{first} {what} a deadlock with {}: their {kinds} wait for each other",
-            list(others)
-        ),
-        (_, 1, PartyActivity::Waits(Some(WaitKind::Permit))) => {
-            format!(
-                "{first} {what} a deadlock: the {kinds} that hold the permits of a semaphore wait \
-                 for one more permit"
-            )
-        }
-        (_, 1, _) => format!("{first} {what} a deadlock: a {kind} waits for itself"),
-        _ => format!("{first} {what} a deadlock: its {kinds} wait for each other"),
+        format!("{opening}: a {kind} waits for itself")
     }
 }
 
-/// The nodes that take part in a cycle, without duplicates.
-fn nodes(cycle: &WaitCycle) -> Vec<&NodeId> {
+/// The nodes that take part in a cycle, in the order of its members.
+fn distinct_nodes(cycle: &WaitCycle) -> Vec<&NodeId> {
     let mut nodes = Vec::new();
     for member in &cycle.members {
         if !nodes.contains(&&member.node) {
@@ -250,12 +267,16 @@ fn nodes(cycle: &WaitCycle) -> Vec<&NodeId> {
     nodes
 }
 
-/// Formats a list as `a, b and c`.
-pub(super) fn list(all: &[impl ToString]) -> String {
-    let mut names: Vec<String> = all.iter().take(NAMES).map(ToString::to_string).collect();
-    names.extend((all.len() > NAMES).then(|| format!("{} more", all.len() - NAMES)));
-    match names.split_last() {
-        Some((last, rest @ [_, ..])) => format!("{} and {last}", rest.join(", ")),
-        _ => names.concat(),
-    }
+fn name_party(party: &WaitParty) -> String {
+    format!("a {}", party.kind())
+}
+
+fn name_party_with_node(party: &WaitParty) -> String {
+    format!("a {} of {}", party.kind(), party.node)
+}
+
+/// Appends a newline, the indented `description` of a party, and where the party is in the code.
+fn push_party_line(text: &mut String, description: &str, party: &WaitParty) {
+    let trace = party.trace.format_with_callers().replace('\n', "\n  ");
+    let _ = write!(text, "\n  {description}, {trace}");
 }

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use peer_base::diag::hang::{ChainLink, PartyActivity, WaitCycle, WaitKind, WaitParty};
-use peer_base::diag::node_id::NodeId;
+use peer_base::diag::hang::{ChainLink, PartyActivity, WaitCycle, WaitKind};
 
 use super::*;
 use crate::cause::evidence::Role;
@@ -11,7 +10,7 @@ use crate::cause::samples::{self, call, chain, cycle, long_poll, party, request}
 
 const LOCK: PartyActivity = PartyActivity::Waits(Some(WaitKind::Lock));
 
-fn once(finding: Finding) -> Counted {
+fn on_one_node(finding: Finding) -> Counted {
     Counted {
         finding,
         others: Vec::new(),
@@ -30,13 +29,13 @@ fn lost_task() -> MissingParties {
 
 #[test]
 fn a_block_without_a_proof_says_that_the_cause_is_unknown() {
-    let (path, suspect) = (
-        Finding::Request(long_poll().requests.remove(0)),
-        Finding::Chain(chain("a", 1, LOCK)),
-    );
-    let (waited, suspected) = (text(&path, false), text(&suspect, false));
+    let path = Finding::Request(long_poll().requests.remove(0));
+    let suspect = Finding::Chain(chain("a", 1, LOCK));
+    let waited = render_finding(&path, EventAge::Omitted);
+    let suspected = render_finding(&suspect, EventAge::Omitted);
+
     let cause = FirstCause {
-        paths: vec![once(path)],
+        paths: vec![on_one_node(path)],
         ..FirstCause::default()
     };
     assert_eq!(
@@ -44,7 +43,7 @@ fn a_block_without_a_proof_says_that_the_cause_is_unknown() {
         format!("{waited}\nthe cause is unknown: a healthy server can wait like this, too")
     );
     let cause = FirstCause {
-        candidates: vec![once(suspect)],
+        candidates: vec![on_one_node(suspect)],
         ..FirstCause::default()
     };
     assert_eq!(
@@ -55,50 +54,50 @@ fn a_block_without_a_proof_says_that_the_cause_is_unknown() {
 
 #[test]
 fn a_deadlock_says_who_waits_for_whom() {
-    let of = |members: &[WaitParty]| WaitCycle {
+    let cycle_of = |members: &[WaitParty]| WaitCycle {
         members: members.to_vec(),
         ..cycle("a", 1, None)
     };
-    let (task, thread) = (
-        |node| party(node, 1, LOCK),
-        WaitParty {
-            is_thread: true,
-            ..party("a", 2, LOCK)
-        },
-    );
+    let task = |node| party(node, 1, LOCK);
+    let thread = WaitParty {
+        is_thread: true,
+        ..party("a", 2, LOCK)
+    };
+
     let titles = [
-        (of(&[task("a")]), ": a task waits for itself"),
+        (cycle_of(&[task("a")]), ": a task waits for itself"),
         (
-            of(std::slice::from_ref(&thread)),
+            cycle_of(std::slice::from_ref(&thread)),
             ": a thread waits for itself",
         ),
         (
-            of(&[task("a"), task("a")]),
+            cycle_of(&[task("a"), task("a")]),
             ": its tasks wait for each other",
         ),
         (
-            of(&[thread.clone(), thread.clone()]),
+            cycle_of(&[thread.clone(), thread.clone()]),
             ": its threads wait for each other",
         ),
         (
-            of(&[task("a"), task("b"), task("c")]),
+            cycle_of(&[task("a"), task("b"), task("c")]),
             " with `b` and `c`: their tasks wait for each other",
         ),
         (
-            of(&[party("a", 1, PartyActivity::Waits(Some(WaitKind::Permit)))]),
+            cycle_of(&[party("a", 1, PartyActivity::Waits(Some(WaitKind::Permit)))]),
             ": the tasks that hold the permits of a semaphore wait for one more permit",
         ),
     ];
     for (cycle, title) in titles {
         assert_eq!(
-            waits::cycle(&cycle).lines().next().unwrap(),
+            waits::render_cycle(&cycle).lines().next().unwrap(),
             format!("`a` has a deadlock{title}")
         );
     }
+
     let past = WaitCycle {
         waiters: vec![thread],
         age: Some(Duration::from_millis(1500)),
-        ..of(&[task("a"), task("b")])
+        ..cycle_of(&[task("a"), task("b")])
     };
     let expected = [
         "  a task of `a` waits for `b`, at kv.rs:1",
@@ -107,7 +106,10 @@ fn a_deadlock_says_who_waits_for_whom() {
         "  this is the state 1.5s before the failure; it lasted until a client gave up",
     ];
     assert_eq!(
-        waits::cycle(&past).lines().skip(1).collect::<Vec<_>>(),
+        waits::render_cycle(&past)
+            .lines()
+            .skip(1)
+            .collect::<Vec<_>>(),
         expected
     );
 }
@@ -135,28 +137,27 @@ fn a_chain_says_what_each_task_does() {
   a permit is held by a task that waits for a lock, at kv.rs:2
   the connection leads to a task of `b` that waits for a reply, at kv.rs:2
   the chain is lost here: no thread or task was found that owes this reply";
-    assert_eq!(waits::chain(&blocked), expected);
+    assert_eq!(waits::render_chain(&blocked), expected);
     assert_eq!(
-        waits::chain(&chain("a", 1, PartyActivity::Spins)),
+        waits::render_chain(&chain("a", 1, PartyActivity::Spins)),
         "`a` has a task that spins, at kv.rs:1"
     );
 }
 
 #[test]
 fn a_request_has_its_port_and_its_times() {
-    let [waited, ended, age] = [3500, 6500, 7500].map(|it| Some(Duration::from_millis(it)));
     let ended = UnansweredRequest {
         port_name: Some("rpc".to_owned()),
-        waited,
-        ended,
-        age,
+        waited: Some(Duration::from_millis(3500)),
+        ended: Some(Duration::from_millis(6500)),
+        age: Some(Duration::from_millis(7500)),
         ..request("a", chain("a", 1, LOCK))
     };
     let expected = "a request to `a` (port 80, \"rpc\") had no answer for 3.5s, until 6.5s before \
                     the failure; this was the request's chain of waits 7.5s before the failure:";
-    let steps = waits::steps(&ended.chain, 0);
+    let steps = waits::render_steps(&ended.chain);
     assert_eq!(
-        text(&Finding::Request(ended), false),
+        render_finding(&Finding::Request(ended), EventAge::Omitted),
         format!("{expected}{steps}")
     );
 }
@@ -179,7 +180,7 @@ fn a_wait_of_the_test_says_where_it_leads() {
             "the test was still waiting at kv.rs:1",
         ),
     ] {
-        assert_eq!(text(&finding, false), expected);
+        assert_eq!(render_finding(&finding, EventAge::Omitted), expected);
     }
 }
 
@@ -189,37 +190,34 @@ fn a_panic_among_other_findings_has_its_age_and_its_other_nodes() {
         before: Duration::from_millis(5500),
         ..samples::panic("a", 1, 0, Role::Original)
     });
-    let (line, others) = (text(&old, false), vec![NodeId::named("b")]);
+    let line = render_finding(&old, EventAge::Omitted);
+    let others = vec![NodeId::named("b")];
     let expected = format!(
         "{line} (5.5s before the failure)\n  and {}: `b`\n",
         more_nodes(&others)
     );
-    let (proofs, paths) = (
-        vec![Counted {
-            finding: old,
-            others,
-        }],
-        vec![once(Finding::Call(call("a", 2)))],
-    );
+    let proofs = vec![Counted {
+        finding: old,
+        others,
+    }];
+    let paths = vec![on_one_node(Finding::Call(call("a", 2)))];
     assert_eq!(
         block(&FirstCause {
             proofs,
             paths,
             ..FirstCause::default()
         }),
-        expected + &runs(&call("a", 2))
+        expected + &describe_call(&call("a", 2))
     );
 }
 
 #[test]
 fn a_panic_in_a_library_asks_for_a_backtrace() {
-    let text = panic(
-        &Panic {
-            lacks_backtrace: true,
-            ..samples::panic("a", 1, 0, Role::Original)
-        },
-        "",
-    );
+    let library_panic = Panic {
+        lacks_backtrace: true,
+        ..samples::panic("a", 1, 0, Role::Original)
+    };
+    let text = render_panic(&library_panic, "");
     assert_eq!(
         text.lines().nth(1),
         Some("  help: set `RUST_BACKTRACE=1` to see the line of your code")
@@ -228,15 +226,21 @@ fn a_panic_in_a_library_asks_for_a_backtrace() {
 
 #[test]
 fn a_finding_that_explains_nothing_is_marked() {
-    let spin = once(Finding::Chain(chain("a", 1, PartyActivity::Spins)));
-    let expected = format!("perhaps unrelated: {}", counted(&spin, false));
-    assert_eq!([aside(&spin), bystander(&spin)], [&*expected; 2]);
-    let outlived = once(Finding::Panic(Panic {
+    let spin = on_one_node(Finding::Chain(chain("a", 1, PartyActivity::Spins)));
+    let expected = format!(
+        "perhaps unrelated: {}",
+        render_with_other_nodes(&spin, EventAge::Omitted)
+    );
+    assert_eq!(
+        [render_aside(&spin), render_bystander(&spin)],
+        [&*expected; 2]
+    );
+    let outlived = on_one_node(Finding::Panic(Panic {
         replies: 24,
         ..samples::panic("a", 1, 0, Role::Original)
     }));
     assert!(
-        bystander(&outlived)
+        render_bystander(&outlived)
             .ends_with("\n  the nodes served about 24 requests or connections after that")
     );
 }
@@ -245,5 +249,5 @@ fn a_finding_that_explains_nothing_is_marked() {
 fn a_missing_task_is_named_by_its_function() {
     let expected = "`b` lacks a task in `renew` that all other nodes have: either that work has \
                     ended, or the node has another role; on `a` it is at kv.rs:1";
-    assert_eq!(missing(&lost_task()), expected);
+    assert_eq!(render_missing_parties(&lost_task()), expected);
 }
