@@ -6,8 +6,10 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::dumps::text;
+use crate::folder::Folder;
 use crate::installed::installed;
-use crate::process::{Folder, command, run};
+use crate::process::{command, run};
+use crate::ran::Ran;
 
 pub struct Browser {
     /// The width of the window in pixels. Chromium makes it at least 500.
@@ -25,12 +27,31 @@ impl Browser {
     /// can use the functions of `browser.js`. Panics if the page is too wide, has a broken link, or
     /// has an element with the id `injected`.
     pub fn inspect(&self, page: &Path, script: &str, function: &str) -> Value {
-        let (probed, profile) = (page.with_file_name("probed.html"), Folder::new());
-        let script = format!(
+        let probed_page = page.with_file_name("probed.html");
+        let probe = format!(
             "<script type=module>{}{script}report({function});</script>",
             include_str!("browser.js")
         );
-        fs::write(&probed, text(page) + &script).unwrap();
+        fs::write(&probed_page, text(page) + &probe).unwrap();
+
+        let profile = Folder::new();
+        let ran = self.dump_dom(&probed_page, &profile);
+        let found = parse_probe_result(&ran.stdout).unwrap_or_else(|| panic!("{}", ran.text()));
+
+        assert!(
+            found["dark"] == self.is_dark
+                && found["injected"] == false
+                && found["overflows"] == false,
+            "{found:#}"
+        );
+        for link in found["links"].as_array().unwrap() {
+            assert!(Path::new(link.as_str().unwrap()).is_file(), "{link}");
+        }
+        found
+    }
+
+    /// Runs Chromium, which prints the page after its scripts have run.
+    fn dump_dom(&self, page: &Path, profile: &Folder) -> Ran {
         let mut chromium = command(installed("chromium", "chromium"));
         chromium.args([
             "--headless",
@@ -46,46 +67,29 @@ impl Browser {
         ]);
         // The sandbox refuses root, and needs user namespaces. The browser opens only our own page.
         chromium.arg("--no-sandbox");
+
+        let color_scheme = if self.is_dark { 0 } else { 1 };
         chromium.arg(format!(
-            "--blink-settings=preferredColorScheme={}",
-            u8::from(!self.is_dark)
+            "--blink-settings=preferredColorScheme={color_scheme}"
         ));
-        let ran = run(chromium
-            .arg(format!("--user-data-dir={}", profile.path("").display()))
-            .arg(probed))
-        .passed();
-        let found = ran
-            .stdout
-            .rsplit("@@")
-            .nth(1)
-            .and_then(|found| serde_json::from_str::<Value>(found).ok());
-        let found = found.unwrap_or_else(|| panic!("{}", ran.text()));
-        assert!(
-            found["dark"] == self.is_dark
-                && found["injected"] == false
-                && found["overflows"] == false,
-            "{found:#}"
-        );
-        for link in found["links"].as_array().unwrap() {
-            assert!(Path::new(link.as_str().unwrap()).is_file(), "{link}");
-        }
-        found
+        chromium.arg(format!("--user-data-dir={}", profile.path("").display()));
+        run(chromium.arg(page)).passed()
     }
+}
+
+/// Returns the JSON that `report` in `browser.js` has put between the last two `@@` of a page.
+fn parse_probe_result(dom: &str) -> Option<Value> {
+    let json = dom.rsplit("@@").nth(1)?;
+    serde_json::from_str(json).ok()
 }
 
 /// Replaces the JSON of the script with this `id` in a page.
 pub fn edit(page: &Path, id: &str, change: impl FnOnce(&str) -> String) {
-    let old = text(page);
-    let data = old
-        .split_once(&format!("id=\"{id}\">"))
-        .unwrap()
-        .1
-        .split_once("</script>")
-        .unwrap()
-        .0;
-    fs::write(
-        page,
-        old.replace(data, &change(data).replace('<', "\\u003c")),
-    )
-    .unwrap();
+    let html = text(page);
+    let (_, after_start_tag) = html.split_once(&format!("id=\"{id}\">")).unwrap();
+    let (old_json, _) = after_start_tag.split_once("</script>").unwrap();
+
+    // A `<` could close the script element.
+    let new_json = change(old_json).replace('<', "\\u003c");
+    fs::write(page, html.replace(old_json, &new_json)).unwrap();
 }

@@ -3,7 +3,9 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::process::{Folder, Ran, command};
+use crate::folder::Folder;
+use crate::process::command;
+use crate::ran::Ran;
 use crate::suite::executable;
 
 /// The maximum number of nodes at once.
@@ -22,17 +24,17 @@ pub fn budgeted<'a>(command: &'a mut Command, folder: &Path) -> &'a mut Command 
 /// Runs the commands until their nodes have used the budget, or all of it but one. Panics if they
 /// use more.
 pub fn fill_the_budget(commands: impl Fn() -> Vec<Command>) {
-    let mut seen = Vec::new();
-    while seen.len() < RUNS {
+    let mut peaks = Vec::new();
+    for _ in 0..RUNS {
         let folder = Folder::new();
-        let most = most_nodes_of(commands(), &folder.path(""));
-        assert!(most <= BUDGET, "{most} nodes at once");
-        seen.push(most);
-        if most + 1 >= BUDGET {
+        let peak = most_nodes_of(commands(), &folder.path(""));
+        assert!(peak <= BUDGET, "{peak} nodes at once");
+        if peak >= BUDGET - 1 {
             return;
         }
+        peaks.push(peak);
     }
-    panic!("so many nodes at once in each run: {seen:?}");
+    panic!("so many nodes at once in each run: {peaks:?}");
 }
 
 /// Runs the commands as [`run_together`] does. Returns the largest number of nodes that ran at
@@ -46,35 +48,37 @@ pub fn most_nodes_of(commands: Vec<Command>, folder: &Path) -> usize {
 pub fn run_together(mut commands: Vec<Command>, folder: &Path) -> (usize, Vec<Ran>) {
     let mut running = Vec::new();
     for (number, command) in commands.iter_mut().enumerate() {
-        let output = folder.join(format!("output-{number}"));
-        let file = std::fs::File::create(&output).unwrap();
+        let output_path = folder.join(format!("output-{number}"));
+        let output = std::fs::File::create(&output_path).unwrap();
         command
             .stdin(Stdio::null())
-            .stdout(file.try_clone().unwrap())
-            .stderr(file);
-        running.push((budgeted(command, folder).spawn().unwrap(), output));
+            .stdout(output.try_clone().unwrap())
+            .stderr(output);
+        let child = budgeted(command, folder).spawn().unwrap();
+        running.push((child, output_path));
     }
+
     let mut outputs = Vec::new();
-    for (mut child, output) in running {
-        let code = child.wait().unwrap().code();
-        outputs.push(
-            Ran {
-                code,
-                stdout: std::fs::read_to_string(output).unwrap(),
-                stderr: String::new(),
-            }
-            .passed(),
-        );
+    for (mut child, output_path) in running {
+        let status = child.wait().unwrap();
+        let ran = Ran {
+            code: status.code(),
+            stdout: std::fs::read_to_string(output_path).unwrap(),
+            stderr: String::new(),
+        };
+        outputs.push(ran.passed());
     }
-    let counted = std::fs::read_to_string(folder.join("counted")).unwrap_or_default();
-    (
-        counted
-            .lines()
-            .map(|count| count.parse().unwrap())
-            .max()
-            .expect("a node was counted"),
-        outputs,
-    )
+    (read_peak_node_count(folder), outputs)
+}
+
+/// Returns the largest of the counts of running nodes that the tests have written to `folder`.
+fn read_peak_node_count(folder: &Path) -> usize {
+    let counts = std::fs::read_to_string(folder.join("counted")).unwrap_or_default();
+    counts
+        .lines()
+        .map(|count| count.parse().unwrap())
+        .max()
+        .expect("a node was counted")
 }
 
 /// Returns a command that runs all tests of a target whose groups or suite reserve slots.

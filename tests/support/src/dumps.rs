@@ -6,9 +6,10 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::process::{Folder, root};
+use crate::folder::Folder;
+use crate::paths::root;
 
-/// `tests/suites/hanging/evidence.rs` under both harnesses.
+/// The targets that run `tests/suites/hanging/evidence.rs`, under our harness and under libtest.
 pub const BOTH: [&str; 2] = ["suite_hanging", "suite_hanging_stock"];
 
 /// Makes a run write its bundles and its job summary into `folder`.
@@ -21,18 +22,15 @@ pub fn dumping(mut command: Command, folder: &Folder) -> Command {
 
 /// All files below a directory, sorted.
 pub fn below(directory: &Path) -> Vec<PathBuf> {
-    let paths = fs::read_dir(directory)
-        .unwrap()
-        .map(|entry| entry.unwrap().path());
-    let mut files: Vec<_> = paths
-        .flat_map(|path| {
-            if path.is_dir() {
-                below(&path)
-            } else {
-                vec![path]
-            }
-        })
-        .collect();
+    let mut files = Vec::new();
+    for entry in fs::read_dir(directory).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() {
+            files.extend(below(&path));
+        } else {
+            files.push(path);
+        }
+    }
     files.sort();
     files
 }
@@ -40,18 +38,17 @@ pub fn below(directory: &Path) -> Vec<PathBuf> {
 /// The directory and the summary of each bundle. There must be `N`.
 #[track_caller]
 pub fn bundles<const N: usize>(folder: &Folder) -> [(PathBuf, Value); N] {
-    let summaries = below(&folder.path("dumps"))
-        .into_iter()
-        .filter(|file| file.ends_with("summary.json"));
-    let all = summaries.map(|file| {
-        (
-            file.parent().unwrap().to_owned(),
-            serde_json::from_str(&text(file)).unwrap(),
-        )
-    });
-    all.collect::<Vec<_>>().try_into().unwrap()
+    let mut bundles = Vec::new();
+    for file in below(&folder.path("dumps")) {
+        if file.ends_with("summary.json") {
+            let summary = serde_json::from_str(&text(&file)).unwrap();
+            bundles.push((file.parent().unwrap().to_owned(), summary));
+        }
+    }
+    bundles.try_into().unwrap()
 }
 
+/// Reads a file, and names it if that fails.
 #[track_caller]
 pub fn text(file: impl AsRef<Path>) -> String {
     fs::read_to_string(&file).unwrap_or_else(|error| panic!("{}: {error}", file.as_ref().display()))
@@ -68,10 +65,14 @@ pub fn location(code: &str) -> String {
 pub fn location_in(file: &str, code: &[&str]) -> String {
     let file = format!("tests/suites/{file}");
     let source = text(root().join(&file));
-    let end = code.iter().try_fold(0, |from, part| {
-        Some(from + source[from..].find(part)? + part.len())
-    });
-    let end = end.unwrap_or_else(|| panic!("{file} lacks {code:?}"));
+
+    let mut end = 0;
+    for part in code {
+        let Some(offset) = source[end..].find(part) else {
+            panic!("{file} lacks {code:?}");
+        };
+        end += offset + part.len();
+    }
     format!("{file}:{}:", source[..end].lines().count())
 }
 

@@ -11,10 +11,12 @@ use std::process::Command;
 
 use tokio::net::TcpSocket;
 
-use crate::process::within;
+use crate::deadline::within;
 
-/// Unblocks a process that reads a line from `fifo`, and removes the fifo. A second reader could
-/// find a copy of the writing end, and then read the end of the file instead of waiting.
+/// Unblocks a process that reads a line from `fifo`, and removes the fifo.
+///
+/// The fifo must not be used again, because a second reader could find a copy of the writing end,
+/// and then read the end of the file instead of waiting.
 #[track_caller]
 pub fn release(fifo: &Path) {
     let path = fifo.to_owned();
@@ -25,34 +27,30 @@ pub fn release(fifo: &Path) {
     writer.write_all(b"go\n").unwrap();
 }
 
-/// Writes an executable file in a child process. The kernel does not execute a file that is open
-/// for writing.
+/// Writes an executable file. A child process does that, because the kernel does not execute a file
+/// while any process has it open for writing.
 #[track_caller]
 pub fn write_program(path: &Path, content: &str) {
     let write = r#"printf %s "$1" > "$0" && chmod 755 "$0""#;
-    assert!(
-        Command::new("sh")
-            .args(["-c", write])
-            .arg(path)
-            .arg(content)
-            .status()
-            .unwrap()
-            .success()
-    );
+    let status = Command::new("sh")
+        .args(["-c", write])
+        .arg(path)
+        .arg(content)
+        .status()
+        .unwrap();
+    assert!(status.success());
 }
 
 /// Copies an executable file in a child process, for the same reason as [`write_program`].
 #[track_caller]
 pub fn copy_program(from: &Path, to: &Path) {
     let copy = r#"cp "$0" "$1" && chmod 755 "$1""#;
-    assert!(
-        Command::new("sh")
-            .args(["-c", copy])
-            .args([from, to])
-            .status()
-            .unwrap()
-            .success()
-    );
+    let status = Command::new("sh")
+        .args(["-c", copy])
+        .args([from, to])
+        .status()
+        .unwrap();
+    assert!(status.success());
 }
 
 /// Fails if a server could not bind this loopback port. It does not listen, so a copy of its socket

@@ -21,21 +21,26 @@ pub fn installed(program: &str, package: &str) -> PathBuf {
 
 /// Does what `installed` does, for a program that the command `install` installs.
 pub fn installed_by(program: &str, install: &str) -> PathBuf {
+    let found = program_folders()
+        .iter()
+        .map(|folder| folder.join(program))
+        .find(|path| path.is_file());
+    found.unwrap_or_else(|| skip_unavailable(format!("{program} is not installed; {install}")))
+}
+
+/// The folders in which programs are searched, in order.
+fn program_folders() -> Vec<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let mut folders: Vec<PathBuf> = std::env::split_paths(&path).collect();
     // An ordinary user's `PATH` lacks the folder of daemons.
     folders.push("/usr/sbin".into());
     // Debian installs each version of PostgreSQL in a folder of its own, outside of `PATH`.
-    let versions = std::fs::read_dir("/usr/lib/postgresql")
-        .into_iter()
-        .flatten()
-        .flatten();
-    folders.extend(versions.map(|entry| entry.path().join("bin")));
-    let found = folders
-        .iter()
-        .map(|folder| folder.join(program))
-        .find(|path| path.is_file());
-    found.unwrap_or_else(|| skip_unavailable(format!("{program} is not installed; {install}")))
+    if let Ok(versions) = std::fs::read_dir("/usr/lib/postgresql") {
+        for version in versions.flatten() {
+            folders.push(version.path().join("bin"));
+        }
+    }
+    folders
 }
 
 /// Returns the processes whose working directory is `folder` or below it, with their command lines.
@@ -46,12 +51,9 @@ pub fn working_in(folder: &Path) -> Vec<String> {
         let process = entry.unwrap().path();
         // A process that has ended since then has no working directory.
         if std::fs::read_link(process.join("cwd")).is_ok_and(|cwd| cwd.starts_with(&folder)) {
-            let command = std::fs::read(process.join("cmdline")).unwrap_or_default();
-            found.push(format!(
-                "{}: {}",
-                process.display(),
-                String::from_utf8_lossy(&command).replace('\0', " ")
-            ));
+            let arguments = std::fs::read(process.join("cmdline")).unwrap_or_default();
+            let command_line = String::from_utf8_lossy(&arguments).replace('\0', " ");
+            found.push(format!("{}: {command_line}", process.display()));
         }
     }
     found

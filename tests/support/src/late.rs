@@ -1,5 +1,5 @@
-//! A peer that becomes a node only when the test says so, and strangers on its control port until
-//! then.
+//! A peer that becomes a node only when the test says so. Until then, the test can connect to its
+//! control port as a *stranger*, which is any client other than the peer.
 
 use std::io::{ErrorKind, Read};
 use std::net::{Ipv4Addr, TcpStream};
@@ -8,11 +8,13 @@ use std::path::PathBuf;
 use peer::BootNotices;
 use peer::prelude::*;
 
+use crate::deadline::DEADLINE;
+use crate::folder::Folder;
 use crate::inherited::release;
 use crate::peers::goes_on;
-use crate::process::{DEADLINE, Folder};
 
-const WAITS: &str = r#"read line < "$0" && exec "$@""#;
+/// A shell script that waits for a line in the fifo `$0`, and then executes its arguments.
+const WAIT_THEN_EXEC: &str = r#"read line < "$0" && exec "$@""#;
 
 /// A peer with its own control port. It waits for the test before it becomes a node.
 pub struct Late {
@@ -27,14 +29,14 @@ impl Late {
     /// Starts a peer that becomes a node in [`comes`](Self::comes).
     pub async fn start() -> Self {
         let exe = std::env::current_exe().unwrap();
-        Self::running(WAITS, &[exe.to_str().unwrap()]).await
+        Self::running(WAIT_THEN_EXEC, &[exe.to_str().unwrap()]).await
     }
 
-    /// Like [`start`](Self::start), but the boot has no time limit and sends no notice. [`release`]
-    /// the fifo to end it.
+    /// Like [`start`](Self::start), but the boot has no time limit and sends no notice. To let the
+    /// boot finish, call [`release`] with the fifo.
     pub async fn unhurried() -> Self {
         let exe = std::env::current_exe().unwrap();
-        Self::new(WAITS, &[exe.to_str().unwrap()], |_| WaitBoot::No).await
+        Self::new(WAIT_THEN_EXEC, &[exe.to_str().unwrap()], |_| WaitBoot::No).await
     }
 
     /// Starts a peer that runs a shell script, whose `$0` is a fifo.
@@ -45,14 +47,15 @@ impl Late {
     async fn new(script: &str, args: &[&str], wait_boot: fn(&BootNotices) -> WaitBoot) -> Self {
         let folder = Folder::new();
         let fifo = folder.fifo("fifo");
-        let exec = [&["-c", script, fifo.to_str().unwrap()], args].concat();
-        let (port, notices) = (peer::free_port().unwrap(), BootNotices::new());
+        let shell_args = [&["-c", script, fifo.to_str().unwrap()], args].concat();
+        let port = peer::free_port().unwrap();
+        let notices = BootNotices::new();
+
         let options = StartOptions::new()
-            .exec(("sh", exec))
-            .connection(Connection::Tcp(port));
-        let peer = peer::start_link(options.wait_boot(wait_boot(&notices)))
-            .await
-            .unwrap();
+            .exec(("sh", shell_args))
+            .connection(Connection::Tcp(port))
+            .wait_boot(wait_boot(&notices));
+        let peer = peer::start_link(options).await.unwrap();
         Self {
             peer,
             port,
@@ -62,6 +65,7 @@ impl Late {
         }
     }
 
+    /// Connects to the control port.
     pub fn stranger(&self) -> TcpStream {
         TcpStream::connect((Ipv4Addr::LOCALHOST, self.port)).unwrap()
     }
@@ -77,13 +81,16 @@ impl Late {
     }
 }
 
-/// The bytes of a peer's hello with this token.
+/// The bytes with which a peer opens its control connection: the magic bytes of the protocol, and
+/// the frame of a `Hello` with this token.
 pub fn hello(token: &[u8; 32]) -> Vec<u8> {
+    let mut message = vec![0, 1]; // the variant `Hello`, and the protocol version
+    message.extend_from_slice(token);
+    message.extend_from_slice(&[0, 1, 1, b'x', 0]); // `build`, `os_pid`, `host: "x"` and `home`
+
     let mut bytes = b"\0\xffpeer-1\xfe\r\n\0".to_vec();
-    bytes.extend_from_slice(&39_u32.to_be_bytes());
-    bytes.extend_from_slice(&[0, 1]);
-    bytes.extend_from_slice(token);
-    bytes.extend_from_slice(&[0, 1, 1, b'x', 0]);
+    bytes.extend_from_slice(&(message.len() as u32).to_be_bytes());
+    bytes.extend_from_slice(&message);
     bytes
 }
 
@@ -94,7 +101,7 @@ pub fn is_dropped(mut stranger: &TcpStream) -> bool {
     stranger.set_read_timeout(Some(DEADLINE)).unwrap();
     loop {
         return match stranger.read(&mut [0; 64]) {
-            Ok(bytes) => bytes == 0,
+            Ok(length) => length == 0,
             Err(error) if error.kind() == ErrorKind::ConnectionReset => true,
             // The signal that reports the end of another test's child interrupts this read.
             Err(error) if error.kind() == ErrorKind::Interrupted => continue,

@@ -1,13 +1,13 @@
 //! Connections that processes hold until they end. A test sees the end of a process without polling
 //! for it.
 
-use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
+use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::os::fd::OwnedFd;
 use std::process::Command;
 use std::time::Duration;
 
-use crate::process::{DEADLINE, within};
+use crate::deadline::{DEADLINE, within};
 
 /// A port on which processes report their pid. Each holds its connection until it ends.
 #[derive(Debug)]
@@ -35,6 +35,7 @@ impl Lifeline {
         let listener = self.0.try_clone().unwrap();
         let (stream, _) = within("a process that reports", move || listener.accept()).unwrap();
         stream.set_read_timeout(Some(DEADLINE)).unwrap();
+
         let mut stream = BufReader::new(stream);
         let mut line = String::new();
         stream.read_line(&mut line).unwrap();
@@ -50,7 +51,7 @@ impl Held {
     #[track_caller]
     pub fn ended(mut self) {
         match self.stream.read_to_end(&mut Vec::new()) {
-            Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
+            Err(error) if is_timeout(&error) => {
                 panic!("process {} is still alive", self.pid)
             }
             // The connection was closed or reset.
@@ -60,23 +61,26 @@ impl Held {
 
     /// Whether a process still holds the connection after waiting `at_most` for its end.
     pub fn is_held(&mut self, at_most: Duration) -> bool {
-        self.stream
-            .get_ref()
-            .set_read_timeout(Some(at_most))
-            .unwrap();
-        let read = loop {
+        self.set_read_timeout(at_most);
+        let result = loop {
             match self.stream.read(&mut [0]) {
                 // The signal that reports the end of another test's child interrupts this read.
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                read => break read,
+                result => break result,
             }
         };
-        self.stream
-            .get_ref()
-            .set_read_timeout(Some(DEADLINE))
-            .unwrap();
-        read.is_err_and(|error| matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut))
+        self.set_read_timeout(DEADLINE);
+        result.is_err_and(|error| is_timeout(&error))
     }
+
+    fn set_read_timeout(&self, timeout: Duration) {
+        let stream = self.stream.get_ref();
+        stream.set_read_timeout(Some(timeout)).unwrap();
+    }
+}
+
+fn is_timeout(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut)
 }
 
 /// Reports this process, which holds the connection until it ends.

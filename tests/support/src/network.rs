@@ -2,13 +2,13 @@
 
 use peer::prelude::*;
 
+/// Tries to create a network, and returns the reason if this machine does not offer that.
 #[remote]
 async fn refusal() -> Option<String> {
-    peer::Net::create()
-        .await
-        .err()
-        .filter(peer::Error::is_not_available)
-        .map(|error| error.to_string())
+    match peer::Net::create().await {
+        Err(error) if error.is_not_available() => Some(error.to_string()),
+        _ => None,
+    }
 }
 
 /// Skips the test or group if this machine has no networks.

@@ -7,10 +7,15 @@ use peer::{Error, Failure, Peer, Reason};
 use serde_json::Value;
 
 use crate::dumps::{bundles, text};
-use crate::process::{Folder, run, says};
+use crate::folder::Folder;
+use crate::process::run;
+use crate::ran::says;
 
 /// Stands for any text in a pattern of [`lines_like`], such as the random name of a node.
 pub const ANY: &str = "<any>";
+
+/// The first words of the lines of a schedule that are not faults.
+const SCHEDULE_KEYWORDS: [&str; 5] = ["wait", "end", "repeat", "client_patience", "client_pace"];
 
 /// Runs a test that must fail, and returns the `summary.json` of its only bundle.
 #[track_caller]
@@ -39,25 +44,32 @@ pub fn failed_result(test: &mut Command) -> Value {
 /// contain [`ANY`].
 pub fn lines_like(text: &str, pattern: impl ToString) -> usize {
     let pattern = pattern.to_string();
-    let is_like = |line: &&str| {
-        pattern
-            .split(ANY)
-            .try_fold(*line, |rest, part| Some(rest.split_once(part)?.1))
-            .is_some()
-    };
-    text.lines().filter(is_like).count()
+    text.lines()
+        .filter(|line| contains_pattern(line, &pattern))
+        .count()
+}
+
+fn contains_pattern(line: &str, pattern: &str) -> bool {
+    let mut rest = line;
+    for part in pattern.split(ANY) {
+        match rest.split_once(part) {
+            Some((_, after_part)) => rest = after_part,
+            None => return false,
+        }
+    }
+    true
 }
 
 /// The name of each fault in a schedule file.
 #[track_caller]
 pub fn faults_in(schedule: impl AsRef<Path>) -> Vec<String> {
     let schedule = text(schedule);
-    let names = schedule
+    // The first line is the header. `start` may precede the name of a fault.
+    schedule
         .lines()
         .skip(1)
-        .filter_map(|line| line.split_whitespace().find(|word| *word != "start"));
-    names
-        .filter(|name| !["wait", "end", "repeat", "client_patience", "client_pace"].contains(name))
+        .filter_map(|line| line.split_whitespace().find(|word| *word != "start"))
+        .filter(|name| !SCHEDULE_KEYWORDS.contains(name))
         .map(str::to_owned)
         .collect()
 }
@@ -65,15 +77,13 @@ pub fn faults_in(schedule: impl AsRef<Path>) -> Vec<String> {
 /// Asserts that a nemesis failed because `node` went down for `reason`.
 #[track_caller]
 pub fn is_crash_under_nemesis(failure: &Failure, node: &Peer, reason: &Reason) {
-    assert!(
-        failure
-            .error()
-            .downcast_ref()
-            .is_some_and(Error::is_returned),
-        "{failure}"
-    );
+    let error = failure.error().downcast_ref();
+    assert!(error.is_some_and(Error::is_returned), "{failure}");
+
+    let message = failure.to_string();
+    let first_line = message.lines().next().unwrap();
     says(
-        failure.to_string().lines().next().unwrap(),
+        first_line,
         &[&format!("`{}`", node.name()), &reason.to_string()],
     );
 }
@@ -82,12 +92,7 @@ pub fn is_crash_under_nemesis(failure: &Failure, node: &Peer, reason: &Reason) {
 /// `parts`.
 #[track_caller]
 pub fn is_stall(failure: &Failure, parts: &[&str]) {
-    assert!(
-        failure
-            .error()
-            .downcast_ref()
-            .is_some_and(Error::is_timeout),
-        "{failure}"
-    );
+    let error = failure.error().downcast_ref();
+    assert!(error.is_some_and(Error::is_timeout), "{failure}");
     says(failure, parts);
 }

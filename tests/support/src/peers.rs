@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
-use std::process::Command;
 use std::sync::{Condvar, Mutex};
 use std::task::{Context, Waker};
 use std::time::Duration;
@@ -10,7 +9,10 @@ use std::time::Duration;
 use peer::prelude::*;
 use peer::{Error, Start};
 
-use crate::process::{DEADLINE, signal};
+use crate::deadline::DEADLINE;
+use crate::folder::create_fifo;
+use crate::paths::{profile_dir, scratch};
+use crate::process_table::signal;
 
 /// Both control connections.
 pub const CONNECTIONS: [Connection; 2] = [Connection::StandardIo, Connection::Tcp(0)];
@@ -51,11 +53,20 @@ pub fn shell(script: &str) -> StartOptions {
         .wait_boot(WaitBoot::For(peer::UNLIMITED))
 }
 
-/// Runs this executable as a node through a shell. `script` gets `zero` as `$0` and the node's
-/// command line as `"$@"`.
-pub fn through_shell(script: &str, zero: &Path) -> peer::Exec {
-    let this = std::env::current_exe().unwrap();
-    ("sh", [Path::new("-c"), Path::new(script), zero, &this]).into()
+/// Runs this executable as a node through a shell. `script` gets `argument_zero` as `$0` and the
+/// node's command line as `"$@"`.
+pub fn through_shell(script: &str, argument_zero: &Path) -> peer::Exec {
+    let executable = std::env::current_exe().unwrap();
+    (
+        "sh",
+        [
+            Path::new("-c"),
+            Path::new(script),
+            argument_zero,
+            &executable,
+        ],
+    )
+        .into()
 }
 
 /// The example `server`, which has its own `main`.
@@ -65,7 +76,7 @@ pub fn server() -> PathBuf {
 
 /// The path of an example of this package. `cargo test` builds the examples, too.
 pub fn example(name: &str) -> PathBuf {
-    let example = crate::process::profile_dir().join("examples").join(name);
+    let example = profile_dir().join("examples").join(name);
     assert!(
         example.exists(),
         "run `cargo build --example {name}` first: no {}",
@@ -89,13 +100,8 @@ pub fn refused(start: Start) -> impl Future<Output = Error> {
 
 /// Fails unless the peer answers a call.
 pub async fn goes_on(peer: &Peer) {
-    assert_eq!(
-        peer.call(sum, (vec![1, 2],))
-            .timeout(DEADLINE)
-            .await
-            .unwrap(),
-        3
-    );
+    let answer = peer.call(sum, (vec![1, 2],)).timeout(DEADLINE).await;
+    assert_eq!(answer.unwrap(), 3);
 }
 
 /// Waits for something that should happen at once. Tests assert no durations, since a busy machine
@@ -107,14 +113,14 @@ pub async fn soon<F: Future>(what: &str, future: F) -> F::Output {
     }
 }
 
-/// Repeats `is_so` until it returns `true`.
-pub async fn until(what: &str, is_so: impl AsyncFn() -> bool) {
-    let looking = async {
-        while !is_so().await {
+/// Repeats `condition` until it returns `true`.
+pub async fn until(what: &str, condition: impl AsyncFn() -> bool) {
+    let polling = async {
+        while !condition().await {
             tokio::task::yield_now().await;
         }
     };
-    soon(what, looking).await;
+    soon(what, polling).await;
 }
 
 /// Whether a thread belongs to the test that has started it. It does not on the portable back end.
@@ -125,23 +131,24 @@ pub const FOLLOWS_THREADS: bool = option_env!("PEER_BUILD_PORTABLE").is_none();
 pub fn is_gone(pid: u32) -> bool {
     if option_env!("PEER_BUILD_PORTABLE") == Some("1") {
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+        // The state follows the name of the process: `Z` for a zombie, and `X` for a dead one.
         return stat
             .rsplit_once(") ")
-            .is_none_or(|(_, rest)| rest.starts_with(['Z', 'X']));
+            .is_none_or(|(_, after_name)| after_name.starts_with(['Z', 'X']));
     }
     !Path::new(&format!("/proc/{pid}")).exists()
 }
 
 /// Waits until the peer is down, and returns the reason.
 pub async fn gone(peer: &Peer) -> Reason {
-    let reason = tokio::time::timeout(DEADLINE, peer.gone()).await;
-    reason.unwrap_or_else(|_| {
-        panic!(
+    match tokio::time::timeout(DEADLINE, peer.gone()).await {
+        Ok(reason) => reason,
+        Err(_) => panic!(
             "{} is not gone after {DEADLINE:?}: {:?}",
             peer.node(),
             peer.state()
-        )
-    })
+        ),
+    }
 }
 
 /// The last ten lines that the peer printed, taken from an error. They are complete once the peer
@@ -162,11 +169,8 @@ pub async fn last_words(peer: &Peer) -> String {
 
 /// Waits until the peer has printed `text`.
 pub async fn printed(peer: &Peer, text: &str) {
-    until(
-        &format!("{text:?} on the console of {}", peer.node()),
-        async || last_words(peer).await.contains(text),
-    )
-    .await;
+    let what = format!("{text:?} on the console of {}", peer.node());
+    until(&what, async || last_words(peer).await.contains(text)).await;
 }
 
 /// Polls a call once, which sends it. A spawned call is sent only when the test awaits something,
@@ -183,9 +187,8 @@ pub struct Fifo(pub PathBuf);
 
 impl Fifo {
     pub fn new() -> Self {
-        let path = crate::process::scratch().join(peer::random_name("fifo"));
-        let status = Command::new("mkfifo").arg(&path).status().unwrap();
-        assert!(status.success(), "mkfifo {}: {status}", path.display());
+        let path = scratch().join(peer::random_name("fifo"));
+        create_fifo(&path);
         Self(path)
     }
 
@@ -223,22 +226,26 @@ impl Drop for Fifo {
     }
 }
 
-static GATE: (Mutex<bool>, Condvar) = (Mutex::new(false), Condvar::new());
+static IS_GATE_OPEN: Mutex<bool> = Mutex::new(false);
+static GATE_OPENED: Condvar = Condvar::new();
 
-/// Blocks its thread until the gate of its node opens; first sends a message to `arrived`.
+/// Sends 1 to `arrived`, blocks its thread until [`open_gate`] runs in its node, and returns 1.
 #[remote]
 pub fn wait_at_gate(arrived: Option<peer::Address<u32>>) -> u32 {
     if let Some(arrived) = arrived {
         arrived.send(1);
     }
-    let opened = GATE.1.wait_while(GATE.0.lock().unwrap(), |open| !*open);
-    u32::from(*opened.unwrap())
+    let is_open = IS_GATE_OPEN.lock().unwrap();
+    let _is_open = GATE_OPENED
+        .wait_while(is_open, |is_open| !*is_open)
+        .unwrap();
+    1
 }
 
 #[remote]
 pub fn open_gate() {
-    *GATE.0.lock().unwrap() = true;
-    GATE.1.notify_all();
+    *IS_GATE_OPEN.lock().unwrap() = true;
+    GATE_OPENED.notify_all();
 }
 
 #[remote]
@@ -250,6 +257,7 @@ pub fn sum(values: Vec<u64>) -> u64 {
 #[remote]
 pub fn kill_yourself() {
     signal("KILL", std::process::id());
+    // The call must not return before the signal takes effect.
     wait_at_gate(None);
 }
 

@@ -3,6 +3,7 @@
 //!
 //! An interrupt goes to all processes of a run at once, as Ctrl-C on a terminal does.
 
+use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -13,8 +14,12 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process_group};
 
+use crate::deadline::{DEADLINE, within};
 use crate::dumps::location_in;
-use crate::process::{DEADLINE, Folder, Ran, ended, signal, within};
+use crate::folder::Folder;
+use crate::process::Stream;
+use crate::process_table::{ended, processes, signal};
+use crate::ran::Ran;
 use crate::suite::{cargo, executable};
 
 /// The longest wait for cargo, which itself waits while another build locks the target directory.
@@ -24,9 +29,10 @@ const BUILD_LIMIT: Duration = Duration::from_secs(60 * 60);
 pub struct Run {
     child: Child,
     /// A line for each test that has started and hangs.
-    begun: Receiver<String>,
-    /// The printed lines; `true` stands for standard error.
-    printed: Receiver<(bool, String)>,
+    hanging_tests: Receiver<String>,
+    /// The printed lines that are not in `ran` yet.
+    unread_lines: Receiver<(Stream, String)>,
+    /// The output that has been read so far.
     ran: Ran,
     mark: String,
     _folder: Folder,
@@ -36,79 +42,108 @@ pub struct Run {
 /// node.
 ///
 /// If cargo starts the runner, this returns after the build, so that no deadline includes it.
-pub fn start(mut run: Command, tests: &[&str], slots: Option<&Path>) -> Run {
+pub fn start(mut runner: Command, tests: &[&str], slots: Option<&Path>) -> Run {
     let folder = Folder::new();
-    let trace = folder.fifo("trace");
-    let lines = std::fs::File::options()
+    // Each test writes a line to this fifo before it hangs. The fifo is opened for writing, too, so
+    // that opening it does not block, and reading it does not end when a test closes it.
+    let trace_path = folder.fifo("trace");
+    let trace = File::options()
         .read(true)
         .write(true)
-        .open(&trace)
+        .open(&trace_path)
         .unwrap();
     let mark = peer::random_name("runner");
-    run.args(tests)
+
+    runner
+        .args(tests)
         .env("RUST_BACKTRACE", "0")
         .env("MARK", &mark)
-        .env("TRACE", &trace);
-    run.process_group(0)
+        .env("TRACE", &trace_path)
+        .env("CARGO_TERM_QUIET", "false")
+        .process_group(0)
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
     if let Some(folder) = slots {
-        run.env("XDG_RUNTIME_DIR", folder).env("PEER_JOBS", "1");
+        runner.env("XDG_RUNTIME_DIR", folder).env("PEER_JOBS", "1");
     }
-    let builds = run.get_args().any(|argument| argument == "--locked");
-    let mut child = run.env("CARGO_TERM_QUIET", "false").spawn().unwrap();
-    let (say, begun) = channel();
-    read(lines, move |line| say.send(line).is_ok());
-    let (say, printed) = channel();
-    let say_error = say.clone();
-    read(child.stdout.take().unwrap(), move |line| {
-        say.send((false, line)).is_ok()
-    });
-    read(child.stderr.take().unwrap(), move |line| {
-        say_error.send((true, line)).is_ok()
-    });
-    let ran = Ran {
-        code: None,
-        stdout: String::new(),
-        stderr: String::new(),
-    };
+    let mut child = runner.spawn().unwrap();
+
+    let (sender, hanging_tests) = channel();
+    read(trace, move |line| sender.send(line).is_ok());
+    let unread_lines = read_output(&mut child);
     let mut run = Run {
         child,
-        begun,
-        printed,
-        ran,
+        hanging_tests,
+        unread_lines,
+        ran: Ran {
+            code: None,
+            stdout: String::new(),
+            stderr: String::new(),
+        },
         mark,
         _folder: folder,
     };
-    while builds && !run.ran.stderr.contains("Finished") && run.hear_within(BUILD_LIMIT) {}
+
+    // Every command that `cargo` returns has this argument.
+    let is_cargo = runner.get_args().any(|argument| argument == "--locked");
+    if is_cargo {
+        run.wait_for_build();
+    }
     run
 }
 
-/// Reads lines on a thread of its own and passes them to `say`, until the input ends or `say`
-/// returns `false`.
-pub fn read(from: impl Read + Send + 'static, say: impl FnMut(String) -> bool + Send + 'static) {
-    thread::spawn(move || BufReader::new(from).lines().map_while(Result::ok).all(say));
+/// Returns a channel with the lines of both output streams of a child.
+fn read_output(child: &mut Child) -> Receiver<(Stream, String)> {
+    let (stdout_sender, lines) = channel();
+    let stderr_sender = stdout_sender.clone();
+    read(child.stdout.take().unwrap(), move |line| {
+        stdout_sender.send((Stream::Stdout, line)).is_ok()
+    });
+    read(child.stderr.take().unwrap(), move |line| {
+        stderr_sender.send((Stream::Stderr, line)).is_ok()
+    });
+    lines
 }
 
+/// Reads lines on a thread of its own and passes them to `on_line`, until the input ends or
+/// `on_line` returns `false`.
+pub fn read(
+    input: impl Read + Send + 'static,
+    mut on_line: impl FnMut(String) -> bool + Send + 'static,
+) {
+    thread::spawn(move || {
+        for line in BufReader::new(input).lines().map_while(Result::ok) {
+            let wants_more = on_line(line);
+            if !wants_more {
+                break;
+            }
+        }
+    });
+}
+
+/// Starts these hanging tests with cargo, under libtest.
 pub fn stock(tests: &[&str]) -> Run {
     stock_with(None, tests)
 }
 
+/// Starts these hanging tests with cargo, under the harness of `peer::main!()`.
 pub fn own(tests: &[&str]) -> Run {
     own_with(None, tests)
 }
 
+/// Like [`stock`], with the `slots` of [`start`].
 pub fn stock_with(slots: Option<&Path>, tests: &[&str]) -> Run {
-    below_cargo("suite_hanging_stock", tests, slots)
+    start_with_cargo("suite_hanging_stock", tests, slots)
 }
 
+/// Like [`own`], with the `slots` of [`start`].
 pub fn own_with(slots: Option<&Path>, tests: &[&str]) -> Run {
-    below_cargo("suite_hanging", tests, slots)
+    start_with_cargo("suite_hanging", tests, slots)
 }
 
-fn below_cargo(suite: &str, tests: &[&str], slots: Option<&Path>) -> Run {
-    // Builds all suites at once.
+fn start_with_cargo(suite: &str, tests: &[&str], slots: Option<&Path>) -> Run {
+    // This builds all suites at once, so that no test waits for a build later.
     executable(suite);
     start(
         cargo(&["test"], &[suite]),
@@ -120,11 +155,9 @@ fn below_cargo(suite: &str, tests: &[&str], slots: Option<&Path>) -> Run {
 impl Run {
     /// Waits until this many tests hang.
     pub fn hangs(&self, tests: usize) {
-        for at in 0..tests {
-            assert!(
-                self.begun.recv_timeout(DEADLINE).is_ok(),
-                "{at} of {tests} tests have begun"
-            );
+        for begun in 0..tests {
+            let line = self.hanging_tests.recv_timeout(DEADLINE);
+            assert!(line.is_ok(), "{begun} of {tests} tests have begun");
         }
     }
 
@@ -138,47 +171,53 @@ impl Run {
         kill_process_group(Pid::from_child(&self.child), Signal::TERM).unwrap();
     }
 
-    /// Asks the test executable below cargo where its nodes are.
+    /// Sends SIGQUIT to the test executable below cargo, which then prints where its nodes are.
     pub fn quit(&self) {
         let cargo = self.child.id();
-        let below =
+        let children =
             std::fs::read_to_string(format!("/proc/{cargo}/task/{cargo}/children")).unwrap();
-        below
-            .split_whitespace()
-            .for_each(|pid| signal("QUIT", pid.parse().unwrap()));
+        for pid in children.split_whitespace() {
+            signal("QUIT", pid.parse().unwrap());
+        }
     }
 
     /// Waits until the run has printed `text`.
     pub fn says(&mut self, text: &str) {
         while !self.ran.text().contains(text) {
-            assert!(
-                self.hear(),
-                "`{text}` was not printed:\n{}",
-                self.ran.text()
-            );
+            let has_read = self.hear();
+            assert!(has_read, "`{text}` was not printed:\n{}", self.ran.text());
         }
     }
 
     /// Waits for the next line. Returns `false` if all processes that could print one have ended.
     pub fn hear(&mut self) -> bool {
-        self.hear_within(DEADLINE)
+        self.read_line_within(DEADLINE)
     }
 
-    fn hear_within(&mut self, limit: Duration) -> bool {
-        let (is_error, line) = match self.printed.recv_timeout(limit) {
+    /// Waits until cargo has finished its build, or has ended.
+    fn wait_for_build(&mut self) {
+        while !self.ran.stderr.contains("Finished") {
+            let has_read = self.read_line_within(BUILD_LIMIT);
+            if !has_read {
+                return;
+            }
+        }
+    }
+
+    fn read_line_within(&mut self, limit: Duration) -> bool {
+        let (stream, line) = match self.unread_lines.recv_timeout(limit) {
             Ok(printed) => printed,
             Err(RecvTimeoutError::Disconnected) => return false,
             Err(RecvTimeoutError::Timeout) => {
                 panic!("the run has not finished:\n{}", self.ran.text())
             }
         };
-        let of = if is_error {
-            &mut self.ran.stderr
-        } else {
-            &mut self.ran.stdout
+        let output = match stream {
+            Stream::Stdout => &mut self.ran.stdout,
+            Stream::Stderr => &mut self.ran.stderr,
         };
-        of.push_str(&line);
-        of.push('\n');
+        output.push_str(&line);
+        output.push('\n');
         true
     }
 
@@ -191,9 +230,9 @@ impl Run {
             mut ran,
             ..
         } = self;
-        ran.code = within("the end of the runner", move || child.wait())
-            .unwrap()
-            .code();
+
+        let status = within("the end of the runner", move || child.wait()).unwrap();
+        ran.code = status.code();
         within("the end of all processes of the run", move || {
             nothing_is_left(&mark)
         });
@@ -207,39 +246,40 @@ pub fn nothing_is_left(mark: &str) {
         .enable_all()
         .build()
         .unwrap();
-    let entry = format!("MARK={mark}\0").into_bytes();
-    let is_marked = |pid: &u32| {
-        // The environment is unreadable if the process has ended or belongs to another user: it
-        // does not count.
-        let environment = std::fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
-        environment
-            .windows(entry.len())
-            .any(|window| window == entry)
-    };
+
+    // A process may start another one before it ends, so list them again after each wait.
     loop {
-        let all = std::fs::read_dir("/proc").unwrap().flatten();
-        let left: Vec<u32> = all
-            .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
-            .filter(is_marked)
-            .collect();
-        if left.is_empty() {
+        let mut remaining = processes();
+        remaining.retain(|pid| has_mark(*pid, mark));
+        if remaining.is_empty() {
             return;
         }
-        for pid in left {
+        for pid in remaining {
             runtime.block_on(ended(pid));
         }
     }
 }
 
+fn has_mark(pid: u32, mark: &str) -> bool {
+    // The environment is unreadable if the process has ended or belongs to another user. Such a
+    // process does not count.
+    let environment = std::fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
+    let entry = format!("MARK={mark}\0").into_bytes();
+    environment
+        .windows(entry.len())
+        .any(|window| window == entry)
+}
+
 /// Whether `text` contains `part`, other than within a longer word or number: `0.3s` does not
 /// mention `3s`.
 pub fn mentions(text: &str, part: &str) -> bool {
-    let is_of_word = |c: char| c.is_alphanumeric() || c == '_';
-    text.match_indices(part).any(|(at, _)| {
+    let is_word_char = |c: char| c.is_alphanumeric() || c == '_';
+    text.match_indices(part).any(|(start, _)| {
+        let before = &text[..start];
+        let after = &text[start + part.len()..];
         let begins_earlier =
-            part.starts_with(is_of_word) && text[..at].ends_with(|c| is_of_word(c) || c == '.');
-        let ends_later =
-            part.ends_with(is_of_word) && text[at + part.len()..].starts_with(is_of_word);
+            part.starts_with(is_word_char) && before.ends_with(|c| is_word_char(c) || c == '.');
+        let ends_later = part.ends_with(is_word_char) && after.starts_with(is_word_char);
         !begins_earlier && !ends_later
     })
 }
@@ -273,14 +313,10 @@ pub fn says_where_they_were(ran: &Ran, suite: &str) {
             "hanging/hanging.rs",
             &["mod with_a_limit", &format!("async fn {test}(")],
         );
-        has_line(
-            &text,
-            &[
-                &format!("hanging::with_a_limit::{test}"),
-                &format!("{line}14"),
-                "3s",
-            ],
-        );
+        let name = format!("hanging::with_a_limit::{test}");
+        // The name of the function begins in column 14.
+        let location = format!("{line}14");
+        has_line(&text, &[&name, &location, "3s"]);
     }
     has_line(&text, &[&format!("{suite}::hanging::never_answers")]);
     has_line(&text, &[ABANDONED_AFTER]);

@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::OnceLock;
 
-use crate::process::{command, root, run, without_harness};
+use crate::paths::root;
+use crate::process::{command, run, without_harness};
 
 /// The targets below `tests/suites/`.
 const SUITES: [&str; 15] = [
@@ -28,21 +29,24 @@ const SUITES: [&str; 15] = [
 
 /// Returns a cargo command for these targets, with the profile of this executable.
 pub fn cargo(arguments: &[&str], targets: &[&str]) -> Command {
-    // Restores the default action of interrupts: a shell that runs these tests in the background
-    // makes them ignored.
+    // `env` restores the default action of interrupts, which are ignored if a shell runs these
+    // tests in the background.
     let mut command = Command::new("env");
     command
         .arg("--default-signal=INT,TERM")
         .arg(std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned()));
-    // Of the whole workspace, as the README runs the tests: for a part of it, cargo builds the
+
+    // Select the whole workspace, as the README does. For a part of it, cargo would build the
     // dependencies again.
     command.args(arguments).args(["--workspace", "--locked"]);
     if !cfg!(debug_assertions) {
         command.arg("--release");
     }
-    command
-        .args(targets.iter().flat_map(|target| ["--test", target]))
-        .current_dir(root());
+    for target in targets {
+        command.args(["--test", target]);
+    }
+
+    command.current_dir(root());
     without_harness(&mut command);
     command
 }
@@ -50,26 +54,26 @@ pub fn cargo(arguments: &[&str], targets: &[&str]) -> Command {
 /// Returns the executable of a suite. The first call builds all suites, so that no test waits for a
 /// build later.
 pub fn executable(suite: &str) -> PathBuf {
-    static BUILT: OnceLock<HashMap<String, PathBuf>> = OnceLock::new();
-    let built = BUILT.get_or_init(|| {
-        let built = run(&mut cargo(
-            &["test", "--no-run", "--message-format=json"],
-            &SUITES,
-        ))
-        .passed();
-        let executable = |line: &str| {
-            let message: serde_json::Value = serde_json::from_str(line).ok()?;
-            Some((
-                message["target"]["name"].as_str()?.to_owned(),
-                message["executable"].as_str()?.into(),
-            ))
-        };
-        built.stdout.lines().filter_map(executable).collect()
-    });
-    built
-        .get(suite)
-        .unwrap_or_else(|| panic!("cargo built no `{suite}`"))
-        .clone()
+    static EXECUTABLES: OnceLock<HashMap<String, PathBuf>> = OnceLock::new();
+    match EXECUTABLES.get_or_init(build_suites).get(suite) {
+        Some(path) => path.clone(),
+        None => panic!("cargo built no `{suite}`"),
+    }
+}
+
+/// Builds all suites, and returns their executables by the names of their targets.
+fn build_suites() -> HashMap<String, PathBuf> {
+    let mut build = cargo(&["test", "--no-run", "--message-format=json"], &SUITES);
+    let messages = run(&mut build).passed().stdout;
+    messages.lines().filter_map(parse_executable).collect()
+}
+
+/// Returns the target name and the path, if this message of cargo announces an executable.
+fn parse_executable(message: &str) -> Option<(String, PathBuf)> {
+    let message: serde_json::Value = serde_json::from_str(message).ok()?;
+    let target = message["target"]["name"].as_str()?;
+    let path = message["executable"].as_str()?;
+    Some((target.to_owned(), path.into()))
 }
 
 /// Returns a command that runs a suite with these arguments, without backtraces.

@@ -33,28 +33,25 @@ pub const fn most(
 /// Prints each mark whose figures this run has measured.
 pub fn print(table: &Table, marks: &[Mark]) {
     println!();
-    for Mark {
-        text,
-        figure,
-        against,
-        factor,
-        unit,
-        at_least,
-    } in marks
-    {
-        let against = against.map_or(Some(1.0), |against| table.get(against));
-        let (Some(figure), Some(against)) = (table.get(figure), against) else {
+    for mark in marks {
+        let Some(ratio) = measured_ratio(table, mark) else {
             continue;
         };
-        let ratio = figure / against;
-        let met = if *at_least {
-            ratio >= *factor
+        let is_met = if mark.at_least {
+            ratio >= mark.factor
         } else {
-            ratio <= *factor
+            ratio <= mark.factor
         };
-        println!(
-            "{:<8} {text:<62} {ratio:.2}{unit}",
-            if met { "met" } else { "NOT MET" }
-        );
+        let result = if is_met { "met" } else { "NOT MET" };
+        println!("{result:<8} {:<62} {ratio:.2}{}", mark.text, mark.unit);
+    }
+}
+
+/// Returns the value to compare with the mark's factor, if this run has measured it.
+fn measured_ratio(table: &Table, mark: &Mark) -> Option<f64> {
+    let figure = table.get(mark.figure)?;
+    match mark.against {
+        Some(against) => Some(figure / table.get(against)?),
+        None => Some(figure),
     }
 }

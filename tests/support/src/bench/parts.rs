@@ -3,22 +3,20 @@
 /// Returns the parts that `PEER_BENCH` names, separated by commas, in the order of `all`; all of
 /// them if it names none.
 pub fn chosen(all: &[&'static str]) -> Result<Vec<&'static str>, Box<dyn std::error::Error>> {
-    let chosen = std::env::var("PEER_BENCH").unwrap_or_default();
-    let chosen: Vec<&str> = chosen
+    let variable = std::env::var("PEER_BENCH").unwrap_or_default();
+    let named: Vec<&str> = variable
         .split(',')
         .map(str::trim)
         .filter(|part| !part.is_empty())
         .collect();
-    if let Some(unknown) = chosen.iter().find(|part| !all.contains(part)) {
-        return Err(format!(
-            "PEER_BENCH: no part `{unknown}`; there are {}",
-            all.join(", ")
-        )
-        .into());
+    if let Some(unknown) = named.iter().find(|part| !all.contains(part)) {
+        let known = all.join(", ");
+        return Err(format!("PEER_BENCH: no part `{unknown}`; there are {known}").into());
     }
-    Ok(all
-        .iter()
-        .copied()
-        .filter(|part| chosen.is_empty() || chosen.contains(part))
-        .collect())
+
+    let mut parts = all.to_vec();
+    if !named.is_empty() {
+        parts.retain(|part| named.contains(part));
+    }
+    Ok(parts)
 }

@@ -1,7 +1,9 @@
 //! Prints the figures of a run as they are measured, and then as Markdown for BENCHMARKS.md.
 
 /// Every figure so far, by name.
-pub struct Table(Vec<Figure>);
+pub struct Table {
+    figures: Vec<Figure>,
+}
 
 struct Figure {
     name: String,
@@ -14,26 +16,25 @@ pub type Row = (String, Vec<String>);
 
 /// A figure, the one to compare it with, and their ratio.
 pub fn compared(label: &str, figure: &str, against: &str) -> Row {
-    (
-        label.to_owned(),
-        vec![
-            figure.to_owned(),
-            against.to_owned(),
-            format!("{figure}/{against}"),
-        ],
-    )
+    let ratio = format!("{figure}/{against}");
+    let columns = vec![figure.to_owned(), against.to_owned(), ratio];
+    (label.to_owned(), columns)
 }
 
 impl Table {
+    /// Creates an empty table, and prints its heading.
     pub fn new() -> Self {
         println!(
             "{:<34} {:>12} {:<5} ratio-to-floor",
             "name", "value", "unit"
         );
-        Self(Vec::new())
+        Self {
+            figures: Vec::new(),
+        }
     }
 
-    /// Adds and prints one figure, and returns it.
+    /// Adds and prints one figure, and returns it. With a `floor`, it also prints the ratio of the
+    /// figure to that value.
     pub fn figure(
         &mut self,
         name: impl Into<String>,
@@ -43,9 +44,12 @@ impl Table {
     ) -> f64 {
         let name = name.into();
         let digits = if value < 100.0 { 2 } else { 0 };
-        let ratio = floor.map_or_else(|| "-".to_owned(), |floor| format!("{:.2}", value / floor));
+        let ratio = match floor {
+            Some(floor) => format!("{:.2}", value / floor),
+            None => "-".to_owned(),
+        };
         println!("{name:<34} {value:>12.digits$} {unit:<5} {ratio}");
-        self.0.push(Figure {
+        self.figures.push(Figure {
             name,
             value,
             unit: unit.to_owned(),
@@ -74,29 +78,34 @@ impl Table {
 
     /// Prints the rows whose first figure this run has measured.
     pub fn markdown(&self, header: &[&str], rows: impl IntoIterator<Item = Row>) {
-        println!(
-            "\n| {} |\n|{}",
-            header.join(" | "),
-            "---|".repeat(header.len())
-        );
-        for (label, names) in rows
-            .into_iter()
-            .filter(|(_, names)| self.find(&names[0]).is_some())
-        {
+        println!("\n| {} |", header.join(" | "));
+        println!("|{}", "---|".repeat(header.len()));
+        for (label, names) in rows {
+            if self.find(&names[0]).is_none() {
+                continue;
+            }
             let cells: Vec<_> = names
                 .iter()
-                .map(|name| self.cell(name).unwrap_or_else(|| "-".to_owned()))
+                .map(|name| self.format_cell(name).unwrap_or_else(|| "-".to_owned()))
                 .collect();
             println!("| {label} | {} |", cells.join(" | "));
         }
     }
 
-    fn cell(&self, name: &str) -> Option<String> {
+    /// Formats a figure or a ratio. Returns `None` if this run has not measured it.
+    fn format_cell(&self, name: &str) -> Option<String> {
         if let Some((figure, against)) = name.split_once('/') {
             return Some(format!("{:.2}", self.get(figure)? / self.get(against)?));
         }
         let Figure { value, unit, .. } = self.find(name)?;
-        let digits = usize::from(*value < 10.0) + usize::from(*value < 100.0);
+        // Show three significant digits of a small value.
+        let digits = if *value < 10.0 {
+            2
+        } else if *value < 100.0 {
+            1
+        } else {
+            0
+        };
         Some(match unit.as_str() {
             "1/s" | "" => format!("{value:.0}"),
             "us" => format!("{value:.digits$} µs"),
@@ -105,6 +114,6 @@ impl Table {
     }
 
     fn find(&self, name: &str) -> Option<&Figure> {
-        self.0.iter().find(|figure| figure.name == name)
+        self.figures.iter().find(|figure| figure.name == name)
     }
 }
