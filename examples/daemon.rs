@@ -1,11 +1,14 @@
 //! A tokio server that shuts down cleanly, with each of the ways in which a node can learn that it
 //! is stopped.
 //!
+//! The first argument chooses the way: `sigterm`, `stopping` or `hook`.
+//!
 //! Run `cargo run --example daemon -- sigterm`, and end it with `kill` from another terminal.
 //! `tests/it/stop/graceful.rs` runs it as a node and stops it with `Shutdown::Graceful`, before the
 //! server has chosen how it ends.
 #![allow(clippy::print_stdout, reason = "a server prints to its terminal")]
 
+use std::fs::File;
 use std::io;
 
 use tokio::net::TcpListener;
@@ -14,21 +17,20 @@ use tokio::signal::unix::{SignalKind, signal};
 #[tokio::main]
 async fn main() -> io::Result<()> {
     let node = peer::node::enter_booting();
-    let way = std::env::args().nth(1).unwrap_or_default();
+    let stop_method = std::env::args().nth(1).unwrap_or_default();
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     println!("listening on {}", listener.local_addr()?);
-    let plan = std::env::args()
-        .nth(2)
-        .map(std::fs::File::open)
-        .transpose()?;
+    let go_ahead_file = match std::env::args().nth(2) {
+        Some(path) => Some(File::open(path)?),
+        None => None,
+    };
     node.started();
-    // busy: main works before it chooses how it ends, until this file has content. A stop arrives
-    // in that time. Nothing here waits, since a graceful stop gives main a limited time after its
-    // first wait.
-    if let Some(file) = plan {
-        while file.metadata()?.len() == 0 {}
+
+    if let Some(file) = go_ahead_file {
+        stay_busy_until_written(&file)?;
     }
-    match way.as_str() {
+
+    match stop_method.as_str() {
         // A service manager sends SIGTERM in production, and so does the test.
         "sigterm" => {
             let mut terminate = signal(SignalKind::terminate())?;
@@ -37,19 +39,32 @@ async fn main() -> io::Result<()> {
                 _ = terminate.recv() => {}
             }
         }
+        // The server awaits the stop of its node.
         "stopping" => {
             tokio::select! {
                 served = serve(&listener) => served?,
                 () = peer::node::stopping() => {}
             }
         }
+        // A hook runs when the node stops, while the server goes on serving.
         "hook" => {
             peer::node::on_stop(|| println!("flushed"));
             serve(&listener).await?;
         }
+        // The server does not handle the stop.
         _ => serve(&listener).await?,
     }
     println!("closed");
+    Ok(())
+}
+
+/// Simulates work of `main`, during which the test sends its stop. A real server needs no such
+/// function.
+///
+/// It spins and never waits, because a graceful stop gives `main` only a limited time after its
+/// first wait.
+fn stay_busy_until_written(file: &File) -> io::Result<()> {
+    while file.metadata()?.len() == 0 {}
     Ok(())
 }
 

@@ -1,5 +1,5 @@
-//! Rust and Elixir in one cluster, tested together: a shop in Elixir sells what a ledger in Rust
-//! has. The shop is killed.
+//! Rust and Elixir in one cluster, tested together. A shop in Elixir sells items, and a ledger in
+//! Rust keeps their stock. The example kills and restarts the shop.
 //!
 //! Run it with `cargo run --example mixed_cluster --features erlang`. It needs `elixir` in `PATH`,
 //! and compiles `examples/mixed_cluster/shop.ex` itself.
@@ -7,39 +7,35 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{LazyLock, Mutex, PoisonError};
+use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use peer::erlang::{self, Atom, Erlang, NodeEvent};
 use peer::prelude::*;
 
-/// The time-out for everything that takes milliseconds here.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// The time limit for an event, which normally takes milliseconds.
+const DEADLINE: Duration = Duration::from_secs(10);
 
 static STOCK: LazyLock<Mutex<BTreeMap<String, u32>>> =
     LazyLock::new(|| Mutex::new([("tea".to_owned(), 10)].into()));
 
+fn lock_stock() -> MutexGuard<'static, BTreeMap<String, u32>> {
+    STOCK.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
 /// How many of an item there are. The shop calls `:ledger.stock("tea")` on this node.
 #[remote(erlang = "ledger")]
 fn stock(item: String) -> u32 {
-    let left = STOCK
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner)
-        .get(&item)
-        .copied()
-        .unwrap_or(0);
+    let left = lock_stock().get(&item).copied().unwrap_or(0);
     println!("  ledger: {left} {item} in stock");
     left
 }
 
+/// Takes sold items out of the stock. The shop calls `:ledger.record("tea", 3)`.
 #[remote(erlang = "ledger")]
 fn record(item: String, sold: u32) {
     println!("  ledger: {sold} {item} sold");
-    *STOCK
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner)
-        .entry(item)
-        .or_default() -= sold;
+    *lock_stock().entry(item).or_default() -= sold;
 }
 
 #[tokio::main]
@@ -48,10 +44,11 @@ async fn main() -> peer::Result {
     let ledger = erlang::node().start().await?;
     println!("the ledger is this process: {}", ledger.name().as_str());
 
+    let ebin = compile_shop().await?;
     let application = Erlang::new()
         .elixir()
-        .pa(compile().await?)
-        // the configuration of the application
+        .pa(ebin)
+        // This sets the key `ledger` in the configuration of the application `shop`.
         .flags(["-shop", "ledger", &ledger.name().to_string()])
         .app("shop")
         .cluster(&ledger);
@@ -68,7 +65,7 @@ async fn main() -> peer::Result {
 
     println!("kill the shop");
     shop.kill().await?;
-    let NodeEvent::Down { reason, .. } = events.next(PATIENCE).await? else {
+    let NodeEvent::Down { reason, .. } = events.next(DEADLINE).await? else {
         panic!("the shop connected again")
     };
     println!("  ledger: the shop is down: {reason}");
@@ -85,17 +82,14 @@ async fn main() -> peer::Result {
 }
 
 /// Compiles the application. Returns its directory, which is removed when this program ends.
-async fn compile() -> peer::Result<PathBuf> {
+async fn compile_shop() -> peer::Result<PathBuf> {
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/mixed_cluster");
     let ebin = peer::priv_dir()?;
     let elixirc =
         ct_peer!({ program: "elixirc", args: ["-o", &ebin, &format!("{source}/shop.ex")] }).await?;
-    assert_eq!(
-        elixirc.gone().await,
-        Reason::Exited(0),
-        "{:?}",
-        elixirc.output()
-    );
+    let reason = elixirc.gone().await;
+    assert_eq!(reason, Reason::Exited(0), "{:?}", elixirc.output());
+
     std::fs::copy(format!("{source}/shop.app"), ebin.join("shop.app"))?;
     Ok(ebin)
 }

@@ -20,7 +20,10 @@ fn put(key: String, value: i64) -> Option<i64> {
 #[remote(erlang = "mydb_admin")]
 fn get(key: String) -> i64 {
     let row = ROWS.lock().expect("no call panics here").get(&key).copied();
-    row.unwrap_or_else(|| raise(Class::Throw, &(Atom::new("no_row"), key)))
+    match row {
+        Some(value) => value,
+        None => raise(Class::Throw, &(Atom::new("no_row"), key)),
+    }
 }
 
 /// Panics if `count` is 0.
@@ -29,22 +32,20 @@ fn divide(key: String, count: i64) -> i64 {
     get(key) / count
 }
 
-fn main() {
-    let _node = peer_node::enter(); // does nothing unless a test started this process
-    println!(
-        "mydb serves {:?}",
-        std::env::args().skip(1).collect::<Vec<_>>()
-    );
-    loop {
-        std::thread::park(); // a server would serve its clients here
-    }
-}
-
 /// Copies a row from another server of the cluster.
 #[remote(erlang = "mydb_admin")]
 async fn copy(from: String, key: String) -> peer::Result<i64> {
-    let own = own_node().ok_or("this server is in no cluster")?;
-    let value = own.call(&from, "mydb_admin", "get", &(&key,)).await?;
+    let this_node = own_node().ok_or("this server is in no cluster")?;
+    let value = this_node.call(&from, "mydb_admin", "get", &(&key,)).await?;
     put(key, value);
     Ok(value)
+}
+
+fn main() {
+    let _node = peer_node::enter(); // does nothing unless a test started this process
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    println!("mydb serves {arguments:?}");
+    loop {
+        std::thread::park(); // a server would serve its clients here
+    }
 }

@@ -15,22 +15,27 @@ use peer::prelude::*;
 /// Serves its log at `port`. The log is in the working directory, and each start adds a line to it.
 #[remote]
 fn serve(port: u16) -> Result<(), String> {
-    let begin = || -> std::io::Result<TcpListener> {
-        let mut log = OpenOptions::new().create(true).append(true).open("log")?;
-        writeln!(log, "started on {port}")?;
-        TcpListener::bind((Ipv4Addr::LOCALHOST, port))
-    };
-    let listener = begin().map_err(|error| error.to_string())?;
+    // The error is sent to the caller, and `io::Error` cannot be serialized.
+    log_start(port).map_err(|error| error.to_string())?;
+    let listener =
+        TcpListener::bind((Ipv4Addr::LOCALHOST, port)).map_err(|error| error.to_string())?;
+
     thread::spawn(move || {
-        for mut caller in listener.incoming().flatten() {
-            // Fails only if the caller has disconnected.
-            let _ = caller.write_all(&fs::read("log").unwrap_or_default());
+        for mut client in listener.incoming().flatten() {
+            let log = fs::read("log").unwrap_or_default();
+            // The write fails only if the client has disconnected.
+            let _ = client.write_all(&log);
         }
     });
     Ok(())
 }
 
-fn ask(port: u16) -> std::io::Result<String> {
+fn log_start(port: u16) -> std::io::Result<()> {
+    let mut log = OpenOptions::new().create(true).append(true).open("log")?;
+    writeln!(log, "started on {port}")
+}
+
+fn fetch_log(port: u16) -> std::io::Result<String> {
     let mut text = String::new();
     TcpStream::connect((Ipv4Addr::LOCALHOST, port))?.read_to_string(&mut text)?;
     Ok(text)
@@ -39,16 +44,20 @@ fn ask(port: u16) -> std::io::Result<String> {
 #[tokio::main]
 async fn main() -> peer::Result {
     println!("directory: {}", peer::priv_dir()?.display());
+
     let port = peer::free_port()?;
     let server = ct_peer!({ own_dir: true }).await?;
+    // The first `?` is for the call, and the second for the result of `serve`.
     server.call(serve, (port,)).await??;
-    print!("{}", ask(port)?);
+    print!("{}", fetch_log(port)?);
 
     server.kill().await?;
     println!("killed");
+
     server.restart().await?;
     server.call(serve, (port,)).await??;
-    print!("{}", ask(port)?);
+    print!("{}", fetch_log(port)?);
+
     server.stop().await?;
     Ok(())
 }

@@ -53,15 +53,19 @@ fn arguments() -> Vec<String> {
 
 fn main() -> ExitCode {
     let node = peer::node::enter_booting();
-    let outcome = Options::parse().and_then(|options| {
-        let listener =
-            listen(&options, &node).map_err(|error| format!("cannot listen: {error}"))?;
-        Ok(serve(&listener))
-    });
-    outcome.unwrap_or_else(|error| {
-        eprintln!("server: {error}\nusage: server [--port PORT] [--load FILE]");
-        ExitCode::from(2)
-    })
+    match run(&node) {
+        Ok(status) => status,
+        Err(error) => {
+            eprintln!("server: {error}\nusage: server [--port PORT] [--load FILE]");
+            ExitCode::from(2)
+        }
+    }
+}
+
+fn run(node: &Node) -> Result<ExitCode, String> {
+    let options = Options::parse()?;
+    let listener = listen(&options, node).map_err(|error| format!("cannot listen: {error}"))?;
+    Ok(serve(&listener))
 }
 
 /// The options on the command line.
@@ -82,7 +86,7 @@ impl Options {
                 "--port" => {
                     options.port = value
                         .parse()
-                        .map_err(|error| format!("--port {value}: {error}"))?
+                        .map_err(|error| format!("--port {value}: {error}"))?;
                 }
                 "--load" => options.load = Some(value),
                 _ => return Err(format!("unknown argument {argument}")),
@@ -95,39 +99,56 @@ impl Options {
 /// Loads the rows and listens. Marks the node as started only after that.
 fn listen(options: &Options, node: &Node) -> io::Result<TcpListener> {
     if let Some(path) = &options.load {
-        let text = std::fs::read_to_string(path)?;
-        table().extend(
-            text.lines()
-                .filter_map(|line| line.split_once(' '))
-                .map(|(k, v)| (k.to_owned(), v.to_owned())),
-        );
+        load_rows(path)?;
     }
+
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, options.port))?;
     let address = listener.local_addr()?;
     println!("listening on {address} with {} rows", rows());
+
     PORT.get_or_init(|| address.port());
     peer::node::on_stop(|| println!("stopping with {} rows", rows()));
     node.started();
     Ok(listener)
 }
 
+fn load_rows(path: &str) -> io::Result<()> {
+    let text = std::fs::read_to_string(path)?;
+    let mut table = table();
+    for line in text.lines() {
+        if let Some((key, value)) = line.split_once(' ') {
+            table.insert(key.to_owned(), value.to_owned());
+        }
+    }
+    Ok(())
+}
+
 /// Serves until a client sends `quit STATUS`, and returns that status.
 fn serve(listener: &TcpListener) -> ExitCode {
-    let (quit, status) = mpsc::channel();
     let Ok(listener) = listener.try_clone() else {
         return ExitCode::FAILURE;
     };
-    thread::spawn(move || {
-        for client in listener.incoming().flatten() {
-            let quit = quit.clone();
-            // An error means that the client has hung up, which affects no other client.
-            thread::spawn(move || drop(answer(&client, &quit)));
-        }
-    });
-    status.recv().map_or(ExitCode::FAILURE, ExitCode::from)
+    let (quit, quit_requests) = mpsc::channel();
+    thread::spawn(move || accept_clients(&listener, &quit));
+
+    match quit_requests.recv() {
+        Ok(status) => ExitCode::from(status),
+        Err(_) => ExitCode::FAILURE,
+    }
 }
 
-fn answer(mut client: &TcpStream, quit: &mpsc::Sender<u8>) -> io::Result<()> {
+/// Starts a thread for each client.
+fn accept_clients(listener: &TcpListener, quit: &mpsc::Sender<u8>) {
+    for client in listener.incoming().flatten() {
+        let quit = quit.clone();
+        thread::spawn(move || {
+            // An error means that the client has hung up, which affects no other client.
+            let _ = handle_client(&client, &quit);
+        });
+    }
+}
+
+fn handle_client(mut client: &TcpStream, quit: &mpsc::Sender<u8>) -> io::Result<()> {
     for line in BufReader::new(client).lines() {
         let line = line?;
         let words: Vec<&str> = line.splitn(3, ' ').collect();

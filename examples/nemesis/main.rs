@@ -11,49 +11,64 @@ use std::process::Command;
 mod test;
 
 fn main() -> peer::Result {
-    match &std::env::args().skip(1).collect::<Vec<_>>()[..] {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    match &arguments[..] {
         [] => expect_failure(),
         [first, rest @ ..] if first == "serve" => Ok(raft_example::serve(rest)?),
         _ => Err("this example takes no arguments".into()),
     }
 }
 
+/// Runs the test, and prints how it has found the bug.
 fn expect_failure() -> peer::Result {
     println!(
         "Three raft members have a planted bug. For about 20 s, a nemesis kills, pauses and powers \
          them off.\n"
     );
-    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.args([
-        "test",
-        "--quiet",
-        "--example",
-        "nemesis",
-        "--features",
-        "faults",
-    ]);
-    cargo
-        .args((!cfg!(debug_assertions)).then_some("--release"))
-        .args(["--", "--ignored"]);
-    let output = cargo
-        .env("STORE", std::env::current_exe()?)
-        .current_dir(env!("CARGO_MANIFEST_DIR"))
-        .output()?;
-    let report = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    let found = report
-        .find("peer test `")
-        .zip(report.find("\n3 nodes:"))
-        .filter(|_| report.contains("not linearizable"));
-    let (begin, end) = found.ok_or_else(|| format!("the test did not find the bug:\n{report}"))?;
-    println!(
-        "{}\nFound the bug: a member acknowledges log entries without `fsync`.",
-        &report[begin..end]
-    );
-    if let Some(page) = report
+    let report = run_test()?;
+
+    let Some(explanation) = find_explanation(&report) else {
+        return Err(format!("the test did not find the bug:\n{report}").into());
+    };
+    println!("{explanation}");
+    println!("Found the bug: a member acknowledges log entries without `fsync`.");
+
+    let page = report
         .lines()
-        .find_map(|line| line.strip_prefix("its bundle: "))
-    {
+        .find_map(|line| line.strip_prefix("its bundle: "));
+    if let Some(page) = page {
         println!("Open its page: {page}");
     }
     Ok(())
+}
+
+/// Runs the test with cargo, in the profile of this program. Returns all that it has printed.
+fn run_test() -> peer::Result<String> {
+    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    cargo
+        .args(["test", "--quiet"])
+        .args(["--example", "nemesis"])
+        .args(["--features", "faults"]);
+    if !cfg!(debug_assertions) {
+        cargo.arg("--release");
+    }
+    cargo
+        .args(["--", "--ignored"])
+        .env("STORE", std::env::current_exe()?)
+        .current_dir(env!("CARGO_MANIFEST_DIR"));
+
+    let output = cargo.output()?;
+    let printed = [output.stdout, output.stderr].concat();
+    Ok(String::from_utf8_lossy(&printed).into_owned())
+}
+
+/// Returns the report from the test's failure up to its list of nodes, if the checker has rejected
+/// the history.
+fn find_explanation(report: &str) -> Option<&str> {
+    if !report.contains("not linearizable") {
+        return None;
+    }
+    let start = report.find("peer test `")?;
+    let end = report.find("\n3 nodes:")?;
+    Some(&report[start..end])
 }

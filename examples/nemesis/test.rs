@@ -5,17 +5,21 @@ use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
 use raft_example::Cluster;
 
+/// The command line of a member: `serve ID CLIENT_ADDRESS MEMBER_ADDRESS..`.
 fn arguments(node: &peer::Member) -> Vec<String> {
-    let address = |node: &peer::Member, port| format!("127.0.0.1:{}", node.port(port));
-    let members = node.all().map(|member| address(&member, "raft"));
-    [
+    let mut arguments = vec![
         "serve".to_owned(),
         node.rank().to_string(),
         address(node, "client"),
-    ]
-    .into_iter()
-    .chain(members)
-    .collect()
+    ];
+    for member in node.all() {
+        arguments.push(address(&member, "raft"));
+    }
+    arguments
+}
+
+fn address(node: &peer::Member, port_name: &str) -> String {
+    format!("127.0.0.1:{}", node.port(port_name))
 }
 
 #[peer_test(nodes = 3, disks, strict, program = |_| std::env::var("STORE")?,
@@ -23,20 +27,21 @@ fn arguments(node: &peer::Member) -> Vec<String> {
     env = [("RAFT_BUG", "no_fsync")])]
 #[ignore = "it fails, because of the planted bug"]
 async fn the_store_is_linearizable(nodes: Nodes) -> peer::Result {
-    let store = Cluster(
-        nodes
-            .iter()
-            .map(|node| node.addr(node.port("client")))
-            .collect(),
-    );
+    let client_addresses = nodes.iter().map(|node| node.addr(node.port("client")));
+    let store = Cluster(client_addresses.collect());
+
+    // Three clients read and append, and the history records what they see.
     let history = History::<KeyValue>::new().interval(Duration::from_millis(100));
     let workload = history.clients(3, async |client| {
-        let (key, value) = (client.key(), format!("[{}]", client.unique()));
+        let key = client.key();
+        let value = format!("[{}]", client.unique());
         client.get(&key, store.get(&key)).await;
         client
             .append(&key, &value, store.append(&key, &value))
             .await;
     });
+
+    // Meanwhile the nemesis injects faults. Only a power loss discards what was not synced.
     Nemesis::new(&nodes)
         .role("leader", || async {
             store.leader().await.map(|id| &nodes[id])
@@ -50,5 +55,6 @@ async fn the_store_is_linearizable(nodes: Nodes) -> peer::Result {
         .gaps(Duration::from_millis(300)..Duration::from_millis(600))
         .run(Duration::from_secs(8), workload)
         .await?;
+
     history.check().await
 }

@@ -19,15 +19,16 @@ pub fn count() -> usize {
 
 /// Answers one line of a client: `set KEY VALUE` or `get KEY`.
 pub fn answer(line: &str) -> String {
-    match line.split_whitespace().collect::<Vec<_>>()[..] {
+    let words: Vec<&str> = line.split_whitespace().collect();
+    match words[..] {
         ["set", key, value] => {
             rows().insert(key.to_owned(), value.to_owned());
             "ok".to_owned()
         }
-        ["get", key] => rows()
-            .get(key)
-            .cloned()
-            .unwrap_or_else(|| "no such key".to_owned()),
+        ["get", key] => match rows().get(key) {
+            Some(value) => value.clone(),
+            None => "no such key".to_owned(),
+        },
         _ => "usage: set KEY VALUE, or get KEY".to_owned(),
     }
 }
@@ -35,11 +36,17 @@ pub fn answer(line: &str) -> String {
 /// Reads the rows that [`save`] wrote; a missing file has none.
 pub fn load(file: &Path) -> io::Result<()> {
     let text = match std::fs::read_to_string(file) {
+        Ok(text) => text,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        text => text?,
+        Err(error) => return Err(error),
     };
-    let pairs = text.lines().filter_map(|line| line.split_once(' '));
-    rows().extend(pairs.map(|(key, value)| (key.to_owned(), value.to_owned())));
+
+    let mut rows = rows();
+    for line in text.lines() {
+        if let Some((key, value)) = line.split_once(' ') {
+            rows.insert(key.to_owned(), value.to_owned());
+        }
+    }
     Ok(())
 }
 

@@ -32,27 +32,32 @@ async fn main() -> io::Result<()> {
     serve(listener, &arguments.file).await
 }
 
+/// Serves clients until SIGTERM arrives, and then saves the rows.
 async fn serve(listener: TcpListener, file: &Path) -> io::Result<()> {
     let mut terminate = signal(SignalKind::terminate())?;
     println!("listening on {}", listener.local_addr()?);
+
     loop {
         tokio::select! {
-            client = listener.accept() => drop(tokio::spawn(talk(client?.0))),
+            accepted = listener.accept() => {
+                let (client, _address) = accepted?;
+                tokio::spawn(handle_client(client));
+            }
             _ = terminate.recv() => break,
         }
     }
+
     kv::save(file)?;
     println!("saved {} rows", kv::count());
     Ok(())
 }
 
-async fn talk(mut client: TcpStream) -> io::Result<()> {
+async fn handle_client(mut client: TcpStream) -> io::Result<()> {
     let (reader, mut writer) = client.split();
     let mut lines = BufReader::new(reader).lines();
     while let Some(line) = lines.next_line().await? {
-        writer
-            .write_all(format!("{}\n", kv::answer(&line)).as_bytes())
-            .await?;
+        let reply = format!("{}\n", kv::answer(&line));
+        writer.write_all(reply.as_bytes()).await?;
     }
     Ok(())
 }

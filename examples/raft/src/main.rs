@@ -2,5 +2,6 @@
 //! working directory.
 
 fn main() -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-    raft_example::serve(&std::env::args().skip(1).collect::<Vec<_>>())
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    raft_example::serve(&arguments)
 }

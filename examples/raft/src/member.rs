@@ -10,7 +10,7 @@ use openraft::storage::Adaptor;
 use openraft::{Config, Raft, SnapshotPolicy};
 use tokio::net::TcpListener;
 
-use crate::network;
+use crate::network::{self, Copies, Network};
 use crate::store::{Change, Store, TypeConfig};
 
 pub(crate) type Error = Box<dyn std::error::Error + Send + Sync>;
@@ -21,9 +21,9 @@ pub struct Member {
     pub(crate) raft: Raft<TypeConfig>,
     store: Store,
     pub(crate) id: u64,
-    network: network::Network,
-    /// The data of this and other members.
-    copies: network::Copies,
+    network: Network,
+    /// The backups that this member keeps, of its own data and that of other members.
+    copies: Copies,
 }
 
 impl std::fmt::Debug for Member {
@@ -47,7 +47,8 @@ impl Member {
         store: Store,
     ) -> Result<Self, Error> {
         let config = Config {
-            // Also the time limit for a batch of entries, with its sync.
+            // All times are in milliseconds. This one is also the time limit for a batch of
+            // entries, with its sync.
             heartbeat_interval: 200,
             max_payload_entries: 50,
             snapshot_policy: SnapshotPolicy::Never,
@@ -55,23 +56,18 @@ impl Member {
             election_timeout_max: 1000,
             ..Config::default()
         };
-        let own = *addresses
+
+        let own_address = *addresses
             .get(usize::try_from(id)?)
             .ok_or("the list of addresses is too short")?;
-        let listener = TcpListener::bind(own).await?;
+        let listener = TcpListener::bind(own_address).await?;
+
         let (log, state_machine) = Adaptor::new(store.clone());
-        let (network, copies) = (
-            network::Network(addresses.into()),
-            network::Copies::default(),
-        );
-        let raft = Raft::new(
-            id,
-            Arc::new(config.validate()?),
-            network.clone(),
-            log,
-            state_machine,
-        )
-        .await?;
+        let network = Network::new(addresses);
+        let config = Arc::new(config.validate()?);
+        let raft = Raft::new(id, config, network.clone(), log, state_machine).await?;
+
+        let copies = Copies::default();
         tokio::spawn(network::serve(listener, raft.clone(), Arc::clone(&copies)));
         Ok(Self {
             raft,
@@ -87,12 +83,12 @@ impl Member {
         &self,
         size: u64,
     ) -> Result<(), RaftError<u64, InitializeError<u64, ()>>> {
-        self.raft
-            .initialize((0..size).map(|id| (id, ())).collect::<BTreeMap<_, _>>())
-            .await
+        // `openraft` stores nothing about a member but its id, because `Network` has the addresses.
+        let members: BTreeMap<u64, ()> = (0..size).map(|id| (id, ())).collect();
+        self.raft.initialize(members).await
     }
 
-    /// The member that this one takes for the leader.
+    /// The id of the member that this one believes to be the leader.
     pub async fn leader(&self) -> Option<u64> {
         self.raft.current_leader().await
     }
@@ -103,13 +99,12 @@ impl Member {
         key: &str,
         value: &str,
     ) -> Result<(), RaftError<u64, ClientWriteError<u64, ()>>> {
-        self.raft
-            .client_write(Change::Put {
-                key: key.to_owned(),
-                value: value.to_owned(),
-            })
-            .await
-            .map(drop)
+        let change = Change::Put {
+            key: key.to_owned(),
+            value: value.to_owned(),
+        };
+        self.raft.client_write(change).await?;
+        Ok(())
     }
 
     /// The value that this member has stored, which may be older than that of the leader.

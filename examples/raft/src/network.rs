@@ -1,5 +1,5 @@
-//! The requests of the members to each other: one connection and one line of JSON each way for
-//! each.
+//! The requests that members send to each other. Each request opens a TCP connection, and sends one
+//! line of JSON. Its reply is one line of JSON, too.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;
@@ -25,13 +25,14 @@ use tokio::sync::Mutex;
 use crate::store::TypeConfig;
 
 /// How long one request to another member may take.
-const REQUEST: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Serialize, Deserialize)]
 enum Request {
     Append(AppendEntriesRequest<TypeConfig>),
     Vote(VoteRequest<u64>),
     Snapshot(InstallSnapshotRequest<TypeConfig>),
+    /// Asks the receiver to keep a copy of the data of the member with this id.
     Copy(u64, Data),
 }
 
@@ -42,50 +43,62 @@ pub(crate) type Copies = Arc<Mutex<BTreeMap<u64, Data>>>;
 
 /// The addresses of all members, by their ids.
 #[derive(Clone)]
-pub(crate) struct Network(pub(crate) Arc<[SocketAddr]>);
+pub(crate) struct Network {
+    addresses: Arc<[SocketAddr]>,
+}
 
-pub(crate) struct Client {
+/// Sends requests to one other member.
+pub(crate) struct MemberClient {
     target: u64,
     address: SocketAddr,
 }
 
 impl Network {
-    fn client(&self, target: u64) -> Client {
+    pub(crate) fn new(addresses: &[SocketAddr]) -> Self {
+        Self {
+            addresses: addresses.into(),
+        }
+    }
+
+    fn client(&self, target: u64) -> MemberClient {
         let index = usize::try_from(target).unwrap_or(usize::MAX);
-        Client {
+        MemberClient {
             target,
-            address: self.0[index],
+            address: self.addresses[index],
         }
     }
 
     /// Sends the data of member `from` to another member, which stores it.
     pub(crate) async fn send_copy(&self, target: u64, from: u64, data: &Data) -> io::Result<()> {
-        self.client(target)
-            .exchange(&Request::Copy(from, data.clone()))
-            .await
+        let request = Request::Copy(from, data.clone());
+        self.client(target).exchange(&request).await
     }
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
-    type Network = Client;
+    type Network = MemberClient;
 
-    async fn new_client(&mut self, target: u64, (): &()) -> Client {
+    async fn new_client(&mut self, target: u64, (): &()) -> MemberClient {
         self.client(target)
     }
 }
 
-type Answer<T, E = RaftError<u64>> = Result<T, RPCError<u64, (), E>>;
+type RpcResult<T, E = RaftError<u64>> = Result<T, RPCError<u64, (), E>>;
 
-impl RaftNetwork<TypeConfig> for Client {
+impl RaftNetwork<TypeConfig> for MemberClient {
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         _: RPCOption,
-    ) -> Answer<AppendEntriesResponse<u64>> {
+    ) -> RpcResult<AppendEntriesResponse<u64>> {
         self.send(Request::Append(request)).await
     }
 
-    async fn vote(&mut self, request: VoteRequest<u64>, _: RPCOption) -> Answer<VoteResponse<u64>> {
+    async fn vote(
+        &mut self,
+        request: VoteRequest<u64>,
+        _: RPCOption,
+    ) -> RpcResult<VoteResponse<u64>> {
         self.send(Request::Vote(request)).await
     }
 
@@ -93,32 +106,31 @@ impl RaftNetwork<TypeConfig> for Client {
         &mut self,
         request: InstallSnapshotRequest<TypeConfig>,
         _: RPCOption,
-    ) -> Answer<InstallSnapshotResponse<u64>, RaftError<u64, InstallSnapshotError>> {
+    ) -> RpcResult<InstallSnapshotResponse<u64>, RaftError<u64, InstallSnapshotError>> {
         self.send(Request::Snapshot(request)).await
     }
 }
 
-impl Client {
-    async fn send<T, E>(&self, request: Request) -> Answer<T, E>
+impl MemberClient {
+    /// Sends a request of the raft protocol, and translates each kind of failure for `openraft`.
+    async fn send<T, E>(&self, request: Request) -> RpcResult<T, E>
     where
         T: DeserializeOwned,
         E: DeserializeOwned + std::error::Error,
     {
-        let answer: Result<T, E> =
-            match tokio::time::timeout(REQUEST, self.exchange(&request)).await {
-                Ok(Ok(answer)) => answer,
-                // `openraft` waits before it asks an unreachable member again.
-                Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
-                    return Err(Unreachable::new(&error).into());
-                }
-                Ok(Err(error)) => return Err(NetworkError::new(&error).into()),
-                Err(_) => {
-                    return Err(
-                        NetworkError::new(&AnyError::error("the member does not answer")).into(),
-                    );
-                }
-            };
-        answer.map_err(|error| RemoteError::new(self.target, error).into())
+        let exchange = self.exchange::<Result<T, E>>(&request);
+        match tokio::time::timeout(REQUEST_TIMEOUT, exchange).await {
+            Ok(Ok(reply)) => reply.map_err(|error| RemoteError::new(self.target, error).into()),
+            // `openraft` waits before it asks an unreachable member again.
+            Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
+                Err(Unreachable::new(&error).into())
+            }
+            Ok(Err(error)) => Err(NetworkError::new(&error).into()),
+            Err(_elapsed) => {
+                let error = AnyError::error("the member does not answer");
+                Err(NetworkError::new(&error).into())
+            }
+        }
     }
 
     async fn exchange<T: DeserializeOwned>(&self, request: &Request) -> io::Result<T> {
@@ -131,23 +143,32 @@ impl Client {
 /// Answers the requests of other members as long as the process runs.
 pub(crate) async fn serve(listener: TcpListener, raft: Raft<TypeConfig>, copies: Copies) {
     while let Ok((stream, _)) = listener.accept().await {
-        // The other member tries a failed request again.
-        tokio::spawn(answer(stream, raft.clone(), Arc::clone(&copies)));
+        // The task's error is ignored, because the other member sends a failed request again.
+        tokio::spawn(handle_connection(stream, raft.clone(), Arc::clone(&copies)));
     }
 }
 
-async fn answer(mut stream: TcpStream, raft: Raft<TypeConfig>, copies: Copies) -> io::Result<()> {
+async fn handle_connection(
+    mut stream: TcpStream,
+    raft: Raft<TypeConfig>,
+    copies: Copies,
+) -> io::Result<()> {
     match read_line(&mut stream).await? {
         Request::Append(request) => {
-            write_line(&mut stream, &raft.append_entries(request).await).await
+            let reply = raft.append_entries(request).await;
+            write_line(&mut stream, &reply).await
         }
-        Request::Vote(request) => write_line(&mut stream, &raft.vote(request).await).await,
+        Request::Vote(request) => {
+            let reply = raft.vote(request).await;
+            write_line(&mut stream, &reply).await
+        }
         Request::Copy(from, data) => {
             copies.lock().await.insert(from, data);
             write_line(&mut stream, &()).await
         }
         Request::Snapshot(request) => {
-            write_line(&mut stream, &raft.install_snapshot(request).await).await
+            let reply = raft.install_snapshot(request).await;
+            write_line(&mut stream, &reply).await
         }
     }
 }

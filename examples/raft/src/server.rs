@@ -15,11 +15,11 @@ use crate::network::{read_line, write_line};
 use crate::store::{Change, Store};
 
 /// How long [`Bug::EarlyReply`] waits for a commit.
-const PATIENCE: Duration = Duration::from_millis(150);
-/// How long after its election a leader first renews the lease of [`Bug::EndlessLease`].
-const RENEWAL: Duration = Duration::from_millis(200);
+const EARLY_REPLY_DELAY: Duration = Duration::from_millis(150);
+/// How long a leader with [`Bug::EndlessLease`] waits before each attempt to renew its lease.
+const LEASE_RENEWAL_DELAY: Duration = Duration::from_millis(200);
 
-/// Whether this member answers reads without asking a majority.
+/// Whether this member answers reads without asking a majority. Only [`Bug::EndlessLease`] sets it.
 static HAS_LEASE: AtomicBool = AtomicBool::new(false);
 
 #[derive(Serialize, Deserialize)]
@@ -35,91 +35,145 @@ pub(crate) type Reply = Result<String, String>;
 
 /// Runs a member with the arguments `ID CLIENT_ADDRESS MEMBER_ADDRESS..`, and its log in the
 /// working directory.
-#[expect(clippy::print_stdout, reason = "a server says when it is ready")]
 pub fn serve(arguments: &[String]) -> Result<(), Error> {
-    let [id, address, members @ ..] = arguments else {
+    let [id, client_address, member_addresses @ ..] = arguments else {
         return Err("usage: raft-store ID CLIENT_ADDRESS MEMBER_ADDRESS..".into());
     };
-    let members = members
+    let member_addresses = member_addresses
         .iter()
-        .map(|member| member.parse())
+        .map(|address| address.parse())
         .collect::<Result<Vec<SocketAddr>, _>>()?;
-    let bug = Bug::planted()?;
-    tokio::runtime::Builder::new_current_thread()
+    let bug = Bug::from_env()?;
+    let id = id.parse()?;
+
+    let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
-        .build()?
-        .block_on(async {
-            let member =
-                Member::with_store(id.parse()?, &members, Store::open(Path::new("."), bug)?)
-                    .await?;
-            match member.initialize(members.len() as u64).await {
-                // The cluster may exist already.
-                Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}
-                Err(error) => return Err(error.into()),
-            }
-            let listener = TcpListener::bind(address).await?;
-            println!("listening on {address}");
-            tokio::spawn(announce_terms(member.clone(), bug));
-            loop {
-                // The client sends a failed request again.
-                tokio::spawn(talk(listener.accept().await?.0, member.clone(), bug));
-            }
-        })
+        .build()?;
+    runtime.block_on(async {
+        let member = join_cluster(id, &member_addresses, bug).await?;
+        serve_clients(client_address, member, bug).await
+    })
+}
+
+/// Starts the member from its log, and forms the cluster unless it exists already.
+async fn join_cluster(
+    id: u64,
+    addresses: &[SocketAddr],
+    bug: Option<Bug>,
+) -> Result<Member, Error> {
+    let store = Store::open(Path::new("."), bug)?;
+    let member = Member::with_store(id, addresses, store).await?;
+    match member.initialize(addresses.len() as u64).await {
+        Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(member),
+        Err(error) => Err(error.into()),
+    }
+}
+
+#[expect(clippy::print_stdout, reason = "a server says when it is ready")]
+async fn serve_clients(address: &str, member: Member, bug: Option<Bug>) -> Result<(), Error> {
+    let listener = TcpListener::bind(address).await?;
+    println!("listening on {address}");
+    tokio::spawn(announce_terms(member.clone(), bug));
+
+    loop {
+        let (stream, _) = listener.accept().await?;
+        // The task's error is ignored, because the client sends a failed request again.
+        tokio::spawn(handle_client(stream, member.clone(), bug));
+    }
 }
 
 /// Prints a line for each term in which this member leads, as soon as it can answer reads.
 #[expect(clippy::print_stdout, reason = "a server logs its elections")]
 async fn announce_terms(member: Member, bug: Option<Bug>) -> Result<(), Error> {
-    let (mut metrics, mut term) = (member.raft.metrics(), 0);
+    let mut metrics = member.raft.metrics();
+    let mut term = 0;
     loop {
         term = metrics
             .wait_for(|now| now.state.is_leader() && now.current_term > term)
             .await?
             .current_term;
-        if member.raft.ensure_linearizable().await.is_err() {
+        let confirmation = member.raft.ensure_linearizable().await;
+        if confirmation.is_err() {
             continue;
         }
-        HAS_LEASE.store(bug == Some(Bug::EndlessLease), Ordering::Relaxed);
+
+        let takes_lease = bug == Some(Bug::EndlessLease);
+        HAS_LEASE.store(takes_lease, Ordering::Relaxed);
         println!("leading in term {term}");
-        while HAS_LEASE.load(Ordering::Relaxed) {
-            tokio::time::sleep_until(tokio::time::Instant::now() + RENEWAL).await;
-            let is_unconfirmed = member.raft.ensure_linearizable().await.is_err();
-            HAS_LEASE.store(
-                is_unconfirmed && member.leader().await == Some(member.id),
-                Ordering::Relaxed,
-            );
+        if takes_lease {
+            wait_for_end_of_lease(&member).await;
+            HAS_LEASE.store(false, Ordering::Relaxed);
         }
     }
 }
 
-async fn talk(mut stream: TcpStream, member: Member, bug: Option<Bug>) -> std::io::Result<()> {
-    let reply: Reply = answer(read_line(&mut stream).await?, &member, bug)
+/// Waits until a majority confirms this leader, or until the member learns that it no longer leads.
+///
+/// This is [`Bug::EndlessLease`]: a leader that is cut off sees neither, and so keeps its lease.
+async fn wait_for_end_of_lease(member: &Member) {
+    loop {
+        tokio::time::sleep_until(tokio::time::Instant::now() + LEASE_RENEWAL_DELAY).await;
+        let confirmation = member.raft.ensure_linearizable().await;
+        if confirmation.is_ok() || !believes_it_leads(member).await {
+            return;
+        }
+    }
+}
+
+/// Whether the member is the leader as far as it knows. A majority may have elected another one.
+async fn believes_it_leads(member: &Member) -> bool {
+    member.leader().await == Some(member.id)
+}
+
+async fn handle_client(
+    mut stream: TcpStream,
+    member: Member,
+    bug: Option<Bug>,
+) -> std::io::Result<()> {
+    let request = read_line(&mut stream).await?;
+    let reply: Reply = answer(request, &member, bug)
         .await
         .map_err(|error| error.to_string());
     write_line(&mut stream, &reply).await
 }
 
+/// Returns the value for a get, and an empty string for any other request.
 async fn answer(request: Request, member: &Member, bug: Option<Bug>) -> Result<String, Error> {
-    if member.leader().await != Some(member.id) {
+    if !believes_it_leads(member).await {
         return Err("not the leader".into());
     }
     match request {
-        Request::Get(key) => {
-            if bug != Some(Bug::StaleRead) && !HAS_LEASE.load(Ordering::Relaxed) {
-                // Asks a majority whether this member still leads, and waits until it has applied
-                // all commits.
-                member.raft.ensure_linearizable().await?;
-            }
-            return Ok(member.read(&key).await.unwrap_or_default());
+        Request::Get(key) => read(&key, member, bug).await,
+        Request::Change(change) => {
+            write(change, member, bug).await?;
+            Ok(String::new())
         }
-        Request::Change(change) if bug == Some(Bug::EarlyReply) => {
-            tokio::time::timeout(PATIENCE, member.raft.client_write(change))
-                .await
-                .ok()
-                .transpose()?;
+        Request::Leads => {
+            member.raft.ensure_linearizable().await?;
+            Ok(String::new())
         }
-        Request::Change(change) => drop(member.raft.client_write(change).await?),
-        Request::Leads => drop(member.raft.ensure_linearizable().await?),
     }
-    Ok(String::new())
+}
+
+async fn read(key: &str, member: &Member, bug: Option<Bug>) -> Result<String, Error> {
+    let skips_confirmation = bug == Some(Bug::StaleRead) || HAS_LEASE.load(Ordering::Relaxed);
+    if !skips_confirmation {
+        // This asks a majority whether this member still leads, and waits until the member has
+        // applied all commits.
+        member.raft.ensure_linearizable().await?;
+    }
+    Ok(member.read(key).await.unwrap_or_default())
+}
+
+async fn write(change: Change, member: &Member, bug: Option<Bug>) -> Result<(), Error> {
+    let commit = member.raft.client_write(change);
+    if bug == Some(Bug::EarlyReply) {
+        // The bug is that a time-out counts as a success.
+        if let Ok(result) = tokio::time::timeout(EARLY_REPLY_DELAY, commit).await {
+            result?;
+        }
+    } else {
+        commit.await?;
+    }
+    Ok(())
 }

@@ -19,15 +19,17 @@ use crate::journal::Journal;
 openraft::declare_raft_types!(pub(crate) TypeConfig: D = Change, R = (), Node = ());
 
 type Entry = openraft::Entry<TypeConfig>;
-type Stored<T = ()> = Result<T, StorageError<u64>>;
+type StorageResult<T = ()> = Result<T, StorageError<u64>>;
 
+/// A write of a client. Each becomes an entry of the raft log.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Change {
     Put {
         key: String,
         value: String,
     },
-    /// A client sends the same `request` again if it gets no reply.
+    /// `request` is a random id. A client that gets no reply sends the same id again, so that the
+    /// value is appended only once.
     Append {
         key: String,
         value: String,
@@ -43,22 +45,28 @@ enum Record {
     TruncateFrom(u64),
 }
 
+/// The storage of a member, which `openraft` shares among its tasks. The default is in memory only.
 #[derive(Clone, Default)]
 pub(crate) struct Store(Arc<Mutex<State>>);
 
 #[derive(Default)]
 pub(crate) struct State {
+    /// `None` for a store that is in memory only.
     journal: Option<Journal>,
     bug: Option<Bug>,
     vote: Option<Vote<u64>>,
+    /// The entries by their indices.
     log: BTreeMap<u64, Entry>,
-    applied: Option<LogId<u64>>,
+    /// The last entry that was applied. The fields below are the result of the applied entries.
+    last_applied: Option<LogId<u64>>,
     membership: StoredMembership<u64, ()>,
-    requests: HashSet<u64>,
+    /// The ids of all appends.
+    applied_requests: HashSet<u64>,
     pub(crate) data: HashMap<String, String>,
 }
 
 impl Store {
+    /// Opens the journal in `directory`, and restores the vote and the log from it.
     pub(crate) fn open(directory: &Path, bug: Option<Bug>) -> io::Result<Self> {
         let (journal, records) = Journal::open(directory)?;
         let mut state = State {
@@ -66,15 +74,15 @@ impl Store {
             bug,
             ..State::default()
         };
-        records
-            .into_iter()
-            .for_each(|record| state.remember(record));
+        for record in records {
+            state.update_memory(record);
+        }
+
         // A restarted leader does not know what it had committed, so it must win an election before
         // it answers reads.
-        state.vote = state.vote.map(|vote| Vote {
-            committed: false,
-            ..vote
-        });
+        if let Some(vote) = &mut state.vote {
+            vote.committed = false;
+        }
         Ok(Self(Arc::new(Mutex::new(state))))
     }
 
@@ -84,41 +92,57 @@ impl Store {
 }
 
 impl State {
+    /// Makes a record durable, and then updates the state in memory.
     fn save(&mut self, record: Record) -> io::Result<()> {
         if let Some(journal) = &mut self.journal {
             journal.append(&record)?;
-            if self.bug != Some(Bug::NoFsync) || !matches!(record, Record::Entries(_)) {
+            let skips_sync = self.bug == Some(Bug::NoFsync) && matches!(record, Record::Entries(_));
+            if !skips_sync {
                 journal.sync()?;
             }
         }
-        self.remember(record);
+        self.update_memory(record);
         Ok(())
     }
 
-    fn remember(&mut self, record: Record) {
+    fn update_memory(&mut self, record: Record) {
         match record {
             Record::Vote(vote) => self.vote = Some(vote),
-            Record::Entries(entries) => self
-                .log
-                .extend(entries.into_iter().map(|entry| (entry.log_id.index, entry))),
-            Record::TruncateFrom(index) => drop(self.log.split_off(&index)),
+            Record::Entries(entries) => {
+                for entry in entries {
+                    self.log.insert(entry.log_id.index, entry);
+                }
+            }
+            Record::TruncateFrom(index) => {
+                let _removed_entries = self.log.split_off(&index);
+            }
         }
     }
 
+    /// Applies a committed entry to the state machine.
     fn apply(&mut self, entry: &Entry) {
-        self.applied = Some(entry.log_id);
+        self.last_applied = Some(entry.log_id);
         match entry.payload.clone() {
             EntryPayload::Blank => {}
             EntryPayload::Membership(members) => {
-                self.membership = StoredMembership::new(self.applied, members)
+                self.membership = StoredMembership::new(self.last_applied, members);
             }
-            EntryPayload::Normal(Change::Put { key, value }) => drop(self.data.insert(key, value)),
-            EntryPayload::Normal(Change::Append {
+            EntryPayload::Normal(change) => self.apply_change(change),
+        }
+    }
+
+    fn apply_change(&mut self, change: Change) {
+        match change {
+            Change::Put { key, value } => {
+                self.data.insert(key, value);
+            }
+            Change::Append {
                 key,
                 value,
                 request,
-            }) => {
-                if self.requests.insert(request) || self.bug == Some(Bug::AppliedTwice) {
+            } => {
+                let is_new = self.applied_requests.insert(request);
+                if is_new || self.bug == Some(Bug::AppliedTwice) {
                     self.data.entry(key).or_default().push_str(&value);
                 }
             }
@@ -126,7 +150,7 @@ impl State {
     }
 }
 
-fn failed(error: io::Error) -> StorageError<u64> {
+fn write_error(error: io::Error) -> StorageError<u64> {
     StorageIOError::write(&error).into()
 }
 
@@ -138,18 +162,15 @@ impl RaftLogReader<TypeConfig> for Store {
     async fn try_get_log_entries<R: RangeBounds<u64> + Send>(
         &mut self,
         range: R,
-    ) -> Stored<Vec<Entry>> {
-        Ok(self
-            .lock()
-            .log
-            .range(range)
-            .map(|(_, entry)| entry.clone())
-            .collect())
+    ) -> StorageResult<Vec<Entry>> {
+        let state = self.lock();
+        let entries = state.log.range(range).map(|(_, entry)| entry.clone());
+        Ok(entries.collect())
     }
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for Store {
-    async fn build_snapshot(&mut self) -> Stored<Snapshot<TypeConfig>> {
+    async fn build_snapshot(&mut self) -> StorageResult<Snapshot<TypeConfig>> {
         Err(no_snapshots())
     }
 }
@@ -158,50 +179,49 @@ impl RaftStorage<TypeConfig> for Store {
     type LogReader = Self;
     type SnapshotBuilder = Self;
 
-    async fn save_vote(&mut self, vote: &Vote<u64>) -> Stored {
-        self.lock().save(Record::Vote(*vote)).map_err(failed)
+    async fn save_vote(&mut self, vote: &Vote<u64>) -> StorageResult {
+        self.lock().save(Record::Vote(*vote)).map_err(write_error)
     }
 
-    async fn append_to_log<I: IntoIterator<Item = Entry> + Send>(&mut self, entries: I) -> Stored {
-        self.lock()
-            .save(Record::Entries(entries.into_iter().collect()))
-            .map_err(failed)
+    async fn append_to_log<I: IntoIterator<Item = Entry> + Send>(
+        &mut self,
+        entries: I,
+    ) -> StorageResult {
+        let record = Record::Entries(entries.into_iter().collect());
+        self.lock().save(record).map_err(write_error)
     }
 
-    async fn delete_conflict_logs_since(&mut self, first: LogId<u64>) -> Stored {
-        self.lock()
-            .save(Record::TruncateFrom(first.index))
-            .map_err(failed)
+    async fn delete_conflict_logs_since(&mut self, first: LogId<u64>) -> StorageResult {
+        let record = Record::TruncateFrom(first.index);
+        self.lock().save(record).map_err(write_error)
     }
 
-    async fn apply_to_state_machine(&mut self, entries: &[Entry]) -> Stored<Vec<()>> {
-        Ok(entries
-            .iter()
-            .map(|entry| self.lock().apply(entry))
-            .collect())
+    async fn apply_to_state_machine(&mut self, entries: &[Entry]) -> StorageResult<Vec<()>> {
+        for entry in entries {
+            self.lock().apply(entry);
+        }
+        // `openraft` expects a response for each entry.
+        Ok(vec![(); entries.len()])
     }
 
-    async fn read_vote(&mut self) -> Stored<Option<Vote<u64>>> {
+    async fn read_vote(&mut self) -> StorageResult<Option<Vote<u64>>> {
         Ok(self.lock().vote)
     }
 
-    async fn get_log_state(&mut self) -> Stored<LogState<TypeConfig>> {
-        let last_log_id = self
-            .lock()
-            .log
-            .last_key_value()
-            .map(|(_, entry)| entry.log_id);
+    async fn get_log_state(&mut self) -> StorageResult<LogState<TypeConfig>> {
+        let state = self.lock();
+        let last_entry = state.log.values().next_back();
         Ok(LogState {
             last_purged_log_id: None,
-            last_log_id,
+            last_log_id: last_entry.map(|entry| entry.log_id),
         })
     }
 
     async fn last_applied_state(
         &mut self,
-    ) -> Stored<(Option<LogId<u64>>, StoredMembership<u64, ()>)> {
+    ) -> StorageResult<(Option<LogId<u64>>, StoredMembership<u64, ()>)> {
         let state = self.lock();
-        Ok((state.applied, state.membership.clone()))
+        Ok((state.last_applied, state.membership.clone()))
     }
 
     async fn get_log_reader(&mut self) -> Self {
@@ -212,15 +232,15 @@ impl RaftStorage<TypeConfig> for Store {
         self.clone()
     }
 
-    async fn get_current_snapshot(&mut self) -> Stored<Option<Snapshot<TypeConfig>>> {
+    async fn get_current_snapshot(&mut self) -> StorageResult<Option<Snapshot<TypeConfig>>> {
         Ok(None)
     }
 
-    async fn purge_logs_upto(&mut self, _: LogId<u64>) -> Stored {
+    async fn purge_logs_upto(&mut self, _: LogId<u64>) -> StorageResult {
         Err(no_snapshots())
     }
 
-    async fn begin_receiving_snapshot(&mut self) -> Stored<Box<Cursor<Vec<u8>>>> {
+    async fn begin_receiving_snapshot(&mut self) -> StorageResult<Box<Cursor<Vec<u8>>>> {
         Err(no_snapshots())
     }
 
@@ -228,7 +248,7 @@ impl RaftStorage<TypeConfig> for Store {
         &mut self,
         _: &SnapshotMeta<u64, ()>,
         _: Box<Cursor<Vec<u8>>>,
-    ) -> Stored {
+    ) -> StorageResult {
         Err(no_snapshots())
     }
 }

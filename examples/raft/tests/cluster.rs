@@ -17,6 +17,8 @@ fn member() -> &'static Member {
     MEMBER.get().expect("`join` has started the member")
 }
 
+// The `#[remote]` functions run in the nodes, when the test calls them.
+
 #[remote]
 async fn join(id: u64, addresses: Vec<SocketAddr>) -> peer::Result {
     let member = Member::start(id, &addresses).await?;
@@ -46,12 +48,14 @@ async fn read(key: String) -> Option<String> {
     member().read(&key).await
 }
 
-/// Makes a cluster of the nodes of a test, and returns its leader.
+/// Makes a cluster of the nodes of a test, and returns the index of its leader.
 async fn form_cluster(nodes: &Nodes) -> peer::Result<usize> {
-    let addresses = nodes
-        .iter()
-        .map(|node| Ok(node.addr(free_port()?)))
-        .collect::<peer::Result<Vec<_>>>()?;
+    // Raft needs all addresses before the first member starts.
+    let mut addresses = Vec::new();
+    for node in nodes.iter() {
+        addresses.push(node.addr(free_port()?));
+    }
+
     for (id, node) in (0..).zip(nodes.iter()) {
         node.call(join, (id, addresses.clone())).await?;
     }
@@ -61,25 +65,28 @@ async fn form_cluster(nodes: &Nodes) -> peer::Result<usize> {
 
 /// Waits until all members that run follow the same leader, which also runs.
 async fn wait_for_leader(nodes: &Nodes) -> peer::Result<usize> {
-    let agreed = peer::eventually(DEADLINE, || async {
-        let mut leaders = Vec::new();
-        for node in nodes
-            .iter()
-            .filter(|node| matches!(node.state(), PeerState::Running))
-        {
-            leaders.push(node.call(leader, ()).await.ok().flatten());
-        }
-        match leaders[..] {
-            [Some(leader), ..]
-                if leaders.iter().all(|other| *other == Some(leader))
-                    && matches!(nodes[leader as usize].state(), PeerState::Running) =>
-            {
-                Ok(leader as usize)
-            }
-            _ => Err(format!("the members follow {leaders:?}")),
-        }
-    });
-    Ok(agreed.await?)
+    Ok(peer::eventually(DEADLINE, || agreed_leader(nodes)).await?)
+}
+
+/// Asks each running member for its leader. If they do not agree on a running one, the error has
+/// their answers, and `eventually` shows it when it times out.
+async fn agreed_leader(nodes: &Nodes) -> Result<usize, String> {
+    let mut leaders = Vec::new();
+    for node in nodes.iter().filter(|node| is_running(node)) {
+        leaders.push(node.call(leader, ()).await.ok().flatten());
+    }
+
+    if let Some(&Some(id)) = leaders.first()
+        && leaders.iter().all(|other| *other == Some(id))
+        && is_running(&nodes[id as usize])
+    {
+        return Ok(id as usize);
+    }
+    Err(format!("the members follow {leaders:?}"))
+}
+
+fn is_running(node: &Peer) -> bool {
+    node.state() == PeerState::Running
 }
 
 #[peer_test(nodes = 3)]
@@ -92,13 +99,8 @@ async fn a_killed_leader_is_replaced_and_no_write_is_lost(nodes: Nodes) -> peer:
     nodes[first].kill().await?;
     let second = wait_for_leader(&nodes).await?;
 
-    assert_eq!(
-        nodes[second]
-            .call(read, ("colour".into(),))
-            .await?
-            .as_deref(),
-        Some("blue")
-    );
+    let colour = nodes[second].call(read, ("colour".into(),)).await?;
+    assert_eq!(colour.as_deref(), Some("blue"));
     nodes[second]
         .call(write, ("colour".into(), "green".into()))
         .await?;
