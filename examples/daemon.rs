@@ -46,7 +46,7 @@ async fn main() -> io::Result<()> {
                 () = peer::node::stopping() => {}
             }
         }
-        // A hook runs when the node stops, while the server goes on serving.
+        // The node runs the hook when it stops, and then ends the process.
         "hook" => {
             peer::node::on_stop(|| println!("flushed"));
             serve(&listener).await?;

@@ -15,7 +15,6 @@ use peer::prelude::*;
 /// Serves its log at `port`. The log is in the working directory, and each start adds a line to it.
 #[remote]
 fn serve(port: u16) -> Result<(), String> {
-    // The error is sent to the caller, and `io::Error` cannot be serialized.
     log_start(port).map_err(|error| error.to_string())?;
     let listener =
         TcpListener::bind((Ipv4Addr::LOCALHOST, port)).map_err(|error| error.to_string())?;

@@ -44,7 +44,8 @@ const BUNDLE_SCRIPT: &str = concat!(
     include_str!("page/cycle.js"),
 );
 
-/// Renders the page of a bundle of the test `name`, which shows its `summary.json` and `timeline.jsonl`.
+/// Renders the page of a bundle of the test `name`, which shows its `summary.json` and
+/// `timeline.jsonl`.
 pub fn render_bundle_page(name: &str, summary: &str, timeline: &str) -> String {
     format!(
         include_str!("page/page.html"),
