@@ -54,13 +54,13 @@ pub enum Problem {
     /// The thread or the runtime for the attempt could not be started.
     NotRun(String),
     /// The body did not pass in one of the nodes.
-    // A skipped variant must be the last one: postcard would decode each later variant as its
-    // neighbour.
+    // A variant with `skip_deserializing` must be the last one. Postcard identifies variants by
+    // their positions, and would decode each later variant as its neighbour.
     #[serde(skip_deserializing)]
     Rank(Box<RankFailure>),
 }
 
-/// A panic.
+/// The panic of a test or a hook.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PanicProblem {
     pub message: String,
@@ -73,20 +73,21 @@ pub struct PanicProblem {
     pub backtrace: Option<String>,
 }
 
-/// An error.
+/// An error that a test or a hook has returned, or with which a node has failed to boot.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ErrorProblem {
-    /// The text of the error. An error of this library lacks its node's output, which a report
+    /// The text of the error. The text of a `peer::Error` lacks its node's output, which a report
     /// shows elsewhere.
     pub text: String,
     /// When the error was returned.
     pub at: Option<SystemTime>,
     /// The `?` that returned the error.
     pub location: Option<Location>,
+    /// Further details, if the error is a `peer::Error`.
     pub own: Option<Box<OwnError>>,
 }
 
-/// What is known about an error of this library.
+/// What is known about a `peer::Error`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct OwnError {
     /// The text without the hint that suggests a longer time limit.
@@ -99,6 +100,7 @@ pub struct OwnError {
     pub is_of_node: bool,
     /// Whether the error says that its node has gone down.
     pub is_down: bool,
+    /// Whether the machine caused the error, not the test.
     pub is_infrastructure: bool,
 }
 
@@ -181,14 +183,13 @@ impl Problem {
             Self::Returned(error) => error.at,
             _ => None,
         };
-        let since = at.and_then(|at| at.elapsed().ok()).unwrap_or_default();
-        Instant::now()
-            .checked_sub(since)
-            .unwrap_or_else(Instant::now)
+        let age = at.and_then(|at| at.elapsed().ok()).unwrap_or_default();
+        Instant::now().checked_sub(age).unwrap_or_else(Instant::now)
     }
 
     /// Whether [`at`](Self::at) may be later than the failure. A `?` with a foreign error type
-    /// leaves no trace, so the test has dropped its variables before the error is seen.
+    /// records neither its time nor its location. The harness sees such an error only when the test
+    /// has returned, and has already dropped its variables.
     pub fn is_seen_late(&self) -> bool {
         matches!(
             self.innermost(),
@@ -198,10 +199,14 @@ impl Problem {
 
     /// Whether an event on a node may have caused this problem.
     pub fn may_have_cause(&self) -> bool {
-        use Problem::{Boot, Interrupted, Panicked, Rank, Returned, TimedOut};
         matches!(
             self.innermost(),
-            Panicked(_) | Returned(_) | Rank(_) | Boot(_) | TimedOut(_) | Interrupted
+            Self::Panicked(_)
+                | Self::Returned(_)
+                | Self::Rank(_)
+                | Self::Boot(_)
+                | Self::TimedOut(_)
+                | Self::Interrupted
         )
     }
 
@@ -237,7 +242,7 @@ impl Problem {
     pub fn panic_message(&self) -> Option<&str> {
         match self {
             Self::Panicked(panic) => Some(&panic.message),
-            Self::Rank(failure) => failure.is_panic().then_some(&failure.message),
+            Self::Rank(failure) if failure.is_panic() => Some(&failure.message),
             _ => None,
         }
     }
@@ -275,36 +280,41 @@ impl Problem {
     /// All source locations that the problem names: its own, those of its crashes, and those in its
     /// message and backtrace.
     pub fn locations(&self) -> Vec<Location> {
-        let (crashes, backtrace) = match self.innermost() {
+        let backtrace = match self.innermost() {
             Self::Warned { locations, .. } => return locations.clone(),
-            Self::UnnoticedCrash(crashes) => (&crashes[..], None),
-            Self::Rank(failure) => (&[][..], failure.backtrace.as_deref()),
-            problem => (&[][..], problem.backtrace()),
+            Self::UnnoticedCrash(crashes) => {
+                return crashes
+                    .iter()
+                    .filter_map(|crash| crash.location.clone())
+                    .collect();
+            }
+            Self::Rank(failure) => failure.backtrace.as_deref(),
+            problem => problem.backtrace(),
         };
-        let own = self
-            .location()
-            .into_iter()
-            .chain(crashes.iter().filter_map(|crash| crash.location.as_ref()));
-        own.cloned()
-            .chain(places::all(self.message()))
-            .chain(places::all(backtrace.unwrap_or_default()))
-            .collect()
+
+        let mut locations = Vec::new();
+        if let Some(location) = self.location() {
+            locations.push(location.clone());
+        }
+        locations.extend(places::all(self.message()));
+        if let Some(backtrace) = backtrace {
+            locations.extend(places::all(backtrace));
+        }
+        locations
     }
 
     /// Removes the hint that suggests a longer time limit.
     pub fn without_timeout_hint(mut self) -> Self {
-        if let Self::Returned(ErrorProblem {
-            text,
-            own: Some(own),
-            ..
-        }) = &mut self
+        if let Self::Returned(error) = &mut self
+            && let Some(details) = &error.own
         {
-            text.clone_from(&own.text_for_hang);
+            error.text.clone_from(&details.text_for_hang);
         }
         self
     }
 
-    /// Attributes the problem to `hook`, an init hook that ran before the test.
+    /// Attributes the problem to `hook`, an init hook that ran before the test. An interrupt and a
+    /// failure to start the attempt remain as they are.
     pub fn in_init(self, hook: String) -> Self {
         match self {
             Self::Interrupted | Self::NotRun(_) => self,
@@ -328,47 +338,16 @@ impl fmt::Display for Problem {
                 write!(f, "timed out after {}", timeouts::format_duration(*limit))
             }
             Self::GraceExpired(limit) => {
-                write!(
-                    f,
-                    "still running {} after the interrupt",
-                    timeouts::format_duration(*limit)
-                )
+                let limit = timeouts::format_duration(*limit);
+                write!(f, "still running {limit} after the interrupt")
             }
             Self::Leaked(leaks) => {
-                f.write_str("its nodes leaked processes: ")?;
-                leaks.iter().enumerate().try_for_each(|(at, leak)| {
-                    write!(f, "{}{leak}", if at == 0 { "" } else { "; " })
-                })
+                let leaks: Vec<String> = leaks.iter().map(Leak::to_string).collect();
+                write!(f, "its nodes leaked processes: {}", leaks.join("; "))
             }
-            Self::UnnoticedCrash(exits) => {
-                let lines: Vec<&str> = exits.iter().map(|exit| &*exit.text).collect();
-                f.write_str(&lines.join("\n"))?;
-                exits
-                    .iter()
-                    .find_map(|exit| exit.dropped.as_ref())
-                    .map_or(Ok(()), |it| write!(f, "\n  note: {it}"))?;
-                if exits.iter().any(|exit| !exit.was_stopping) {
-                    f.write_str(
-                        "\n  help: if the test expects this exit, await the peer's `gone()`, or \
-                         give it the option `crashes`",
-                    )?;
-                }
-                if exits.iter().any(|exit| exit.has_hung) {
-                    f.write_str(
-                        "\n  help: if a healthy stop takes this long, raise the limit in the \
-                         option `shutdown`",
-                    )?;
-                }
-                if exits.iter().any(|exit| exit.was_stopping && !exit.has_hung) {
-                    f.write_str(
-                        "\n  help: if the test expects this exit, call `exit_status()` after \
-                         `stop()`",
-                    )?;
-                }
-                Ok(())
-            }
+            Self::UnnoticedCrash(crashes) => write_unnoticed_crashes(f, crashes),
             Self::Warned { lines, hint, .. } => write!(f, "{}\n  help: {hint}", lines.join("\n")),
-            Self::Skipped(why) => f.write_str(why),
+            Self::Skipped(reason) => f.write_str(reason),
             Self::Init { problem, .. } if problem.is_skip() => write!(f, "{problem}"),
             Self::Init { hook, problem } | Self::End { hook, problem, .. } => {
                 write!(f, "{hook} failed: {problem}")
@@ -378,4 +357,35 @@ impl fmt::Display for Problem {
             Self::NotRun(error) => write!(f, "could not run: {error}"),
         }
     }
+}
+
+/// Writes a line for each crash, followed by the hints that apply to any of them.
+fn write_unnoticed_crashes(f: &mut fmt::Formatter<'_>, crashes: &[Crash]) -> fmt::Result {
+    let lines: Vec<&str> = crashes.iter().map(|crash| &*crash.text).collect();
+    f.write_str(&lines.join("\n"))?;
+
+    if let Some(note) = crashes.iter().find_map(|crash| crash.dropped.as_ref()) {
+        write!(f, "\n  note: {note}")?;
+    }
+
+    if crashes.iter().any(|crash| !crash.was_stopping) {
+        f.write_str(
+            "\n  help: if the test expects this exit, await the peer's `gone()`, or give it the \
+             option `crashes`",
+        )?;
+    }
+    if crashes.iter().any(|crash| crash.has_hung) {
+        f.write_str(
+            "\n  help: if a healthy stop takes this long, raise the limit in the option `shutdown`",
+        )?;
+    }
+    if crashes
+        .iter()
+        .any(|crash| crash.was_stopping && !crash.has_hung)
+    {
+        f.write_str(
+            "\n  help: if the test expects this exit, call `exit_status()` after `stop()`",
+        )?;
+    }
+    Ok(())
 }

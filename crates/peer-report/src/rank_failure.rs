@@ -46,9 +46,11 @@ impl RankFailure {
         format!("rank {}, `{}`", self.rank, self.node)
     }
 
-    /// A sort key that puts the most likely cause first. Lost nodes come first: a loss is noticed
-    /// late, after it has already made other ranks fail. Reported failures follow in order of time.
-    /// Skips come last, because a skip must not hide a failure.
+    /// A sort key that puts the most likely cause first.
+    ///
+    /// Lost nodes, which have no time, come first: a loss is noticed late, after it has already
+    /// made other ranks fail. Reported failures follow in order of time. Skips come last, because a
+    /// skip must not hide a failure.
     pub fn order(&self) -> (bool, Option<SystemTime>, usize) {
         (self.cause == RankCause::Skipped, self.at, self.rank)
     }
@@ -64,10 +66,10 @@ impl RankFailure {
 
     /// Like [`reason`](Self::reason), but with the source location.
     pub(crate) fn located_reason(&self) -> String {
-        self.location.as_ref().map_or_else(
-            || self.reason(),
-            |at| format!("{} at {at}:\n{}", self.verb(), self.message),
-        )
+        match &self.location {
+            Some(location) => format!("{} at {location}:\n{}", self.verb(), self.message),
+            None => self.reason(),
+        }
     }
 
     fn verb(&self) -> &'static str {
@@ -85,12 +87,12 @@ impl RankFailure {
 impl fmt::Display for RankFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.located_reason())?;
-        self.backtrace
-            .iter()
-            .try_for_each(|backtrace| write!(f, "\nremote backtrace:\n{backtrace}"))?;
-        self.then
-            .iter()
-            .try_for_each(|then| write!(f, "\nthen {then}"))?;
+        if let Some(backtrace) = &self.backtrace {
+            write!(f, "\nremote backtrace:\n{backtrace}")?;
+        }
+        for later_failure in &self.then {
+            write!(f, "\nthen {later_failure}")?;
+        }
         if !self.running.is_empty() {
             write!(f, "\n{} had not finished", list_ranks(&self.running))?;
         }
@@ -117,17 +119,17 @@ mod tests {
     #[test]
     fn failures_sort_before_skips_and_lost_nodes_first() {
         let at = |seconds| Some(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds));
-        let of = |rank, cause, at| RankFailure {
+        let failure = |rank, cause, at| RankFailure {
             rank,
             cause,
             at,
             ..RankFailure::default()
         };
         let mut all = [
-            of(0, RankCause::Skipped, at(1)),
-            of(1, RankCause::Failed, at(3)),
-            of(2, RankCause::Failed, at(2)),
-            of(3, RankCause::Lost, None),
+            failure(0, RankCause::Skipped, at(1)),
+            failure(1, RankCause::Failed, at(3)),
+            failure(2, RankCause::Failed, at(2)),
+            failure(3, RankCause::Lost, None),
         ];
         all.sort_by_key(RankFailure::order);
         assert_eq!(all.map(|failed| failed.rank), [3, 2, 1, 0]);

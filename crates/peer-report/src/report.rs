@@ -4,6 +4,7 @@
 //! A report has the evidence and not the cause, so `Attempt::diagnosis` is a pure function.
 
 use std::collections::HashSet;
+use std::mem;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
@@ -21,16 +22,17 @@ use crate::cause::evidence::Evidence;
 use crate::cause::ranking::{self, Diagnosis};
 use crate::facts::description::Description;
 use crate::facts::files::{Core, Excerpt, FileEntry};
-use crate::facts::labels::Labels;
+use crate::facts::labels::{Labels, NicknamedPeer};
 use crate::facts::line::Line;
 use crate::facts::place::RunningFunction;
 use crate::facts::replay::{NEMESIS, Replay};
 use crate::facts::timeline::{BandSpan, TestActivity};
 
 /// How many lines of output, of all nodes together, a repeated backtrace may span.
-const BLOCK: usize = 1_000;
+const MAX_BACKTRACE_LINES: usize = 1_000;
 
-/// The number of rounds of a campaign, which has no limit but its time.
+/// The value of [`Report::rounds`] for a campaign, which is limited by its time and not by a number
+/// of rounds.
 pub const OF_CAMPAIGN: u32 = 0;
 
 #[cfg(test)]
@@ -125,16 +127,18 @@ pub struct InvalidHistory {
     pub why: String,
 }
 
-/// What only the bundle of a failed attempt shows, and where that bundle is.
+/// The details that only the bundle of a failed attempt shows, and the path of that bundle.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct BundleFacts {
     /// The path of the bundle's HTML page, once it is written.
     pub page: Option<PathBuf>,
     /// Further comments: how to use the bundle's files, and why it could not be written.
     pub comments: Vec<String>,
+    /// When the attempt began, by the wall clock.
     pub started: Option<SystemTime>,
     /// When the state of the nodes was recorded.
     pub seen_at: Duration,
+    /// What the test itself did.
     pub test: Vec<TestActivity>,
     /// The stacks of the peers that were still running.
     pub stacks: Vec<NodeStacks>,
@@ -154,12 +158,14 @@ pub struct BundleFacts {
     pub attachments: Vec<String>,
     pub files: Vec<FileEntry>,
     pub cores: Vec<Core>,
+    /// The source code around the locations that the report names.
     pub sources: Vec<Excerpt>,
 }
 
 /// The peers of a test.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Nodes {
+    /// The peers that the test itself has started.
     pub own: Vec<Description>,
     /// The peers of the test's groups.
     pub of_groups: Vec<Description>,
@@ -181,10 +187,9 @@ pub struct Blocked {
 impl Report {
     /// The declaration of the test. `None` for a hook and for a plain test.
     pub fn test(&self) -> Option<&Declaration> {
-        if let Unit::Test(test) = &self.unit {
-            Some(test)
-        } else {
-            None
+        match &self.unit {
+            Unit::Test(declaration) => Some(declaration),
+            Unit::Hook | Unit::PlainTest => None,
         }
     }
 
@@ -199,96 +204,48 @@ impl Report {
     }
 
     /// The source locations of the last attempt that refer to this workspace: first those of the
-    /// cause, then those of the stacks.
+    /// cause and the problem, then the definitions of the test and its hooks, and last those of
+    /// crashes and stacks.
     pub fn locations(&self) -> Vec<Location> {
-        let Some(last) = self.attempts.last() else {
+        let Some(attempt) = self.attempts.last() else {
             return Vec::new();
         };
-        let nodes = || last.nodes.all().map(|(node, _)| node);
-        let is_foreign = |name: &str| nodes().any(|node| node.is_foreign && *node.id.name == *name);
-        let mut all = Vec::new();
-        let Diagnosis {
-            cause, bystanders, ..
-        } = last.diagnosis();
-        let cause = cause.unwrap_or_default();
-        for counted in cause
-            .proofs
-            .iter()
-            .chain(&cause.paths)
-            .chain(&cause.candidates)
-            .chain(&bystanders)
-        {
-            let ours = counted
-                .finding
-                .locations()
-                .into_iter()
-                .filter(|(node, _)| !node.is_some_and(|it| is_foreign(&it.name)));
-            all.extend(ours.map(|(_, location)| location.clone()));
+
+        let mut locations = attempt.finding_locations();
+        locations.extend(attempt.problem_locations());
+
+        if let Some(declaration) = self.test() {
+            locations.push(declaration.location.clone());
         }
-        if let Some(problem) = &last.problem {
-            let quotes_foreign = nodes().any(|node| {
-                node.is_foreign
-                    && (node.crash.is_some() || problem.message().contains(&*node.id.name))
-            });
-            all.extend(if quotes_foreign {
-                problem.location().cloned().into_iter().collect()
-            } else {
-                problem.locations()
-            });
+        for (_, definition) in &self.hooks {
+            locations.push(definition.clone());
         }
-        all.extend(
-            self.test()
-                .map(|test| &test.location)
-                .into_iter()
-                .chain(self.hooks.iter().map(|it| &it.1))
-                .cloned(),
-        );
-        for node in nodes().filter(|node| !node.is_foreign) {
-            all.extend(
-                node.crash_location
-                    .iter()
-                    .chain(&node.crash_frames)
-                    .cloned(),
-            );
-        }
-        let stacks = last
-            .bundle
-            .stacks
-            .iter()
-            .filter(|node| !is_foreign(&node.node))
-            .flat_map(|node| &node.stacks);
-        all.extend(
-            stacks
-                .flat_map(|stack| &stack.frames)
-                .filter_map(|frame| frame.location.clone()),
-        );
-        all
+
+        locations.extend(attempt.crash_locations());
+        locations.extend(attempt.stack_locations());
+        locations
     }
 }
 
 impl Attempt {
-    /// Describes the shrunk schedule, and lets the command that reruns the test play it.
+    /// Adds a comment that describes the shrunk schedule, and makes the command that reruns the
+    /// test play that schedule.
     pub fn add_shrunk(&mut self, shrunk: &Shrunk) {
-        self.comments.push(
-            shrunk
-                .faults
-                .iter()
-                .fold(shrunk.summary(), |text, fault| text + "\n  " + fault),
-        );
-        for replay in self
-            .bundle
-            .replay
-            .iter_mut()
-            .filter(|replay| replay.variable == NEMESIS)
+        let mut comment = shrunk.summary();
+        for fault in &shrunk.faults {
+            comment.push_str("\n  ");
+            comment.push_str(fault);
+        }
+        self.comments.push(comment);
+
+        if let Some(replay) = &mut self.bundle.replay
+            && replay.variable == NEMESIS
         {
-            let can_shrink = !shrunk.is_complete || !shrunk.is_measured;
-            *replay = Replay {
-                file: SHRUNK_FILE,
-                can_shrink,
-                is_rerun: true,
-                rate: Some(shrunk.rate()),
-                ..replay.clone()
-            };
+            replay.file = SHRUNK_FILE;
+            // More time helps only if the shrinking has run out of it.
+            replay.can_shrink = !shrunk.is_complete || !shrunk.is_measured;
+            replay.is_rerun = true;
+            replay.rate = Some(shrunk.rate());
         }
     }
 
@@ -302,17 +259,17 @@ impl Attempt {
 
     /// Gives each of the nodes its label.
     pub fn label_nodes(&mut self) {
-        self.labels.complete(&Vec::from_iter(
-            self.nodes
-                .all()
-                .map(|(node, _)| (&node.id, &*node.nickname)),
-        ));
-        let Nodes {
-            own,
-            of_groups,
-            shared,
-        } = &mut self.nodes;
-        for node in own.iter_mut().chain(of_groups).chain(shared) {
+        let peers: Vec<NicknamedPeer<'_>> = self
+            .nodes
+            .descriptions()
+            .map(|node| NicknamedPeer {
+                id: &node.id,
+                nickname: &node.nickname,
+            })
+            .collect();
+        self.labels.add_peers(&peers);
+
+        for node in self.nodes.descriptions_mut() {
             node.id.label = self.labels.of(&node.id.name).map(Into::into);
         }
     }
@@ -320,9 +277,10 @@ impl Attempt {
     /// If the attempt failed with an invalid history, the time from the last good replies to the
     /// wrong one.
     pub(crate) fn period_of_violation(&self) -> Option<RangeInclusive<Duration>> {
-        self.evidence
-            .as_ref()
-            .filter(|evidence| evidence.symptom.is_invalid_history)?;
+        let evidence = self.evidence.as_ref()?;
+        if !evidence.symptom.is_invalid_history {
+            return None;
+        }
         self.bundle.violation.period()
     }
 
@@ -344,50 +302,135 @@ impl Attempt {
             .map_or(TestVerdict::Failed, TestVerdict::of)
     }
 
-    /// Removes each backtrace in a node's output that the failure message repeats. Such a backtrace
-    /// has a heading that names a source location of the message, and indented frames of which the
-    /// message has one, too.
+    /// Removes each backtrace in a node's output that the failure message repeats.
+    ///
+    /// Such a backtrace has a heading that ends with a colon, followed by the indented lines of its
+    /// frames. The heading and at least one frame name a source location of the message.
     pub fn drop_repeated_output(&mut self) {
         let message = self.problem.as_ref().map_or("", Problem::message);
-        let named: HashSet<Location> = places::all(message).collect();
-        let is_named =
-            |line: &Line| places::all(&line.text).any(|location| named.contains(&location));
-        let is_heading =
-            |line: &Line| line.text.ends_with(':') && !line.node.is_empty() && is_named(line);
-        let mut is_dropped = vec![false; self.output.len()];
-        for (at, heading) in self
-            .output
-            .iter()
-            .enumerate()
-            .filter(|(_, line)| is_heading(line))
-        {
-            let later = self
-                .output
+        let message_locations: HashSet<Location> = places::all(message).collect();
+        let is_in_message = |line: &Line| {
+            places::all(&line.text).any(|location| message_locations.contains(&location))
+        };
+
+        let mut is_repeated = vec![false; self.output.len()];
+        for (index, line) in self.output.iter().enumerate() {
+            let is_heading = line.text.ends_with(':') && !line.node.is_empty();
+            if !is_heading || !is_in_message(line) {
+                continue;
+            }
+
+            let frames = find_frame_lines(&self.output, index);
+            if frames
                 .iter()
-                .enumerate()
-                .skip(at + 1)
-                .take(BLOCK)
-                .filter(|(_, line)| line.node == heading.node);
-            let frames = later.take_while(|(_, line)| line.text.starts_with(' '));
-            if frames.clone().any(|(_, line)| is_named(line)) {
-                frames
-                    .map(|(at, _)| at)
-                    .chain([at])
-                    .for_each(|at| is_dropped[at] = true);
+                .any(|&frame| is_in_message(&self.output[frame]))
+            {
+                is_repeated[index] = true;
+                for frame in frames {
+                    is_repeated[frame] = true;
+                }
             }
         }
-        let mut is_dropped = is_dropped.into_iter();
-        self.output.retain(|_| is_dropped.next() != Some(true));
+
+        self.output = mem::take(&mut self.output)
+            .into_iter()
+            .zip(is_repeated)
+            .filter(|(_, is_repeated)| !is_repeated)
+            .map(|(line, _)| line)
+            .collect();
     }
+
+    /// The source locations of the cause and of the bystanders, except for those in foreign nodes.
+    fn finding_locations(&self) -> Vec<Location> {
+        let diagnosis = self.diagnosis();
+        let cause = diagnosis.cause.unwrap_or_default();
+        let findings = cause
+            .proofs
+            .iter()
+            .chain(&cause.paths)
+            .chain(&cause.candidates)
+            .chain(&diagnosis.bystanders);
+
+        findings
+            .flat_map(|listed| listed.finding.locations())
+            .filter(|(node, _)| node.is_none_or(|node| !self.nodes.is_foreign(&node.name)))
+            .map(|(_, location)| location.clone())
+            .collect()
+    }
+
+    /// The source locations of the problem that refer to this workspace.
+    fn problem_locations(&self) -> Vec<Location> {
+        let Some(problem) = &self.problem else {
+            return Vec::new();
+        };
+
+        // If the text of the problem may come from a foreign node, the locations in that text may
+        // refer to that node's sources. Only the problem's own location is then certain.
+        let may_quote_foreign_node = self.nodes.descriptions().any(|node| {
+            node.is_foreign && (node.crash.is_some() || problem.message().contains(&*node.id.name))
+        });
+        if may_quote_foreign_node {
+            problem.location().cloned().into_iter().collect()
+        } else {
+            problem.locations()
+        }
+    }
+
+    /// The source locations of the nodes' crashes, except for those in foreign nodes.
+    fn crash_locations(&self) -> impl Iterator<Item = Location> {
+        self.nodes
+            .descriptions()
+            .filter(|node| !node.is_foreign)
+            .flat_map(|node| node.crash_location.iter().chain(&node.crash_frames))
+            .cloned()
+    }
+
+    /// The source locations in the stacks of the running nodes, except for those in foreign nodes.
+    fn stack_locations(&self) -> impl Iterator<Item = Location> {
+        self.bundle
+            .stacks
+            .iter()
+            .filter(|node_stacks| !self.nodes.is_foreign(&node_stacks.node))
+            .flat_map(|node_stacks| &node_stacks.stacks)
+            .flat_map(|stack| &stack.frames)
+            .filter_map(|frame| frame.location.clone())
+    }
+}
+
+/// Returns the indices of the indented lines that follow a backtrace's heading in the output of the
+/// same node. Lines of other nodes may stand between them.
+fn find_frame_lines(output: &[Line], heading_index: usize) -> Vec<usize> {
+    let node = &output[heading_index].node;
+    (heading_index + 1..output.len())
+        .take(MAX_BACKTRACE_LINES)
+        .filter(|&index| output[index].node == *node)
+        .take_while(|&index| output[index].text.starts_with(' '))
+        .collect()
 }
 
 impl Nodes {
     /// Iterates over all peers. The flag is true for a peer that is shared with other tests.
     pub fn all(&self) -> impl Iterator<Item = (&Description, bool)> {
+        let own = self.own.iter().map(|node| (node, false));
         let shared = self.of_groups.iter().chain(&self.shared);
+        own.chain(shared.map(|node| (node, true)))
+    }
+
+    fn descriptions(&self) -> impl Iterator<Item = &Description> {
+        self.own.iter().chain(&self.of_groups).chain(&self.shared)
+    }
+
+    fn descriptions_mut(&mut self) -> impl Iterator<Item = &mut Description> {
         self.own
-            .iter()
-            .map(|node| (node, false))
-            .chain(shared.map(|node| (node, true)))
+            .iter_mut()
+            .chain(&mut self.of_groups)
+            .chain(&mut self.shared)
+    }
+
+    /// Whether the peer with this name runs a program whose source paths do not refer to this
+    /// workspace.
+    fn is_foreign(&self, name: &str) -> bool {
+        self.descriptions()
+            .any(|node| node.is_foreign && *node.id.name == *name)
     }
 }

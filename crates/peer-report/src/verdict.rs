@@ -46,14 +46,15 @@ impl TestVerdict {
     pub fn of(problem: &Problem) -> Self {
         match problem {
             Problem::TimedOut(limit) | Problem::GraceExpired(limit) => Self::TimedOut(*limit),
+            // Any problem of the cleanup is a plain failure, unless it is a time-out.
             Problem::End { problem, .. } | Problem::Drop(problem) => match Self::of(problem) {
-                timed_out @ Self::TimedOut(_) => timed_out,
+                Self::TimedOut(limit) => Self::TimedOut(limit),
                 _ => Self::Failed,
             },
             problem if problem.is_infrastructure() => Self::Infrastructure,
             Problem::Leaked(_) => Self::Leaked,
             Problem::UnnoticedCrash(_) => Self::Crashed,
-            Problem::Skipped(why) => Self::Ignored(why.clone()),
+            Problem::Skipped(reason) => Self::Ignored(reason.clone()),
             Problem::Init { problem, .. } if problem.is_skip() => Self::of(problem),
             Problem::Interrupted => Self::Interrupted,
             _ => Self::Failed,
@@ -62,12 +63,16 @@ impl TestVerdict {
 
     /// The verdict on an attempt of a test.
     pub fn of_attempt(should_panic: ShouldPanic, problem: Option<&Problem>) -> Self {
+        if should_panic.accepts(problem) {
+            return Self::Passed;
+        }
+
         match problem {
-            problem if should_panic.accepts(problem) => Self::Passed,
             Some(Problem::Init { hook, problem }) if !problem.is_skip() => {
                 Self::Skipped(SkippedBy::Init(hook.clone()))
             }
             Some(problem) => Self::of(problem),
+            // The test should have panicked.
             None => Self::Failed,
         }
     }
@@ -77,10 +82,12 @@ impl TestVerdict {
         !self.is_ok() && !self.is_skip()
     }
 
+    /// Whether the test has passed, perhaps only on a retry.
     pub fn is_ok(&self) -> bool {
         matches!(self, Self::Passed | Self::Flaky { .. })
     }
 
+    /// Whether the test was ignored or skipped.
     pub fn is_skip(&self) -> bool {
         matches!(self, Self::Ignored(_) | Self::Skipped(_))
     }
@@ -100,10 +107,11 @@ pub enum ShouldPanic {
 impl ShouldPanic {
     /// Whether a test passes if its attempt ends with `problem`.
     pub fn accepts(self, problem: Option<&Problem>) -> bool {
-        match (self, problem.map(Problem::panic_message)) {
-            (Self::No, None) | (Self::Yes, Some(Some(_))) => true,
-            (Self::With(expected), Some(Some(message))) => message.contains(expected),
-            _ => false,
+        let panic_message = problem.and_then(Problem::panic_message);
+        match self {
+            Self::No => problem.is_none(),
+            Self::Yes => panic_message.is_some(),
+            Self::With(expected) => panic_message.is_some_and(|message| message.contains(expected)),
         }
     }
 }

@@ -11,6 +11,7 @@ use super::node_facts::{NodeFacts, Scene};
 use crate::facts::place::Place;
 use crate::foreign::titles::Work;
 
+/// The evidence about one failed attempt.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Evidence {
     pub symptom: Symptom,
@@ -20,7 +21,9 @@ pub struct Evidence {
     pub panics: Vec<Panic>,
     /// The errors that the test may not have received, oldest first.
     pub lost_errors: Vec<LostError>,
+    /// What the threads, tasks and connections of the nodes were waiting for.
     pub hang: HangEvidence,
+    /// The remote functions that the nodes were running.
     pub calls: Vec<Call>,
     pub facts: NodeFacts,
     /// The barrier whose time-out the failure reports.
@@ -34,30 +37,39 @@ impl Evidence {
     /// processes.
     pub fn add_facts(&mut self, scene: Scene<'_>) {
         let sessions = scene.sessions();
-        let HangEvidence {
-            requests,
-            stalls,
-            suspects,
-            ..
-        } = &mut self.hang;
+        for chain in self.wait_chains_mut() {
+            sessions.follow_socket(&mut chain.end);
+        }
+
         // A statement that is merely running matters only if it may be holding up a request.
-        let least = if self.symptom.has_waited && !requests.is_empty() {
+        let has_timed_out_request = self.symptom.has_waited && !self.hang.requests.is_empty();
+        let least_notable = if has_timed_out_request {
             Work::Other
         } else {
             Work::KeepsTransaction
         };
-        let chains = requests
-            .iter_mut()
-            .map(|it| &mut it.chain)
-            .chain(self.calls.iter_mut().map(|it| &mut it.chain));
-        chains
-            .chain(stalls)
-            .chain(suspects)
-            .for_each(|chain| sessions.follow(&mut chain.end));
         self.facts = NodeFacts {
-            sessions: sessions.notable(least),
+            sessions: sessions.find_notable(least_notable),
             ..NodeFacts::of(scene)
         };
+    }
+
+    /// Iterates over the wait chains of the requests, the calls, the stalls and the suspects.
+    fn wait_chains_mut(&mut self) -> impl Iterator<Item = &mut WaitChain> {
+        let hang = &mut self.hang;
+        let request_chains = hang.requests.iter_mut().map(|request| &mut request.chain);
+        let call_chains = self.calls.iter_mut().map(|call| &mut call.chain);
+        request_chains
+            .chain(call_chains)
+            .chain(&mut hang.stalls)
+            .chain(&mut hang.suspects)
+    }
+
+    /// The barrier whose time-out the failure reports, if it is known which nodes had not arrived.
+    pub(super) fn barrier_with_missing_nodes(&self) -> Option<&MissedBarrier> {
+        self.barrier
+            .as_ref()
+            .filter(|barrier| !barrier.missing.is_empty())
     }
 }
 
@@ -69,9 +81,11 @@ pub struct Symptom {
     /// Whether the test was repeating a check that returned quickly each time. If so, the test was
     /// not waiting for the answer to a request.
     pub is_polling: bool,
+    /// Whether the test failed at a barrier.
     pub is_barrier: bool,
     /// Whether a remote function has returned an error to the test, which may explain the failure.
     pub is_returned: bool,
+    /// Whether the failure message says that a client has no connection to its server.
     pub is_lost_connection: bool,
     /// Whether the failure is itself a node's panic, crash or failed boot, and therefore already
     /// states its cause.
@@ -95,6 +109,7 @@ pub struct MissedBarrier {
     pub missing: Vec<NodeId>,
 }
 
+/// An exit of a peer that the test did not request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Exit {
     pub node: NodeId,
@@ -127,6 +142,7 @@ pub enum Relation {
     Expected,
 }
 
+/// An uncaught panic in a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Panic {
     pub node: NodeId,
@@ -149,8 +165,10 @@ pub struct Panic {
     pub replies: usize,
 }
 
+/// How a panic is related to the other panics and the crashes of its node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Role {
+    /// Nothing suggests that the panic follows from another one.
     Original,
     /// The panic is about a poisoned lock or a closed channel, so an earlier panic may have caused
     /// it.
@@ -170,7 +188,8 @@ pub struct LostError {
     pub text: String,
     /// How long before the test's failure the error happened.
     pub before: Duration,
-    /// If false, a spawned task has got the error, and may have handled it.
+    /// Whether the error is certain to be lost. If false, a spawned task has received the error,
+    /// and may have handled it.
     pub is_certain: bool,
     pub is_panic: bool,
     /// Whether other tests use the node, too, and may have caused the error.
@@ -187,6 +206,7 @@ pub struct LostError {
 pub struct Call {
     pub node: NodeId,
     pub function: String,
+    /// Where the function is waiting.
     pub place: Place,
     /// The wait chain of the thread or task that runs the function. Empty if that thread or task
     /// was not found.

@@ -11,8 +11,8 @@ use peer_base::diag::node_id::NodeId;
 use super::evidence::{Call, Exit, LostError, Panic};
 use crate::facts::place::Place;
 
-/// The diagnosis of a failure. If it has a proof, a report prints it before the failure as the test
-/// saw it. Otherwise it follows that failure.
+/// The findings about the cause of a failure. If they include a proof, a report prints them before
+/// the failure as the test saw it. Otherwise they follow that failure.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FirstCause {
     /// Findings that are defects regardless of what the test did. The first entry is reported as
@@ -21,15 +21,18 @@ pub struct FirstCause {
     /// Where the test, or a call or request that it made, was waiting. These findings state facts
     /// and assign no blame.
     pub paths: Vec<Counted>,
-    /// Possible causes. There are none beside a proof.
+    /// Possible causes. The list is empty if there is a proof.
     pub candidates: Vec<Counted>,
 }
 
 /// How sure a report is of the cause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Class {
+    /// There is a proof.
     Proof,
+    /// There is no proof, but it is known where the test was waiting.
     Path,
+    /// There are only candidates.
     Unknown,
 }
 
@@ -63,32 +66,34 @@ pub struct Counted {
 
 impl FirstCause {
     pub fn class(&self) -> Class {
-        match (&self.proofs[..], &self.paths[..]) {
-            ([], []) => Class::Unknown,
-            ([], _) => Class::Path,
-            _ => Class::Proof,
+        if !self.proofs.is_empty() {
+            Class::Proof
+        } else if !self.paths.is_empty() {
+            Class::Path
+        } else {
+            Class::Unknown
         }
     }
 
     /// The first proof, or else the first path.
     pub fn head(&self) -> Option<&Finding> {
-        self.proofs
-            .first()
-            .or(self.paths.first())
-            .map(|it| &it.finding)
+        let first = self.proofs.first().or(self.paths.first())?;
+        Some(&first.finding)
     }
 
     /// The node that the first finding blames. If that finding is a remote call, the node that runs
-    /// the called function.
+    /// the called function. An unanswered request blames no node.
     pub fn node(&self) -> Option<&NodeId> {
-        self.head()
-            .filter(|head| !matches!(head, Finding::Request(_)))?
-            .node()
+        match self.head()? {
+            Finding::Request(_) => None,
+            finding => finding.node(),
+        }
     }
 
     /// Whether a node hangs, so that a longer time limit would not help.
     pub(crate) fn is_hang(&self) -> bool {
-        self.head().is_some_and(|head| head.before().is_none())
+        self.head()
+            .is_some_and(|finding| finding.before().is_none())
     }
 
     /// The time between the cause and the test's failure. `None` for an ongoing cause, such as a
@@ -99,6 +104,8 @@ impl FirstCause {
 }
 
 impl Finding {
+    /// The node that the finding is about. For a cycle or a chain, this is the node of its first
+    /// thread or task.
     pub fn node(&self) -> Option<&NodeId> {
         match self {
             Self::Exit(Exit { node, .. })
@@ -113,6 +120,8 @@ impl Finding {
         }
     }
 
+    /// How long before the test's failure the event happened. `None` if the finding is a wait or
+    /// another lasting state.
     pub fn before(&self) -> Option<Duration> {
         match self {
             Self::Exit(Exit { before, .. }) | Self::Panic(Panic { before, .. }) => Some(*before),
@@ -133,124 +142,120 @@ impl Finding {
         }
     }
 
-    /// The busy child process at which the chain of a request or a call ends.
-    pub(crate) fn child(&self) -> Option<&ServingChild> {
-        let (Self::Request(UnansweredRequest { chain, .. }) | Self::Call(Call { chain, .. })) =
-            self
-        else {
-            return None;
+    /// The threads and tasks that the finding lists besides its chain or cycle: the other waiters
+    /// for the locks of a cycle, or the possible holders of the lock at which a chain ends.
+    fn further_parties(&self) -> &[WaitParty] {
+        let chain = match self {
+            Self::Cycle(cycle) => return &cycle.waiters,
+            Self::Chain(chain) => chain,
+            Self::Request(request) => &request.chain,
+            Self::Call(call) => &call.chain,
+            _ => return &[],
         };
-        if let ChainEnd::Child(child) = &chain.end {
-            Some(child).filter(|child| child.is_busy)
-        } else {
-            None
-        }
-    }
-
-    /// The threads and tasks that the finding lists besides its chain or cycle.
-    fn unordered(&self) -> &[WaitParty] {
-        match self {
-            Self::Cycle(WaitCycle {
-                waiters: parties, ..
-            })
-            | Self::Chain(WaitChain {
-                end: ChainEnd::AnyOf(parties),
-                ..
-            })
-            | Self::Request(UnansweredRequest {
-                chain:
-                    WaitChain {
-                        end: ChainEnd::AnyOf(parties),
-                        ..
-                    },
-                ..
-            })
-            | Self::Call(Call {
-                chain:
-                    WaitChain {
-                        end: ChainEnd::AnyOf(parties),
-                        ..
-                    },
-                ..
-            }) => &parties[..],
+        match &chain.end {
+            ChainEnd::AnyOf(possible_holders) => possible_holders,
             _ => &[],
         }
     }
 
+    /// All threads and tasks that the finding lists.
+    fn all_parties(&self) -> impl Iterator<Item = &WaitParty> {
+        self.parties().iter().chain(self.further_parties())
+    }
+
+    /// The busy child process at which the chain of a request or a call ends.
+    pub(super) fn busy_child(&self) -> Option<&ServingChild> {
+        let chain = match self {
+            Self::Request(request) => &request.chain,
+            Self::Call(call) => &call.chain,
+            _ => return None,
+        };
+        match &chain.end {
+            ChainEnd::Child(child) if child.is_busy => Some(child),
+            _ => None,
+        }
+    }
+
     /// Whether the finding includes this thread or task, or an equivalent one.
-    pub(super) fn shows(&self, party: &WaitParty) -> bool {
-        self.parties()
-            .iter()
-            .chain(self.unordered())
-            .any(|it| it.has_same_node_and_trace(party))
+    pub(super) fn shows_party(&self, party: &WaitParty) -> bool {
+        self.all_parties()
+            .any(|shown| shown.has_same_node_and_trace(party))
     }
 
     /// Returns the finding without its list of a lock's possible holders, if the `earlier` findings
     /// show all of those.
     pub(crate) fn without_repeated_holders(&self, earlier: &[&Self]) -> Self {
         let mut finding = self.clone();
-        if let Self::Chain(chain)
-        | Self::Request(UnansweredRequest { chain, .. })
-        | Self::Call(Call { chain, .. }) = &mut finding
-            && let ChainEnd::AnyOf(holders) = &chain.end
-            && holders
-                .iter()
-                .all(|holder| earlier.iter().any(|it| it.shows(holder)))
+        let chain = match &mut finding {
+            Self::Chain(chain) => chain,
+            Self::Request(request) => &mut request.chain,
+            Self::Call(call) => &mut call.chain,
+            _ => return finding,
+        };
+
+        let is_repeated = |holder| earlier.iter().any(|other| other.shows_party(holder));
+        if let ChainEnd::AnyOf(possible_holders) = &chain.end
+            && possible_holders.iter().all(is_repeated)
         {
             chain.end = ChainEnd::Unknown;
         }
         finding
     }
 
-    /// The finding's source locations, each with its node. The most important location comes first.
+    /// The finding's main source locations, each with its node: one for an event, and one for each
+    /// thread or task of a chain or a cycle. The most important location comes first.
     pub fn sites(&self) -> Vec<(&NodeId, &Location)> {
-        let of_parties = self
+        let party_sites = self
             .parties()
             .iter()
             .filter_map(|party| Some((&party.node, party.trace.location()?)));
+
         match self {
-            Self::Exit(exit) => exit
-                .location
-                .iter()
-                .map(|location| (&exit.node, location))
-                .collect(),
+            Self::Exit(exit) => match &exit.location {
+                Some(location) => vec![(&exit.node, location)],
+                None => Vec::new(),
+            },
             Self::Panic(panic) => vec![(&panic.node, &panic.location)],
-            Self::Call(call) | Self::Absent(.., Some(call)) => call
-                .place
-                .location
-                .iter()
-                .map(|it| (&call.node, it))
-                .chain(of_parties.skip(1))
-                .collect(),
+            Self::Call(call) | Self::Absent(.., Some(call)) => {
+                let mut sites = Vec::new();
+                if let Some(location) = &call.place.location {
+                    sites.push((&call.node, location));
+                }
+                // The chain begins with the thread or task that runs the function, for which the
+                // place of the call already stands.
+                sites.extend(party_sites.skip(1));
+                sites
+            }
             // The end of a request's wait chain is the most informative part, so list it first.
-            Self::Request(_) => of_parties.rev().collect(),
-            _ => of_parties.collect(),
+            Self::Request(_) => party_sites.rev().collect(),
+            _ => party_sites.collect(),
         }
     }
 
     /// All source locations that the text of the finding may show, each with its node unless it is
     /// in the test itself.
     pub fn locations(&self) -> Vec<(Option<&NodeId>, &Location)> {
-        let own: Vec<&Location> = match self {
+        let own_locations: Vec<&Location> = match self {
             Self::Exit(exit) => exit.location.iter().collect(),
             Self::Panic(panic) => panic.raised_at.iter().chain([&panic.location]).collect(),
-            Self::Call(Call { place, .. })
-            | Self::Absent(.., Some(Call { place, .. }))
-            | Self::Test(place) => place.locations.iter().collect(),
+            Self::Call(call) | Self::Absent(.., Some(call)) => {
+                call.place.locations.iter().collect()
+            }
+            Self::Test(place) => place.locations.iter().collect(),
             _ => Vec::new(),
         };
-        let mut all: Vec<_> = own
-            .into_iter()
-            .map(|location| (self.node(), location))
-            .collect();
-        for WaitParty { node, trace, .. } in self.parties().iter().chain(self.unordered()) {
-            all.extend(
-                trace
-                    .frames
-                    .iter()
-                    .filter_map(|frame| Some((Some(node), frame.location.as_ref()?))),
-            );
+
+        let mut locations = Vec::new();
+        for location in own_locations {
+            locations.push((self.node(), location));
         }
-        all
+        for party in self.all_parties() {
+            for frame in &party.trace.frames {
+                if let Some(location) = &frame.location {
+                    locations.push((Some(&party.node), location));
+                }
+            }
+        }
+        locations
     }
 }

@@ -5,14 +5,19 @@
 //! | fact | shown for |
 //! |---|---|
 //! | a node is down or paused | every peer of the test, except a tool |
-//! | nothing listens on a port | a port in `ports`, `Ready::Tcp` or `Ready::Http` of a running node on this machine, if no process has a TCP listener or a UDP socket on it |
-//! | the test's last faults | its last three stops, kills, restarts, signals, pauses, and faults of networks, disks and clocks |
+//! | nothing listens on a port | a declared port of a running node on this machine |
+//! | the test's last faults | the last three faults that the test has injected |
 //! | what does not follow a clock | a test that has changed a clock |
 //! | a log file | a file that is named like a log, and has changed during the test |
-//! | whose port or address a number is | a port or an address of exactly one node, in the failure or in a logged message |
+//! | which node has a port or an address | one that the failure or a logged message contains |
 //!
-//! `pressure`, `sessions` and `logs` describe the other facts. `summary.json` has all readings of
-//! each node, notable or not.
+//! The options `ports`, `Ready::Tcp` and `Ready::Http` declare ports. Nothing listens on such a
+//! port if no process has a TCP listener or a UDP socket on it. The faults are stops, kills,
+//! restarts, signals, pauses, and faults of networks, disks and clocks. A port or an address is
+//! explained only if it belongs to exactly one node.
+//!
+//! The modules `pressure`, `sessions` and `logs` describe the other facts. `summary.json` has all
+//! readings of each node, notable or not.
 //!
 //! If a server closes its sockets before it exits, its exit may be listed here and not as the
 //! cause. The line of an exit quotes the last output, which for Elixir is not the exception.
@@ -46,9 +51,9 @@ use crate::facts::standing::{Mishap, Port, Standing};
 use crate::facts::timeline::BandSpan;
 
 /// How many of the newest faults are kept.
-const FAULTS: usize = 3;
+const MAX_LISTED_FAULTS: usize = 3;
 
-/// What is known about a failed attempt, whatever its nodes run.
+/// The records of a failed attempt from which the facts about its nodes are derived.
 #[derive(Clone, Copy, Default)]
 pub struct Scene<'a> {
     pub nodes: &'a [Standing],
@@ -56,13 +61,16 @@ pub struct Scene<'a> {
     /// A line for each exception that the runtime has recognised in `output`.
     pub exceptions: &'a [Line],
     pub log_files: &'a [LogFile],
+    /// The long-lasting faults that the test has injected.
     pub bands: &'a [BandSpan],
     /// The texts that mark the test's own lines in the output of shared nodes.
     pub claims: &'a [String],
-    /// The TCP connections of the test's own process, if that runs no other test.
+    /// The local and the remote address of each TCP connection of the test's own process. The list
+    /// is empty if that process runs other tests, too.
     pub connections: &'a [[SocketAddr; 2]],
-    /// The failure message, and the time of the failure.
+    /// The failure message.
     pub message: &'a str,
+    /// The time of the failure, measured from the start of the attempt.
     pub until: Duration,
 }
 
@@ -86,7 +94,7 @@ pub struct NodeFacts {
     pub absent: Vec<(NodeId, String)>,
     /// The declared ports on which nothing listens.
     pub closed: Vec<(NodeId, Port)>,
-    /// The sessions of databases that stand out, and to which no chain of waits leads.
+    /// The notable database sessions. The ranking removes those to which a listed wait chain leads.
     pub sessions: Vec<ServingChild>,
     pub logs: LogFacts,
     pub log_files: Vec<LogFile>,
@@ -100,74 +108,100 @@ pub struct NodeFacts {
 }
 
 impl NodeFacts {
+    /// Collects all facts except for the database sessions, which `Evidence::add_facts` adds.
     pub fn of(scene: Scene<'_>) -> Self {
         let Scene { nodes, until, .. } = scene;
-        let mut faults = faults::all(nodes, scene.output, scene.bands, until);
-        let closed = nodes.iter().flat_map(|node| {
-            node.closed_ports()
-                .map(|port| (node.id.clone(), port.clone()))
-        });
+
+        let mut faults = faults::find_all(nodes, scene.output, scene.bands, until);
+        let newest_faults = faults.split_off(faults.len().saturating_sub(MAX_LISTED_FAULTS));
+
         // The failure itself describes a peer that did not start, with its state and its address.
-        let mut undescribed = nodes.to_vec();
-        undescribed.retain(|node| node.mishap != Some(Mishap::FailedStart));
-        let absent = undescribed
+        let mut undescribed_nodes = nodes.to_vec();
+        undescribed_nodes.retain(|node| node.mishap != Some(Mishap::FailedStart));
+        let absent = undescribed_nodes
             .iter()
-            .filter_map(|node| Some((node.id.clone(), node.absence.clone()?)));
-        let mut of_clocks = scene
-            .bands
-            .iter()
-            .filter_map(|band| band.escapes.clone())
-            .peekable();
+            .filter_map(|node| Some((node.id.clone(), node.absence.clone()?)))
+            .collect();
 
         Self {
-            escapes: of_clocks
-                .peek()
-                .is_some()
-                .then(|| of_clocks.flatten().collect()),
-            pressures: pressures(nodes),
-            absent: absent.collect(),
-            closed: closed.collect(),
+            pressures: group_by_pressure(nodes),
+            absent,
+            closed: find_closed_ports(nodes),
             sessions: Vec::new(),
-            logs: LogFacts::of(scene.sessions(), scene.output, scene.exceptions, until),
+            logs: LogFacts::collect(scene.sessions(), scene.output, scene.exceptions, until),
             log_files: scene.log_files.to_vec(),
-            faults: faults.split_off(faults.len().saturating_sub(FAULTS)),
-            addresses: addresses::find(scene.message, &undescribed),
+            faults: newest_faults,
+            escapes: find_clock_escapes(scene.bands),
+            addresses: addresses::find(scene.message, &undescribed_nodes),
         }
     }
 
     /// Whether there is more to say than what the set-up has logged and what the test has done.
     pub(crate) fn has_trouble(&self) -> bool {
-        let has_escapes = self.escapes.iter().flatten().next().is_some();
-        let is_of_test = |fact: &LogFact| fact.source == Source::Test;
+        let has_clock_escapes = self
+            .escapes
+            .as_ref()
+            .is_some_and(|escapes| !escapes.is_empty());
+        let has_message_after_set_up = self
+            .logs
+            .shown
+            .iter()
+            .any(|fact| fact.source == Source::Test);
+
         !self.pressures.is_empty()
             || !self.absent.is_empty()
             || !self.closed.is_empty()
             || !self.sessions.is_empty()
-            || has_escapes
-            || self.logs.shown.iter().any(is_of_test)
+            || has_clock_escapes
+            || has_message_after_set_up
     }
 
     /// Returns only what may explain why a peer has gone down: its messages, and the log files.
-    pub(crate) fn of_failed_peers(&self) -> Self {
+    pub(super) fn about_failed_peers(&self) -> Self {
         Self {
-            logs: self.logs.of_failed_peers(),
+            logs: self.logs.about_failed_peers(),
             log_files: self.log_files.clone(),
             ..Self::default()
         }
     }
 }
 
-fn pressures(nodes: &[Standing]) -> Vec<(Pressure, Vec<NodeId>)> {
-    let mut all: Vec<(Pressure, Vec<NodeId>)> = Vec::new();
+/// Groups the nodes that are under the same pressure. Pressures that have reached a limit come
+/// first.
+fn group_by_pressure(nodes: &[Standing]) -> Vec<(Pressure, Vec<NodeId>)> {
+    let mut groups: Vec<(Pressure, Vec<NodeId>)> = Vec::new();
     for Standing { id, limits, .. } in nodes {
-        let Some(pressure) = limits.as_ref().and_then(Pressure::of) else {
+        let Some(pressure) = limits.as_ref().and_then(Pressure::from_limits) else {
             continue;
         };
-        match all.iter_mut().find(|(other, _)| *other == pressure) {
-            Some((_, nodes)) => nodes.push(id.clone()),
-            None => all.push((pressure, vec![id.clone()])),
+        match groups.iter_mut().find(|(other, _)| *other == pressure) {
+            Some((_, ids)) => ids.push(id.clone()),
+            None => groups.push((pressure, vec![id.clone()])),
         }
     }
-    sort::by_key(&mut all, |(pressure, _)| !pressure.is_at_limit());
-    all
+
+    sort::by_key(&mut groups, |(pressure, _)| !pressure.is_at_limit());
+    groups
+}
+
+fn find_closed_ports(nodes: &[Standing]) -> Vec<(NodeId, Port)> {
+    let mut closed_ports = Vec::new();
+    for node in nodes {
+        for port in node.closed_ports() {
+            closed_ports.push((node.id.clone(), port.clone()));
+        }
+    }
+    closed_ports
+}
+
+/// Returns what is known not to follow the clocks, or `None` if none of the `bands` has changed a
+/// clock.
+fn find_clock_escapes(bands: &[BandSpan]) -> Option<BTreeSet<String>> {
+    let has_clock_fault = bands.iter().any(|band| band.escapes.is_some());
+    if !has_clock_fault {
+        return None;
+    }
+
+    let escape_lists = bands.iter().filter_map(|band| band.escapes.as_ref());
+    Some(escape_lists.flatten().cloned().collect())
 }

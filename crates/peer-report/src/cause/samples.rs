@@ -14,7 +14,7 @@ use peer_base::diag::trace::{UserFrame, UserTrace};
 use super::evidence::{Call, Evidence, Exit, Panic, Relation, Role, Symptom};
 use crate::facts::place::Place;
 
-fn line(line: u32) -> Location {
+fn location(line: u32) -> Location {
     Location {
         file: "kv.rs".into(),
         line,
@@ -22,12 +22,12 @@ fn line(line: u32) -> Location {
     }
 }
 
-pub(crate) fn party(node: &str, at: u32, state: PartyActivity) -> WaitParty {
+pub(crate) fn party(node: &str, line: u32, state: PartyActivity) -> WaitParty {
     let trace = UserTrace {
         callee: None,
         frames: vec![UserFrame {
             function: String::new(),
-            location: Some(line(at)),
+            location: Some(location(line)),
         }],
     };
     WaitParty {
@@ -40,9 +40,10 @@ pub(crate) fn party(node: &str, at: u32, state: PartyActivity) -> WaitParty {
     }
 }
 
-pub(crate) fn chain(node: &str, at: u32, state: PartyActivity) -> WaitChain {
+/// A wait chain with a single task.
+pub(crate) fn chain(node: &str, line: u32, state: PartyActivity) -> WaitChain {
     WaitChain {
-        parties: vec![party(node, at, state)],
+        parties: vec![party(node, line, state)],
         end: ChainEnd::Unknown,
     }
 }
@@ -60,8 +61,13 @@ pub(crate) fn request(node: &str, chain: WaitChain) -> UnansweredRequest {
     }
 }
 
-pub(crate) fn cycle(node: &str, at: u32, way_out: Option<CycleEscape>) -> WaitCycle {
-    let members = vec![party(node, at, PartyActivity::Waits(Some(WaitKind::Lock)))];
+/// A cycle in which a single task waits for a lock.
+pub(crate) fn cycle(node: &str, line: u32, way_out: Option<CycleEscape>) -> WaitCycle {
+    let members = vec![party(
+        node,
+        line,
+        PartyActivity::Waits(Some(WaitKind::Lock)),
+    )];
     WaitCycle {
         members,
         waiters: Vec::new(),
@@ -71,31 +77,28 @@ pub(crate) fn cycle(node: &str, at: u32, way_out: Option<CycleEscape>) -> WaitCy
     }
 }
 
-pub(crate) fn panic(node: &str, at: u32, seconds: u64, role: Role) -> Panic {
-    let (node, before, message) = (
-        NodeId::named(node),
-        Duration::from_secs(seconds),
-        String::new(),
-    );
+/// A panic that happened `seconds_before` the failure.
+pub(crate) fn panic(node: &str, line: u32, seconds_before: u64, role: Role) -> Panic {
     Panic {
-        node,
-        location: line(at),
+        node: NodeId::named(node),
+        location: location(line),
         raised_at: None,
         lacks_backtrace: false,
-        message,
-        before,
+        message: String::new(),
+        before: Duration::from_secs(seconds_before),
         status: None,
         role,
         replies: 0,
     }
 }
 
-pub(crate) fn crash(node: &str, at: u32) -> Exit {
+/// The crash of a linked peer at the time of the failure.
+pub(crate) fn crash(node: &str, line: u32) -> Exit {
     Exit {
         node: NodeId::named(node),
-        what: format!("went down at {at}"),
+        what: format!("went down at {line}"),
         status: "SIGABRT".into(),
-        location: Some(line(at)),
+        location: Some(location(line)),
         before: Duration::ZERO,
         is_crash: true,
         may_follow_panic: true,
@@ -103,6 +106,23 @@ pub(crate) fn crash(node: &str, at: u32) -> Exit {
     }
 }
 
+/// An exit of a linked peer that is not a crash.
+pub(crate) fn clean_exit(node: &str, line: u32) -> Exit {
+    Exit {
+        is_crash: false,
+        ..crash(node, line)
+    }
+}
+
+/// The evidence about a failure that says nothing about a time-out or a node.
+pub(crate) fn wrong_value(hang: HangEvidence) -> Evidence {
+    Evidence {
+        hang,
+        ..Evidence::default()
+    }
+}
+
+/// The evidence about a test that has timed out.
 pub(crate) fn time_out(hang: HangEvidence) -> Evidence {
     Evidence {
         symptom: Symptom {
@@ -114,19 +134,18 @@ pub(crate) fn time_out(hang: HangEvidence) -> Evidence {
     }
 }
 
+/// An unanswered request to `a`, whose handler waits for a message at line 70.
 pub(crate) fn long_poll() -> HangEvidence {
+    let handler = chain("a", 70, PartyActivity::Waits(Some(WaitKind::Message)));
     HangEvidence {
-        requests: vec![request(
-            "a",
-            chain("a", 70, PartyActivity::Waits(Some(WaitKind::Message))),
-        )],
+        requests: vec![request("a", handler)],
         ..HangEvidence::default()
     }
 }
 
 /// A call of `get` that has timed out.
-pub(crate) fn call(node: &str, at: u32) -> Call {
-    let chain = chain(node, at, PartyActivity::Waits(None));
+pub(crate) fn call(node: &str, line: u32) -> Call {
+    let chain = chain(node, line, PartyActivity::Waits(None));
     let place = Place::of(&chain.parties[0].trace);
     Call {
         node: NodeId::named(node),

@@ -35,6 +35,7 @@ pub struct Description {
     /// Details that appear only in a crash dump: the peer's memory, and the stack of the thread
     /// that crashed.
     pub crash_details: String,
+    /// The calls that the peer was running.
     pub calls: Vec<String>,
     /// The last remote function that returned an `Err`, and how long ago it returned.
     pub last_err: Option<String>,
@@ -45,9 +46,10 @@ pub struct Description {
     pub options: String,
     /// A hint on how to reach the peer, if its host has its own network.
     pub network: Option<String>,
+    /// The last lines of the peer's output.
     pub output: String,
-    /// What the peer did during the attempt. Like the next two fields, it is collected only for a
-    /// bundle.
+    /// What the peer did during the attempt. Like `limits` and `is_foreign`, this is collected only
+    /// for a bundle.
     #[serde(skip)]
     pub activities: Vec<Activity>,
     /// The peer's resource usage and limits at the time of the failure.
@@ -61,72 +63,54 @@ pub struct Description {
 impl Description {
     /// Returns the peer's full name, preceded by its label if it has one.
     pub fn title(&self) -> String {
-        self.id.label.as_ref().map_or_else(
-            || self.node.clone(),
-            |label| format!("{label} {}", self.node),
-        )
+        match &self.id.label {
+            Some(label) => format!("{label} {}", self.node),
+            None => self.node.clone(),
+        }
     }
 
     /// Returns the peer's state and what it is doing, in one line.
     pub fn doing(&self) -> String {
-        let barriers = self
-            .barriers
-            .iter()
-            .map(|barrier| format!("; at barrier {barrier}"));
-        let calls = self.calls.iter().map(|call| format!("; in call {call}"));
-        let last_err = self
-            .last_err
-            .iter()
-            .map(|call| format!("; last `Err`: {call}"));
-        let network = self.network.iter().map(|hint| format!("; {hint}"));
-        self.state.clone()
-            + &barriers
-                .chain(calls)
-                .chain(last_err)
-                .chain(network)
-                .collect::<String>()
+        let mut parts = vec![self.state.clone()];
+        for barrier in &self.barriers {
+            parts.push(format!("at barrier {barrier}"));
+        }
+        for call in &self.calls {
+            parts.push(format!("in call {call}"));
+        }
+        if let Some(call) = &self.last_err {
+            parts.push(format!("last `Err`: {call}"));
+        }
+        if let Some(hint) = &self.network {
+            parts.push(hint.clone());
+        }
+        parts.join("; ")
     }
 
     /// Returns the description without the peer's output. For a running peer, the command line is
     /// omitted too.
     pub fn head(&self) -> String {
-        let Self {
-            process,
-            state,
-            command_line,
-            options,
-            calls,
-            last_err,
-            barriers,
-            ..
-        } = self;
-        let barriers = barriers
-            .iter()
-            .map(|barrier| format!("  at barrier:   {barrier}\n"));
-        let calls = calls.iter().map(|call| format!("  in call:      {call}\n"));
-        let last_err = last_err
-            .iter()
-            .map(|call| format!("  last `Err`:   {call}\n"));
-        let doing: String = barriers.chain(calls).chain(last_err).collect();
-        let options = if options == "{}" {
-            String::new()
-        } else {
-            format!("  options:      {options}\n")
-        };
-        let command = if self.is_running {
-            String::new()
-        } else {
-            format!("  command line: {command_line}\n")
-        };
-        let network = self
-            .network
-            .as_ref()
-            .map(|hint| format!("  network:      {hint}\n"))
-            .unwrap_or_default();
-        format!(
-            "{} ({process}): {state}\n{doing}{command}{options}{network}",
-            self.title()
-        )
+        let mut text = format!("{} ({}): {}\n", self.title(), self.process, self.state);
+        for barrier in &self.barriers {
+            text += &format!("  at barrier:   {barrier}\n");
+        }
+        for call in &self.calls {
+            text += &format!("  in call:      {call}\n");
+        }
+        if let Some(call) = &self.last_err {
+            text += &format!("  last `Err`:   {call}\n");
+        }
+
+        if !self.is_running {
+            text += &format!("  command line: {}\n", self.command_line);
+        }
+        if self.options != "{}" {
+            text += &format!("  options:      {}\n", self.options);
+        }
+        if let Some(hint) = &self.network {
+            text += &format!("  network:      {hint}\n");
+        }
+        text
     }
 }
 
@@ -136,9 +120,11 @@ impl fmt::Display for Description {
         if self.output.is_empty() {
             return Ok(());
         }
+
         f.write_str("  last output:\n")?;
-        self.output
-            .lines()
-            .try_for_each(|line| writeln!(f, "    | {line}"))
+        for line in self.output.lines() {
+            writeln!(f, "    | {line}")?;
+        }
+        Ok(())
     }
 }

@@ -1,6 +1,11 @@
 //! Replaces node names with labels in the messages that a report quotes. A label is the name that
 //! the test's source code uses for a node, such as `nodes[0]`.
 //!
+//! ```text
+//! call to `get` on node `kv-2-4711@localhost` failed      the message
+//! call to `get` on node `nodes[1]` failed                 the report
+//! ```
+//!
 //! Names are replaced when the report is written, not when an error is created. There are two
 //! reasons. First, user code may match on the text of an error, so the error must keep the node
 //! name. Second, an error can reach a report embedded in other text: through `unwrap`, inside
@@ -20,46 +25,48 @@
 //! `Peer::name`, host names, directories and schedules have no labels. The lines about the crashes
 //! and leaks of a test that passes have names.
 
-use serde::Serialize;
-
 use peer_base::diag::node_id::NodeId;
+use serde::Serialize;
 
 /// The names and labels of a test's nodes.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Labels(Vec<NodeId>);
+
+/// A peer that may still need a label.
+#[derive(Clone, Copy)]
+pub(crate) struct NicknamedPeer<'a> {
+    pub(crate) id: &'a NodeId,
+    /// Several peers may have the same nickname.
+    pub(crate) nickname: &'a str,
+}
 
 impl Labels {
     pub fn new(nodes: Vec<NodeId>) -> Self {
         Self(nodes)
     }
 
-    /// Adds a label for each of these peers, which come with their nicknames.
-    pub fn complete(&mut self, peers: &[(&NodeId, &str)]) {
-        let mut distinct: Vec<(&NodeId, &str)> = Vec::new();
-        for &(id, nickname) in peers {
-            distinct.extend(
-                distinct
-                    .iter()
-                    .all(|(other, _)| other.name != id.name)
-                    .then_some((id, nickname)),
-            );
+    /// Adds these peers, and derives a label from the nickname of each that needs one. A peer may
+    /// be listed more than once.
+    pub(crate) fn add_peers(&mut self, peers: &[NicknamedPeer<'_>]) {
+        let mut distinct_peers: Vec<NicknamedPeer<'_>> = Vec::new();
+        for &peer in peers {
+            if distinct_peers
+                .iter()
+                .all(|other| other.id.name != peer.id.name)
+            {
+                distinct_peers.push(peer);
+            }
         }
-        for (at, &(id, nickname)) in distinct.iter().enumerate() {
-            let equal = |all: &[(&NodeId, &str)]| {
-                all.iter()
-                    .filter(|it| it.0.label.is_none() && it.1 == nickname)
-                    .count()
-            };
-            let label = match equal(&distinct) {
-                _ if id.label.is_some() || *id.name == *nickname => id.label.clone(),
-                1 => Some(nickname.into()),
-                _ => Some(format!("{nickname}#{}", equal(&distinct[..=at])).into()),
-            };
+
+        for (index, peer) in distinct_peers.iter().enumerate() {
+            let mut id = peer.id.clone();
+            let has_chosen_name = *id.name == *peer.nickname;
+            if id.label.is_none() && !has_chosen_name {
+                id.label = Some(label_from_nickname(&distinct_peers, index).into());
+            }
+
             self.0.retain(|known| known.name != id.name);
-            self.0.push(NodeId {
-                label,
-                ..id.clone()
-            });
+            self.0.push(id);
         }
     }
 
@@ -71,37 +78,72 @@ impl Labels {
     /// Replaces each node name with its label, if the name is the entire text between two
     /// backquotes.
     pub fn apply(&self, text: &str) -> String {
-        let parts: Vec<&str> = text.split('`').collect();
-        let is_quoted = |at| at > 0 && at + 1 < parts.len();
-        let shown = parts
-            .iter()
-            .enumerate()
-            .map(|(at, part)| self.meant(part).filter(|_| is_quoted(at)).unwrap_or(part));
-        shown.collect::<Vec<_>>().join("`")
+        let mut parts: Vec<&str> = text.split('`').collect();
+
+        // The first and the last part have a backquote on only one side.
+        if let [_, quoted_parts @ .., _] = &mut parts[..] {
+            for part in quoted_parts {
+                if let Some(label) = self.label_for_word(part) {
+                    *part = label;
+                }
+            }
+        }
+        parts.join("`")
     }
 
     /// The label of the node that `word` names, if `word` unambiguously refers to a node.
-    fn meant(&self, word: &str) -> Option<&str> {
+    fn label_for_word(&self, word: &str) -> Option<&str> {
         let Some((name, host)) = word.split_once('@') else {
             // `word` has no `@host` part, so replace it only if it is a generated name. A name that
             // the test chose, such as `db`, could also be the name of a function or a barrier.
-            let is_generated = word
-                .rsplit('-')
-                .take_while(|part| part.parse::<u32>().is_ok())
-                .count()
-                >= 2;
-            return self.of(word).filter(|_| is_generated);
+            if !is_generated_name(word) {
+                return None;
+            }
+            return self.of(word);
         };
+
+        if let Some(label) = self.of(word) {
+            return Some(label);
+        }
+
+        // A scope lists a name with its host only if another host has a node of the same name.
         let is_on_two_hosts = self.0.iter().any(|id| {
             id.name
                 .split_once('@')
-                .is_some_and(|(other, _)| other == name)
+                .is_some_and(|(other_name, _)| other_name == name)
         });
-        self.of(word).or_else(|| {
-            self.of(name)
-                .filter(|_| !is_on_two_hosts && !host.contains(char::is_whitespace))
-        })
+        let is_sentence = host.contains(char::is_whitespace);
+        if is_on_two_hosts || is_sentence {
+            return None;
+        }
+        self.of(name)
     }
+}
+
+/// Returns the nickname of the peer at `index`. Appends a number if other peers without a label
+/// have the same nickname.
+fn label_from_nickname(peers: &[NicknamedPeer<'_>], index: usize) -> String {
+    let nickname = peers[index].nickname;
+    let count_namesakes = |peers: &[NicknamedPeer<'_>]| {
+        peers
+            .iter()
+            .filter(|peer| peer.id.label.is_none() && peer.nickname == nickname)
+            .count()
+    };
+
+    if count_namesakes(peers) == 1 {
+        return nickname.to_owned();
+    }
+    let number = count_namesakes(&peers[..=index]);
+    format!("{nickname}#{number}")
+}
+
+/// Whether `name` ends with two numbers, as a generated name such as `kv-2-4711` does.
+fn is_generated_name(name: &str) -> bool {
+    let trailing_numbers = name
+        .rsplit('-')
+        .take_while(|part| part.parse::<u32>().is_ok());
+    trailing_numbers.count() >= 2
 }
 
 #[cfg(test)]
@@ -154,10 +196,13 @@ mod tests {
         let names = ["t-1-7", "t-2-7", "t-3-7", "t-4-7", "t-2-7", "db"];
         let mut ids = names.map(NodeId::named);
         ids[0] = labels.0[0].clone();
-        labels.complete(&Vec::from_iter(
-            ids.iter()
-                .zip(["api", "api", "redis", "redis", "api", "db"]),
-        ));
+        let peers: Vec<_> = ids
+            .iter()
+            .zip(["api", "api", "redis", "redis", "api", "db"])
+            .map(|(id, nickname)| NicknamedPeer { id, nickname })
+            .collect();
+        labels.add_peers(&peers);
+
         let shown = names.map(|name| labels.apply(&format!("`{name}`")).replace('`', ""));
         assert_eq!(
             shown,

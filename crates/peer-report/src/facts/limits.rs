@@ -10,7 +10,7 @@ pub struct Usage {
 }
 
 impl Usage {
-    /// How much of the limit is used, rounded down.
+    /// The used percentage of the limit, rounded down. A limit of zero is fully used.
     pub fn percent(self) -> u64 {
         self.used
             .saturating_mul(100)

@@ -6,6 +6,7 @@ use std::time::Duration;
 use peer_base::diag::CONSOLE_PREFIX;
 use serde::{Deserialize, Serialize};
 
+/// A line that a peer or the test has printed, or a note that `peer` has added among such lines.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Line {
     /// The time of the line, relative to the start of its scope.
@@ -23,9 +24,9 @@ pub struct Line {
 pub enum LineKind {
     /// Output of a peer, or part of a panic message from the test.
     Output,
-    /// A note written by this crate.
+    /// A note written by `peer`.
     Note,
-    /// A note written by this crate about a fault that the test injected.
+    /// A note written by `peer` about a fault that the test injected.
     Fault,
     /// A note that stands for this many dropped lines.
     Gap(usize),
@@ -39,13 +40,13 @@ impl Line {
 
     /// The number of lines that this one stands for.
     pub(crate) fn count(&self) -> usize {
-        if let LineKind::Gap(lines) = self.kind {
-            lines
-        } else {
-            1
+        match self.kind {
+            LineKind::Gap(dropped_lines) => dropped_lines,
+            LineKind::Output | LineKind::Note | LineKind::Fault => 1,
         }
     }
 
+    /// The length of the line in bytes, including the name of its node and the separator.
     pub fn bytes(&self) -> usize {
         self.node.len() + " | ".len() + self.text.len()
     }

@@ -13,6 +13,7 @@ pub struct Place {
     pub innermost: String,
     /// `innermost`, and a further line for each caller.
     pub path: String,
+    /// The source location of the innermost line.
     pub location: Option<Location>,
     /// All source locations in `path`.
     pub locations: Vec<Location>,
@@ -27,6 +28,7 @@ pub struct RunningFunction {
 }
 
 impl Place {
+    /// Returns the place at which a thread or a task with this trace is.
     pub fn of(trace: &UserTrace) -> Self {
         let locations = trace
             .frames
@@ -41,8 +43,8 @@ impl Place {
         }
     }
 
-    /// Decodes a node's reply. Version 1 of the node protocol has a place as text, and so has
-    /// Erlang.
+    /// Decodes a node's reply. Version 1 of the node protocol sends a place as text, and so do
+    /// Erlang nodes.
     pub fn of_reply(path: String) -> Self {
         let innermost = path.lines().next().unwrap_or_default().to_owned();
         let location = places::all(&innermost).next();

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+/// A node's own process, or one of its descendants.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Process {
     pub pid: u32,

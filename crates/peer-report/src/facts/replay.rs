@@ -3,9 +3,10 @@
 
 use std::path::Path;
 
-/// The variable that names a schedule.
+/// The environment variable that names the file with a fault schedule.
 pub const NEMESIS: &str = "PEER_NEMESIS";
 
+/// The parts of the command that replays a saved schedule or crash state.
 #[derive(Clone, Debug, serde::Serialize)]
 pub struct Replay {
     /// The environment variable that names the file.
@@ -14,6 +15,7 @@ pub struct Replay {
     pub file: &'static str,
     /// The shell command that runs the test.
     pub command: String,
+    /// Whether the report suggests shrinking the schedule.
     pub can_shrink: bool,
     /// Whether the command that reruns the test names the file, because no seed repeats it.
     pub is_rerun: bool,
@@ -22,27 +24,31 @@ pub struct Replay {
 }
 
 impl Replay {
-    /// The line below the command.
+    /// Returns the line that a report prints below the command, if there is anything to say.
     pub fn note(&self) -> Option<String> {
-        let shrink = self
-            .can_shrink
-            .then_some("to shrink the schedule, also set PEER_SHRINK=10m");
-        Some(Vec::from_iter(self.rate.as_deref().into_iter().chain(shrink)).join("; "))
-            .filter(|it| !it.is_empty())
+        let mut parts = Vec::new();
+        if let Some(rate) = &self.rate {
+            parts.push(rate.as_str());
+        }
+        if self.can_shrink {
+            parts.push("to shrink the schedule, also set PEER_SHRINK=10m");
+        }
+
+        let note = parts.join("; ");
+        if note.is_empty() { None } else { Some(note) }
     }
 
-    /// The replay instructions that the report prints.
+    /// Returns the replay instructions that the report prints. `bundle` is the directory of the
+    /// bundle.
     pub fn text(&self, bundle: &Path) -> String {
         let path = bundle.join(self.file).display().to_string();
-        let note = self
-            .note()
-            .map(|note| format!("\n{note}"))
-            .unwrap_or_default();
-        format!(
-            "replay: {}={} {}{note}",
-            self.variable,
-            shlex::try_quote(&path).unwrap_or_default(),
-            self.command
-        )
+        let quoted_path = shlex::try_quote(&path).unwrap_or_default();
+
+        let mut text = format!("replay: {}={quoted_path} {}", self.variable, self.command);
+        if let Some(note) = self.note() {
+            text.push('\n');
+            text.push_str(&note);
+        }
+        text
     }
 }

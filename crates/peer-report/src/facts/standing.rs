@@ -13,6 +13,7 @@ use serde::Serialize;
 use super::limits::Limits;
 use super::process::Process;
 
+/// The status of a node when its test failed.
 #[derive(Clone, Debug)]
 pub struct Standing {
     pub id: NodeId,
@@ -45,14 +46,16 @@ pub enum Mishap {
     Exit,
 }
 
+/// A port of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Port {
     pub number: u16,
+    /// The name under which the test has declared the port.
     pub name: Option<String>,
 }
 
 impl Standing {
-    /// A node of which only the name is known.
+    /// Returns the status of a node of which only the name is known.
     pub fn of(id: NodeId) -> Self {
         Self {
             role: id.name.to_string(),
@@ -69,24 +72,28 @@ impl Standing {
         }
     }
 
-    /// The declared ports, and then the others on which the node listens.
+    /// The declared ports, followed by all ports on which the node listens.
     pub(crate) fn all_ports(&self) -> impl Iterator<Item = Port> {
         let listeners = self.limits.iter().flat_map(|limits| &limits.listeners);
-        self.ports
-            .iter()
-            .cloned()
-            .chain(listeners.map(|listener| Port {
-                number: listener.port,
-                name: None,
-            }))
+        let listening_ports = listeners.map(|listener| Port {
+            number: listener.port,
+            name: None,
+        });
+        self.ports.iter().cloned().chain(listening_ports)
     }
 
     /// The declared ports of a running node on which nothing listens.
     pub(crate) fn closed_ports(&self) -> impl Iterator<Item = &Port> {
-        let limits = self.limits.as_ref().filter(|_| self.absence.is_none());
-        let open = limits.and_then(|limits| limits.open_ports.as_ref());
-        self.ports
-            .iter()
-            .filter(move |port| open.is_some_and(|open| !open.contains(&port.number)))
+        self.ports.iter().filter(|port| self.is_known_closed(port))
+    }
+
+    fn is_known_closed(&self, port: &Port) -> bool {
+        if self.absence.is_some() {
+            return false;
+        }
+        self.limits
+            .as_ref()
+            .and_then(|limits| limits.open_ports.as_ref())
+            .is_some_and(|open_ports| !open_ports.contains(&port.number))
     }
 }

@@ -76,7 +76,8 @@ pub enum TestActivity {
     },
 }
 
-/// An injected fault that lasted for a period of time, such as a partition.
+/// An injected fault that lasted for a period of time, such as a partition. Reports call such a
+/// fault a *band*.
 #[derive(Clone, Debug, Serialize)]
 pub struct BandSpan {
     pub text: String,
@@ -85,7 +86,8 @@ pub struct BandSpan {
     pub at: Duration,
     pub took: Duration,
     pub is_healed: bool,
-    /// For a change of clocks, what is known not to follow them.
+    /// For a change of clocks, descriptions of what is known not to follow the changed clocks.
+    /// `None` for any other fault.
     #[serde(skip)]
     pub escapes: Option<Vec<String>>,
 }

@@ -1,82 +1,133 @@
-//! Cuts the backtraces in a text to the frames of the user's code.
+//! Shortens the backtraces in a text to the first frames of the user's code.
+//!
+//! A backtrace has a heading and numbered frames. The source location of a frame is in the line
+//! after it. Other output may stand between the frames, and is kept.
+//!
+//! ```text
+//! before                                                after
+//!
+//! Stack backtrace:                                      Stack backtrace:
+//!   0: anyhow::new
+//!     at /c/registry/src/x/anyhow-1.0.1/src/e.rs:1:2
+//!   1: kv::Store::open
+//!     at ./src/store.rs:80:5                              at src/store.rs:80:5 (`Store::open`)
+//! INFO tick                                             INFO tick
+//!   2: _start
+//! ```
 
 use peer_base::diag::location::Location;
 use peer_base::diag::stack_frame::StackFrame;
 use peer_base::diag::user_frames::short_function_name;
 
 /// The maximum number of frames that are kept of one backtrace.
-const FRAMES: usize = 4;
+const MAX_KEPT_FRAMES: usize = 4;
 
-/// A short backtrace leaves out fewer frames than this in a row.
-const SKIPPED: u32 = 100;
-const DEEPEST_INDENTATION: usize = 40;
+/// A short backtrace leaves out fewer frames than this in a row. So a line whose number is further
+/// ahead is not a frame.
+const FRAME_GAP_LIMIT: u32 = 100;
 
-/// Reads the lines of one process or message. Other lines may stand between the frames of a
-/// backtrace.
+/// A deeper indentation counts as this many bytes.
+const MAX_INDENTATION: usize = 40;
+
+/// Shortens the backtraces in the output of one process, or in one message, line by line.
 #[derive(Default)]
 pub struct Cutter {
     /// The lowest number that the next frame can have. `None` before the first heading.
-    next: Option<u32>,
-    /// The indentation of the heading.
-    indent: usize,
+    next_frame_number: Option<u32>,
+    heading_indentation: usize,
     /// The function of the previous line, if that was a frame.
-    function: Option<String>,
-    kept: usize,
+    previous_function: Option<String>,
+    /// How many frames of the user's code the current backtrace has had so far.
+    user_frames: usize,
 }
 
 impl Cutter {
-    /// Returns what remains of the next line.
+    /// Returns what remains of the next line, or `None` if the line is omitted.
     pub fn cut(&mut self, line: &str) -> Option<String> {
-        let (text, function) = (line.trim(), self.function.take());
-        let frame = text
-            .split_once(": ")
-            .and_then(|(number, name)| Some((number.parse::<u32>().ok()?, name)));
-        if text.ends_with(':') && text.to_ascii_lowercase().contains("backtrace") {
+        let text = line.trim();
+        let previous_function = self.previous_function.take();
+
+        if is_heading(text) {
             *self = Self {
-                next: Some(0),
-                indent: indentation(line),
+                next_frame_number: Some(0),
+                heading_indentation: indentation(line),
                 ..Self::default()
             };
-        } else if let Some((number, name)) = frame.filter(|(number, _)| {
-            self.next
-                .is_some_and(|next| (next..next.saturating_add(SKIPPED)).contains(number))
-        }) {
-            (self.next, self.function) = (Some(number.saturating_add(1)), Some(name.to_owned()));
+            return Some(line.to_owned());
+        }
+
+        if let Some((number, function)) = self.parse_frame(text) {
+            // Only the location in the next line shows whether the frame is the user's.
+            self.next_frame_number = Some(number.saturating_add(1));
+            self.previous_function = Some(function.to_owned());
             return None;
-        } else if let Some((function, file)) = function.zip(text.strip_prefix("at ")) {
-            let frame = StackFrame::with_location(
-                function,
-                Location::parse(file.trim_start_matches("./"))?,
-                "",
-            );
-            self.kept += usize::from(frame.is_user_code());
-            let location = frame
-                .location
-                .as_ref()
-                .filter(|_| frame.is_user_code() && self.kept <= FRAMES)?;
-            return Some(format!(
-                "{:1$}  at {location} (`{2}`)",
-                "",
-                self.indent,
-                short_function_name(&frame.function)
-            ));
-        } else if text.starts_with("note: ") && text.contains("RUST_BACKTRACE=") {
+        }
+
+        if let Some(function) = previous_function
+            && let Some(location) = text.strip_prefix("at ")
+        {
+            return self.shorten_frame(function, location);
+        }
+
+        let is_backtrace_hint = text.starts_with("note: ") && text.contains("RUST_BACKTRACE=");
+        if is_backtrace_hint {
             return None;
         }
         Some(line.to_owned())
     }
+
+    /// Parses a line such as `1: kv::Store::open` into the number and the function of a frame.
+    /// Returns `None` unless the number continues the current backtrace.
+    fn parse_frame<'a>(&self, text: &'a str) -> Option<(u32, &'a str)> {
+        let lowest_number = self.next_frame_number?;
+        let possible_numbers = lowest_number..lowest_number.saturating_add(FRAME_GAP_LIMIT);
+
+        let (number, function) = text.split_once(": ")?;
+        let number = number.parse().ok()?;
+        possible_numbers
+            .contains(&number)
+            .then_some((number, function))
+    }
+
+    /// Returns the line that replaces both lines of a frame, or `None` if the frame is omitted.
+    fn shorten_frame(&mut self, function: String, location: &str) -> Option<String> {
+        let location = Location::parse(location.trim_start_matches("./"))?;
+        let frame = StackFrame::with_location(function, location, "");
+        if !frame.is_user_code() {
+            return None;
+        }
+
+        self.user_frames += 1;
+        if self.user_frames > MAX_KEPT_FRAMES {
+            return None;
+        }
+
+        let indentation = " ".repeat(self.heading_indentation);
+        let location = frame.location.as_ref()?;
+        let function = short_function_name(&frame.function);
+        Some(format!("{indentation}  at {location} (`{function}`)"))
+    }
 }
 
+fn is_heading(text: &str) -> bool {
+    text.ends_with(':') && text.to_ascii_lowercase().contains("backtrace")
+}
+
+/// The number of bytes of white space at the start of `line`, up to [`MAX_INDENTATION`].
 pub(crate) fn indentation(line: &str) -> usize {
-    (line.len() - line.trim_start().len()).min(DEEPEST_INDENTATION)
+    (line.len() - line.trim_start().len()).min(MAX_INDENTATION)
 }
 
+/// Shortens all backtraces in `text`.
 pub fn cut(text: &str) -> String {
     let mut cutter = Cutter::default();
-    text.lines()
-        .filter_map(|line| cutter.cut(line))
-        .collect::<Vec<_>>()
-        .join("\n")
+    let mut kept_lines = Vec::new();
+    for line in text.lines() {
+        if let Some(kept) = cutter.cut(line) {
+            kept_lines.push(kept);
+        }
+    }
+    kept_lines.join("\n")
 }
 
 #[cfg(test)]
@@ -100,7 +151,7 @@ mod tests {
             .collect();
         assert_eq!(
             cut(&format!("stack backtrace:{frames}")).lines().count(),
-            1 + FRAMES
+            1 + MAX_KEPT_FRAMES
         );
     }
 }

@@ -1,4 +1,14 @@
 //! Splits a log line into words and fields, whether it is plain text, logfmt or JSON.
+//!
+//! ```text
+//! the line:    [main] level=warn {"msg":"slow disk"} retrying
+//!
+//! its tokens:  name     text
+//!              -        main         in brackets
+//!              level    warn
+//!              msg      slow disk    quoted
+//!              -        retrying
+//! ```
 
 /// A word, a quoted string, or the value of a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,26 +25,47 @@ pub(super) struct Token<'a> {
     pub(super) after: &'a str,
 }
 
-/// The tokens of a line.
+impl<'a> Token<'a> {
+    /// The name of a field, or the text of any other token.
+    pub(super) fn first_part(&self) -> &'a str {
+        match self.name {
+            Some(name) => name,
+            None => self.text,
+        }
+    }
+}
+
+/// The part of a token that is read next.
+#[derive(Clone, Copy)]
+enum TokenPart {
+    /// The beginning of a token. An equals sign ends it, and makes it the name of a field.
+    WordOrName,
+    /// The value of a field, which may contain equals signs.
+    Value,
+}
+
+/// An iterator over the tokens of a line.
 pub(super) struct Tokens<'a> {
     line: &'a str,
     rest: &'a str,
-    brackets: usize,
+    /// How many round or square brackets are open.
+    open_brackets: usize,
     is_in_angle_brackets: bool,
 }
 
-// Tests run this unoptimized, where a loop over an index is much faster than an iterator.
+// Users' tests run this code unoptimized, where a loop over an index is much faster than an
+// iterator.
 impl<'a> Tokens<'a> {
-    pub(super) fn of(line: &'a str) -> Self {
+    pub(super) fn new(line: &'a str) -> Self {
         Self {
             line,
             rest: line,
-            brackets: 0,
+            open_brackets: 0,
             is_in_angle_brackets: false,
         }
     }
 
-    /// Skips the tokens that no space separates from the last one.
+    /// Skips the text up to the next space, including any separators in it.
     pub(super) fn skip_to_space(&mut self) {
         let length = self.rest.find([' ', '\t']).unwrap_or(self.rest.len());
         self.rest = &self.rest[length..];
@@ -42,42 +73,44 @@ impl<'a> Tokens<'a> {
 
     fn skip_separators(&mut self) {
         let bytes = self.rest.as_bytes();
-        let mut at = 0;
-        while at < bytes.len() && is_separator(bytes[at]) {
-            match bytes[at] {
-                b'[' | b'(' => self.brackets += 1,
-                b']' | b')' => self.brackets = self.brackets.saturating_sub(1),
-                // Unlike a comparison, a bracket touches its first word.
+        let mut index = 0;
+        while index < bytes.len() && is_separator(bytes[index]) {
+            match bytes[index] {
+                b'[' | b'(' => self.open_brackets += 1,
+                b']' | b')' => self.open_brackets = self.open_brackets.saturating_sub(1),
+                // Unlike the operator in `a < b`, the bracket in `<Error>` touches its first word.
                 b'<' => {
-                    let next = bytes.get(at + 1);
+                    let next = bytes.get(index + 1);
                     self.is_in_angle_brackets = next.is_some_and(u8::is_ascii_alphanumeric);
                 }
                 b'>' => self.is_in_angle_brackets = false,
                 _ => {}
             }
-            at += 1;
+            index += 1;
         }
-        self.rest = &self.rest[at..];
+        self.rest = &self.rest[index..];
     }
 
-    /// Takes a quoted string, or else the text up to a separator. An equals sign ends a text that
-    /// may be the name of a field.
-    fn take(&mut self, may_be_name: bool) -> &'a str {
+    /// Takes a quoted string, or else the text up to a separator.
+    fn take_text(&mut self, part: TokenPart) -> &'a str {
         let bytes = self.rest.as_bytes();
         if let [b'"', ..] = bytes {
-            let text = quoted(&self.rest[1..]);
-            self.rest = self.rest.get(text.len() + 2..).unwrap_or_default();
+            let text = until_closing_quote(&self.rest[1..]);
+            // The closing quote is missing if the line was truncated.
+            let length_with_quotes = text.len() + 2;
+            self.rest = self.rest.get(length_with_quotes..).unwrap_or_default();
             return text;
         }
 
-        let mut at = 0;
-        while at < bytes.len() && !is_separator(bytes[at]) {
-            if may_be_name && at > 0 && bytes[at] == b'=' {
+        let may_be_name = matches!(part, TokenPart::WordOrName);
+        let mut index = 0;
+        while index < bytes.len() && !is_separator(bytes[index]) {
+            if may_be_name && index > 0 && bytes[index] == b'=' {
                 break;
             }
-            at += 1;
+            index += 1;
         }
-        let (text, rest) = self.rest.split_at(at);
+        let (text, rest) = self.rest.split_at(index);
         self.rest = rest;
         text
     }
@@ -91,17 +124,17 @@ impl<'a> Iterator for Tokens<'a> {
         let is_quoted = *self.rest.as_bytes().first()? == b'"';
         let before = &self.line[..self.line.len() - self.rest.len()];
 
-        let word = self.take(true);
-        let value = match self.rest.as_bytes() {
+        let word = self.take_text(TokenPart::WordOrName);
+        let from_value = match self.rest.as_bytes() {
             [b':', ..] if is_quoted => Some(self.rest[1..].trim_ascii_start()),
             [b'=', ..] if !is_quoted => Some(&self.rest[1..]),
             _ => None,
         };
-        let (name, text) = match value {
-            Some(value) => {
+        let (name, text) = match from_value {
+            Some(rest) => {
                 // The fields of a nested object follow as tokens of their own.
-                self.rest = value;
-                (Some(word), self.take(false))
+                self.rest = rest;
+                (Some(word), self.take_text(TokenPart::Value))
             }
             None => (None, word),
         };
@@ -110,7 +143,7 @@ impl<'a> Iterator for Tokens<'a> {
             name,
             text,
             is_quoted,
-            is_in_brackets: self.brackets > 0 || self.is_in_angle_brackets,
+            is_in_brackets: self.open_brackets > 0 || self.is_in_angle_brackets,
             before,
             after: self.rest,
         })
@@ -124,22 +157,26 @@ fn is_separator(byte: u8) -> bool {
     )
 }
 
-/// The value of the first field called `name`.
-pub fn field<'a>(line: &'a str, name: &str) -> Option<&'a str> {
-    line.contains(name)
-        .then(|| Tokens::of(line).find(|token| token.name == Some(name)))?
-        .map(|token| token.text)
+/// Returns the value of the first field called `name`.
+pub(super) fn find_field<'a>(line: &'a str, name: &str) -> Option<&'a str> {
+    // This search is much faster than splitting the line into tokens.
+    if !line.contains(name) {
+        return None;
+    }
+
+    let field = Tokens::new(line).find(|token| token.name == Some(name))?;
+    Some(field.text)
 }
 
-/// The text before the closing quote.
-pub fn quoted(text: &str) -> &str {
+/// Returns the part of `text` before its first unescaped quote, or all of it if there is none.
+pub(super) fn until_closing_quote(text: &str) -> &str {
     let bytes = text.as_bytes();
-    let mut at = 0;
-    while at < bytes.len() {
-        match bytes[at] {
-            b'"' => return &text[..at],
-            b'\\' => at += 2,
-            _ => at += 1,
+    let mut index = 0;
+    while index < bytes.len() {
+        match bytes[index] {
+            b'"' => return &text[..index],
+            b'\\' => index += 2,
+            _ => index += 1,
         }
     }
     text
@@ -154,9 +191,9 @@ mod tests {
         let line = r#"{"msg":"level=3 \"level\":4 \\","fields":{"level": 5}} port=7 [main]"#;
         assert_eq!(
             [
-                field(line, "level"),
-                field(line, "port"),
-                field(line, "main")
+                find_field(line, "level"),
+                find_field(line, "port"),
+                find_field(line, "main")
             ],
             [Some("5"), Some("7"), None]
         );

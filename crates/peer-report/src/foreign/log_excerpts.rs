@@ -8,28 +8,33 @@ use super::log_groups;
 use super::log_lines::{Level, Logged, structured};
 
 /// A message with more bytes keeps only its beginning and its end.
-const LONGEST: usize = 200;
+const MAX_MESSAGE_BYTES: usize = 200;
 /// How many messages of a log file are quoted.
-const MESSAGES_OF_LOG: usize = 3;
+const MAX_MESSAGES_PER_FILE: usize = 3;
 
 /// Returns the message of a line, followed by its fields if it is structured.
 pub(crate) fn message_with_fields(line: &str) -> String {
     match structured(line) {
-        Some((_level, text)) => shortened(text),
-        None => shortened(Logged::of(line).message),
+        Some((_level, text)) => shorten(text),
+        None => shorten(Logged::of(line).message),
     }
 }
 
 /// Returns the last distinct warnings and errors in the text of a log, oldest first.
 pub fn last_messages(log: &str) -> Vec<String> {
     let lines: Vec<&str> = log.lines().collect();
-    let sorted_lines = log_groups::sort(lines.iter().copied());
+    let classes = log_groups::sort(lines.iter().copied());
 
-    let mut groups = HashSet::new();
+    let mut quoted_groups = HashSet::new();
     let mut messages = Vec::new();
-    for (line, sorted) in lines.iter().zip(sorted_lines).rev() {
-        let is_message = sorted.level > Level::Info && !sorted.is_heading;
-        if is_message && messages.len() < MESSAGES_OF_LOG && groups.insert(sorted.group) {
+    for (line, class) in lines.iter().zip(classes).rev() {
+        if messages.len() == MAX_MESSAGES_PER_FILE {
+            break;
+        }
+
+        let is_message = class.level > Level::Info && !class.is_heading;
+        if is_message && !quoted_groups.contains(&class.group) {
+            quoted_groups.insert(class.group);
             messages.push(message_with_fields(line));
         }
     }
@@ -37,17 +42,18 @@ pub fn last_messages(log: &str) -> Vec<String> {
     messages
 }
 
-pub(crate) fn shortened(message: String) -> String {
-    if message.len() <= LONGEST {
+/// Omits the middle of a long message. The end is kept, because the reason often comes last, behind
+/// a list of fields.
+pub(crate) fn shorten(message: String) -> String {
+    if message.len() <= MAX_MESSAGE_BYTES {
         return message;
     }
-    // The reason often comes last, behind a list of fields.
-    let end = truncate::prefix(&message, message.len() - LONGEST / 2).len();
-    format!(
-        "{} .. {}",
-        truncate::prefix(&message, LONGEST / 2),
-        &message[end..]
-    )
+
+    let kept_bytes = MAX_MESSAGE_BYTES / 2;
+    let beginning = truncate::prefix(&message, kept_bytes);
+    // `prefix` finds a position that splits neither a character nor a secret.
+    let end_offset = truncate::prefix(&message, message.len() - kept_bytes).len();
+    format!("{beginning} .. {}", &message[end_offset..])
 }
 
 #[cfg(test)]

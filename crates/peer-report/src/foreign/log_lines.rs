@@ -9,10 +9,16 @@
 //! | its level is `ERROR`, `FATAL`, `PANIC`, `CRITICAL`, `SEVERE` or the like | an error |
 //! | its level is `WARN` | a warning |
 //! | it has a lower level | neither |
-//! | it has no level | an error if it is worded as one: `accept failed: ..`, `failed to ..`, `.. (os error 24)`, `..: Connection refused`, an exception of Python, Java, Node, Ruby or Elixir, a panic of Go |
-//! | Redis marks it with `#` | an error if it is worded as one, and otherwise a warning, except for the checks of its start |
+//! | it has no level | an error if it is worded as one |
+//! | Redis marks it with `#` | an error if it is worded as one, and otherwise a warning |
 //! | it has PostgreSQL's `LOG` | a warning if it is worded as an error |
-//! | a warning or a `LOG` says that descriptors, memory or disk space ran out, or that a signal has ended a process | an error |
+//!
+//! These lines are worded as errors: `accept failed: ..`, `failed to ..`, `.. (os error 24)`,
+//! `..: Connection refused`, an exception of Python, Java, Node, Ruby or Elixir, and a panic of Go.
+//!
+//! The table has two exceptions. The checks that Redis marks with `#` at each start count as
+//! neither. A warning or a `LOG` counts as an error if it says that descriptors, memory or disk
+//! space ran out, or that a signal has ended a process.
 
 mod formats;
 mod header;
@@ -28,12 +34,12 @@ use peer_base::text::{secrets, truncate};
 use serde::{Deserialize, Serialize};
 
 use self::formats::LogEntry;
-use self::levels::Written;
+use self::levels::WrittenLevel;
 pub use self::times::without_time;
-use crate::foreign::logged_panic::logged;
+use crate::foreign::logged_panic;
 
 /// The maximum number of bytes that are examined in each line.
-pub(super) const READ: usize = 4 << 10;
+pub(super) const MAX_EXAMINED_BYTES: usize = 4 << 10;
 
 /// How serious a line is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -58,16 +64,18 @@ pub struct Logged {
 
 impl Logged {
     pub fn of(line: &str) -> Self {
-        let line = plain(line);
-        let entry = LogEntry::of(&line);
-        let level = level(&entry);
+        let line = sanitize(line);
+        let entry = LogEntry::parse(&line);
+        let level = classify(&entry);
+
         let message = match (entry.message.trim(), entry.error) {
             ("", None) => line.trim().to_owned(),
             (message, None) | ("", Some(message)) => message.to_owned(),
             (message, Some(error)) => format!("{message}: {error}"),
         };
+
         let is_heading = level > Level::Info
-            && (message.starts_with(wording::TRACEBACK) || logged(&line).is_some());
+            && (message.starts_with(wording::TRACEBACK) || logged_panic::logged(&line).is_some());
         Self {
             level,
             message,
@@ -78,59 +86,70 @@ impl Logged {
 
 /// Returns the level of a line of JSON or logfmt, and its message followed by its other fields.
 pub fn structured(line: &str) -> Option<(String, String)> {
-    formats::structured(&plain(line)).map(|(level, text)| {
-        (
-            level,
-            if line.len() > READ {
-                text + " .."
-            } else {
-                text
-            },
-        )
-    })
+    let (level, mut text) = formats::flatten_structured(&sanitize(line))?;
+    if line.len() > MAX_EXAMINED_BYTES {
+        text.push_str(" ..");
+    }
+    Some((level, text))
 }
 
 /// Whether a line has a level, and so does not continue the line before it.
 pub fn begins_record(line: &str) -> bool {
-    let line = plain(line);
-    !formats::is_continuation(&line) && LogEntry::of(&line).level.is_some()
+    let line = sanitize(line);
+    !formats::is_continuation(&line) && LogEntry::parse(&line).level.is_some()
 }
 
 /// A key for grouping similar messages. It omits all words that contain a digit, such as times,
 /// addresses, ports and ids, and the names of months and weekdays, so that it is the same on any
 /// day.
 pub fn pattern(message: &str) -> String {
-    let words = message
+    let words: Vec<&str> = message
         .split(|c: char| !c.is_alphanumeric() && c != '-')
-        .filter(|word| !word.is_empty());
-    words
+        .filter(|word| !word.is_empty())
         .filter(|word| !word.contains(|c: char| c.is_ascii_digit()))
         .filter(|word| !times::is_calendar_word(word))
-        .collect::<Vec<_>>()
-        .join(" ")
+        .collect();
+    words.join(" ")
 }
 
-fn level(entry: &LogEntry<'_>) -> Level {
-    let is_grave = || {
-        std::iter::once(entry.message)
-            .chain(entry.error)
-            .any(wording::is_grave)
+/// Decides how serious a line is, by the rules in the documentation of this module.
+fn classify(entry: &LogEntry<'_>) -> Level {
+    let message = entry.message;
+    let Some(written_level) = entry.level else {
+        return if wording::is_error(message) {
+            Level::Error
+        } else {
+            Level::Info
+        };
     };
-    match entry.level {
-        Some(Written::Error) => Level::Error,
-        Some(Written::Info) => Level::Info,
-        Some(Written::ErrorOrWarning) if wording::is_redis_greeting(entry.message) => Level::Info,
-        None | Some(Written::ErrorOrWarning) if wording::is_error(entry.message) => Level::Error,
-        None => Level::Info,
-        Some(_) if is_grave() => Level::Error,
-        Some(Written::WarningOrInfo) if !wording::is_error(entry.message) => Level::Info,
-        Some(_) => Level::Warning,
+
+    match written_level {
+        WrittenLevel::Error => Level::Error,
+        WrittenLevel::ErrorOrWarning => {
+            if wording::is_redis_greeting(message) {
+                Level::Info
+            } else if wording::is_error(message) || is_grave(entry) {
+                Level::Error
+            } else {
+                Level::Warning
+            }
+        }
+        WrittenLevel::Warning | WrittenLevel::WarningOrInfo if is_grave(entry) => Level::Error,
+        WrittenLevel::Warning => Level::Warning,
+        WrittenLevel::WarningOrInfo if wording::is_error(message) => Level::Warning,
+        WrittenLevel::WarningOrInfo | WrittenLevel::Info => Level::Info,
     }
 }
 
-/// Removes colours. Also masks secrets, which the parsers might take apart.
-fn plain(line: &str) -> Cow<'_, str> {
-    let line = truncate::prefix(line, READ);
+/// Whether the message or the error field is about an exhausted resource or a dead process.
+fn is_grave(entry: &LogEntry<'_>) -> bool {
+    wording::is_grave(entry.message) || entry.error.is_some_and(wording::is_grave)
+}
+
+/// Truncates a line and removes its colours. Also masks its secrets, because they could no longer
+/// be recognised once the parsers have split them.
+fn sanitize(line: &str) -> Cow<'_, str> {
+    let line = truncate::prefix(line, MAX_EXAMINED_BYTES);
     if line.contains('\x1b') {
         let line = anstream::adapter::strip_str(line).to_string();
         secrets::mask(&line).into_owned().into()

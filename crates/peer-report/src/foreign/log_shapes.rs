@@ -1,12 +1,22 @@
 //! The *shape* of a warning or an error: what stays the same when a program logs it again, in
 //! another test or on another day.
+//!
+//! These two lines have the same shape:
+//!
+//! ```text
+//! 2027-01-03 10:00:00.1 UTC [7] me@first ERROR:  no row 17 in "users"
+//! 2027-02-14 11:30:00.2 UTC [91] me@second ERROR:  no row 4 in "users"
+//! ```
+//!
+//! Passing tests record the shapes of their messages, so that the report of a failure can mark the
+//! messages that passing tests log, too.
 
 use std::collections::{BTreeSet, HashSet};
 
 use peer_base::text::truncate;
 use serde::{Deserialize, Serialize};
 
-use super::log_groups::write_shape;
+use super::log_groups::mask_numbers;
 use super::log_lines::{Level, Logged, pattern};
 
 /// The constants of the hash function FNV-1a. Unlike the standard library's, its results are the
@@ -14,17 +24,19 @@ use super::log_lines::{Level, Logged, pattern};
 const FNV_OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
 const FNV_PRIME: u64 = 0x0100_0000_01b3;
 
-/// How many of the first bytes of a message make its shape. The runtime cuts the text of a long
-/// exception, which must have the same shape as its whole line.
+/// How many of the first bytes of a message make its shape. The runtime truncates the text of a
+/// long exception, and that text must have the same shape as the whole line.
 const HASHED_BYTES: usize = 200;
 
-/// The most lines at which [`in_newest_lines`] looks.
+/// The maximum number of lines that [`in_newest_lines`] examines.
 const MAX_LINES: usize = 400;
-/// The most bytes that it parses. Parsing is slow in the unoptimized build of a test.
+/// The budget of [`in_newest_lines`], in bytes that it may parse. Parsing is slow in the
+/// unoptimized build of a test.
 const MAX_PARSED_BYTES: usize = 20 << 10;
-/// What the parsing of a line costs besides its bytes.
+/// The fixed cost of parsing a line, which is added to its length.
 const LINE_COST_BYTES: usize = 60;
-/// How many times more a warning or an error costs than another line, with its hash and its record.
+/// A warning or an error costs this many times as much as another line, because it is also hashed
+/// and recorded.
 const MESSAGE_COST_FACTOR: usize = 3;
 
 /// A hash of the level and the words of a message, without the words that contain a digit.
@@ -32,7 +44,7 @@ const MESSAGE_COST_FACTOR: usize = 3;
 pub struct Shape(pub u64);
 
 impl Shape {
-    pub(crate) fn of(level: Level, message: &str) -> Self {
+    pub(crate) fn new(level: Level, message: &str) -> Self {
         let words = pattern(truncate::prefix(message, HASHED_BYTES));
         let mut hash = FNV_OFFSET_BASIS;
         for byte in std::iter::once(level as u8).chain(words.bytes()) {
@@ -43,7 +55,7 @@ impl Shape {
 
     /// The shape of the line that states an exception.
     pub fn of_exception(line: &str) -> Self {
-        Self::of(Level::Error, &Logged::of(line).message)
+        Self::new(Level::Error, &Logged::of(line).message)
     }
 }
 
@@ -59,17 +71,19 @@ pub fn in_newest_lines<'a>(lines: impl Iterator<Item = &'a str>) -> BTreeSet<Sha
         if is_stack_frame {
             continue;
         }
+
         // Most lines differ from a parsed one only in their numbers.
         let mut without_numbers = Vec::new();
-        write_shape(line, &mut without_numbers);
-        if !parsed_lines.insert(without_numbers) {
+        mask_numbers(line, &mut without_numbers);
+        let is_new = parsed_lines.insert(without_numbers);
+        if !is_new {
             continue;
         }
 
         let mut cost = line.len() + LINE_COST_BYTES;
         let logged = Logged::of(line);
         if logged.level > Level::Info {
-            shapes.insert(Shape::of(logged.level, &logged.message));
+            shapes.insert(Shape::new(logged.level, &logged.message));
             cost *= MESSAGE_COST_FACTOR;
         }
         let Some(left) = budget.checked_sub(cost) else {

@@ -1,6 +1,16 @@
 //! Recognises a panic in a line that a program's own panic hook has logged.
+//!
+//! Each of these lines has the location `kv.rs:3` and the message `no quorum`:
+//!
+//! ```text
+//! message="no quorum" panic.file=kv.rs panic.line=3
+//! panic.location=kv.rs:3 panic.payload="no quorum"
+//! {"msg":"panicked at kv.rs:3:\nno quorum"}
+//! ERROR panicked at 'no quorum', kv.rs:3
+//! ERROR panicked at kv.rs:3: no quorum
+//! ```
 
-use crate::foreign::fields::{field, quoted};
+use crate::foreign::fields::{find_field, until_closing_quote};
 
 /// The end of the first line that `color-eyre` and `color-backtrace` print for a panic.
 pub const COLOR_EYRE: &str = "panicked (crashed).";
@@ -8,38 +18,60 @@ pub const COLOR_EYRE: &str = "panicked (crashed).";
 /// Extracts the source location of a panic from `line`, which must have no colour codes. Also
 /// returns the message, unless that is in the next line.
 pub fn logged(line: &str) -> Option<(String, Option<&str>)> {
-    if let Some(file) = field(line, "panic.file") {
-        let message = field(line, "message").or_else(|| line.split(" panic.file").next());
-        return Some((format!("{file}:{}", field(line, "panic.line")?), message));
+    if let Some(file) = find_field(line, "panic.file") {
+        let line_number = find_field(line, "panic.line")?;
+        // Without a field of its own, the message is the text before the fields.
+        let message = find_field(line, "message").or_else(|| line.split(" panic.file").next());
+        return Some((format!("{file}:{line_number}"), message));
     }
-    if let Some(at) = field(line, "panic.location") {
-        return Some((
-            location(at)?.1.to_owned(),
-            field(line, "panic.payload").or(Some("")),
-        ));
+
+    if let Some(value) = find_field(line, "panic.location") {
+        let location = split_at_location(value)?.location;
+        let message = find_field(line, "panic.payload").unwrap_or("");
+        return Some((location.to_owned(), Some(message)));
     }
-    let (before, at, after) = location(line.split_once("panicked at ")?.1)?;
-    let message = match after.strip_prefix(":\\n") {
+
+    let (_, announcement) = line.split_once("panicked at ")?;
+    let parts = split_at_location(announcement)?;
+    let message = if let Some(rest) = parts.after.strip_prefix(":\\n") {
         // The newline is escaped, so the message is inside a JSON string or a field's `Debug` text.
-        Some(rest) => Some(quoted(rest)),
-        None if !before.is_empty() => Some(before.strip_prefix('\'')?.rsplit_once('\'')?.0),
-        None => (after != ":").then(|| after.trim_start_matches([':', ' '])),
+        Some(until_closing_quote(rest))
+    } else if !parts.before.is_empty() {
+        // The message precedes the location, in single quotes.
+        let (message, _) = parts.before.strip_prefix('\'')?.rsplit_once('\'')?;
+        Some(message)
+    } else if parts.after == ":" {
+        // The message is in the next line.
+        None
+    } else {
+        Some(parts.after.trim_start_matches([':', ' ']))
     };
-    Some((at.to_owned(), message))
+    Some((parts.location.to_owned(), message))
+}
+
+/// A text that is split around a source location.
+struct SplitText<'a> {
+    before: &'a str,
+    location: &'a str,
+    after: &'a str,
 }
 
 /// Splits a text around its first `file.rs:line` or `file.rs:line:column`.
-fn location(text: &str) -> Option<(&str, &str, &str)> {
-    let (before, after) = text
-        .split_once(".rs:")
-        .filter(|(_, after)| after.starts_with(|c: char| c.is_ascii_digit()))?;
-    let numbers = after
+fn split_at_location(text: &str) -> Option<SplitText<'_>> {
+    let (before_extension, after_extension) = text.split_once(".rs:")?;
+    if !after_extension.starts_with(|c: char| c.is_ascii_digit()) {
+        return None;
+    }
+    let line_and_column = after_extension
         .split(|c: char| !c.is_ascii_digit() && c != ':')
         .next()?
         .trim_end_matches(':');
-    let (start, end) = (
-        before.rfind(' ').map_or(0, |space| space + 1),
-        text.len() - after.len() + numbers.len(),
-    );
-    Some((&text[..start], &text[start..end], &text[end..]))
+
+    let start = before_extension.rfind(' ').map_or(0, |space| space + 1);
+    let end = text.len() - after_extension.len() + line_and_column.len();
+    Some(SplitText {
+        before: &text[..start],
+        location: &text[start..end],
+        after: &text[end..],
+    })
 }

@@ -2,13 +2,14 @@
 
 use peer_base::diag::location::Location;
 
-/// The words that have the form `file:line` or `file:line:column`.
+/// Parses the words of `text` that have the form `file:line` or `file:line:column`.
 pub fn all(text: &str) -> impl Iterator<Item = Location> {
     let words = text.split(|c: char| c.is_whitespace() || "()`,;".contains(c));
     words.filter_map(|word| Location::parse(word.trim_end_matches([':', '.'])))
 }
 
-/// The location in a line that announces a panic.
+/// Returns the source location in a line that announces a panic.
 pub fn of_panic(line: &str) -> Option<Location> {
-    all(line.split_once("panicked at ")?.1).next()
+    let (_, announcement) = line.split_once("panicked at ")?;
+    all(announcement).next()
 }

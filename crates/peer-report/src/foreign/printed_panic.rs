@@ -1,28 +1,33 @@
 //! Recognises a panic that the standard panic hook has printed.
 
+/// The maximum number of lines that are taken for the message and the backtrace of a panic.
+const MAX_PANIC_LINES: usize = 200;
+
 /// Extracts the source location from the first line of a panic message, as the standard library or
-/// a node prints it.
+/// a node prints it: `thread 'main' panicked at src/main.rs:3:5:`.
 pub fn printed_location(line: &str) -> Option<&str> {
     let (_, location) = line.strip_prefix("thread ")?.split_once(" panicked at ")?;
     let location = location.strip_suffix(':')?;
-    let mut parts = location.rsplitn(3, ':');
-    let is_number = |part: Option<&str>| part.is_some_and(|part| part.parse::<u32>().is_ok());
-    (is_number(parts.next()) && is_number(parts.next()) && parts.next().is_some())
-        .then_some(location)
+
+    let (file_and_line, column) = location.rsplit_once(':')?;
+    let (_file, line_number) = file_and_line.rsplit_once(':')?;
+    let has_numbers = line_number.parse::<u32>().is_ok() && column.parse::<u32>().is_ok();
+    has_numbers.then_some(location)
 }
 
 /// Finds the line in a node's output that announces the panic at `location`, and returns the lines
-/// after it. They hold the panic message, and perhaps a backtrace.
+/// after it, up to the next panic. They hold the panic message, and perhaps a backtrace.
 pub fn lines_behind<'a>(output: impl Iterator<Item = &'a str>, location: &str) -> String {
-    const MOST: usize = 200;
-    let behind = output.skip_while(|line| !line.contains(location)).skip(1);
-    behind
+    let lines: Vec<&str> = output
+        .skip_while(|line| !line.contains(location))
+        .skip(1)
         .take_while(|line| !line.contains("panicked at"))
-        .take(MOST)
-        .collect::<Vec<_>>()
-        .join("\n")
+        .take(MAX_PANIC_LINES)
+        .collect();
+    lines.join("\n")
 }
 
+/// Whether the lines that follow a panic include a backtrace.
 pub fn has_backtrace(lines: &str) -> bool {
     lines.contains("stack backtrace:")
 }

@@ -3,41 +3,44 @@
 //! A backend of PostgreSQL has the title `postgres: USER DATABASE HOST(PORT) STATE`. It has
 //! `[local]` in place of the host of a Unix socket.
 
-/// Returns the part of a title that follows the address of the client.
+/// Returns the state of a database session: the part of its title that follows the address of the
+/// client. Returns `None` for the title of any other process.
 pub fn state(title: &str) -> Option<&str> {
-    let follows_port = |before: &str| {
-        before
-            .rsplit_once('(')
-            .is_some_and(|(_, port)| port.parse::<u16>().is_ok())
-    };
     let title = title.strip_prefix("postgres: ")?;
-    Some(
-        title
-            .split_once(") ")
-            .filter(|(before, _)| follows_port(before))
-            .or(title.split_once(" [local] "))?
-            .1,
-    )
+
+    if let Some((before, state)) = title.split_once(") ")
+        && let Some((_, port)) = before.rsplit_once('(')
+        && port.parse::<u16>().is_ok()
+    {
+        return Some(state);
+    }
+
+    let (_, state) = title.split_once(" [local] ")?;
+    Some(state)
 }
 
-/// What a state says of a session. The most notable kind comes first.
+/// What a database session is doing. The most notable kind comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Work {
     WaitsForLock,
+    /// The session is idle in an open transaction.
     KeepsTransaction,
+    /// The session does anything else, such as running a statement.
     Other,
     Idle,
 }
 
 impl Work {
+    /// Classifies the [`state`] of a session.
     pub fn of(state: &str) -> Self {
-        match state {
-            "idle" => Self::Idle,
-            _ if state.ends_with(" waiting") || state.contains(" waiting for ") => {
-                Self::WaitsForLock
-            }
-            _ if state.starts_with("idle in transaction") => Self::KeepsTransaction,
-            _ => Self::Other,
+        if state == "idle" {
+            Self::Idle
+        } else if state.ends_with(" waiting") || state.contains(" waiting for ") {
+            Self::WaitsForLock
+        } else if state.starts_with("idle in transaction") {
+            Self::KeepsTransaction
+        } else {
+            Self::Other
         }
     }
 }

@@ -14,7 +14,7 @@ use crate::json::result_json;
 use crate::render::palette::Palette;
 use crate::render::result::Rendered;
 
-fn at(line: u32) -> Location {
+fn location(line: u32) -> Location {
     Location {
         file: "src/kv.rs".to_owned(),
         line,
@@ -36,7 +36,7 @@ fn line(node: &str, text: &str) -> Line {
 fn failed() -> Report {
     let panic = Panic {
         node: NodeId::named("a"),
-        location: at(7),
+        location: location(7),
         raised_at: None,
         lacks_backtrace: false,
         message: "no leader".to_owned(),
@@ -57,12 +57,11 @@ fn failed() -> Report {
         ],
         ..Attempt::default()
     };
-    let (name, attempts) = ("elects".to_owned(), vec![attempt]);
     Report {
-        name,
+        name: "elects".to_owned(),
         unit: Unit::PlainTest,
         verdict: TestVerdict::Failed,
-        attempts,
+        attempts: vec![attempt],
         attempt: 1,
         round: 1,
         rounds: 1,
@@ -73,7 +72,8 @@ fn failed() -> Report {
 
 #[test]
 fn every_format_is_made_from_the_report_alone() {
-    let (report, cause) = (failed(), "`a` panicked at src/kv.rs:7:5: no leader");
+    let report = failed();
+    let cause = "`a` panicked at src/kv.rs:7:5: no leader";
     let result = Rendered::of(&report);
     assert_eq!(
         result.headline,
@@ -123,13 +123,11 @@ fn the_locations_of_the_cause_come_first() {
 
 #[test]
 fn an_invalid_history_is_not_explained_by_a_wait() {
-    let (symptom, place) = (
-        Symptom {
-            has_waited: true,
-            ..Symptom::default()
-        },
-        Place::of_reply("at src/kv.rs:7:5".to_owned()),
-    );
+    let symptom = Symptom {
+        has_waited: true,
+        ..Symptom::default()
+    };
+    let place = Place::of_reply("at src/kv.rs:7:5".to_owned());
     let mut attempt = Attempt {
         evidence: Some(Evidence {
             symptom,
@@ -142,12 +140,9 @@ fn an_invalid_history_is_not_explained_by_a_wait() {
         attempt.diagnosis().cause.map(|cause| cause.class()),
         Some(Class::Path)
     );
-    attempt
-        .evidence
-        .as_mut()
-        .unwrap()
-        .symptom
-        .is_invalid_history = true;
+
+    let evidence = attempt.evidence.as_mut().unwrap();
+    evidence.symptom.is_invalid_history = true;
     assert_eq!(attempt.diagnosis().cause, None);
 }
 
@@ -194,48 +189,47 @@ fn the_panic_in_a_forbidden_warning_is_a_reported_one() {
     let problem = Problem::Warned {
         lines: Vec::new(),
         hint: String::new(),
-        locations: vec![at(8)],
+        locations: vec![location(8)],
     };
     report.attempts[0] = Attempt {
         problem: Some(problem),
         evidence: None,
         ..report.attempts[0].clone()
     };
-    assert_eq!(report.locations(), [at(8)]);
+    assert_eq!(report.locations(), [location(8)]);
 }
 
 /// A plain test with this symptom that failed after 100 s. Its node `api` has logged these lines,
 /// each at its second.
 fn with_log(symptom: Symptom, lines: &[(u64, &str)]) -> Report {
-    let (mut report, mut evidence) = (
-        failed(),
-        Evidence {
-            symptom,
-            ..Evidence::default()
-        },
-    );
-    let attempt = &mut report.attempts[0];
-    attempt.output = lines
+    let output: Vec<Line> = lines
         .iter()
-        .map(|(at, text)| Line {
-            at: Duration::from_secs(*at),
+        .map(|(second, text)| Line {
+            at: Duration::from_secs(*second),
             ..line("api", text)
         })
         .collect();
-    let (nodes, until) = (
-        &[Standing {
-            ready_at: Duration::from_secs(1),
-            ..Standing::of(NodeId::named("api"))
-        }],
-        Duration::from_secs(100),
-    );
+    let api = Standing {
+        ready_at: Duration::from_secs(1),
+        ..Standing::of(NodeId::named("api"))
+    };
+
+    let mut evidence = Evidence {
+        symptom,
+        ..Evidence::default()
+    };
     evidence.add_facts(Scene {
-        nodes,
-        output: &attempt.output,
-        until,
+        nodes: &[api],
+        output: &output,
+        until: Duration::from_secs(100),
         ..Scene::default()
     });
-    (attempt.evidence, attempt.bundle.page) = (Some(evidence), Some("index.html".into()));
+
+    let mut report = failed();
+    let attempt = &mut report.attempts[0];
+    attempt.output = output;
+    attempt.evidence = Some(evidence);
+    attempt.bundle.page = Some("index.html".into());
     report
 }
 
@@ -297,7 +291,9 @@ fn an_invalid_history_shows_the_time_before_its_wrong_reply() {
         },
         &lines,
     );
-    let (attempt, time) = (&mut report.attempts[0], Duration::from_secs);
+
+    let attempt = &mut report.attempts[0];
+    let time = Duration::from_secs;
     let row = |(kind, at)| OperationSpan {
         kind,
         begin: time(at),
@@ -330,7 +326,7 @@ fn an_invalid_history_shows_the_time_before_its_wrong_reply() {
         "late",
     ];
     assert_eq!(
-        Vec::from_iter(parts.into_iter().filter(|it| text.contains(it))),
+        Vec::from_iter(parts.into_iter().filter(|part| text.contains(part))),
         ["cut 20", "cut 40", "rolled back"]
     );
 }

@@ -11,49 +11,54 @@ use crate::facts::line::{Line, LineKind};
 use crate::facts::standing::Standing;
 use crate::facts::timeline::BandSpan;
 
+/// A fault that the test has injected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Fault {
     /// `None` if `text` names the nodes.
     pub node: Option<NodeId>,
     pub text: String,
+    /// When the fault began, measured from the start of the attempt.
     pub at: Duration,
 }
 
 /// Returns the faults that began up to `until`, oldest first.
-pub(super) fn all(
+pub(super) fn find_all(
     nodes: &[Standing],
     output: &[Line],
     bands: &[BandSpan],
     until: Duration,
 ) -> Vec<Fault> {
-    let of_node = |node: &Standing, text: &str, at| Fault {
-        node: Some(node.id.clone()),
-        text: text.to_owned(),
-        at,
-    };
-    let noted = output
-        .iter()
-        .filter(|line| line.kind == LineKind::Fault)
-        .filter_map(|line| {
-            Some(of_node(
-                nodes.iter().find(|node| *node.id.name == *line.node)?,
-                line.note(),
-                line.at,
-            ))
+    let mut faults = Vec::new();
+
+    for line in output.iter().filter(|line| line.kind == LineKind::Fault) {
+        if let Some(node) = nodes.iter().find(|node| *node.id.name == *line.node) {
+            faults.push(Fault {
+                node: Some(node.id.clone()),
+                text: line.note().to_owned(),
+                at: line.at,
+            });
+        }
+    }
+
+    for node in nodes {
+        for &stopped_at in &node.stops {
+            faults.push(Fault {
+                node: Some(node.id.clone()),
+                text: "stopped".to_owned(),
+                at: stopped_at,
+            });
+        }
+    }
+
+    for band in bands {
+        faults.push(Fault {
+            node: None,
+            text: band.text.clone(),
+            at: band.at,
         });
-    let stops = nodes
-        .iter()
-        .flat_map(|node| node.stops.iter().map(|at| of_node(node, "stopped", *at)));
-    let bands = bands.iter().map(|it| Fault {
-        node: None,
-        text: it.text.clone(),
-        at: it.at,
-    });
-    let mut all: Vec<Fault> = noted
-        .chain(stops)
-        .chain(bands)
-        .filter(|fault| fault.at <= until)
-        .collect();
-    sort::by_key(&mut all, |fault| fault.at);
-    all
+    }
+
+    faults.retain(|fault| fault.at <= until);
+    sort::by_key(&mut faults, |fault| fault.at);
+    faults
 }

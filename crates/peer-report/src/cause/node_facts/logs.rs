@@ -7,6 +7,18 @@
 //!
 //! The *set-up* of a test lasts until its last peer is first ready. A message that a program has
 //! logged by then belongs to the set-up, even if the program repeats it later.
+//!
+//! For example, with a set-up that ends after 100 ms:
+//!
+//! ```text
+//!  10 ms  api  WARN using the default rate
+//!  60 ms  db   ERROR no relation "versions"
+//! 900 ms  db   ERROR no relation "orders"
+//! 950 ms  api  WARN using the default rate
+//! ```
+//!
+//! The report lists `no relation "orders"` first, because it is the only message that is new since
+//! the set-up. Then it lists `no relation "versions"` and `using the default rate`.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -30,14 +42,15 @@ use crate::foreign::log_shapes::Shape;
 mod tests;
 
 /// How many messages of each source are listed, not counting exceptions.
-const LISTED_MESSAGES: usize = 5;
+const MAX_LISTED_MESSAGES: usize = 5;
 /// How many exceptions of each source are listed.
-const LISTED_EXCEPTIONS: usize = 10;
-/// From how many variants on, messages that differ in a word or two count as one. A few variants may
-/// name different tables or paths, of which only one is wrong.
-const VARIANTS: usize = 10;
-/// How many bytes of a line show that it states an exception. The runtime cuts a long one.
-const COMPARED_BYTES: usize = 200;
+const MAX_LISTED_EXCEPTIONS: usize = 10;
+/// Messages that differ in a word or two count as one if there are at least this many variants. A
+/// few variants may name different tables or paths, of which only one is wrong.
+const MIN_VARIANTS_TO_MERGE: usize = 10;
+/// How many of its first bytes identify a line as the one that states an exception. The rest is not
+/// compared, because the runtime truncates a long exception.
+const COMPARED_EXCEPTION_BYTES: usize = 200;
 
 /// Who has logged a message, and when. A report lists the sources in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -48,6 +61,7 @@ pub enum Source {
     Test,
     /// A shared peer, in lines that do not show which test has caused them.
     AnyTest,
+    /// A program that first logged the message during the set-up.
     SetUp,
 }
 
@@ -68,9 +82,11 @@ pub struct LogFact {
     pub count: usize,
     /// The time of the last line.
     pub last: Duration,
+    /// The addresses of nodes that `text` contains.
     pub addresses: Vec<Address>,
 }
 
+/// The warnings and errors that a report lists.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogFacts {
     pub shown: Vec<LogFact>,
@@ -81,47 +97,49 @@ pub struct LogFacts {
 impl LogFacts {
     /// Lists what the nodes have logged up to `until`, the time of the failure. `exceptions` has a
     /// line for each exception that the runtime has recognised in `output`.
-    pub(super) fn of(
+    pub(super) fn collect(
         sessions: Sessions<'_>,
         output: &[Line],
         exceptions: &[Line],
         until: Duration,
     ) -> Self {
-        let loggers = Loggers::of(sessions);
-        let is_read = |line: &Line| loggers.is_evidence(line, until);
+        let nodes = LoggingNodes::new(sessions);
+        let is_evidence = |line: &Line| nodes.is_evidence(line, until);
 
         // Many exceptions are also worded as errors, and must not be listed twice.
-        let exception_texts: HashSet<_> = exceptions.iter().map(node_and_text).collect();
+        let exception_texts: HashSet<_> = exceptions.iter().map(exception_key).collect();
         let is_ordinary =
-            |line: &Line| is_read(line) && !exception_texts.contains(&node_and_text(line));
-        let groups = log_groups::sort_with_variants(output.iter().map(|it| &*it.text), VARIANTS);
-        let messages = Message::all(output, &groups, is_ordinary);
-        let exceptions = Message::of_exceptions(exceptions, is_read);
+            |line: &Line| is_evidence(line) && !exception_texts.contains(&exception_key(line));
+
+        let texts = output.iter().map(|line| &*line.text);
+        let classes = log_groups::classify_with_min_variants(texts, MIN_VARIANTS_TO_MERGE);
+        let messages = Message::all(output, &classes, is_ordinary);
+        let exceptions = Message::from_exceptions(exceptions, is_evidence);
 
         let mut facts = Self::default();
-        facts.add_last(&loggers, messages, LISTED_MESSAGES);
-        facts.add_last(&loggers, exceptions, LISTED_EXCEPTIONS);
+        facts.add_newest(&nodes, messages, MAX_LISTED_MESSAGES);
+        facts.add_newest(&nodes, exceptions, MAX_LISTED_EXCEPTIONS);
         // The sort is stable. So an exception follows the message that introduces it, even if both
         // were read at the same time.
         sort::by_key(&mut facts.shown, |fact| (fact.source, fact.last));
         facts
     }
 
-    /// Adds the last `limit` of the `messages` of each source.
-    fn add_last(&mut self, loggers: &Loggers<'_>, messages: Vec<Message<'_>>, limit: usize) {
+    /// Adds the newest `messages` of each source, up to `limit` for each.
+    fn add_newest(&mut self, nodes: &LoggingNodes<'_>, messages: Vec<Message<'_>>, limit: usize) {
         let mut by_source = BTreeMap::<Source, Vec<Message<'_>>>::new();
         for message in messages {
-            for part in loggers.split_by_program(message) {
-                let source = loggers.source(&part);
+            for part in nodes.split_by_program(message) {
+                let source = nodes.source(&part);
                 by_source.entry(source).or_default().push(part);
             }
         }
 
         for (source, messages) in by_source {
             self.left_out += messages.len().saturating_sub(limit);
-            let last = loggers.choose_last(messages, source, limit);
-            let facts = last.iter().map(|it| loggers.describe(it, source));
-            self.shown.extend(facts);
+            for message in nodes.choose_newest(messages, source, limit) {
+                self.shown.push(nodes.describe(&message, source));
+            }
         }
     }
 
@@ -134,7 +152,7 @@ impl LogFacts {
     }
 
     /// Returns only the messages of the peers that have failed.
-    pub(crate) fn of_failed_peers(&self) -> Self {
+    pub(super) fn about_failed_peers(&self) -> Self {
         let mut shown = self.shown.clone();
         shown.retain(|fact| fact.source == Source::FailedPeer);
 
@@ -145,42 +163,42 @@ impl LogFacts {
     }
 }
 
-fn node_and_text(line: &Line) -> (&str, &str) {
-    (
-        &line.node,
-        truncate::prefix(line.text.trim(), COMPARED_BYTES),
-    )
+/// Returns what a line of the output has in common with the runtime's record of the same exception:
+/// the node, and the beginning of the text.
+fn exception_key(line: &Line) -> (&str, &str) {
+    let beginning = truncate::prefix(line.text.trim(), COMPARED_EXCEPTION_BYTES);
+    (&line.node, beginning)
 }
 
 /// A message that competes for a place in the list.
-struct Candidate<'a> {
+struct RankedMessage<'a> {
     message: Message<'a>,
-    /// Candidates with a lower rank are chosen first.
+    /// Messages with a lower rank are chosen first.
     rank: usize,
-    /// How many candidates have a later last line.
+    /// How many of the competing messages have a later last line.
     age: usize,
 }
 
 /// The nodes whose output is read.
-struct Loggers<'a> {
+struct LoggingNodes<'a> {
     nodes: &'a [Standing],
-    by_name: HashMap<&'a str, Logger<'a>>,
+    by_name: HashMap<&'a str, LoggingNode<'a>>,
     /// When the last of the test's own peers was first ready.
     set_up_end: Duration,
 }
 
-struct Logger<'a> {
+struct LoggingNode<'a> {
     node: &'a Standing,
     /// The texts by which a line shows that it is about this test.
     marks: Vec<String>,
 }
 
-impl<'a> Loggers<'a> {
-    fn of(sessions: Sessions<'a>) -> Self {
+impl<'a> LoggingNodes<'a> {
+    fn new(sessions: Sessions<'a>) -> Self {
         let mut by_name = HashMap::new();
         for node in sessions.nodes {
             let marks = sessions.marks(node);
-            by_name.insert(&*node.id.name, Logger { node, marks });
+            by_name.insert(&*node.id.name, LoggingNode { node, marks });
         }
 
         let own_nodes = sessions.nodes.iter().filter(|node| !node.is_shared);
@@ -196,18 +214,18 @@ impl<'a> Loggers<'a> {
         self.by_name[&*line.node].node
     }
 
-    /// Whether `line` is a peer's, and precedes the failure at `until`.
+    /// Whether a peer has written `line` before the failure, whose time is `until`.
     fn is_evidence(&self, line: &Line, until: Duration) -> bool {
-        let Some(Logger { node, .. }) = self.by_name.get(&*line.node) else {
+        let Some(LoggingNode { node, .. }) = self.by_name.get(&*line.node) else {
             return false;
         };
-        // The last words of a peer may be read only after its end has failed the test.
+        // The last lines of a peer may be read only after its exit has failed the test.
         let has_ended = node.mishap.is_some() && node.absence.is_some();
         line.at <= until || has_ended
     }
 
     fn is_about_test(&self, line: &Line) -> bool {
-        let Logger { node, marks } = &self.by_name[&*line.node];
+        let LoggingNode { node, marks } = &self.by_name[&*line.node];
         !node.is_shared || marks.iter().any(|mark| has_mark(&line.text, mark))
     }
 
@@ -216,7 +234,7 @@ impl<'a> Loggers<'a> {
     }
 
     /// Splits a message into one for each program. The lines of failed peers, and those that may be
-    /// about other tests, also get messages of their own.
+    /// about other tests, also get messages of their own, because they have another [`Source`].
     fn split_by_program<'b>(&self, message: Message<'b>) -> Vec<Message<'b>> {
         let mut parts = BTreeMap::<_, Vec<&Line>>::new();
         for line in message.lines {
@@ -243,20 +261,23 @@ impl<'a> Loggers<'a> {
         }
     }
 
-    /// Returns the last `limit` of the `messages` of a `source`, in the order of their last lines.
-    fn choose_last<'b>(
+    /// Chooses up to `limit` of the `messages` of a `source`, and prefers the newest. Returns them
+    /// in the order of their last lines.
+    fn choose_newest<'b>(
         &self,
         mut messages: Vec<Message<'b>>,
         source: Source,
         limit: usize,
     ) -> Vec<Message<'b>> {
         sort::by_key(&mut messages, Message::last);
+
         let mut counts_by_program = HashMap::new();
-        let mut candidates = Vec::new();
+        let mut ranking = Vec::new();
         for (age, message) in messages.into_iter().rev().enumerate() {
             let rank = match source {
                 // The warnings with which a peer shuts down must not displace its errors.
-                Source::FailedPeer => usize::from(message.level != Level::Error),
+                Source::FailedPeer if message.level == Level::Error => 0,
+                Source::FailedPeer => 1,
                 // The programs take turns, so that a noisy start does not displace all others.
                 Source::SetUp => {
                     let program = &self.node(message.lines[0]).role;
@@ -266,13 +287,13 @@ impl<'a> Loggers<'a> {
                 }
                 Source::Test | Source::AnyTest => 0,
             };
-            candidates.push(Candidate { message, rank, age });
+            ranking.push(RankedMessage { message, rank, age });
         }
 
-        sort::by_key(&mut candidates, |candidate| (candidate.rank, candidate.age));
-        candidates.truncate(limit);
-        sort::by_key(&mut candidates, |candidate| Reverse(candidate.age));
-        candidates.into_iter().map(|it| it.message).collect()
+        sort::by_key(&mut ranking, |ranked| (ranked.rank, ranked.age));
+        ranking.truncate(limit);
+        sort::by_key(&mut ranking, |ranked| Reverse(ranked.age));
+        ranking.into_iter().map(|ranked| ranked.message).collect()
     }
 
     fn describe(&self, message: &Message<'_>, source: Source) -> LogFact {

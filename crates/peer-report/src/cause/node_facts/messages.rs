@@ -12,8 +12,8 @@ use crate::foreign::log_lines::{Level, Logged};
 use crate::foreign::log_shapes::Shape;
 use crate::foreign::printed_panic::printed_location;
 
-/// Of how many lines of a message the shapes are computed.
-const LINES_WITH_SHAPES: usize = 100;
+/// The shapes of a message are computed from at most this many of its last lines.
+const MAX_LINES_WITH_SHAPES: usize = 100;
 
 /// Lines that report the same error or warning, apart from times, ports and ids.
 pub struct Message<'a> {
@@ -23,76 +23,88 @@ pub struct Message<'a> {
 }
 
 impl<'a> Message<'a> {
-    /// Finds the messages in the lines for which `is_read` holds, in the order of their first
-    /// lines. `sorted` has the level and the group of each line of `output`.
+    /// Finds the messages in the lines for which `is_included` holds, in the order of their first
+    /// lines. `classes` has the level and the group of each line of `output`.
     pub fn all(
         output: &'a [Line],
-        sorted: &[Sorted],
-        is_read: impl Fn(&Line) -> bool,
+        classes: &[Sorted],
+        is_included: impl Fn(&Line) -> bool,
     ) -> Vec<Self> {
-        let mut all = Vec::<Self>::new();
-        let mut positions = HashMap::new();
+        let mut messages = Vec::<Self>::new();
+        let mut index_by_group = HashMap::new();
+        // The nodes whose previous line has announced a panic.
         let mut panicking_nodes = HashSet::new();
 
-        for (line, sorted) in output.iter().zip(sorted) {
+        for (line, class) in output.iter().zip(classes) {
             // The report shows panics separately. A panic's message is the line after its location.
-            let is_panic_message =
-                !panicking_nodes.is_empty() && panicking_nodes.remove(&line.node);
-            if sorted.is_heading {
+            // The set is nearly always empty, and then the name need not be hashed.
+            let is_panic_message = if panicking_nodes.is_empty() {
+                false
+            } else {
+                panicking_nodes.remove(&line.node)
+            };
+            if class.is_heading {
                 if printed_location(&line.text).is_some() {
                     panicking_nodes.insert(&line.node);
                 }
                 continue;
             }
 
-            let is_message = sorted.level > Level::Info && line.kind == LineKind::Output;
-            if is_message && !is_panic_message && is_read(line) {
-                let position = *positions.entry(sorted.group).or_insert(all.len());
-                Self::add_line(&mut all, position, sorted.level, line);
+            let is_message = class.level > Level::Info && line.kind == LineKind::Output;
+            if is_message && !is_panic_message && is_included(line) {
+                let index = *index_by_group.entry(class.group).or_insert(messages.len());
+                Self::add_line(&mut messages, index, class.level, line);
             }
         }
-        Self::sorted_by_time(all)
+        Self::sorted_by_time(messages)
     }
 
-    /// Groups the lines for which `is_read` holds. Each line states an exception, and so is an
+    /// Groups the lines for which `is_included` holds. Each line states an exception, and so is an
     /// error however it is worded.
-    pub(super) fn of_exceptions(lines: &'a [Line], is_read: impl Fn(&Line) -> bool) -> Vec<Self> {
-        let mut all = Vec::new();
-        let mut positions = HashMap::new();
-        for line in lines.iter().filter(|line| is_read(line)) {
+    pub(super) fn from_exceptions(
+        lines: &'a [Line],
+        is_included: impl Fn(&Line) -> bool,
+    ) -> Vec<Self> {
+        let mut messages = Vec::new();
+        let mut index_by_shape = HashMap::new();
+        for line in lines.iter().filter(|line| is_included(line)) {
             let shape = Shape::of_exception(&line.text);
-            let position = *positions.entry(shape).or_insert(all.len());
-            Self::add_line(&mut all, position, Level::Error, line);
+            let index = *index_by_shape.entry(shape).or_insert(messages.len());
+            Self::add_line(&mut messages, index, Level::Error, line);
         }
-        Self::sorted_by_time(all)
+        Self::sorted_by_time(messages)
     }
 
-    /// Adds `line` to the message at `position`, which may be just after the last one.
-    fn add_line(all: &mut Vec<Self>, position: usize, level: Level, line: &'a Line) {
-        match all.get_mut(position) {
+    /// Adds `line` to the message at `index`. If `index` is just after the last message, the line
+    /// begins a new message.
+    fn add_line(messages: &mut Vec<Self>, index: usize, level: Level, line: &'a Line) {
+        match messages.get_mut(index) {
             Some(message) => message.lines.push(line),
-            None => all.push(Self {
+            None => messages.push(Self {
                 level,
                 lines: vec![line],
             }),
         }
     }
 
-    /// The output of an attempt may list the lines of a group's nodes after those of its own nodes.
-    fn sorted_by_time(mut all: Vec<Self>) -> Vec<Self> {
-        for message in &mut all {
+    /// Sorts the messages, and the lines of each, by time. The output of an attempt is not sorted:
+    /// it may list the lines of a group's nodes after those of its own nodes.
+    fn sorted_by_time(mut messages: Vec<Self>) -> Vec<Self> {
+        for message in &mut messages {
             if !message.lines.is_sorted_by_key(|line| line.at) {
                 sort::by_key(&mut message.lines, |line| line.at);
             }
         }
-        sort::by_key(&mut all, Self::first);
-        all
+        sort::by_key(&mut messages, Self::first);
+        messages
     }
 
+    /// The time of the first line.
     pub fn first(&self) -> Duration {
         self.lines[0].at
     }
 
+    /// The time of the last line.
     pub fn last(&self) -> Duration {
         self.last_line().at
     }
@@ -103,7 +115,7 @@ impl<'a> Message<'a> {
 
     /// The message of the first line.
     pub fn text(&self) -> String {
-        log_excerpts::shortened(Logged::of(&self.lines[0].text).message)
+        log_excerpts::shorten(Logged::of(&self.lines[0].text).message)
     }
 
     /// The message of the last line, with its fields if it is structured.
@@ -113,8 +125,11 @@ impl<'a> Message<'a> {
 
     /// The shapes of the last lines.
     pub(super) fn last_shapes(&self) -> BTreeSet<Shape> {
-        let last_lines = self.lines.iter().rev().take(LINES_WITH_SHAPES);
-        let shape = |line: &&Line| Shape::of(self.level, &Logged::of(&line.text).message);
-        last_lines.map(shape).collect()
+        self.lines
+            .iter()
+            .rev()
+            .take(MAX_LINES_WITH_SHAPES)
+            .map(|line| Shape::new(self.level, &Logged::of(&line.text).message))
+            .collect()
     }
 }

@@ -5,7 +5,7 @@
 //! | open descriptors | the soft `RLIMIT_NOFILE` | from 90 % |
 //! | address space | the soft `RLIMIT_AS` | from 90 % |
 //! | data memory | the soft `RLIMIT_DATA` | from 90 % |
-//! | the memory of its control group, without cached files | the limit of that group, or of a group around it | from 90 % |
+//! | the control group's memory, without cached files | its or an outer group's limit | from 90 % |
 //! | TCP connections that wait for `accept` | | from one |
 //!
 //! The readings are taken after the failure, before the nodes stop, so a server may have closed the
@@ -22,61 +22,76 @@ use serde::Serialize;
 use crate::facts::limits::{Limits, MemoryLimit, Usage};
 
 /// A node is near a limit if it uses at least this percentage of the limit.
-const NEAR: u64 = 90;
+const NEAR_LIMIT_PERCENT: u64 = 90;
 /// Memory counts as exhausted at this percentage of the limit, because allocations fail before the
 /// last byte is used.
-const FULL: u64 = 99;
+const EXHAUSTED_MEMORY_PERCENT: u64 = 99;
+
+const BYTES_PER_MIB: u64 = 1 << 20;
 
 /// The resource limits that a node is close to, and the number of connections that it has not
 /// accepted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Pressure {
+    /// The open descriptors, if they are near their limit.
     pub descriptors: Option<Usage>,
     /// The memory limit that the node is closest to, and its usage in MiB.
     pub memory: Option<(MemoryLimit, Usage)>,
     /// The number of connections that are waiting for `accept`, summed over all of the node's
     /// listeners.
     pub unaccepted: u64,
+    /// Whether the descriptors or the memory are exhausted, and not just near their limit.
     is_at_limit: bool,
 }
 
 impl Pressure {
     /// Extracts the notable readings from `limits`. Returns `None` if there are none.
-    pub(super) fn of(limits: &Limits) -> Option<Self> {
-        let descriptors = limits.descriptors.filter(|usage| usage.percent() >= NEAR);
-        let near = limits
+    pub(super) fn from_limits(limits: &Limits) -> Option<Self> {
+        let descriptors = limits.descriptors.filter(|usage| is_near_limit(*usage));
+        let lacks_descriptors = descriptors.is_some_and(|usage| usage.used >= usage.limit);
+
+        let memory = limits
             .memory
             .iter()
-            .filter(|(_, usage)| usage.percent() >= NEAR);
-        // The memory limit of a control group never counts as exhausted by this node, because
-        // another process in the group may have used the memory.
-        let is_full = |(kind, usage): &(_, Usage)| {
-            *kind != MemoryLimit::ControlGroup && usage.percent() >= FULL
-        };
-        let memory = near.max_by_key(|it| (is_full(it), it.1.percent()));
+            .copied()
+            .filter(|&(_, usage)| is_near_limit(usage))
+            .max_by_key(|&(kind, usage)| (is_memory_exhausted(kind, usage), usage.percent()));
+        let lacks_memory = memory.is_some_and(|(kind, usage)| is_memory_exhausted(kind, usage));
+
+        let unaccepted = limits
+            .listeners
+            .iter()
+            .map(|listener| listener.unaccepted)
+            .sum();
+
         let pressure = Self {
             descriptors,
-            memory: memory.map(|(kind, it)| {
-                (
-                    *kind,
-                    Usage {
-                        used: it.used >> 20,
-                        limit: it.limit >> 20,
-                    },
-                )
-            }),
-            unaccepted: limits
-                .listeners
-                .iter()
-                .map(|listener| listener.unaccepted)
-                .sum(),
-            is_at_limit: descriptors.is_some_and(|usage| usage.used >= usage.limit)
-                || memory.is_some_and(is_full),
+            memory: memory.map(|(kind, usage)| (kind, bytes_to_mib(usage))),
+            unaccepted,
+            is_at_limit: lacks_descriptors || lacks_memory,
         };
-        (pressure != Self::default()).then_some(pressure)
+        let is_notable = pressure != Self::default();
+        is_notable.then_some(pressure)
     }
 
     pub(super) fn is_at_limit(&self) -> bool {
         self.is_at_limit
+    }
+}
+
+fn is_near_limit(usage: Usage) -> bool {
+    usage.percent() >= NEAR_LIMIT_PERCENT
+}
+
+fn is_memory_exhausted(kind: MemoryLimit, usage: Usage) -> bool {
+    // The memory limit of a control group never counts as exhausted by this node, because another
+    // process in the group may have used the memory.
+    kind != MemoryLimit::ControlGroup && usage.percent() >= EXHAUSTED_MEMORY_PERCENT
+}
+
+fn bytes_to_mib(usage: Usage) -> Usage {
+    Usage {
+        used: usage.used / BYTES_PER_MIB,
+        limit: usage.limit / BYTES_PER_MIB,
     }
 }

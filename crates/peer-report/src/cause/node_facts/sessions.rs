@@ -3,6 +3,20 @@
 //! All processes of the test's own nodes work for it. A process of a shared node works for the test
 //! if the test or one of its own nodes is connected to it, or if its title has a text that the test
 //! has claimed, such as the name of its database.
+//!
+//! For example, the test's own node `api` uses a shared PostgreSQL server, which has a process for
+//! each session. The test has claimed the name `mine`.
+//!
+//! ```text
+//! title of the process                                    works for the test
+//!
+//! postgres: me shop 127.0.0.1(1) UPDATE waiting           yes: `api` is connected from port 1
+//! postgres: me mine 127.0.0.1(2) idle in transaction      yes: the title has `mine`
+//! postgres: me other 127.0.0.1(3) COPY                    no
+//! ```
+//!
+//! If a task of `api` waits on its connection, the report continues that wait chain to the session
+//! `UPDATE waiting`, and lists `idle in transaction` beside it.
 
 use std::net::SocketAddr;
 
@@ -15,129 +29,166 @@ use crate::facts::standing::Standing;
 use crate::foreign::client_errors::mentions;
 use crate::foreign::titles::{self, Work};
 
-/// The maximum length of a title, in bytes.
-const LONGEST: usize = 80;
+/// The maximum length of a title in a report.
+const MAX_TITLE_BYTES: usize = 80;
 
+/// The processes of the nodes, and what shows which of them work for the test.
 #[derive(Clone, Copy)]
 pub(in crate::cause) struct Sessions<'a> {
     pub(in crate::cause) nodes: &'a [Standing],
+    /// The texts that the test has claimed.
     pub(in crate::cause) claims: &'a [String],
+    /// The local and the remote address of each TCP connection of the test's own process.
     pub(in crate::cause) connections: &'a [[SocketAddr; 2]],
 }
 
 impl<'a> Sessions<'a> {
     /// Continues a chain that ends at a socket, if a node has the other end.
-    pub(in crate::cause) fn follow(self, end: &mut ChainEnd) {
-        let ChainEnd::Socket([local, remote]) = *end else {
+    pub(in crate::cause) fn follow_socket(self, end: &mut ChainEnd) {
+        let ChainEnd::Socket(connection) = *end else {
             return;
         };
+
         for node in self.nodes {
-            // A parent may keep the socket that it has passed on to its child.
-            match node
+            // Search from the last descendant, because a parent may keep the socket that it has
+            // passed on to its child.
+            let index = node
                 .processes
                 .iter()
-                .rposition(|process| process.connections.contains(&[remote, local]))
-            {
+                .rposition(|process| has_other_end(&process.connections, connection));
+            match index {
                 None => {}
+                // The first process is the node's own, and not a child.
                 Some(0) => *end = ChainEnd::Unseen(node.id.clone()),
-                Some(at) => *end = ChainEnd::Child(self.child(node, &node.processes[at])),
+                Some(index) => {
+                    *end = ChainEnd::Child(self.describe_child(node, &node.processes[index]));
+                }
             }
         }
     }
 
-    /// Returns for each database the most notable of its sessions that is doing at least `least`.
-    pub(in crate::cause) fn notable(self, least: Work) -> Vec<ServingChild> {
-        // The test itself may have a transaction open when an assertion fails.
-        let counts = |(work, session): &(Work, &Process)| {
-            *work == Work::WaitsForLock
-                || *work <= least
-                    && session
-                        .connections
-                        .iter()
-                        .any(|it| self.is_of_own_node(*it))
-        };
-        let of_node = |node| {
-            let sessions = self
-                .of_test(node)
-                .filter_map(|it| Some((Work::of(titles::state(&it.title)?), it)));
-            Some(self.child(
-                node,
-                sessions.filter(counts).min_by_key(|(work, _)| *work)?.1,
-            ))
-        };
-        self.nodes.iter().filter_map(of_node).collect()
+    /// Returns the most notable session of each database. Ignores the sessions whose work is less
+    /// notable than `least_notable`.
+    pub(in crate::cause) fn find_notable(self, least_notable: Work) -> Vec<ServingChild> {
+        let mut sessions = Vec::new();
+        for node in self.nodes {
+            let most_notable = self
+                .children_working_for_test(node)
+                .filter_map(|process| Some((self.notable_work(process, least_notable)?, process)))
+                .min_by_key(|(work, _)| *work);
+            if let Some((_, process)) = most_notable {
+                sessions.push(self.describe_child(node, process));
+            }
+        }
+        sessions
     }
 
-    /// The texts by which a line of a shared node shows that it is about the test: a claim, the id
-    /// of a process that serves no other client, or the address of a client.
+    /// Returns what `process` is doing, if it is a database session that a report should mention.
+    fn notable_work(self, process: &Process, least_notable: Work) -> Option<Work> {
+        let work = Work::of(titles::state(&process.title)?);
+        if work == Work::WaitsForLock {
+            return Some(work);
+        }
+
+        // Other work counts only if the client is a node, because the test itself may have a
+        // transaction open when an assertion fails.
+        let is_notable = work <= least_notable
+            && process
+                .connections
+                .iter()
+                .any(|connection| self.leads_to_own_node(*connection));
+        is_notable.then_some(work)
+    }
+
+    /// Returns the texts by which a line of a shared node shows that it is about the test: a claim,
+    /// the id of a process that serves no other client, or the address of a client.
     pub(super) fn marks(self, node: &'a Standing) -> Vec<String> {
-        let pids = self
-            .of_test(node)
-            .filter(|it| it.connections.len() == 1)
-            .map(|it| format!("[{}]", it.pid));
-        let connections = node
-            .processes
-            .iter()
-            .flat_map(|it| &it.connections)
-            .filter(|it| self.is_of_test(**it));
-        self.claims
-            .iter()
-            .cloned()
-            .chain(pids)
-            .chain(connections.map(|[_, client]| client.to_string()))
-            .collect()
+        let mut marks = self.claims.to_vec();
+
+        for process in self.children_working_for_test(node) {
+            if process.connections.len() == 1 {
+                marks.push(format!("[{}]", process.pid));
+            }
+        }
+
+        for process in &node.processes {
+            for &connection in &process.connections {
+                if self.leads_to_test_or_own_node(connection) {
+                    let [_server, client] = connection;
+                    marks.push(client.to_string());
+                }
+            }
+        }
+        marks
     }
 
-    fn child(self, node: &'a Standing, process: &Process) -> ServingChild {
-        let is_session =
-            |it: &&Process| !it.connections.is_empty() || titles::state(&it.title).is_some();
-        let (title, mut others) = (
-            shown(process),
-            Vec::from_iter(self.of_test(node).filter(is_session).map(shown)),
-        );
-        others.retain(|other| *other != title && Work::of(other) != Work::Idle);
-        sort::by_key(&mut others, |other| (Work::of(other), other.clone()));
-        others.dedup();
-        let is_busy = titles::state(&process.title)
-            .is_some_and(|state| matches!(Work::of(state), Work::WaitsForLock | Work::Other));
+    /// Describes `child`, a process of `node`, together with the node's other sessions that work
+    /// for the test and are not idle.
+    fn describe_child(self, node: &'a Standing, child: &Process) -> ServingChild {
+        let title = display_title(child);
+
+        let mut other_titles: Vec<String> = self
+            .children_working_for_test(node)
+            .filter(|process| is_session(process))
+            .map(display_title)
+            .filter(|other| *other != title && Work::of(other) != Work::Idle)
+            .collect();
+        sort::by_key(&mut other_titles, |other| (Work::of(other), other.clone()));
+        other_titles.dedup();
+
+        let work = titles::state(&child.title).map(Work::of);
         ServingChild {
             node: node.id.clone(),
             title,
-            is_busy,
-            others,
+            is_busy: matches!(work, Some(Work::WaitsForLock | Work::Other)),
+            others: other_titles,
         }
     }
 
-    /// The child processes of `node` that work for the test.
-    fn of_test(self, node: &'a Standing) -> impl Iterator<Item = &'a Process> {
-        node.processes.iter().skip(1).filter(move |process| {
-            !node.is_shared
-                || self
-                    .claims
-                    .iter()
-                    .any(|text| has_mark(&process.title, text))
-                || process
-                    .connections
-                    .iter()
-                    .any(|connection| self.is_of_test(*connection))
-        })
+    fn children_working_for_test(self, node: &'a Standing) -> impl Iterator<Item = &'a Process> {
+        let children = node.processes.iter().skip(1);
+        children.filter(move |child| !node.is_shared || self.is_used_by_test(child))
     }
 
-    fn is_of_test(self, [local, remote]: [SocketAddr; 2]) -> bool {
-        self.connections.contains(&[remote, local]) || self.is_of_own_node([local, remote])
+    /// Whether a process of a shared node works for the test.
+    fn is_used_by_test(self, process: &Process) -> bool {
+        let is_claimed = self
+            .claims
+            .iter()
+            .any(|claim| has_mark(&process.title, claim));
+        is_claimed
+            || process
+                .connections
+                .iter()
+                .any(|connection| self.leads_to_test_or_own_node(*connection))
     }
 
-    fn is_of_own_node(self, [local, remote]: [SocketAddr; 2]) -> bool {
-        let mut own = self
-            .nodes
+    fn leads_to_test_or_own_node(self, connection: [SocketAddr; 2]) -> bool {
+        has_other_end(self.connections, connection) || self.leads_to_own_node(connection)
+    }
+
+    /// Whether the other end of `connection` is in a node that the test does not share.
+    fn leads_to_own_node(self, connection: [SocketAddr; 2]) -> bool {
+        self.nodes
             .iter()
             .filter(|node| !node.is_shared)
-            .flat_map(|node| &node.processes);
-        own.any(|process| process.connections.contains(&[remote, local]))
+            .flat_map(|node| &node.processes)
+            .any(|process| has_other_end(&process.connections, connection))
     }
 }
 
-/// Whether `text` has a mark, and not only a longer name that begins with it.
+/// Whether `connections` include the other end of `connection`.
+fn has_other_end(connections: &[[SocketAddr; 2]], connection: [SocketAddr; 2]) -> bool {
+    let [local, remote] = connection;
+    connections.contains(&[remote, local])
+}
+
+/// Whether a process has a TCP connection, or the title of a database session.
+fn is_session(process: &Process) -> bool {
+    !process.connections.is_empty() || titles::state(&process.title).is_some()
+}
+
+/// Whether `text` contains `mark`, and not only a longer name that begins with it.
 pub fn has_mark(text: &str, mark: &str) -> bool {
     if mark.ends_with(char::is_alphanumeric) {
         mentions(text, mark)
@@ -146,9 +197,12 @@ pub fn has_mark(text: &str, mark: &str) -> bool {
     }
 }
 
-fn shown(Process { title, .. }: &Process) -> String {
-    let title = sanitize::without_cookies(titles::state(title).unwrap_or(title));
-    truncate::prefix(&title, LONGEST).replace(char::is_control, " ")
+/// Returns the title of a process as a report shows it. For a database session, that is only its
+/// state.
+fn display_title(process: &Process) -> String {
+    let title = titles::state(&process.title).unwrap_or(&process.title);
+    let title = sanitize::without_cookies(title);
+    truncate::prefix(&title, MAX_TITLE_BYTES).replace(char::is_control, " ")
 }
 
 #[cfg(test)]
@@ -161,38 +215,41 @@ mod tests {
         [local, remote].map(|port| ([127, 0, 0, 1], port).into())
     }
 
-    /// The API is connected to the first of four backends.
-    fn nodes(is_shared: bool) -> [Standing; 2] {
-        let root = |connections| Process {
+    fn main_process(connections: Vec<[SocketAddr; 2]>) -> Process {
+        Process {
             pid: 99,
             title: String::new(),
             connections,
+        }
+    }
+
+    /// A process of PostgreSQL whose id is the port of its client.
+    fn backend(client_port: u16, database: &str, state: &str) -> Process {
+        Process {
+            pid: client_port.into(),
+            title: format!("postgres: me {database} 127.0.0.1({client_port}) {state}"),
+            connections: vec![connection(5432, client_port)],
+        }
+    }
+
+    /// Returns an API and its database. The API is connected to the first of four backends.
+    fn nodes(is_shared: bool) -> [Standing; 2] {
+        let api = Standing {
+            processes: vec![main_process(vec![connection(1, 5432)])],
+            ..Standing::of(NodeId::named("api"))
         };
-        let states = [
-            ("mine2", "UPDATE waiting"),
-            ("mine", "idle in transaction"),
-            ("mine", "idle"),
-            ("other", "COPY"),
-        ];
-        let backends = (1..)
-            .zip(states)
-            .map(|(port, (database, state)): (u16, _)| Process {
-                pid: port.into(),
-                title: format!("postgres: me {database} 127.0.0.1({port}) {state}"),
-                connections: vec![connection(5432, port)],
-            });
-        let processes = [root(Vec::new())].into_iter().chain(backends).collect();
-        [
-            Standing {
-                processes: vec![root(vec![connection(1, 5432)])],
-                ..Standing::of(NodeId::named("api"))
-            },
-            Standing {
-                processes,
-                is_shared,
-                ..Standing::of(NodeId::named("db"))
-            },
-        ]
+        let database = Standing {
+            processes: vec![
+                main_process(Vec::new()),
+                backend(1, "mine2", "UPDATE waiting"),
+                backend(2, "mine", "idle in transaction"),
+                backend(3, "mine", "idle"),
+                backend(4, "other", "COPY"),
+            ],
+            is_shared,
+            ..Standing::of(NodeId::named("db"))
+        };
+        [api, database]
     }
 
     #[test]
@@ -201,48 +258,41 @@ mod tests {
             (true, &["idle in transaction"][..]),
             (false, &["idle in transaction", "COPY"]),
         ] {
-            let (sessions, mut end) = (
-                Sessions {
-                    nodes: &nodes(is_shared),
-                    claims: &["mine".to_owned()],
-                    connections: &[],
-                },
-                ChainEnd::Socket(connection(1, 5432)),
-            );
-            sessions.follow(&mut end);
+            let sessions = Sessions {
+                nodes: &nodes(is_shared),
+                claims: &["mine".to_owned()],
+                connections: &[],
+            };
+            let mut end = ChainEnd::Socket(connection(1, 5432));
+            sessions.follow_socket(&mut end);
+
             let ChainEnd::Child(child) = end else {
                 panic!("{end:?}")
             };
             assert_eq!(child.title, "UPDATE waiting");
             assert_eq!(child.others, others);
-            assert_eq!(sessions.notable(Work::KeepsTransaction), [child]);
+            assert_eq!(sessions.find_notable(Work::KeepsTransaction), [child]);
         }
     }
 
     #[test]
     fn neither_the_lock_of_a_neighbour_nor_a_transaction_of_the_test_is_a_fact() {
-        assert_eq!(
-            Sessions {
-                nodes: &nodes(true)[1..],
-                claims: &["mine".to_owned()],
-                connections: &[]
-            }
-            .notable(Work::KeepsTransaction),
-            []
-        );
+        let sessions = Sessions {
+            nodes: &nodes(true)[1..],
+            claims: &["mine".to_owned()],
+            connections: &[],
+        };
+        assert_eq!(sessions.find_notable(Work::KeepsTransaction), []);
     }
 
     #[test]
     fn a_connection_marks_the_lines_of_its_process() {
         let nodes = nodes(true);
-        assert_eq!(
-            Sessions {
-                nodes: &nodes,
-                claims: &[],
-                connections: &[]
-            }
-            .marks(&nodes[1]),
-            ["[1]", "127.0.0.1:1"]
-        );
+        let sessions = Sessions {
+            nodes: &nodes,
+            claims: &[],
+            connections: &[],
+        };
+        assert_eq!(sessions.marks(&nodes[1]), ["[1]", "127.0.0.1:1"]);
     }
 }

@@ -10,16 +10,16 @@ use peer_base::diag::hang::{
 };
 use peer_base::diag::node_id::NodeId;
 
-use super::{Diagnosis, rank};
-use crate::cause::evidence::{Call, Evidence, Exit, Panic, Role, Symptom};
+use super::rank;
+use crate::cause::evidence::{Call, Evidence, Panic, Role, Symptom};
 use crate::cause::first_cause::{Counted, Finding};
 use crate::cause::samples::{
-    call, chain, crash, cycle, long_poll, panic, party, request, time_out,
+    call, chain, clean_exit, crash, cycle, long_poll, panic, party, request, time_out, wrong_value,
 };
 
 use self::Listed::{Aside, Bystander, Candidate, Path, Proof};
 
-/// Where a diagnosis lists the finding at a line.
+/// The class in which a diagnosis lists a finding, with the source line of that finding.
 #[derive(Debug, PartialEq)]
 enum Listed {
     Proof(u32),
@@ -30,28 +30,22 @@ enum Listed {
 }
 
 fn listed(evidence: &Evidence) -> Vec<Listed> {
-    let Diagnosis {
-        cause,
-        bystanders,
-        asides,
-        ..
-    } = rank(evidence);
-    let cause = cause.unwrap_or_default();
-    let lines = |all: Vec<Counted>| all.into_iter().map(|it| it.finding.sites()[0].1.line);
-    (lines(cause.proofs).map(Proof))
-        .chain(lines(cause.paths).map(Path))
-        .chain(lines(cause.candidates).map(Candidate))
-        .chain(lines(bystanders).map(Bystander))
-        .chain(lines(asides).map(Aside))
-        .collect()
+    let diagnosis = rank(evidence);
+    let cause = diagnosis.cause.unwrap_or_default();
+
+    let mut listed = Vec::new();
+    listed.extend(cause.proofs.iter().map(main_line).map(Proof));
+    listed.extend(cause.paths.iter().map(main_line).map(Path));
+    listed.extend(cause.candidates.iter().map(main_line).map(Candidate));
+    listed.extend(diagnosis.bystanders.iter().map(main_line).map(Bystander));
+    listed.extend(diagnosis.asides.iter().map(main_line).map(Aside));
+    listed
 }
 
-/// A failure that says nothing about a time-out or a node.
-fn wrong_value(hang: HangEvidence) -> Evidence {
-    Evidence {
-        hang,
-        ..Evidence::default()
-    }
+/// The line of the finding's most important source location.
+fn main_line(merged: &Counted) -> u32 {
+    let (_, location) = merged.finding.sites()[0];
+    location.line
 }
 
 /// Three healthy nodes, each with a producer that waits for its slow consumer.
@@ -162,25 +156,21 @@ fn a_deadlock_heads_any_failure() {
         "b",
         chain("b", 1, PartyActivity::Waits(Some(WaitKind::Lock))),
     )];
-    assert_eq!(
-        listed(&wrong_value(HangEvidence {
-            cycles,
-            requests,
-            ..HangEvidence::default()
-        })),
-        [Proof(1)]
-    );
+    let evidence = wrong_value(HangEvidence {
+        cycles,
+        requests,
+        ..HangEvidence::default()
+    });
+    assert_eq!(listed(&evidence), [Proof(1)]);
 }
 
 #[test]
 fn a_spinning_task_heads_any_failure() {
-    assert_eq!(
-        listed(&wrong_value(HangEvidence {
-            stalls: vec![chain("b", 1, PartyActivity::Spins)],
-            ..slow_work()
-        })),
-        [Proof(1)]
-    );
+    let evidence = wrong_value(HangEvidence {
+        stalls: vec![chain("b", 1, PartyActivity::Spins)],
+        ..slow_work()
+    });
+    assert_eq!(listed(&evidence), [Proof(1)]);
 }
 
 #[test]
@@ -199,7 +189,7 @@ fn a_spinning_thread_is_a_bystander_unless_a_client_has_waited_for_it() {
 
 #[test]
 fn a_slow_request_is_a_path_unless_it_has_ended_long_ago() {
-    let of = |age| {
+    let at_age = |age| {
         let handler = chain("b", 1, PartyActivity::Waits(Some(WaitKind::Event)));
         let requests = vec![UnansweredRequest {
             age: Some(Duration::from_secs(age)),
@@ -210,22 +200,16 @@ fn a_slow_request_is_a_path_unless_it_has_ended_long_ago() {
             ..HangEvidence::default()
         }))
     };
-    assert_eq!([of(1), of(9)], [[Path(1)], [Aside(1)]]);
+    assert_eq!([at_age(1), at_age(9)], [[Path(1)], [Aside(1)]]);
 }
 
 #[test]
 fn a_finished_tool_is_no_cause_of_a_stuck_request() {
-    let exits = vec![Exit {
-        is_crash: false,
-        ..crash("true", 1)
-    }];
-    assert_eq!(
-        listed(&Evidence {
-            exits,
-            ..time_out(long_poll())
-        }),
-        [Path(70)]
-    );
+    let evidence = Evidence {
+        exits: vec![clean_exit("true", 1)],
+        ..time_out(long_poll())
+    };
+    assert_eq!(listed(&evidence), [Path(70)]);
 }
 
 #[test]
@@ -251,7 +235,8 @@ fn a_deadlock_outranks_the_call_that_waits_on_another_node() {
         cycles: vec![cycle("b", 1, None)],
         ..HangEvidence::default()
     });
-    (evidence.calls, evidence.symptom.nodes) = (vec![call("a", 2)], vec![NodeId::named("a")]);
+    evidence.calls = vec![call("a", 2)];
+    evidence.symptom.nodes = vec![NodeId::named("a")];
     assert_eq!(listed(&evidence), [Proof(1), Path(2)]);
 }
 
@@ -264,13 +249,11 @@ fn a_call_outranks_a_cast_of_the_same_function() {
         },
         call("b", 2),
     ];
-    assert_eq!(
-        listed(&Evidence {
-            calls,
-            ..time_out(HangEvidence::default())
-        }),
-        [Path(2)]
-    );
+    let evidence = Evidence {
+        calls,
+        ..time_out(HangEvidence::default())
+    };
+    assert_eq!(listed(&evidence), [Path(2)]);
 }
 
 #[test]
@@ -284,20 +267,18 @@ fn a_followers_crash_outranks_the_error_of_its_leader() {
         symptom,
         ..Evidence::default()
     };
-    assert_eq!(
-        listed(&Evidence {
-            exits: vec![crash("b", 1)],
-            ..failed.clone()
-        }),
-        [Proof(1)]
-    );
-    assert_eq!(
-        listed(&Evidence {
-            panics: vec![panic("b", 1, 0, Role::Original)],
-            ..failed
-        }),
-        [Proof(1)]
-    );
+
+    let with_crash = Evidence {
+        exits: vec![crash("b", 1)],
+        ..failed.clone()
+    };
+    assert_eq!(listed(&with_crash), [Proof(1)]);
+
+    let with_panic = Evidence {
+        panics: vec![panic("b", 1, 0, Role::Original)],
+        ..failed
+    };
+    assert_eq!(listed(&with_panic), [Proof(1)]);
 }
 
 #[test]
@@ -313,7 +294,8 @@ fn a_crash_heads_the_failure_of_a_test_that_polls() {
     );
 }
 
-/// So a live test of healthy nodes needs to fail only with a time-out.
+/// Because of this, a live test that checks that healthy nodes are not blamed needs to fail only
+/// with a time-out, and not also with an assertion.
 #[test]
 fn a_time_out_accuses_whatever_an_assertion_accuses() {
     let hangs = [
@@ -347,10 +329,7 @@ fn a_time_out_accuses_whatever_an_assertion_accuses() {
             ..Evidence::default()
         },
         Evidence {
-            exits: vec![Exit {
-                is_crash: false,
-                ..crash("a", 1)
-            }],
+            exits: vec![clean_exit("a", 1)],
             ..Evidence::default()
         },
     ];

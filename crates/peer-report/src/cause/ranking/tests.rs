@@ -1,33 +1,32 @@
-use peer_base::diag::hang::{HangEvidence, WaitKind};
+use std::time::Duration;
 
-use super::super::evidence::Call;
-use super::super::first_cause::Class;
-use super::super::samples::{chain, crash, cycle, long_poll, panic, party, request, time_out};
+use peer_base::diag::hang::{
+    ChainEnd, CycleEscape, HangEvidence, PartyActivity, WaitChain, WaitCycle, WaitKind,
+};
+use peer_base::diag::node_id::NodeId;
+
+use super::proofs::{MANY_REPLIES, is_lost_cause};
 use super::*;
+use crate::cause::evidence::{Call, Exit, LostError, MissedBarrier, Role};
+use crate::cause::first_cause::Class;
+use crate::cause::samples::{
+    self, chain, clean_exit, crash, cycle, long_poll, panic, party, request, time_out, wrong_value,
+};
 use crate::facts::place::Place;
 
-/// Returns the class of the cause, and the source line of its leading finding.
+/// Returns the class of the cause, and the source line of its leading finding. The line is 0 if
+/// there is none.
 fn head(evidence: &Evidence) -> Option<(Class, u32)> {
     let cause = rank(evidence).cause?;
-    Some((
-        cause.class(),
-        cause
-            .head()
-            .and_then(|head| Some(head.sites().first()?.1.line))
-            .unwrap_or(0),
-    ))
+    let sites = cause.head().map(Finding::sites).unwrap_or_default();
+    let line = sites.first().map_or(0, |(_, location)| location.line);
+    Some((cause.class(), line))
 }
 
 #[test]
 fn the_first_row_of_the_table_that_applies_is_the_cause() {
     let mut evidence = time_out(long_poll());
-    evidence.exits = vec![
-        crash("b", 10),
-        Exit {
-            is_crash: false,
-            ..crash("tool", 80)
-        },
-    ];
+    evidence.exits = vec![crash("b", 10), clean_exit("tool", 80)];
     evidence.hang.stopped = vec![NodeId::named("c")];
     evidence.hang.cycles = vec![cycle("d", 30, None)];
     evidence.hang.stalls = vec![
@@ -40,17 +39,23 @@ fn the_first_row_of_the_table_that_applies_is_the_cause() {
         90,
         PartyActivity::Waits(Some(WaitKind::FullChannel)),
     )];
+
+    // Each row has the expected head, and a function that removes its evidence.
     type Remove = fn(&mut Evidence);
     let rows: [((Class, u32), Remove); 9] = [
-        ((Class::Proof, 10), |it| _ = it.exits.remove(0)),
-        ((Class::Proof, 0), |it| it.hang.stopped.clear()),
-        ((Class::Proof, 30), |it| it.hang.cycles.clear()),
-        ((Class::Proof, 40), |it| _ = it.hang.stalls.pop()),
-        ((Class::Proof, 50), |it| it.panics.clear()),
-        ((Class::Path, 70), |it| it.hang.requests.clear()),
-        ((Class::Proof, 60), |it| it.hang.stalls.clear()),
-        ((Class::Proof, 80), |it| it.exits.clear()),
-        ((Class::Unknown, 0), |it| it.hang.suspects.clear()),
+        ((Class::Proof, 10), |evidence| _ = evidence.exits.remove(0)),
+        ((Class::Proof, 0), |evidence| evidence.hang.stopped.clear()),
+        ((Class::Proof, 30), |evidence| evidence.hang.cycles.clear()),
+        ((Class::Proof, 40), |evidence| {
+            _ = evidence.hang.stalls.pop()
+        }),
+        ((Class::Proof, 50), |evidence| evidence.panics.clear()),
+        ((Class::Path, 70), |evidence| evidence.hang.requests.clear()),
+        ((Class::Proof, 60), |evidence| evidence.hang.stalls.clear()),
+        ((Class::Proof, 80), |evidence| evidence.exits.clear()),
+        ((Class::Unknown, 0), |evidence| {
+            evidence.hang.suspects.clear()
+        }),
     ];
     for (expected, remove) in rows {
         assert_eq!(head(&evidence), Some(expected));
@@ -61,42 +66,27 @@ fn the_first_row_of_the_table_that_applies_is_the_cause() {
 
 #[test]
 fn a_proof_needs_no_time_out_and_a_path_does() {
-    let of = |hang| {
-        head(&Evidence {
-            hang,
-            ..Evidence::default()
-        })
-    };
-    assert_eq!(
-        of(HangEvidence {
-            stalls: vec![chain("a", 1, PartyActivity::Spins)],
-            ..long_poll()
-        }),
-        Some((Class::Proof, 1))
-    );
-    assert_eq!(
-        of(HangEvidence {
-            cycles: vec![cycle("b", 2, None)],
-            ..long_poll()
-        }),
-        Some((Class::Proof, 2))
-    );
-    assert_eq!(of(long_poll()), None);
-    assert_eq!(
-        rank(&Evidence {
-            hang: long_poll(),
-            ..Evidence::default()
-        })
-        .asides
-        .len(),
-        1
-    );
+    let spin = wrong_value(HangEvidence {
+        stalls: vec![chain("a", 1, PartyActivity::Spins)],
+        ..long_poll()
+    });
+    assert_eq!(head(&spin), Some((Class::Proof, 1)));
+
+    let deadlock = wrong_value(HangEvidence {
+        cycles: vec![cycle("b", 2, None)],
+        ..long_poll()
+    });
+    assert_eq!(head(&deadlock), Some((Class::Proof, 2)));
+
+    let open_request = wrong_value(long_poll());
+    assert_eq!(head(&open_request), None);
+    assert_eq!(rank(&open_request).asides.len(), 1);
 }
 
 #[test]
 fn a_call_on_another_node_than_the_awaited_one_is_no_path() {
     let mut evidence = time_out(HangEvidence::default());
-    evidence.calls = vec![super::super::samples::call("healthy", 7)];
+    evidence.calls = vec![samples::call("healthy", 7)];
     assert_eq!(head(&evidence), Some((Class::Path, 7)));
 
     evidence.symptom.nodes = vec![NodeId::named("stuck")];
@@ -108,20 +98,14 @@ fn a_test_that_polls_waits_for_no_request() {
     let mut evidence = time_out(long_poll());
     evidence.symptom.is_polling = true;
     assert_eq!((head(&evidence), rank(&evidence).asides.len()), (None, 1));
-    evidence.exits = vec![Exit {
-        is_crash: false,
-        ..crash("tool", 80)
-    }];
+    evidence.exits = vec![clean_exit("tool", 80)];
     assert_eq!(head(&evidence), Some((Class::Proof, 80)));
 }
 
 #[test]
 fn an_earlier_err_does_not_hide_the_exit_behind_a_lost_connection() {
     let mut evidence = Evidence {
-        exits: vec![Exit {
-            is_crash: false,
-            ..crash("b", 80)
-        }],
+        exits: vec![clean_exit("b", 80)],
         ..Evidence::default()
     };
     evidence.symptom.is_returned = true;
@@ -132,13 +116,11 @@ fn an_earlier_err_does_not_hide_the_exit_behind_a_lost_connection() {
 
 #[test]
 fn an_open_request_does_not_hide_where_the_test_waits() {
-    let paths = rank(&Evidence {
+    let evidence = Evidence {
         place: Some(Place::of_reply("at t.rs:3".into())),
         ..time_out(long_poll())
-    })
-    .cause
-    .unwrap()
-    .paths;
+    };
+    let paths = rank(&evidence).cause.unwrap().paths;
     let paths: Vec<_> = paths.into_iter().map(|path| path.finding).collect();
     assert!(
         matches!(paths[..], [Finding::Request(_), Finding::Test(_)]),
@@ -149,48 +131,32 @@ fn an_open_request_does_not_hide_where_the_test_waits() {
 #[test]
 fn a_cycle_with_a_way_out_is_a_proof_only_if_something_suffers_from_it() {
     let class = |cycle, has_waited| {
-        let symptom = Symptom {
-            has_waited,
-            ..Symptom::default()
-        };
-        head(&Evidence {
-            symptom,
-            ..time_out(HangEvidence {
-                cycles: vec![cycle],
-                ..HangEvidence::default()
-            })
-        })
-        .map(|(class, _)| class)
+        let mut evidence = Evidence::default();
+        evidence.hang.cycles = vec![cycle];
+        evidence.symptom.has_waited = has_waited;
+        head(&evidence).map(|(class, _)| class)
     };
-    let (timed, other) = (
-        cycle("a", 1, Some(CycleEscape::Timer)),
-        cycle("a", 1, Some(CycleEscape::Other)),
-    );
+
+    let timed = cycle("a", 1, Some(CycleEscape::Timer));
     assert_eq!(
         [class(timed.clone(), false), class(timed, true)],
         [None, Some(Class::Proof)]
     );
+
+    let other = cycle("a", 1, Some(CycleEscape::Other));
     assert_eq!(class(other.clone(), true), Some(Class::Unknown));
-    assert_eq!(
-        class(
-            WaitCycle {
-                holds_up_request: true,
-                ..other
-            },
-            false
-        ),
-        Some(Class::Proof)
-    );
-    assert_eq!(
-        class(
-            WaitCycle {
-                age: Some(Duration::ZERO),
-                ..cycle("a", 1, None)
-            },
-            true
-        ),
-        Some(Class::Unknown)
-    );
+
+    let awaited = WaitCycle {
+        holds_up_request: true,
+        ..other
+    };
+    assert_eq!(class(awaited, false), Some(Class::Proof));
+
+    let ended = WaitCycle {
+        age: Some(Duration::ZERO),
+        ..cycle("a", 1, None)
+    };
+    assert_eq!(class(ended, true), Some(Class::Unknown));
 }
 
 #[test]
@@ -216,14 +182,12 @@ fn a_double_panic_is_the_first_one_however_long_the_abort_takes() {
         panic("a", 2, 9, Role::Original),
         panic("a", 3, 8, Role::InCleanup),
     ];
-    assert_eq!(
-        head(&Evidence {
-            panics,
-            exits: vec![crash("a", 4)],
-            ..Evidence::default()
-        }),
-        Some((Class::Proof, 2))
-    );
+    let evidence = Evidence {
+        panics,
+        exits: vec![crash("a", 4)],
+        ..Evidence::default()
+    };
+    assert_eq!(head(&evidence), Some((Class::Proof, 2)));
 }
 
 #[test]
@@ -239,13 +203,13 @@ fn a_crash_does_not_follow_from_an_old_panic() {
 
 #[test]
 fn a_panic_that_follows_from_another_or_that_the_test_expected_is_no_cause() {
-    let of = |panics: &[Panic]| {
+    let rank_panics = |panics: &[Panic]| {
         rank(&Evidence {
             panics: panics.to_vec(),
             ..Evidence::default()
         })
     };
-    let poisoned = of(&[
+    let poisoned = rank_panics(&[
         panic("a", 1, 9, Role::Original),
         panic("a", 2, 0, Role::Consequence),
     ]);
@@ -253,23 +217,21 @@ fn a_panic_that_follows_from_another_or_that_the_test_expected_is_no_cause() {
         (poisoned.cause.unwrap().proofs.len(), poisoned.asides.len()),
         (1, 1)
     );
-    assert!(of(&[panic("a", 2, 0, Role::Consequence)]).cause.is_some());
-    assert!(of(&[panic("a", 1, 0, Role::Past)]).cause.is_none());
+    assert!(
+        rank_panics(&[panic("a", 2, 0, Role::Consequence)])
+            .cause
+            .is_some()
+    );
+    assert!(rank_panics(&[panic("a", 1, 0, Role::Past)]).cause.is_none());
 }
 
 #[test]
 fn a_cast_is_a_path_only_at_a_barrier() {
-    let (node, function, place, chain) = (
-        NodeId::named("a"),
-        "serve".to_owned(),
-        Place::of_reply("at kv.rs:5".into()),
-        WaitChain::default(),
-    );
     let cast = Call {
-        node,
-        function,
-        place,
-        chain,
+        node: NodeId::named("a"),
+        function: "serve".to_owned(),
+        place: Place::of_reply("at kv.rs:5".into()),
+        chain: WaitChain::default(),
         is_awaited: false,
         is_named: false,
     };
@@ -304,19 +266,21 @@ fn a_stuck_request_precedes_an_unlinked_crash() {
         relation: Relation::Unlinked,
         ..crash("db", 1)
     }];
-    assert_eq!(
-        head(&Evidence {
-            exits: exits.clone(),
-            ..time_out(HangEvidence::default())
-        }),
-        Some((Class::Proof, 1))
-    );
+    let without_request = Evidence {
+        exits: exits.clone(),
+        ..time_out(HangEvidence::default())
+    };
+    assert_eq!(head(&without_request), Some((Class::Proof, 1)));
+
     let mut evidence = Evidence {
         exits,
         ..time_out(long_poll())
     };
     assert_eq!(
-        (head(&evidence).map(|it| it.0), rank(&evidence).asides.len()),
+        (
+            head(&evidence).map(|(class, _)| class),
+            rank(&evidence).asides.len()
+        ),
         (Some(Class::Path), 1)
     );
     evidence.symptom.is_polling = true;
@@ -325,14 +289,8 @@ fn a_stuck_request_precedes_an_unlinked_crash() {
 
 #[test]
 fn a_spin_on_an_uninvolved_node_follows_the_failure() {
-    let hang = HangEvidence {
-        stalls: vec![chain("b", 1, PartyActivity::Spins)],
-        ..HangEvidence::default()
-    };
-    let mut evidence = Evidence {
-        hang,
-        ..Evidence::default()
-    };
+    let mut evidence = Evidence::default();
+    evidence.hang.stalls = vec![chain("b", 1, PartyActivity::Spins)];
     assert_eq!(
         head(&evidence),
         Some((Class::Proof, 1)),
@@ -379,13 +337,12 @@ fn a_panic_before_many_replies_explains_a_time_out_but_no_wrong_result() {
     assert_eq!((cause, bystanders.len(), asides.len()), (None, 1, 0));
     evidence.panics.push(panic("a", 2, 0, Role::Consequence));
     assert_eq!(head(&evidence), Some((Class::Proof, 1)));
-    assert_eq!(
-        head(&Evidence {
-            panics: vec![old],
-            ..time_out(HangEvidence::default())
-        }),
-        Some((Class::Proof, 1))
-    );
+
+    let timed_out = Evidence {
+        panics: vec![old],
+        ..time_out(HangEvidence::default())
+    };
+    assert_eq!(head(&timed_out), Some((Class::Proof, 1)));
 }
 
 #[test]
@@ -423,14 +380,14 @@ fn a_node_that_lacks_several_kinds_of_tasks_has_another_role() {
         counts: [0, 1],
         example: party("a", at, PartyActivity::Moves),
     };
-    let lacks = |all: &[(&'static str, u32)]| {
+    let lacks = |kinds: &[(&'static str, u32)]| {
         let hang = HangEvidence {
-            missing: all.iter().copied().map(missing).collect(),
+            missing: kinds.iter().copied().map(missing).collect(),
             ..HangEvidence::default()
         };
         rank(&time_out(hang))
             .missing
-            .map(|it| it.node.name.to_string())
+            .map(|missing| missing.node.name.to_string())
     };
     assert_eq!(lacks(&[("b", 1), ("b", 2)]), None);
     assert_eq!(lacks(&[("b", 1), ("b", 2), ("c", 3)]).as_deref(), Some("c"));
@@ -483,53 +440,43 @@ fn a_lost_error_leads_only_if_it_is_certain_and_came_first() {
         };
         let Diagnosis { cause, asides, .. } = rank(&evidence);
         let proofs = cause.unwrap_or_default().proofs;
-        let is_it = |it: &Counted| it.finding == Finding::LostError(lost.clone());
-        assert_eq!(
-            proofs.iter().chain(&asides).filter(|it| is_it(it)).count(),
-            1
-        );
-        proofs.first().is_some_and(is_it)
+
+        let is_lost_error = |listed: &Counted| listed.finding == Finding::LostError(lost.clone());
+        let all_listed = proofs.iter().chain(&asides);
+        assert_eq!(all_listed.filter(|listed| is_lost_error(listed)).count(), 1);
+        proofs.first().is_some_and(is_lost_error)
     };
 
     let wrong_result = Evidence::default();
     assert!(is_lost_cause(&wrong_result, &lost));
-    assert!(!is_lost_cause(
-        &wrong_result,
-        &LostError {
-            is_shared: true,
-            ..lost.clone()
-        }
-    ));
-    assert!(!is_lost_cause(
-        &wrong_result,
-        &LostError {
-            replies: MANY_REPLIES,
-            ..lost.clone()
-        }
-    ));
+    let on_shared_node = LostError {
+        is_shared: true,
+        ..lost.clone()
+    };
+    assert!(!is_lost_cause(&wrong_result, &on_shared_node));
+    let before_many_replies = LostError {
+        replies: MANY_REPLIES,
+        ..lost.clone()
+    };
+    assert!(!is_lost_cause(&wrong_result, &before_many_replies));
 
     assert!(leads(&lost, &[panic("b", 1, 4, Role::Original)]));
     assert!(!leads(&lost, &[panic("b", 1, 6, Role::Original)]));
-    assert!(!leads(
-        &LostError {
-            is_expected: true,
-            ..lost.clone()
-        },
-        &[]
-    ));
-    assert!(!leads(
-        &LostError {
-            is_certain: false,
-            ..lost.clone()
-        },
-        &[]
-    ));
-    assert!(leads(
-        &LostError {
-            is_certain: false,
-            is_panic: true,
-            ..lost
-        },
-        &[]
-    ));
+
+    let expected = LostError {
+        is_expected: true,
+        ..lost.clone()
+    };
+    assert!(!leads(&expected, &[]));
+    let uncertain = LostError {
+        is_certain: false,
+        ..lost.clone()
+    };
+    assert!(!leads(&uncertain, &[]));
+    let uncertain_panic = LostError {
+        is_certain: false,
+        is_panic: true,
+        ..lost
+    };
+    assert!(leads(&uncertain_panic, &[]));
 }

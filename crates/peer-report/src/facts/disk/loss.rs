@@ -56,6 +56,7 @@ pub struct FileLoss {
     pub path: PathBuf,
     #[doc(hidden)]
     pub bytes: u64,
+    /// The number of bytes that are back, because their truncation was not synced.
     #[doc(hidden)]
     pub truncated: u64,
     #[doc(hidden)]
@@ -68,13 +69,16 @@ pub struct FileLoss {
     pub dropped_pages: Vec<u64>,
 }
 
+/// What a power loss has done to the name of a file.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[doc(hidden)]
 pub enum NameChange {
     None,
+    /// The file is gone, because its name was not synced.
     Removed,
     /// The power loss has undone a rename, so the file is back at this path.
     Renamed(PathBuf),
+    /// The file is back, because its removal was not synced.
     Restored,
 }
 
@@ -117,39 +121,47 @@ impl PowerLoss {
 
     /// Returns the seed if the power loss was torn with `Disk::tear`.
     pub fn seed(&self) -> Option<u64> {
-        Some(self.tear.as_ref()?.0)
+        self.tear.as_ref().map(|(seed, _)| *seed)
     }
 
     /// Whether the power loss was torn, and had an unsynced change to keep or lose.
     #[doc(hidden)]
     pub fn has_torn(&self) -> bool {
-        self.tear
-            .as_ref()
-            .is_some_and(|(_, account)| account.is_some())
+        self.torn_changes().is_some()
     }
 
+    /// Describes the power loss in one line.
     #[doc(hidden)]
     pub fn summary(&self) -> String {
-        let torn = self
-            .seed()
-            .map(|seed| format!("torn with seed {seed}, "))
-            .unwrap_or_default();
-        torn + &match self.files.len() as u64 {
-            0 if self.has_torn() => "all unsynced changes were kept".to_owned(),
-            0 if !self.had_files => "the node has no file in its directory".to_owned(),
-            0 if !self.exempt.is_empty() => {
-                format!(
-                    "nothing lost, {} not tested",
-                    count(self.exempt.len() as u64, "file")
-                )
-            }
-            0 => "everything was synced".to_owned(),
-            files => format!(
-                "{} changed, {} lost",
-                count(files, "file"),
-                count(self.bytes(), "byte")
-            ),
+        let outcome = self.describe_outcome();
+        match self.seed() {
+            Some(seed) => format!("torn with seed {seed}, {outcome}"),
+            None => outcome,
         }
+    }
+
+    /// Says how much was lost, or why nothing was.
+    fn describe_outcome(&self) -> String {
+        if !self.files.is_empty() {
+            let files = count(self.files.len() as u64, "file");
+            let bytes = count(self.bytes(), "byte");
+            format!("{files} changed, {bytes} lost")
+        } else if self.has_torn() {
+            "all unsynced changes were kept".to_owned()
+        } else if !self.had_files {
+            "the node has no file in its directory".to_owned()
+        } else if !self.exempt.is_empty() {
+            let files = count(self.exempt.len() as u64, "file");
+            format!("nothing lost, {files} not tested")
+        } else {
+            "everything was synced".to_owned()
+        }
+    }
+
+    /// The list of the unsynced changes that a torn power loss has kept or lost, if there were any.
+    fn torn_changes(&self) -> Option<&str> {
+        let (_seed, changes) = self.tear.as_ref()?;
+        changes.as_deref()
     }
 }
 
@@ -165,50 +177,55 @@ impl FileLoss {
     }
 }
 
+impl NameChange {
+    /// Describes the change with a phrase that follows the path of the file.
+    fn describe(&self) -> Option<String> {
+        match self {
+            Self::None => None,
+            Self::Removed => Some("is gone (its name was not synced)".to_owned()),
+            Self::Renamed(path) => Some(format!("is {path:?} again (the rename was not synced)")),
+            Self::Restored => Some("is back (its removal was not synced)".to_owned()),
+        }
+    }
+}
+
 impl fmt::Display for PowerLoss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "power loss: {}", self.summary())?;
-        self.files
-            .iter()
-            .try_for_each(|file| write!(f, "\n  {file}"))?;
-        self.exempt.iter().try_for_each(|path| {
-            write!(f, "\n  {path:?} was not tested (it has synchronous writes)")
-        })?;
-        match &self.tear {
-            Some((_, Some(account))) => {
-                write!(
-                    f,
-                    "\nthe unsynced changes, in pages of 4096 bytes:{account}"
-                )
-            }
-            _ => Ok(()),
+        for file in &self.files {
+            write!(f, "\n  {file}")?;
         }
+        for path in &self.exempt {
+            write!(f, "\n  {path:?} was not tested (it has synchronous writes)")?;
+        }
+        if let Some(changes) = self.torn_changes() {
+            write!(
+                f,
+                "\nthe unsynced changes, in pages of 4096 bytes:{changes}"
+            )?;
+        }
+        Ok(())
     }
 }
 
 impl fmt::Display for FileLoss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let lost = (self.bytes > 0).then(|| format!("lost {}", count(self.bytes, "byte")));
-        let regained = (self.truncated > 0)
-            .then(|| format!("regained {}", count(self.truncated, "truncated byte")));
-        let name = match &self.change {
-            NameChange::None => None,
-            NameChange::Removed => Some("is gone (its name was not synced)".to_owned()),
-            NameChange::Renamed(to) => Some(format!("is {to:?} again (the rename was not synced)")),
-            NameChange::Restored => Some("is back (its removal was not synced)".to_owned()),
-        };
-        write!(
-            f,
-            "{:?} {}",
-            self.path,
-            Vec::from_iter([lost, regained, name].into_iter().flatten()).join(" and ")
-        )?;
+        let mut effects = Vec::new();
+        if self.bytes > 0 {
+            effects.push(format!("lost {}", count(self.bytes, "byte")));
+        }
+        if self.truncated > 0 {
+            let bytes = count(self.truncated, "truncated byte");
+            effects.push(format!("regained {bytes}"));
+        }
+        if let Some(effect) = self.change.describe() {
+            effects.push(effect);
+        }
+        write!(f, "{:?} {}", self.path, effects.join(" and "))?;
+
         if !self.dropped_pages.is_empty() {
-            write!(
-                f,
-                "; a failed sync had dropped {}",
-                pages(&self.dropped_pages)
-            )?;
+            let dropped_pages = pages(&self.dropped_pages);
+            write!(f, "; a failed sync had dropped {dropped_pages}")?;
         }
         if self.has_range_sync && self.bytes > 0 {
             write!(f, "; {RANGE_SYNC}")?;

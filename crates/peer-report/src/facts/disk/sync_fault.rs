@@ -2,11 +2,15 @@
 
 use std::time::Duration;
 
+/// What happens to a sync that meets the fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SyncFault {
+    /// The sync waits until the test releases it.
     Hold,
+    /// The sync waits for this long.
     Delay(Duration),
+    /// The sync returns an error.
     Fail,
-    /// Fails, and marks the unsynced pages as clean.
+    /// The sync returns an error, and marks the unsynced pages as clean.
     DropPages,
 }

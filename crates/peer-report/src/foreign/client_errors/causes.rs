@@ -2,7 +2,7 @@
 //! point to the real cause.
 
 /// Errors that follow from an earlier panic in the same process.
-const CONSEQUENCES: [&str; 5] = [
+const CONSEQUENCES_OF_PANICS: [&str; 5] = [
     "PoisonError",
     "poisoned",
     "SendError",
@@ -11,7 +11,7 @@ const CONSEQUENCES: [&str; 5] = [
 ];
 
 /// The phrases with which clients report that they have no connection to the server.
-const LOST_CONNECTION: [&str; 11] = [
+const LOST_CONNECTION_PHRASES: [&str; 11] = [
     "connection",
     "to connect",
     "connect error",
@@ -25,14 +25,19 @@ const LOST_CONNECTION: [&str; 11] = [
     "end of file",
 ];
 
+/// Whether `text` says that a client has no connection to its server.
 pub fn is_lost_connection(text: &str) -> bool {
     let text = text.to_lowercase();
-    LOST_CONNECTION.iter().any(|words| text.contains(words))
+    LOST_CONNECTION_PHRASES
+        .iter()
+        .any(|phrase| text.contains(phrase))
 }
 
 /// Whether the error in `text` is a consequence of an earlier panic.
 pub fn is_consequence(text: &str) -> bool {
-    CONSEQUENCES.iter().any(|error| text.contains(error))
+    CONSEQUENCES_OF_PANICS
+        .iter()
+        .any(|error| text.contains(error))
 }
 
 pub fn is_poisoned_lock(text: &str) -> bool {
@@ -43,5 +48,5 @@ pub fn is_poisoned_lock(text: &str) -> bool {
 /// letter or a digit follows it.
 pub fn mentions(text: &str, name: &str) -> bool {
     text.match_indices(name)
-        .any(|(at, _)| !text[at + name.len()..].starts_with(char::is_alphanumeric))
+        .any(|(start, _)| !text[start + name.len()..].starts_with(char::is_alphanumeric))
 }

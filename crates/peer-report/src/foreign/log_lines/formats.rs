@@ -1,10 +1,11 @@
 //! Splits a log line into its level and its message, whether it is text, logfmt or JSON.
 
-use super::header::{self, Found};
-use super::levels::{LEVEL_FIELDS, Written, level_field};
+use super::header::{self, HeaderLevel};
+use super::levels::{LEVEL_FIELDS, WrittenLevel, parse_level_field};
 use super::times::without_time;
-use crate::foreign::fields::{Token, Tokens, field};
+use crate::foreign::fields::{Token, Tokens, find_field};
 
+/// The names of the field that holds the message. An earlier name is preferred.
 const MESSAGE_FIELDS: [&str; 7] = [
     "message", "msg", "@message", "Message", "@m", "@mt", "event",
 ];
@@ -28,34 +29,37 @@ const HEADER_FIELDS: [&str; 11] = [
 /// The parsed parts of a log line, from which colour codes were already removed.
 #[derive(Debug)]
 pub(super) struct LogEntry<'a> {
-    pub(super) level: Option<Written>,
+    /// `None` if the line states no level, so that its wording decides.
+    pub(super) level: Option<WrittenLevel>,
     pub(super) message: &'a str,
     /// The value of the error field in a structured log line.
     pub(super) error: Option<&'a str>,
 }
 
 impl<'a> LogEntry<'a> {
-    pub(super) fn of(line: &'a str) -> Self {
+    pub(super) fn parse(line: &'a str) -> Self {
+        // A continuation, and JSON without a level, get the lowest level. So they are not judged by
+        // their wording.
         if is_continuation(line) {
-            return Self::text(Some(Written::Info), line);
+            return Self::from_text(Some(WrittenLevel::Info), line);
         }
 
         if is_json(line) {
-            let level = Tokens::of(line).find_map(|token| level_field(&token));
+            let level = Tokens::new(line).find_map(|token| parse_level_field(&token));
             return match level {
-                Some(level) => Self::structured(line, level),
-                None => Self::text(Some(Written::Info), line),
+                Some(level) => Self::from_fields(line, level),
+                None => Self::from_text(Some(WrittenLevel::Info), line),
             };
         }
 
-        match header::find(line) {
-            Some(Found::Field(level)) => Self::structured(line, level),
-            Some(Found::Text { level, message }) => Self::text(Some(level), message),
-            None => Self::text(None, without_time(line)),
+        match header::find_level(line) {
+            Some(HeaderLevel::Field(level)) => Self::from_fields(line, level),
+            Some(HeaderLevel::Text { level, message }) => Self::from_text(Some(level), message),
+            None => Self::from_text(None, without_time(line)),
         }
     }
 
-    fn text(level: Option<Written>, message: &'a str) -> Self {
+    fn from_text(level: Option<WrittenLevel>, message: &'a str) -> Self {
         Self {
             level,
             message,
@@ -63,22 +67,27 @@ impl<'a> LogEntry<'a> {
         }
     }
 
-    fn structured(line: &'a str, level: Written) -> Self {
-        let first = |names: &[&str]| {
-            names
-                .iter()
-                .find_map(|name| field(line, name).filter(|it| !it.is_empty()))
-        };
+    fn from_fields(line: &'a str, level: WrittenLevel) -> Self {
         Self {
             level: Some(level),
-            message: first(&MESSAGE_FIELDS).unwrap_or(line),
-            error: first(&ERROR_FIELDS),
+            message: find_any_field(line, &MESSAGE_FIELDS).unwrap_or(line),
+            error: find_any_field(line, &ERROR_FIELDS),
         }
     }
 }
 
-/// An indented line continues the previous one, as the source lines in a traceback do. The
-/// exception is `tracing`, which pads its level names with leading spaces.
+/// Returns the value of the first of `names` that is a field of `line` and is not empty.
+fn find_any_field<'a>(line: &'a str, names: &[&str]) -> Option<&'a str> {
+    names
+        .iter()
+        .filter_map(|name| find_field(line, name))
+        .find(|value| !value.is_empty())
+}
+
+/// Whether a line continues the previous one, as the source lines in a traceback do.
+///
+/// Such a line is indented. But `tracing` pads its level names with leading spaces, so an indented
+/// line that begins with a capital or a digit is not a continuation.
 pub(super) fn is_continuation(line: &str) -> bool {
     line.starts_with([' ', '\t'])
         && !line
@@ -86,28 +95,45 @@ pub(super) fn is_continuation(line: &str) -> bool {
             .starts_with(|c: char| c.is_ascii_uppercase() || c.is_ascii_digit())
 }
 
-pub(super) fn structured(line: &str) -> Option<(String, String)> {
-    Tokens::of(line).next()?.name?;
-    let mut fields = Vec::from_iter(Tokens::of(line).filter(|token| !token.text.is_empty()));
-    let mut take = |names: &[&str]| {
-        let at = names
-            .iter()
-            .find_map(|name| fields.iter().position(|field| field.name == Some(name)))?;
-        Some(fields.remove(at).text)
-    };
-    let (level, mut text) = (take(&LEVEL_FIELDS)?, take(&MESSAGE_FIELDS)?.to_owned());
-    text.extend(take(&ERROR_FIELDS).map(|error| format!(": {error}")));
-    for Token {
-        name, text: value, ..
-    } in fields
-    {
-        match name {
+/// Returns the level of a line of JSON or logfmt in capitals, and a text with its message, its
+/// error and its other fields. Returns `None` if the line lacks a level or a message.
+///
+/// ```text
+/// time=13:20 level=warn job=7 msg=failed error="no tea"      WARN, failed: no tea job=7
+/// ```
+pub(super) fn flatten_structured(line: &str) -> Option<(String, String)> {
+    let begins_with_field = Tokens::new(line).next()?.name.is_some();
+    if !begins_with_field {
+        return None;
+    }
+
+    let mut tokens: Vec<Token<'_>> = Tokens::new(line)
+        .filter(|token| !token.text.is_empty())
+        .collect();
+    let level = take_field(&mut tokens, &LEVEL_FIELDS)?;
+    let mut text = take_field(&mut tokens, &MESSAGE_FIELDS)?.to_owned();
+    if let Some(error) = take_field(&mut tokens, &ERROR_FIELDS) {
+        text.extend([": ", error]);
+    }
+
+    for token in tokens {
+        match token.name {
             Some(name) if HEADER_FIELDS.contains(&name) => {}
-            Some(name) => text.extend([" ", name, "=", value]),
-            None => text.extend([" ", value]),
+            Some(name) => text.extend([" ", name, "=", token.text]),
+            None => text.extend([" ", token.text]),
         }
     }
-    Some((level.to_uppercase(), text.replace("\\\"", "\"")))
+
+    let unescaped_text = text.replace("\\\"", "\"");
+    Some((level.to_uppercase(), unescaped_text))
+}
+
+/// Removes the first of `names` that is a field in `tokens`, and returns its value.
+fn take_field<'a>(tokens: &mut Vec<Token<'a>>, names: &[&str]) -> Option<&'a str> {
+    let index = names
+        .iter()
+        .find_map(|name| tokens.iter().position(|token| token.name == Some(name)))?;
+    Some(tokens.remove(index).text)
 }
 
 fn is_json(line: &str) -> bool {

@@ -25,40 +25,51 @@
 //! | a heading | Erlang | `=ERROR REPORT==== 3-Jan-2027::10:00:00 ===` |
 //! | a priority | syslog | `<131>Jan  3 10:00:00 kv[7]: ..` |
 
-use super::levels::{Written, level_field};
+use std::ops::Range;
+
+use super::levels::{WrittenLevel, parse_level_field};
 use super::times::{is_calendar_word, is_number, without_time};
 use crate::foreign::fields::{Token, Tokens};
 
 /// The maximum number of words in a header, not counting fields.
 const MAX_WORDS: usize = 24;
 
-/// The level in a header.
-pub(super) enum Found<'a> {
-    /// The level is a field, so the message is one, too.
-    Field(Written),
+/// A word in capitals with at most this many letters is an abbreviation, such as `CEST` or `PHP`.
+const MAX_ABBREVIATION_LENGTH: usize = 4;
+
+/// The level that a header states.
+pub(super) enum HeaderLevel<'a> {
+    /// The level is the value of a field. So the line is structured, and its message is a field,
+    /// too.
+    Field(WrittenLevel),
+    /// The line is plain text, and `message` follows its header.
     Text {
-        level: Written,
+        level: WrittenLevel,
         message: &'a str,
     },
 }
 
 /// Finds the level of a line that is not JSON.
-pub(super) fn find(line: &str) -> Option<Found<'_>> {
-    leading_letter(line)
-        .or_else(|| erlang_heading(line))
-        .or_else(|| first_level(line))
-        .or_else(|| syslog_priority(line))
+pub(super) fn find_level(line: &str) -> Option<HeaderLevel<'_>> {
+    parse_leading_letter(line)
+        .or_else(|| parse_erlang_heading(line))
+        .or_else(|| find_first_level(line))
+        .or_else(|| parse_syslog_priority(line))
 }
 
-fn first_level(line: &str) -> Option<Found<'_>> {
+/// Reads the tokens of `line` until one of them states the level, or until the header ends.
+fn find_first_level(line: &str) -> Option<HeaderLevel<'_>> {
     let mut header = Header::default();
-    let mut tokens = Tokens::of(line);
+    let mut tokens = Tokens::new(line);
     while let Some(token) = tokens.next() {
-        if let Some(level) = level_field(&token)
-            && header.previous != Kind::Ordinary
+        // After an ordinary word, as in `set level=error`, a field is a part of a sentence.
+        if let Some(level) = parse_level_field(&token)
+            && header.previous != WordKind::Ordinary
         {
-            return Some(Found::Field(level));
+            return Some(HeaderLevel::Field(level));
         }
+
+        // A quotation ends the header, unless it is the name of a field or stands in brackets.
         if token.is_quoted {
             if token.name.is_some() || token.is_in_brackets {
                 continue;
@@ -66,19 +77,18 @@ fn first_level(line: &str) -> Option<Found<'_>> {
             return None;
         }
 
-        let word = token.name.unwrap_or(token.text);
-        if is_url(word) && !token.is_in_brackets {
-            // A URL may contain any punctuation.
+        if is_url(token.first_part()) && !token.is_in_brackets {
+            // A URL may contain any punctuation, which must not set a level word apart.
             tokens.skip_to_space();
-        } else if let Some(found) = header.level_word(line, &token) {
-            let found = header
-                .level_after_logger(line, &found, tokens)
-                .unwrap_or(found);
-            return Some(Found::Text {
-                level: found.level,
-                message: found.message(),
+        } else if let Some(first_word) = header.find_level_word(line, &token) {
+            let level_word = header
+                .find_level_after_logger(line, &first_word, tokens)
+                .unwrap_or(first_word);
+            return Some(HeaderLevel::Text {
+                level: level_word.level,
+                message: level_word.message(),
             });
-        } else if let Some(found) = header.level_sign(&token) {
+        } else if let Some(found) = header.parse_level_sign(&token) {
             return Some(found);
         }
 
@@ -94,7 +104,7 @@ fn first_level(line: &str) -> Option<Found<'_>> {
 
 /// The kinds of words in a header.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-enum Kind {
+enum WordKind {
     /// A time, a name with punctuation, an abbreviation or the like.
     #[default]
     Label,
@@ -110,9 +120,11 @@ struct Header {
     words: usize,
     /// The number of ordinary words outside brackets.
     ordinary_words: usize,
+    /// Whether a word had a digit, which suggests that the header has a time.
     has_digit: bool,
     has_month: bool,
-    previous: Kind,
+    /// The kind of the last word.
+    previous: WordKind,
 }
 
 impl Header {
@@ -121,33 +133,38 @@ impl Header {
     }
 
     fn push(&mut self, token: &Token<'_>) {
-        let kind = if is_calendar_word(token.text) {
-            self.has_month = true;
-            Kind::Label
+        let is_part_of_date = is_calendar_word(token.text);
+        let kind = if is_part_of_date {
+            WordKind::Label
         } else if self.is_ordinary(token) {
-            Kind::Ordinary
+            WordKind::Ordinary
         } else if is_number(token.text) && token.before.ends_with(' ') && !token.is_in_brackets {
-            Kind::Number
+            WordKind::Number
         } else {
-            Kind::Label
+            WordKind::Label
         };
 
         self.words += 1;
-        if kind == Kind::Ordinary && !token.is_in_brackets {
+        if kind == WordKind::Ordinary && !token.is_in_brackets {
             self.ordinary_words += 1;
+        }
+        if is_part_of_date {
+            self.has_month = true;
         }
         if !self.has_digit {
             self.has_digit = token.text.bytes().any(|byte| byte.is_ascii_digit());
         }
-        // A sentence does not go on across a bracket.
+
+        // A sentence does not continue after a closing bracket.
         let is_closed = matches!(token.after.as_bytes(), [b']' | b')' | b'>', ..]);
-        self.previous = if is_closed { Kind::Label } else { kind };
+        self.previous = if is_closed { WordKind::Label } else { kind };
     }
 
+    /// Whether a token could be a word of a sentence.
     fn is_ordinary(&self, token: &Token<'_>) -> bool {
         let word = match token.text.as_bytes() {
             // `request failed:` is prose, but syslog writes `host program:` after the date.
-            [word @ .., b':'] if self.previous == Kind::Ordinary && !self.has_month => word,
+            [word @ .., b':'] if self.previous == WordKind::Ordinary && !self.has_month => word,
             word => word,
         };
         let [b'a'..=b'z' | b'A'..=b'Z', rest @ ..] = word else {
@@ -155,16 +172,17 @@ impl Header {
         };
 
         let is_lower = rest.iter().all(u8::is_ascii_lowercase);
-        // Short words in capitals are abbreviations, such as `CEST` and `PHP`.
-        let is_shouted = word.len() > 4 && word.iter().all(u8::is_ascii_uppercase);
+        let is_word_in_capitals =
+            word.len() > MAX_ABBREVIATION_LENGTH && word.iter().all(u8::is_ascii_uppercase);
         let is_column = token.after.starts_with('[') || begins_with_divider(token.after);
-        (is_lower || is_shouted) && !is_column
+        (is_lower || is_word_in_capitals) && !is_column
     }
 
     /// Finds a level word in a token, which may join several parts, as `kv:ERROR:no` does.
-    fn level_word<'a>(&self, line: &'a str, token: &Token<'a>) -> Option<LevelWord<'a>> {
-        let word = token.name.unwrap_or(token.text);
-        let bytes = word.as_bytes();
+    fn find_level_word<'a>(&self, line: &'a str, token: &Token<'a>) -> Option<LevelWord<'a>> {
+        let bytes = token.first_part().as_bytes();
+
+        // Try each run of letters.
         let mut end = 0;
         while end < bytes.len() {
             let start = end;
@@ -172,29 +190,13 @@ impl Header {
                 end += 1;
             }
 
-            if end - start >= "ERR".len() {
-                let name = &word[start..end];
-                let is_class = name.len() > "Warning".len() && name.ends_with("Warning");
-                let level = if is_class {
-                    Some(Written::Warning)
-                } else {
-                    Written::of_name(name)
-                };
-                if let Some(level) = level {
-                    let offset = token.before.len();
-                    let candidate = LevelWord {
-                        level,
-                        name,
-                        is_class,
-                        is_in_brackets: token.is_in_brackets,
-                        before_token: token.before,
-                        prefix: &word[..start],
-                        text: &line[offset + start..],
-                    };
-                    if candidate.is_whole() && self.sets_apart(&candidate) {
-                        return Some(candidate);
-                    }
-                }
+            let may_be_level = end - start >= "ERR".len();
+            if may_be_level
+                && let Some(candidate) = LevelWord::parse(line, token, start..end)
+                && candidate.is_whole()
+                && self.sets_apart(&candidate)
+            {
+                return Some(candidate);
             }
             end += 1;
         }
@@ -209,7 +211,7 @@ impl Header {
             return false;
         }
         if word.is_class {
-            return after.starts_with(": ") && self.previous != Kind::Ordinary;
+            return after.starts_with(": ") && self.previous != WordKind::Ordinary;
         }
 
         let is_punctuated = after.starts_with(": ")
@@ -219,10 +221,10 @@ impl Header {
             || word.ends_brackets();
         if word.is_in_capitals() {
             // An ordinary word after a time names a logger. Without a time, it begins a sentence.
-            return is_punctuated || self.previous != Kind::Ordinary || self.has_digit;
+            return is_punctuated || self.previous != WordKind::Ordinary || self.has_digit;
         }
 
-        // The wording decides about `shard s1 error: no disk`, whose beginning is no header.
+        // The beginning of `shard s1 error: no disk` is not a header, so its wording decides.
         let follows_word = word
             .before_token
             .trim_end()
@@ -234,12 +236,12 @@ impl Header {
 
         // `last error: none` and `ok: 5 fail: 0` are prose.
         let opens_brackets = word.before_token.trim_end().ends_with(['[', '(', '<']);
-        is_punctuated && (opens_brackets || self.previous == Kind::Label)
+        is_punctuated && (opens_brackets || self.previous == WordKind::Label)
     }
 
     /// Returns a second level word if it shows that `first` names a logger, as in
     /// `error - INFO - ..`. Only dividers and brackets may stand between the two.
-    fn level_after_logger<'a>(
+    fn find_level_after_logger<'a>(
         &self,
         line: &'a str,
         first: &LevelWord<'a>,
@@ -247,12 +249,12 @@ impl Header {
     ) -> Option<LevelWord<'a>> {
         // `error: DEBUG must be off` has only one level.
         let is_final = first.is_in_capitals() || first.after().starts_with(": ");
-        if is_final || first.level == Written::Info {
+        if is_final || first.level == WrittenLevel::Info {
             return None;
         }
 
         for token in tokens.take(MAX_WORDS) {
-            if let Some(second) = self.level_word(line, &token) {
+            if let Some(second) = self.find_level_word(line, &token) {
                 return second.is_in_capitals().then_some(second);
             }
             if token.text != "-" && !token.is_in_brackets {
@@ -263,7 +265,7 @@ impl Header {
     }
 
     /// Parses a single character that stands for a level after the time.
-    fn level_sign<'a>(&self, token: &Token<'a>) -> Option<Found<'a>> {
+    fn parse_level_sign<'a>(&self, token: &Token<'a>) -> Option<HeaderLevel<'a>> {
         let ([sign] | [sign, b'!']) = *token.text.as_bytes() else {
             return None;
         };
@@ -273,18 +275,21 @@ impl Header {
 
         let is_digit = |c: char| c.is_ascii_digit();
         let (level, message) = if let Some(message) = token.after.strip_prefix(" | ") {
-            (Written::of_letter(sign)?, message)
+            (WrittenLevel::from_letter(sign)?, message)
         } else if token.text.ends_with('!') {
-            (Written::of_letter(sign)?, token.after)
+            (WrittenLevel::from_letter(sign)?, token.after)
         } else if token.before.ends_with('[') && sign != b'C' {
             // `[C]` is more likely the third node of a cluster.
-            (Written::of_letter(sign)?, token.after.strip_prefix(']')?)
-        } else if self.previous == Kind::Label && token.before.trim_end().ends_with(is_digit) {
-            (Written::of_mark(sign)?, token.after)
+            (
+                WrittenLevel::from_letter(sign)?,
+                token.after.strip_prefix(']')?,
+            )
+        } else if self.previous == WordKind::Label && token.before.trim_end().ends_with(is_digit) {
+            (WrittenLevel::from_redis_mark(sign)?, token.after)
         } else {
             return None;
         };
-        Some(Found::Text {
+        Some(HeaderLevel::Text {
             level,
             message: message.trim_start(),
         })
@@ -293,7 +298,7 @@ impl Header {
 
 /// A level word with its surroundings.
 struct LevelWord<'a> {
-    level: Written,
+    level: WrittenLevel,
     name: &'a str,
     /// Whether it is a class such as `UserWarning`, which is also a part of the message.
     is_class: bool,
@@ -307,6 +312,31 @@ struct LevelWord<'a> {
 }
 
 impl<'a> LevelWord<'a> {
+    /// Parses the letters at `range` in the first part of `token`, which is a token of `line`.
+    fn parse(line: &'a str, token: &Token<'a>, range: Range<usize>) -> Option<Self> {
+        let word = token.first_part();
+        let start = range.start;
+        let name = &word[range];
+
+        let is_class = name.len() > "Warning".len() && name.ends_with("Warning");
+        let level = if is_class {
+            WrittenLevel::Warning
+        } else {
+            WrittenLevel::from_name(name)?
+        };
+
+        Some(Self {
+            level,
+            name,
+            is_class,
+            is_in_brackets: token.is_in_brackets,
+            before_token: token.before,
+            prefix: &word[..start],
+            text: &line[token.before.len() + start..],
+        })
+    }
+
+    /// The rest of the line after the word.
     fn after(&self) -> &'a str {
         &self.text[self.name.len()..]
     }
@@ -315,7 +345,8 @@ impl<'a> LevelWord<'a> {
         self.name.bytes().all(|byte| byte.is_ascii_uppercase())
     }
 
-    /// Whether it is the last word in brackets, which are not those of `Result<Error>`.
+    /// Whether it is the last word in brackets. The brackets of an argument, as in `Result<Error>`,
+    /// do not count.
     fn ends_brackets(&self) -> bool {
         let is_argument = match self.before_token.as_bytes() {
             [.., owner, b'[' | b'(' | b'<'] => owner.is_ascii_alphabetic(),
@@ -332,7 +363,7 @@ impl<'a> LevelWord<'a> {
         // A time may be joined to the other parts by hyphens: `10:00:00,123-kv-ERROR-no quorum`.
         let hyphens_divide = matches!(self.prefix.as_bytes(), [b'0'..=b'9', .., b'-']);
 
-        let begins = match self.prefix.as_bytes() {
+        let has_clean_start = match self.prefix.as_bytes() {
             [.., b':', b':'] => false,
             [] | [.., b':' | b';' | b'*' | b'#'] => true,
             [.., b'/'] => self.is_in_capitals() && self.ends_brackets(),
@@ -340,36 +371,42 @@ impl<'a> LevelWord<'a> {
             [.., b'.'] => self.is_in_capitals() && after.starts_with(b": "),
             _ => hyphens_divide,
         };
-        let ends = match after {
+        let has_clean_end = match after {
             [b':', b':', ..] => false,
             [b'/', ..] => self.is_in_brackets,
             [b'-', ..] => hyphens_divide,
             // PostgreSQL and Apache number their lowest levels.
-            [b'0'..=b'9', ..] => self.level == Written::Info,
+            [b'0'..=b'9', ..] => self.level == WrittenLevel::Info,
             [b'.' | b'_' | b'=', ..] => false,
             _ => true,
         };
-        begins && ends
+        has_clean_start && has_clean_end
     }
 
+    /// Returns the message: the rest of the line after the word and after the remaining parts of
+    /// the header.
     fn message(&self) -> &'a str {
         if self.is_class {
             return self.text;
         }
 
         let mut rest = self.after();
-        if self.is_in_brackets {
-            rest = rest.split_once([']', ')', '>']).map_or(rest, |it| it.1);
+        if self.is_in_brackets
+            && let Some((_, after_brackets)) = rest.split_once([']', ')', '>'])
+        {
+            rest = after_brackets;
         }
+
         // A colon ends the header, so brackets after it belong to the message.
         if let Some(message) = rest.strip_prefix(':') {
             return without_time(message.trim_start());
         }
 
         rest = rest.strip_prefix(['-', '*', '!', ';', ',']).unwrap_or(rest);
+        // The last part is never removed, because it may be the message, as in `[no quorum]`.
         loop {
             rest = rest.trim_ascii_start();
-            match after_header_part(rest) {
+            match strip_header_part(rest) {
                 Some(shorter) if !shorter.trim_ascii_start().is_empty() => rest = shorter,
                 _ => return rest,
             }
@@ -396,16 +433,16 @@ fn begins_with_divider(text: &str) -> bool {
 /// Removes one part of a header from the text after the level: a divider, a time, a process id, or
 /// brackets with the name of a thread or a client. The name of a logger stays, because it does not
 /// vary and says where the message comes from.
-fn after_header_part(text: &str) -> Option<&str> {
+fn strip_header_part(text: &str) -> Option<&str> {
     let closing = match text.as_bytes() {
         [b'|', ..] => return Some(&text[1..]),
-        // These are messages.
+        // A message may begin with a list of strings, or with Python's `[Errno 2]`.
         [b'[', b'"', ..] | [b'[', b'E', b'r', b'r', b'n', b'o', ..] => return None,
         [b'[', ..] => ']',
         [b'(', ..] => ')',
         [b'<', ..] => '>',
-        [b'a'..=b'z' | b'A'..=b'Z', ..] => return after_time(text),
-        _ => return after_divider_or_id(text).or_else(|| after_time(text)),
+        [b'a'..=b'z' | b'A'..=b'Z', ..] => return strip_time(text),
+        _ => return strip_divider_or_id(text).or_else(|| strip_time(text)),
     };
 
     let (inside, rest) = text.split_once(closing)?;
@@ -415,12 +452,14 @@ fn after_header_part(text: &str) -> Option<&str> {
     (ends_word && !is_remark).then_some(rest)
 }
 
-fn after_time(text: &str) -> Option<&str> {
+/// Removes a time from the start of `text`. Returns `None` if there is none.
+fn strip_time(text: &str) -> Option<&str> {
     let rest = without_time(text);
     (rest.len() < text.len()).then_some(rest)
 }
 
-fn after_divider_or_id(text: &str) -> Option<&str> {
+/// Removes a divider such as `-`, or a process id, from the start of `text`.
+fn strip_divider_or_id(text: &str) -> Option<&str> {
     let (word, rest) = text.split_once(' ')?;
     let is_divider = word.bytes().all(|byte| matches!(byte, b'-' | b':'));
     // nginx writes `7#7: *12`, and Spring Boot `7 ---`. Any other number may begin the message.
@@ -435,18 +474,19 @@ fn after_divider_or_id(text: &str) -> Option<&str> {
 
 /// Parses a header that begins with a letter and a time, as in `E1226 13:20:20.1 7 raft.cc:7] ..`
 /// and `[E 2027-01-03 10:00:00.123 kv] ..`.
-fn leading_letter(line: &str) -> Option<Found<'_>> {
+fn parse_leading_letter(line: &str) -> Option<HeaderLevel<'_>> {
     let (letter, rest) = match line.as_bytes() {
         [b'[', letter, b' ', b'0'..=b'9', ..] => (*letter, &line[3..]),
         [letter, b'0'..=b'9', ..] => (*letter, &line[1..]),
         _ => return None,
     };
-    let level = Written::of_letter(letter)?;
+    let level = WrittenLevel::from_letter(letter)?;
 
-    // The first word is a date or the whole time, unlike in `C1 10:00:00` or `E501 too long`.
+    // The first word must be the whole time, or a date with four, six or eight digits that the time
+    // follows. So `C1 10:00:00` and `E501 too long` have no level.
     let (first, after_first) = rest.split_once(' ')?;
     let rest = if !is_number(first) {
-        after_time(rest)?
+        strip_time(rest)?
     } else if matches!(first.len(), 4 | 6 | 8)
         && matches!(after_first.as_bytes(), [b'0'..=b'9', ..])
     {
@@ -455,26 +495,27 @@ fn leading_letter(line: &str) -> Option<Found<'_>> {
         return None;
     };
     let message = rest.split_once("] ").map_or(rest, |(_, message)| message);
-    Some(Found::Text { level, message })
+    Some(HeaderLevel::Text { level, message })
 }
 
 /// Parses `=ERROR REPORT==== 3-Jan-2027::10:00:00 ===`, whose message is in the next lines.
-fn erlang_heading(line: &str) -> Option<Found<'_>> {
+fn parse_erlang_heading(line: &str) -> Option<HeaderLevel<'_>> {
     let (title, _) = line.strip_prefix('=')?.split_once("====")?;
     let level = match title.strip_suffix(" REPORT")? {
-        "CRASH" | "SUPERVISOR" => Written::Error,
-        name => Written::of_name(name)?,
+        "CRASH" | "SUPERVISOR" => WrittenLevel::Error,
+        name => WrittenLevel::from_name(name)?,
     };
-    Some(Found::Text {
+    Some(HeaderLevel::Text {
         level,
         message: title,
     })
 }
 
-fn syslog_priority(line: &str) -> Option<Found<'_>> {
+/// Parses a line that begins with a priority, as in `<131>Jan  3 10:00:00 kv[7]: ..`.
+fn parse_syslog_priority(line: &str) -> Option<HeaderLevel<'_>> {
     let (priority, rest) = line.strip_prefix('<')?.split_once('>')?;
-    Some(Found::Text {
-        level: Written::of_priority(priority.parse().ok()?),
+    Some(HeaderLevel::Text {
+        level: WrittenLevel::from_syslog_priority(priority.parse().ok()?),
         message: without_time(rest),
     })
 }

@@ -19,27 +19,29 @@ pub(super) const LEVEL_FIELDS: [&str; 11] = [
 
 /// The level that a logger has written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Written {
+pub(super) enum WrittenLevel {
     Error,
-    /// The `#` of Redis.
+    /// The `#` of Redis. The wording of the message decides.
     ErrorOrWarning,
     Warning,
-    /// The `LOG` of PostgreSQL.
+    /// The `LOG` of PostgreSQL. The wording of the message decides.
     WarningOrInfo,
     /// Any level below warning.
     Info,
 }
 
-impl Written {
+impl WrittenLevel {
     /// Parses the name of a level.
-    pub(super) fn of_name(name: &str) -> Option<Self> {
-        // PostgreSQL's own words count only in capitals, because loggers are called `query`, too.
+    pub(super) fn from_name(name: &str) -> Option<Self> {
+        // PostgreSQL's own words count only in capitals, because a word such as `query` may also be
+        // the name of a logger.
         match name.as_bytes() {
             b"LOG" => return Some(Self::WarningOrInfo),
             b"DETAIL" | b"HINT" | b"STATEMENT" | b"CONTEXT" | b"QUERY" => return Some(Self::Info),
             _ => {}
         }
 
+        // The buffer has room for the longest name, and saves an allocation for each word.
         let mut buffer = [0; "INFORMATION".len()];
         let upper = buffer.get_mut(..name.len())?;
         upper.copy_from_slice(name.as_bytes());
@@ -56,7 +58,8 @@ impl Written {
         }
     }
 
-    pub(super) fn of_letter(letter: u8) -> Option<Self> {
+    /// Parses the first letter of the name of a level, as glog writes it.
+    pub(super) fn from_letter(letter: u8) -> Option<Self> {
         match letter {
             b'E' | b'F' | b'C' => Some(Self::Error),
             b'W' => Some(Self::Warning),
@@ -66,7 +69,7 @@ impl Written {
     }
 
     /// Parses the mark that Redis writes after the time.
-    pub(super) fn of_mark(mark: u8) -> Option<Self> {
+    pub(super) fn from_redis_mark(mark: u8) -> Option<Self> {
         match mark {
             b'#' => Some(Self::ErrorOrWarning),
             b'*' => Some(Self::Info),
@@ -75,7 +78,7 @@ impl Written {
     }
 
     /// Parses a priority of syslog, which is the level plus eight times the facility.
-    pub(super) fn of_priority(priority: u8) -> Self {
+    pub(super) fn from_syslog_priority(priority: u8) -> Self {
         match priority % 8 {
             0..=3 => Self::Error,
             4 => Self::Warning,
@@ -85,22 +88,22 @@ impl Written {
 
     /// Parses the value of a level field: a name, a letter, or a number as pino and bunyan write
     /// it.
-    fn of_value(value: &str) -> Option<Self> {
+    fn from_field_value(value: &str) -> Option<Self> {
         match value.as_bytes() {
             b"50" | b"60" => Some(Self::Error),
             b"40" => Some(Self::Warning),
             b"10" | b"20" | b"30" => Some(Self::Info),
-            [letter] => Self::of_letter(*letter),
+            [letter] => Self::from_letter(*letter),
             // Go's slog writes the levels between the named ones as `ERROR+4`.
-            _ => Self::of_name(value.split(['+', '-']).next()?),
+            _ => Self::from_name(value.split(['+', '-']).next()?),
         }
     }
 }
 
 /// Returns the level that a token states, if it is a level field.
-pub(super) fn level_field(token: &Token<'_>) -> Option<Written> {
+pub(super) fn parse_level_field(token: &Token<'_>) -> Option<WrittenLevel> {
     if !LEVEL_FIELDS.contains(&token.name?) {
         return None;
     }
-    Written::of_value(token.text)
+    WrittenLevel::from_field_value(token.text)
 }

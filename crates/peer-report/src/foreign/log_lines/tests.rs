@@ -315,15 +315,12 @@ const WARNINGS: &[(&str, &str)] = &[
 fn errors_and_warnings_are_recognised_with_their_messages() {
     for (lines, level) in [(ERRORS, Level::Error), (WARNINGS, Level::Warning)] {
         for (line, message) in lines {
-            assert_eq!(
-                Logged::of(line),
-                Logged {
-                    level,
-                    message: (*message).to_owned(),
-                    is_heading: false
-                },
-                "{line}"
-            );
+            let expected = Logged {
+                level,
+                message: (*message).to_owned(),
+                is_heading: false,
+            };
+            assert_eq!(Logged::of(line), expected, "{line}");
         }
     }
 }

@@ -1,50 +1,64 @@
 //! Recognises the date and the time at the beginning of a text.
+//!
+//! A *stamp* is a word with a date, a time of day or both. The time at the beginning of a text has
+//! one or two stamps. The words of a date may precede them, and a zone or a year may follow:
+//!
+//! ```text
+//! 2027-01-03 10:00:00 UTC      two stamps and a zone
+//! Sun Jan  3 10:00:00 2027     the words of a date, a stamp, and the year that the date lacks
+//! 3 replicas are lost          no stamp, so nothing is removed
+//! ```
+
+/// A time has at most one stamp for the date, and one for the time of day.
+const MAX_STAMPS: usize = 2;
 
 /// Removes the date and the time from the beginning of a line.
 pub fn without_time(line: &str) -> &str {
     let Some(inside) = line.strip_prefix('[') else {
-        return after_time(line);
+        return skip_time(line);
     };
 
-    // Brackets go only if they hold nothing else.
+    // Remove the brackets only if they hold nothing but the time.
     match inside.split_once("] ") {
-        Some((time, rest)) if !time.is_empty() && after_time(time).is_empty() => rest.trim_start(),
+        Some((time, rest)) if !time.is_empty() && skip_time(time).is_empty() => rest.trim_start(),
         _ => line,
     }
 }
 
 /// Returns what follows a time such as `2027-01-03 10:00:00 UTC` or `Sun Jan  3 10:00:00 2027`.
-fn after_time(text: &str) -> &str {
-    let mut after = text;
+/// Returns all of `text` if it does not begin with a time.
+fn skip_time(text: &str) -> &str {
+    // `rest` runs ahead of `after_time`, because the words of a date count only if a stamp follows.
+    let mut after_time = text;
     let mut rest = text;
     let mut stamps = 0;
     let mut lacks_year = false;
+
     while !rest.is_empty() {
         let length = rest.bytes().position(|byte| byte == b' ' || byte == b'\t');
         let (word, following) = rest.split_at(length.unwrap_or(rest.len()));
         let word = word.strip_suffix(',').unwrap_or(word);
         rest = following.trim_ascii_start();
 
-        if stamps < 2 && is_stamp(word) {
+        if stamps < MAX_STAMPS && is_stamp(word) {
             stamps += 1;
-            after = rest;
+            after_time = rest;
         } else if stamps > 0 {
-            let is_missing_year = lacks_year && is_year(word);
-            if !is_missing_year && !is_zone(word) {
+            if lacks_year && is_year(word) {
+                lacks_year = false;
+            } else if !is_zone(word) {
                 break;
             }
-            lacks_year &= !is_missing_year;
-            after = rest;
+            after_time = rest;
         } else if is_calendar_word(word) {
             lacks_year = true;
         } else if is_year(word) {
             lacks_year = false;
-        } else if word.len() > 2 || !is_number(word) {
-            // It is not the day of a month either.
+        } else if !is_day_of_month(word) {
             break;
         }
     }
-    after
+    after_time
 }
 
 /// Whether a word is a date, a time or both, as `10:00:00.123` and `03/Jan/2027:10:00:00` are.
@@ -55,18 +69,33 @@ fn is_stamp(word: &str) -> bool {
     }
 
     let mut separators = 0;
-    let mut at = 0;
-    while at < bytes.len() {
-        match bytes[at] {
+    let mut index = 0;
+    while index < bytes.len() {
+        match bytes[index] {
             b':' | b'-' | b'/' => separators += 1,
             b'0'..=b'9' | b'.' | b',' | b'+' | b'T' | b'Z' => {}
-            _ if word.get(at..at + 3).is_some_and(is_calendar_word) => at += 2,
-            _ => return false,
+            _ => {
+                let end = index + "Jan".len();
+                if !word.get(index..end).is_some_and(is_calendar_word) {
+                    return false;
+                }
+                index = end;
+                continue;
+            }
         }
-        at += 1;
+        index += 1;
     }
+
     // The colon after an address, as in `127.0.0.1:80:`, separates nothing.
-    separators - usize::from(word.ends_with(':')) >= 2
+    if word.ends_with(':') {
+        separators -= 1;
+    }
+    // Both a date and a time of day have three parts.
+    separators >= 2
+}
+
+fn is_day_of_month(word: &str) -> bool {
+    word.len() <= 2 && is_number(word)
 }
 
 fn is_year(word: &str) -> bool {
@@ -111,5 +140,6 @@ pub(super) fn is_calendar_word(word: &str) -> bool {
         [b'S', b'u', b'n', ..] => "Sunday",
         _ => return false,
     };
-    word.len() == 3 || word == full_name
+    let is_abbreviation = word.len() == 3;
+    is_abbreviation || word == full_name
 }

@@ -26,7 +26,8 @@ const SYSTEM_ERRORS: [&str; 10] = [
     "no route to host",
 ];
 
-const BEGINNINGS: [&str; 11] = [
+/// Phrases that mark a message as an error if it begins with them.
+const ERROR_BEGINNINGS: [&str; 11] = [
     "** (",
     "exception in thread ",
     "fatal error",
@@ -40,7 +41,8 @@ const BEGINNINGS: [&str; 11] = [
     "segmentation fault",
 ];
 
-const PHRASES: [&str; 6] = [
+/// Phrases that mark a message as an error wherever they occur.
+const ERROR_PHRASES: [&str; 6] = [
     "(os error ",
     "os { code: ",
     "[errno ",
@@ -49,24 +51,24 @@ const PHRASES: [&str; 6] = [
     " panicked at ",
 ];
 
-/// Phrases that mark a message as an error, unless a value from [`NOTHING`] follows them, as in
+/// Phrases that mark a message as an error, unless one of the [`EMPTY_VALUES`] follows them, as in
 /// ` failed: 0`.
-const LABELS: [&str; 2] = [" failed: ", " error: "];
-const NOTHING: [&str; 7] = ["", "0", "none", "nil", "<nil>", "null", "false"];
+const ERROR_LABELS: [&str; 2] = [" failed: ", " error: "];
+const EMPTY_VALUES: [&str; 7] = ["", "0", "none", "nil", "<nil>", "null", "false"];
 
 /// How PostgreSQL, Redis and nginx say that one of their processes has died.
-const DEATHS: [&str; 2] = [" terminated by signal ", " exited on signal "];
+const PROCESS_DEATHS: [&str; 2] = [" terminated by signal ", " exited on signal "];
 
 /// Whether a warning is about an exhausted resource or a dead process, and so counts as an error.
 pub(super) fn is_grave(message: &str) -> bool {
     let message = message.to_ascii_lowercase();
     SHORTAGES
         .iter()
-        .chain(&DEATHS)
-        .any(|words| message.contains(words))
+        .chain(&PROCESS_DEATHS)
+        .any(|phrase| message.contains(phrase))
 }
 
-/// How the messages begin that Redis marks with `#` at each start.
+/// The beginnings of the messages that Redis marks with `#` at each start.
 const REDIS_GREETINGS: [&str; 5] = [
     "oO0OoO0OoO0Oo Redis is starting",
     "Redis version=",
@@ -75,49 +77,59 @@ const REDIS_GREETINGS: [&str; 5] = [
     "WARNING",
 ];
 
-/// Whether Redis logs this at each start. It listens before the last of these messages, so they may
-/// follow the set-up of a test.
+/// Whether Redis logs this message at each start. Redis begins to listen before it has logged the
+/// last of them, so they could otherwise seem to be warnings from after the set-up of a test.
 pub(super) fn is_redis_greeting(message: &str) -> bool {
     REDIS_GREETINGS
         .iter()
-        .any(|words| message.starts_with(words))
+        .any(|phrase| message.starts_with(phrase))
 }
 
+/// Whether `message` is worded as an error.
 pub(super) fn is_error(message: &str) -> bool {
     if message.starts_with(TRACEBACK) || is_exception(message) {
         return true;
     }
+
     let message = message.to_ascii_lowercase();
-    let has_value = |label: &&str| {
-        let value = message
-            .split_once(label)
-            .and_then(|(_, rest)| rest.trim_start().split([' ', ',', ';', ')']).next());
-        value.is_some_and(|value| !NOTHING.contains(&value))
+    ERROR_BEGINNINGS
+        .iter()
+        .any(|phrase| message.starts_with(phrase))
+        || begins_with_failed_activity(&message)
+        || ERROR_PHRASES.iter().any(|phrase| message.contains(phrase))
+        || ERROR_LABELS.iter().any(|label| has_value(&message, label))
+        || message.split(": ").skip(1).any(begins_with_system_error)
+}
+
+/// Whether `message` begins like `error reading ..` or `failed listening ..`.
+fn begins_with_failed_activity(message: &str) -> bool {
+    message
+        .strip_prefix("error ")
+        .or_else(|| message.strip_prefix("failed "))
+        .and_then(|rest| rest.split(' ').next())
+        .is_some_and(|word| word.ends_with("ing"))
+}
+
+/// Whether `message` contains `label`, followed by something other than the [`EMPTY_VALUES`].
+fn has_value(message: &str, label: &str) -> bool {
+    let Some((_, rest)) = message.split_once(label) else {
+        return false;
     };
-    let is_of_system = |part: &str| {
-        SHORTAGES
-            .iter()
-            .chain(&SYSTEM_ERRORS)
-            .any(|words| part.starts_with(words))
-    };
-    let is_activity = |rest: &str| {
-        rest.split(' ')
-            .next()
-            .is_some_and(|word| word.ends_with("ing"))
-    };
-    BEGINNINGS.iter().any(|words| message.starts_with(words))
-        || ["error ", "failed "]
-            .iter()
-            .filter_map(|word| message.strip_prefix(word))
-            .any(is_activity)
-        || PHRASES.iter().any(|words| message.contains(words))
-        || LABELS.iter().any(has_value)
-        || message.split(": ").skip(1).any(is_of_system)
+    let value = rest.trim_start().split([' ', ',', ';', ')']).next();
+    value.is_some_and(|value| !EMPTY_VALUES.contains(&value))
+}
+
+fn begins_with_system_error(text: &str) -> bool {
+    SHORTAGES
+        .iter()
+        .chain(&SYSTEM_ERRORS)
+        .any(|error| text.starts_with(error))
 }
 
 /// Whether `message` names an exception class as runtimes do: `KeyError: 7`,
 /// `java.io.EOFException`, Node's `TypeError [ERR_X]: ..` or Ruby's `kv.rb:3:in .. (KeyError)`.
 fn is_exception(message: &str) -> bool {
+    // Ruby names the class last.
     if let Some(inside) = message.strip_suffix(')')
         && let Some((before, class)) = inside.rsplit_once(" (")
         && before.contains(":in ")
@@ -126,9 +138,10 @@ fn is_exception(message: &str) -> bool {
     }
 
     let message = message.strip_prefix("Caused by: ").unwrap_or(message);
-    let (class, rest) = message.split_at(message.find([':', ' ']).unwrap_or(message.len()));
-    (rest.is_empty() || rest.starts_with(": ") || rest.starts_with(" [ERR_"))
-        && is_exception_class(class)
+    let first_word_length = message.find([':', ' ']).unwrap_or(message.len());
+    let (first_word, rest) = message.split_at(first_word_length);
+    let is_set_apart = rest.is_empty() || rest.starts_with(": ") || rest.starts_with(" [ERR_");
+    is_set_apart && is_exception_class(first_word)
 }
 
 fn is_exception_class(name: &str) -> bool {

@@ -42,7 +42,7 @@ fn listed(output: &Lines<'_>, exceptions: &Lines<'_>) -> LogFacts {
         connections: &[],
     };
     let until = Duration::from_secs(10);
-    LogFacts::of(sessions, &to_lines(output), &to_lines(exceptions), until)
+    LogFacts::collect(sessions, &to_lines(output), &to_lines(exceptions), until)
 }
 
 fn texts(facts: &LogFacts) -> Vec<&str> {
@@ -55,7 +55,7 @@ fn assert_lists(output: &Lines<'_>, expected: &[(Source, &str)]) {
     let shown: Vec<_> = facts
         .shown
         .iter()
-        .map(|it| (it.source, &*it.text))
+        .map(|fact| (fact.source, &*fact.text))
         .collect();
     assert_eq!(shown, expected);
 }
@@ -135,7 +135,7 @@ fn the_errors_of_a_failed_peer_come_first_and_are_never_displaced() {
     output.extend(WARNINGS.map(|text| (200, "a", text)));
 
     let facts = listed(&output, &[]);
-    let failed = facts.of_failed_peers();
+    let failed = facts.about_failed_peers();
     assert_eq!(texts(&failed), ["no broker", "no disk", "giving up"]);
     assert_eq!(facts.shown[..3], failed.shown);
     assert_eq!(facts.shown[0].source, FailedPeer);
@@ -146,7 +146,7 @@ fn the_last_warnings_of_a_failed_start_do_not_displace_its_error() {
     let mut output = vec![(5, "unready", "ERROR no broker")];
     output.extend(WARNINGS.map(|text| (6, "unready", text)));
 
-    let facts = listed(&output, &[]).of_failed_peers();
+    let facts = listed(&output, &[]).about_failed_peers();
     assert_eq!(texts(&facts), ["no broker", "c", "d", "e", "f"]);
     assert_eq!(facts.left_out, 2);
 }
@@ -182,7 +182,7 @@ fn known_messages_only_move_down() {
         (300, "a", "ERROR too long a header"),
     ];
     let mut facts = listed(&output, &[]);
-    let unauthorized = Shape::of(Level::Warning, "Unauthorized: /me");
+    let unauthorized = Shape::new(Level::Warning, "Unauthorized: /me");
     facts.mark_known(|shape| shape == unauthorized);
     assert_eq!(
         texts(&facts),
@@ -200,7 +200,7 @@ fn only_many_variants_are_one_message_which_is_known_if_all_of_them_are() {
     assert_eq!(listed(&output[..5], &[]).shown.len(), 5);
 
     let mut facts = listed(&output, &[]);
-    let new = Shape::of(Level::Error, "the table k does not exist");
+    let new = Shape::new(Level::Error, "the table k does not exist");
     facts.mark_known(|shape| shape != new);
     assert!(matches!(&facts.shown[..], [only] if !only.is_known));
 }

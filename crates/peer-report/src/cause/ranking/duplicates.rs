@@ -1,0 +1,68 @@
+//! Merges the findings that several nodes have in common, so that a report shows each of them once.
+
+use peer_base::diag::hang::WaitParty;
+use peer_base::diag::node_id::NodeId;
+
+use crate::cause::first_cause::{Counted, Finding};
+
+/// Merges equivalent findings. The first one is kept, and the nodes of its duplicates are added to
+/// it.
+pub(super) fn merge_equivalent(findings: Vec<Finding>) -> Vec<Counted> {
+    let mut merged: Vec<Counted> = Vec::new();
+    for finding in findings {
+        let equivalent = merged
+            .iter_mut()
+            .find(|earlier| are_equivalent(&earlier.finding, &finding));
+
+        match equivalent {
+            Some(earlier) => {
+                if let Some(node) = finding.node()
+                    && !names_node(earlier, node)
+                {
+                    earlier.others.push(node.clone());
+                }
+            }
+            None => merged.push(Counted {
+                finding,
+                others: Vec::new(),
+            }),
+        }
+    }
+    merged
+}
+
+/// Whether the text of a merged finding already names `node`.
+fn names_node(merged: &Counted, node: &NodeId) -> bool {
+    let is_in_cycle = match &merged.finding {
+        Finding::Cycle(cycle) => cycle.members.iter().any(|member| member.node == *node),
+        _ => false,
+    };
+    is_in_cycle || merged.finding.node() == Some(node) || merged.others.contains(node)
+}
+
+/// Whether two findings describe the same thing, possibly on different nodes.
+pub(super) fn are_equivalent(a: &Finding, b: &Finding) -> bool {
+    match (a, b) {
+        (Finding::Exit(a), Finding::Exit(b)) => a.what == b.what,
+        (Finding::Panic(a), Finding::Panic(b)) => a.location == b.location,
+        (Finding::LostError(a), Finding::LostError(b)) => a.text == b.text,
+        (Finding::Stopped(_), Finding::Stopped(_)) => true,
+        (Finding::Call(a), Finding::Call(b)) => a.function == b.function && a.place == b.place,
+        (Finding::Absent(.., a), Finding::Absent(.., b)) => {
+            a.as_ref().map(|call| &call.place) == b.as_ref().map(|call| &call.place)
+        }
+        (Finding::Cycle(_), Finding::Cycle(_))
+        | (Finding::Chain(_), Finding::Chain(_))
+        | (Finding::Request(_), Finding::Request(_)) => {
+            contains_traces(a.parties(), b.parties()) && contains_traces(b.parties(), a.parties())
+        }
+        _ => a == b,
+    }
+}
+
+/// Whether each of `others` has the same trace as one of `parties`.
+fn contains_traces(parties: &[WaitParty], others: &[WaitParty]) -> bool {
+    others
+        .iter()
+        .all(|other| parties.iter().any(|party| party.trace == other.trace))
+}
