@@ -59,7 +59,7 @@ fn render_plain_text_files(result: &Rendered<'_>) -> Vec<(String, String)> {
     ];
 
     let mut dump_number = 0;
-    for (node, _) in result.last.nodes.all() {
+    for node in result.last.nodes.all() {
         if let Some(dump) = render_crash_dump(node, result.details.output, &facts.cores) {
             dump_number += 1;
             let name = name::for_file(without_host(&node.node), MAX_NODE_NAME_BYTES);

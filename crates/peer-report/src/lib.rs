@@ -4,7 +4,8 @@
 //! This crate starts no process and reads no file. Use it only through `peer`: its own interface
 //! changes without notice.
 //!
-//! Each module in this file imports only from the modules that are declared above it.
+//! Each module in this file imports only from the modules that are declared above it. The one
+//! exception is that a `report` can contain the shrunk schedule that `campaign` defines.
 #![allow(
     missing_docs,
     missing_debug_implementations,

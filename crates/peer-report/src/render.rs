@@ -11,7 +11,7 @@ mod facts;
 mod failure_text;
 pub(crate) mod findings;
 mod lasting_faults;
-pub mod nodes;
+mod nodes;
 mod output_lines;
 pub mod palette;
 pub mod phrases;

@@ -261,7 +261,7 @@ impl Attempt {
     pub fn label_nodes(&mut self) {
         let peers: Vec<NicknamedPeer<'_>> = self
             .nodes
-            .descriptions()
+            .all()
             .map(|node| NicknamedPeer {
                 id: &node.id,
                 nickname: &node.nickname,
@@ -269,7 +269,7 @@ impl Attempt {
             .collect();
         self.labels.add_peers(&peers);
 
-        for node in self.nodes.descriptions_mut() {
+        for node in self.nodes.all_mut() {
             node.id.label = self.labels.of(&node.id.name).map(Into::into);
         }
     }
@@ -366,7 +366,7 @@ impl Attempt {
 
         // If the text of the problem may come from a foreign node, the locations in that text may
         // refer to that node's sources. Only the problem's own location is then certain.
-        let may_quote_foreign_node = self.nodes.descriptions().any(|node| {
+        let may_quote_foreign_node = self.nodes.all().any(|node| {
             node.is_foreign && (node.crash.is_some() || problem.message().contains(&*node.id.name))
         });
         if may_quote_foreign_node {
@@ -379,7 +379,7 @@ impl Attempt {
     /// The source locations of the nodes' crashes, except for those in foreign nodes.
     fn crash_locations(&self) -> impl Iterator<Item = Location> {
         self.nodes
-            .descriptions()
+            .all()
             .filter(|node| !node.is_foreign)
             .flat_map(|node| node.crash_location.iter().chain(&node.crash_frames))
             .cloned()
@@ -409,18 +409,19 @@ fn find_frame_lines(output: &[Line], heading_index: usize) -> Vec<usize> {
 }
 
 impl Nodes {
-    /// Iterates over all peers. The flag is true for a peer that is shared with other tests.
-    pub fn all(&self) -> impl Iterator<Item = (&Description, bool)> {
+    /// Iterates over all peers, beginning with those of the test itself.
+    pub fn all(&self) -> impl Iterator<Item = &Description> {
+        self.own.iter().chain(&self.of_groups).chain(&self.shared)
+    }
+
+    /// Like [`Self::all`], with a flag that is true for a peer that other tests use, too.
+    pub(crate) fn all_with_sharing(&self) -> impl Iterator<Item = (&Description, bool)> {
         let own = self.own.iter().map(|node| (node, false));
         let shared = self.of_groups.iter().chain(&self.shared);
         own.chain(shared.map(|node| (node, true)))
     }
 
-    fn descriptions(&self) -> impl Iterator<Item = &Description> {
-        self.own.iter().chain(&self.of_groups).chain(&self.shared)
-    }
-
-    fn descriptions_mut(&mut self) -> impl Iterator<Item = &mut Description> {
+    fn all_mut(&mut self) -> impl Iterator<Item = &mut Description> {
         self.own
             .iter_mut()
             .chain(&mut self.of_groups)
@@ -430,7 +431,7 @@ impl Nodes {
     /// Whether the peer with this name runs a program whose source paths do not refer to this
     /// workspace.
     fn is_foreign(&self, name: &str) -> bool {
-        self.descriptions()
+        self.all()
             .any(|node| node.is_foreign && *node.id.name == *name)
     }
 }

@@ -44,7 +44,7 @@ pub(super) fn collect(
         });
     }
 
-    for (node, _) in fixture_nodes.all() {
+    for node in fixture_nodes.all() {
         // For this test, a shared server is ready from the moment at which the test got it.
         let ready_at = servers
             .get(&*node.id.name)

@@ -36,7 +36,7 @@ pub(super) fn add_to_index(result: &Rendered<'_>) -> Vec<String> {
     let report = result.report;
     let is_retry =
         report.attempt > 1 || nextest_attempt().is_some_and(|attempt| attempt.number > 1);
-    let (_libtest_event, verdict_name) = result_json::words(&report.verdict);
+    let verdict_name = result_json::verdict_name(&report.verdict);
     // Nextest retries in a new process, whose own verdict is an ordinary pass.
     let verdict = if is_retry && report.verdict.is_ok() {
         "flaky"

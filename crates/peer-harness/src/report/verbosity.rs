@@ -7,6 +7,9 @@ use peer_report::report::Report;
 /// Renders a report for a person. It leaves out the details that a bundle has, unless
 /// `PEER_FULL_REPORT` is set.
 pub(super) fn render_for_terminal(report: &Report) -> Rendered<'_> {
-    let may_shorten = !setting::is_on("PEER_FULL_REPORT");
-    Rendered::new(report, may_shorten)
+    if setting::is_on("PEER_FULL_REPORT") {
+        Rendered::of(report)
+    } else {
+        Rendered::brief(report)
+    }
 }

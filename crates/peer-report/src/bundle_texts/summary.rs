@@ -106,7 +106,7 @@ fn nodes_json<'a>(result: &Rendered<'a>, line_classes: &[Sorted]) -> Vec<Object<
     let short_names = result.details.short_names();
 
     let mut objects = Vec::new();
-    for (node, is_shared) in attempt.nodes.all() {
+    for (node, is_shared) in attempt.nodes.all_with_sharing() {
         let mut object = result_json::node_json(node, is_shared)
             .with("short_name", short_names.get(&node.id.name).to_owned())
             .with("command_line", node.command_line.as_str())

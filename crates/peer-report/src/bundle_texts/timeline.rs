@@ -96,7 +96,7 @@ pub(super) fn render_timeline(result: &Rendered<'_>, line_classes: &[Sorted]) ->
 
     // The sort is stable, so this is the order of events that have the same time.
     let mut events = Vec::new();
-    for (node, _) in attempt.nodes.all() {
+    for node in attempt.nodes.all() {
         events.extend(node_events(node));
     }
     for band in &attempt.bands {
@@ -230,7 +230,7 @@ fn reported_panic_locations(result: &Rendered<'_>) -> Vec<Location> {
         }
     }
 
-    for (node, _) in attempt.nodes.all() {
+    for node in attempt.nodes.all() {
         if let Some(location) = &node.crash_location {
             locations.push(location.clone());
         }

@@ -26,7 +26,7 @@ pub fn result<'a>(result: &'a Rendered<'_>) -> Object<'a> {
     let earlier: Vec<_> = result.earlier.iter().map(earlier_attempt_json).collect();
     let nodes = attempt
         .nodes
-        .all()
+        .all_with_sharing()
         .map(|(node, is_shared)| node_json(node, is_shared));
     let text_report = report
         .verdict
@@ -95,16 +95,6 @@ pub(crate) fn path_text(path: &Path) -> String {
 pub(crate) fn relative_bundle_path(page: &Path) -> Option<String> {
     let name = page.parent()?.file_name()?;
     Some(format!("../{}", name.display()))
-}
-
-/// Returns `None` for an empty list, so that its field is left out.
-pub fn some(texts: &[String]) -> Option<&[String]> {
-    (!texts.is_empty()).then_some(texts)
-}
-
-/// Returns [`libtest_event_name`] and [`verdict_name`].
-pub fn words(verdict: &TestVerdict) -> (&'static str, &'static str) {
-    (libtest_event_name(verdict), verdict_name(verdict))
 }
 
 /// The value of libtest's `event` field for a result.

@@ -75,7 +75,7 @@ impl<'a> Details<'a> {
 
     /// The short name of each node, for the node column of the output.
     pub(crate) fn short_names(&self) -> ShortNames<'_> {
-        let described = self.attempt.nodes.all().map(|(node, _)| &*node.id.name);
+        let described = self.attempt.nodes.all().map(|node| &*node.id.name);
         let in_output = self.lines().map(|line| line.node.as_str());
         ShortNames::new(described.chain(in_output), &self.attempt.labels)
     }
@@ -229,7 +229,7 @@ impl<'a> Details<'a> {
         if let Some(evidence) = &self.attempt.evidence {
             names.extend(evidence.exits.iter().map(|exit| &*exit.node.name));
         }
-        for (node, _) in self.attempt.nodes.all() {
+        for node in self.attempt.nodes.all() {
             if node.crash.is_some() {
                 names.push(&*node.id.name);
             }

@@ -3,8 +3,7 @@
 use std::fmt::Write;
 
 use super::palette::Palette;
-use super::phrases::counted;
-pub use super::phrases::seconds;
+use super::phrases::{counted, seconds};
 use super::short_names::{ShortNames, without_host};
 use super::shortened::ReportLength;
 use crate::facts::description::Description;

@@ -103,15 +103,19 @@ impl<'a> EarlierAttempt<'a> {
 impl<'a> Rendered<'a> {
     /// Renders the full report.
     pub fn of(report: &'a Report) -> Self {
-        Self::new(report, false)
+        Self::new(report, ReportLength::Full)
     }
 
-    /// Renders a report. If `may_shorten` is true, it is brief about each attempt that has a
-    /// bundle.
-    pub fn new(report: &'a Report, may_shorten: bool) -> Self {
+    /// Renders a report that is brief about each attempt that has a bundle.
+    pub fn brief(report: &'a Report) -> Self {
+        Self::new(report, ReportLength::Brief)
+    }
+
+    fn new(report: &'a Report, length: ReportLength) -> Self {
+        // Without a bundle, the details that a brief report leaves out would be lost.
         let length_of = |attempt: &Attempt| {
-            if may_shorten && attempt.bundle.page.is_some() {
-                ReportLength::Brief
+            if attempt.bundle.page.is_some() {
+                length
             } else {
                 ReportLength::Full
             }

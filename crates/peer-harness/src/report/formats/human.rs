@@ -4,8 +4,8 @@
 use std::collections::HashSet;
 use std::fmt::Write;
 
-use peer_report::render::nodes::seconds;
 use peer_report::render::palette::Palette;
+use peer_report::render::phrases::seconds;
 use peer_report::render::result::{Rendered, round, word};
 use peer_report::verdict::TestVerdict;
 

@@ -1,7 +1,7 @@
 //! `--format json`: one line for each event. `docs/src/formats.md` documents the fields.
 
 use peer_report::json::object::Object;
-use peer_report::json::result_json::{self, some};
+use peer_report::json::result_json;
 
 use crate::declare::Test;
 use crate::event::{RunEvent, RunSummary};
@@ -52,7 +52,7 @@ pub(crate) fn print(message: &ReporterMessage<'_>, terminal: &mut Terminal) {
                 .with("name", running.name.as_str())
                 .with("exec_time", time.as_secs_f64())
                 .with("nodes", nodes)
-                .with_some("barriers", some(&activity.barriers))
+                .with_nonempty("barriers", &*activity.barriers)
         }
         ReporterMessage::Result { result, .. } => result_json::result(result),
     };

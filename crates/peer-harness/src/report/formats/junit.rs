@@ -137,7 +137,7 @@ impl JUnitReporter {
         // Omit the node properties for tests that pass, because viewers show a row for each
         // property.
         if report.verdict != TestVerdict::Passed {
-            for (node, _) in result.last.nodes.all() {
+            for node in result.last.nodes.all() {
                 add(&format!("node {}", node.node), &node.options);
             }
         }

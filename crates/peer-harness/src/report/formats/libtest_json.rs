@@ -66,7 +66,7 @@ impl LibtestJsonReporter {
             let text = result.failure(Palette::Plain);
             Palette::Plain.sanitize(&text).into_owned()
         });
-        let (event_name, _verdict_name) = result_json::words(verdict);
+        let event_name = result_json::libtest_event_name(verdict);
         let event = test_event(event_name, name)
             .with("exec_time", result.last.took.as_secs_f64())
             .with_some("stdout", failure_text)
