@@ -315,7 +315,7 @@ fn an_invalid_history_shows_the_time_before_its_wrong_reply() {
         escapes: None,
     };
     attempt.bands = (10..100).step_by(10).map(band).collect();
-    let text = Rendered::new(&report, true).details.text(Palette::Plain);
+    let text = Rendered::brief(&report).details.text(Palette::Plain);
     let parts = [
         "cut 10",
         "cut 20",
