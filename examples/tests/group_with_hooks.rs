@@ -2,7 +2,7 @@
 
 use peer::prelude::*;
 
-#[peer_group(weight = 2, timetrap = "30s")]
+#[peer_group(timetrap = "30s", weight = 2)] // the two nodes of the group
 mod with_two_nodes {
     use super::*;
 
