@@ -20,14 +20,16 @@
 //! and a line only if the node is traced. With static linking or a sanitizer, that holds for all
 //! threads.
 
+#[cfg(stacks)]
+mod evidence;
+#[cfg(stacks)]
+mod handler_history;
 #[cfg(not(stacks))]
 mod none;
 #[cfg(stacks)]
-mod observed;
-#[cfg(stacks)]
-mod running;
-#[cfg(stacks)]
 mod search;
+#[cfg(stacks)]
+mod site;
 #[cfg(stacks)]
 mod traced;
 mod tracing;

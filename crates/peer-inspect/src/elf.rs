@@ -21,6 +21,7 @@ impl fmt::Debug for Elf {
 impl Elf {
     /// Opens an executable by its path, or by a name that is looked up in `PATH`.
     pub fn open(program: &Path) -> Option<Self> {
+        // As in a shell, a name with a slash is not looked up in `PATH`.
         let folders = if program.components().count() > 1 {
             ".".into()
         } else {
@@ -38,7 +39,7 @@ impl Elf {
 
     /// Whether a section, which should be small, contains `text`.
     #[cfg(stacks)]
-    pub(crate) fn mentions(&self, section: &str, text: &str) -> bool {
+    pub(crate) fn section_contains(&self, section: &str, text: &str) -> bool {
         let data = self
             .section(section)
             .and_then(|section| section.data(NativeEndian, &self.0).ok());
@@ -48,14 +49,22 @@ impl Elf {
     fn section(&self, name: &str) -> Option<&impl SectionHeader<Endian = NativeEndian>> {
         let header = FileHeader64::<NativeEndian>::parse(&self.0).ok()?;
         let sections = header.section_headers(NativeEndian, &self.0).ok()?;
+
         // Read all names at once. `section_by_name` would read the file again for each name.
-        let names = sections
-            .get(header.shstrndx(NativeEndian, &self.0).ok()? as usize)?
-            .data(NativeEndian, &self.0)
-            .ok()?;
-        let rest = |at: u32| names.get(at as usize..)?.strip_prefix(name.as_bytes());
+        let names_index = header.shstrndx(NativeEndian, &self.0).ok()?;
+        let names_section = sections.get(names_index as usize)?;
+        let names = names_section.data(NativeEndian, &self.0).ok()?;
+
         sections
             .iter()
-            .find(|section| matches!(rest(section.sh_name(NativeEndian)), Some([0, ..])))
+            .find(|section| has_name_at(names, section.sh_name(NativeEndian), name))
     }
+}
+
+/// Whether a table of NUL-terminated names has `name` at this offset.
+fn has_name_at(names: &[u8], offset: u32, name: &str) -> bool {
+    let after_name = names
+        .get(offset as usize..)
+        .and_then(|rest| rest.strip_prefix(name.as_bytes()));
+    matches!(after_name, Some([0, ..]))
 }

@@ -22,142 +22,184 @@ use std::time::Duration;
 use peer_base::util::sort;
 use peer_base::util::timeouts::{Deadline, STOP_POLL_INTERVAL};
 
-use super::observed::Delivery;
+use super::evidence::Delivery;
 use super::tracing::CheckDepth;
 use crate::os::crash_notice::FrameRegisters;
 use crate::os::{self, CRASH_SIGNALS, ProcDir, RunState, ThreadStatus, tracer};
-use crate::traced::{self, InHandler};
+use crate::traced::{self, HandlerSearchResult, StackDepth};
 
 /// How long to wait for a suspect thread to stop or to block. The I/O thread is blocked during this
 /// wait.
-const HALTED: Duration = Duration::from_millis(200);
+const SUSPECT_TIMEOUT: Duration = Duration::from_millis(200);
 
-pub(super) struct Search {
+pub(super) struct HandlerSearch {
     pub(super) pid: u32,
-    /// The crash signals that a tracer saw being delivered to handlers, keyed by thread id.
-    pub(super) handled: HashMap<u32, Delivery>,
-    /// Whether the tracer has seen every signal. If so, `handled` is complete.
-    pub(super) is_complete: bool,
+    /// The latest crash signal that a tracer saw being delivered to a handler, by thread id.
+    pub(super) deliveries: HashMap<u32, Delivery>,
+    /// Whether the tracer has seen every signal. If so, `deliveries` is complete.
+    pub(super) has_seen_all_signals: bool,
     /// The thread in which the previous search found a handler.
-    pub(super) last: Option<u32>,
+    pub(super) previous_tid: Option<u32>,
     pub(super) may_trace: bool,
     pub(super) depth: CheckDepth,
 }
 
-impl Search {
+impl HandlerSearch {
     /// Runs the search. The stacks of blocked threads are read without stopping the threads. A
     /// thread is stopped only if it is suspect and reading its stack was inconclusive.
     ///
     /// Returns `Unknown` in two cases. Either a thread is known to have entered a handler but could
     /// not be examined, or a suspect thread did not get processor time soon enough to stop.
-    pub(super) fn run(&self) -> InHandler {
-        let mut tids: Vec<u32> = match self.is_complete {
-            true => self.handled.keys().copied().collect(),
-            false => ProcDir::for_pid(self.pid).threads().collect(),
-        };
-        sort::by_key(&mut tids, |tid| (Some(*tid) != self.last, *tid));
-        // Check both the installed handlers and the blocked signals, since either sign of a running
-        // handler can be absent. With `SA_NODEFER`, the handler does not block its signal. With
-        // `SA_RESETHAND`, the handler is uninstalled when it starts.
+    pub(super) fn run(&self) -> HandlerSearchResult {
+        let tids = self.candidate_tids();
         let Some(status) = ThreadStatus::read(self.pid) else {
-            return InHandler::No;
+            return HandlerSearchResult::NotFound;
         };
         let has_handlers = status.catches_any(&CRASH_SIGNALS);
-        let is_suspect = |tid: u32| {
-            self.handled.contains_key(&tid)
-                || self.last == Some(tid)
-                || ThreadStatus::read(tid).is_some_and(|status| status.blocks_any(&CRASH_SIGNALS))
-        };
-        let (mut unclear, deadline) = (Vec::new(), Deadline::after(HALTED));
-        for tid in tids
-            .into_iter()
-            .filter(|tid| has_handlers || is_suspect(*tid))
-        {
-            match self
-                .waiting_at(tid, deadline)
-                .map(|registers| self.examine(tid, registers))
-            {
-                Some(InHandler::Yes(handler))
-                    if unclear
-                        .first()
-                        .is_none_or(|first| Some(*first) != self.last) =>
-                {
-                    return InHandler::Yes(handler);
+
+        let deadline = Deadline::after(SUSPECT_TIMEOUT);
+        let mut unclear_tids = Vec::new();
+        for tid in tids {
+            // Check both the installed handlers and the blocked signals, since either sign of a
+            // running handler can be absent. With `SA_NODEFER`, the handler does not block its
+            // signal. With `SA_RESETHAND`, the handler is uninstalled when it starts.
+            if !has_handlers && !self.is_suspect(tid) {
+                continue;
+            }
+
+            // The handler of the previous search takes precedence. While its thread is unclear, a
+            // handler in another thread is not returned yet.
+            let is_previous_unclear = unclear_tids
+                .first()
+                .is_some_and(|first| self.is_previous(*first));
+            let registers = self.blocked_registers(tid, deadline);
+            match registers.map(|registers| self.examine(tid, registers)) {
+                Some(found @ HandlerSearchResult::Found(_)) if !is_previous_unclear => {
+                    return found;
                 }
                 // Trust a negative result, except for the thread that ran the handler last time.
                 // That thread is stopped and checked again, because it may have woken up while its
                 // stack was read.
-                Some(InHandler::No) if self.last != Some(tid) || !self.may_trace => {}
+                Some(HandlerSearchResult::NotFound)
+                    if !self.is_previous(tid) || !self.may_trace => {}
                 // A `Gentle` check skips running threads that are not suspect. It therefore misses
                 // a handler that uses `SA_NODEFER` and keeps running, as Redis's does. Such a
                 // handler cannot be detected without stopping its thread.
-                None if self.depth == CheckDepth::Gentle && !is_suspect(tid) => {}
-                _ => unclear.push(tid),
+                None if self.depth == CheckDepth::Gentle && !self.is_suspect(tid) => {}
+                _ => unclear_tids.push(tid),
             }
         }
-        let halt = (self.may_trace && !unclear.is_empty())
-            .then(|| tracer::halt(self.pid, &unclear, HALTED))
-            .flatten();
-        for (tid, registers) in halt.iter().flat_map(|halt| &halt.threads) {
-            if let handler @ InHandler::Yes(_) = self.examine(*tid, registers.to_frame()) {
-                return handler;
-            }
-            unclear.retain(|other| other != tid);
-        }
-        let has_entered = |tid: &u32| {
-            self.last == Some(*tid) || self.is_complete && self.handled.contains_key(tid)
+
+        self.examine_unclear_threads(unclear_tids)
+    }
+
+    /// Returns the threads that may be in a handler, beginning with that of the previous search.
+    fn candidate_tids(&self) -> Vec<u32> {
+        let mut tids: Vec<u32> = if self.has_seen_all_signals {
+            self.deliveries.keys().copied().collect()
+        } else {
+            ProcDir::for_pid(self.pid).threads().collect()
         };
+        sort::by_key(&mut tids, |tid| (!self.is_previous(*tid), *tid));
+        tids
+    }
+
+    /// Stops the threads if that is allowed, and examines those that have stopped.
+    fn examine_unclear_threads(&self, mut unclear_tids: Vec<u32>) -> HandlerSearchResult {
+        let halt = if self.may_trace && !unclear_tids.is_empty() {
+            tracer::halt(self.pid, &unclear_tids, SUSPECT_TIMEOUT)
+        } else {
+            None
+        };
+
+        if let Some(halt) = &halt {
+            for thread in &halt.threads {
+                let result = self.examine(thread.tid, thread.registers.to_frame());
+                if matches!(result, HandlerSearchResult::Found(_)) {
+                    return result;
+                }
+                unclear_tids.retain(|tid| *tid != thread.tid);
+            }
+        }
+
+        let late_tids = halt.as_ref().map_or(&[][..], |halt| &halt.late_tids);
+        let may_have_missed_handler = unclear_tids.iter().any(|tid| self.may_be_in_handler(*tid))
+            || late_tids.iter().any(|tid| is_starved(*tid));
+        if may_have_missed_handler {
+            HandlerSearchResult::Unknown
+        } else {
+            HandlerSearchResult::NotFound
+        }
+    }
+
+    fn is_previous(&self, tid: u32) -> bool {
+        self.previous_tid == Some(tid)
+    }
+
+    /// Whether a thread shows any sign of running a crash handler.
+    fn is_suspect(&self, tid: u32) -> bool {
+        self.deliveries.contains_key(&tid)
+            || self.is_previous(tid)
+            || ThreadStatus::read(tid).is_some_and(|status| status.blocks_any(&CRASH_SIGNALS))
+    }
+
+    /// Whether a thread that could not be examined is known to have entered a handler, and may
+    /// still be in it.
+    fn may_be_in_handler(&self, tid: u32) -> bool {
+        let has_entered = self.is_previous(tid)
+            || (self.has_seen_all_signals && self.deliveries.contains_key(&tid));
+        if !has_entered {
+            return false;
+        }
+
         // Without tracing, a running thread cannot be examined, so use its signal mask to decide
         // whether it is in a handler.
-        let may_be_inside =
-            |status: ThreadStatus| self.may_trace || status.blocks_any(&CRASH_SIGNALS);
-        let is_missed = unclear
-            .iter()
-            .any(|tid| has_entered(tid) && ThreadStatus::read(*tid).is_some_and(may_be_inside));
-        // Ignore a thread that could not stop because it is waiting for disk I/O. Its stack was
-        // already read while it was blocked. It may stay blocked for as long as the test delays its
-        // disk sync.
-        let is_starved =
-            |tid: &u32| os::run_state(*tid).is_some_and(|state| state != RunState::Uninterruptible);
-        let is_missed = is_missed || halt.iter().flat_map(|halt| &halt.late).any(is_starved);
-        if is_missed {
-            InHandler::Unknown
-        } else {
-            InHandler::No
-        }
+        ThreadStatus::read(tid)
+            .is_some_and(|status| self.may_trace || status.blocks_any(&CRASH_SIGNALS))
     }
 
     /// Returns the registers of a thread if it is blocked in a system call. If tracing is not
     /// allowed, a running thread cannot be stopped for examination. So if such a thread seems to be
     /// in a handler, this function waits until the thread blocks or `deadline` passes.
-    fn waiting_at(&self, tid: u32, deadline: Deadline) -> Option<FrameRegisters> {
-        // A healthy thread masks either all crash signals or none. If it masks only some, a handler
-        // is probably running.
-        let is_singled_out = |status: ThreadStatus| {
-            status.blocks_any(&CRASH_SIGNALS)
-                && !CRASH_SIGNALS
-                    .iter()
-                    .all(|signal| status.blocks_any(&[*signal]))
-        };
+    fn blocked_registers(&self, tid: u32, deadline: Deadline) -> Option<FrameRegisters> {
         loop {
-            let registers = os::waiting_at(tid);
+            let registers = os::blocked_registers(tid);
             if registers.is_some() || self.may_trace || deadline.remaining().is_zero() {
                 return registers;
             }
-            ThreadStatus::read(tid)
-                .map(is_singled_out)
-                .filter(|is_so| *is_so)?;
+            if !blocks_only_some_crash_signals(&ThreadStatus::read(tid)?) {
+                return None;
+            }
+
             // Poll, because there is no notification when a thread of another process blocks.
             std::thread::park_timeout(STOP_POLL_INTERVAL);
         }
     }
 
-    fn examine(&self, tid: u32, registers: FrameRegisters) -> InHandler {
-        traced::in_handler(
-            tid,
-            registers,
-            self.handled.get(&tid).map(Delivery::place),
-            self.depth == CheckDepth::Thorough || self.last == Some(tid),
-        )
+    fn examine(&self, tid: u32, registers: FrameRegisters) -> HandlerSearchResult {
+        let delivered = self.deliveries.get(&tid).map(|delivery| delivery.signal);
+        let stack_depth = if self.depth == CheckDepth::Thorough || self.is_previous(tid) {
+            StackDepth::Deep
+        } else {
+            StackDepth::Usual
+        };
+        traced::find_running_handler(tid, registers, delivered, stack_depth)
     }
+}
+
+/// A healthy thread masks either all crash signals or none. If it masks only some, a handler is
+/// probably running.
+fn blocks_only_some_crash_signals(status: &ThreadStatus) -> bool {
+    let blocks_all = CRASH_SIGNALS
+        .iter()
+        .all(|signal| status.blocks_any(&[*signal]));
+    status.blocks_any(&CRASH_SIGNALS) && !blocks_all
+}
+
+/// Whether a thread that has not stopped in time lacks a processor.
+///
+/// A thread that is waiting for disk I/O does not count. Its stack was already read while it was
+/// blocked, and it may stay blocked for as long as the test delays its disk sync.
+fn is_starved(tid: u32) -> bool {
+    os::run_state(tid).is_some_and(|state| state != RunState::Uninterruptible)
 }

@@ -8,46 +8,44 @@ use peer_base::diag::reason::Reason;
 use peer_base::util::interrupt;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
-use peer_base::util::timeouts::{BACKTRACE_TIMEOUT, CRASH_INSPECTION_TIMEOUT};
+use peer_base::util::timeouts::BACKTRACE_TIMEOUT;
 use rustix::process::Signal;
 use tokio::sync::oneshot;
 
-use super::observed::Observed;
-use super::running::HandlerHistory;
-use super::search::Search;
-use super::tracing::{CheckDepth, Condition};
-use super::tracing::{Tracing, is_traceable};
+use super::evidence::CrashEvidence;
+use super::handler_history::HandlerHistory;
+use super::search::HandlerSearch;
+use super::site::CrashSite;
+use super::tracing::{CheckDepth, Condition, Tracing, is_traceable};
 use crate::os::processes::{self, ProcessTableEntry};
-use crate::os::tracer::{self, Difference, Tracer};
+use crate::os::tracer::{self, SideEffect, Tracer};
 use crate::os::{self, Stop, StopCause};
-use crate::traced::{Handler, InHandler};
+use crate::traced::{Handler, HandlerSearchResult};
 
 /// Watches one process for a crash, and finds the source location of the crash.
 pub struct CrashWatch {
     pid: u32,
     may_trace: bool,
     tracer: Option<Tracer>,
-    observed: Arc<Mutex<Observed>>,
+    evidence: Arc<Mutex<CrashEvidence>>,
     history: Mutex<HandlerHistory>,
 }
 
 impl CrashWatch {
     /// Starts watching the process. With [`Tracing::Lasting`], this also tries to attach a tracer.
     pub fn begin(pid: u32, tracing: Tracing) -> Self {
-        let observed = Arc::<Mutex<Observed>>::default();
-        let shared = Arc::clone(&observed);
-        let observe = move |stop: &Stop| {
-            shared.lock().update(stop);
-            stop.cause != StopCause::Exec || is_traceable(&processes::executable(pid))
+        let evidence = Arc::<Mutex<CrashEvidence>>::default();
+        let tracer = if tracing == Tracing::Lasting {
+            attach_tracer(pid, Arc::clone(&evidence))
+        } else {
+            None
         };
-        let tracer = (tracing == Tracing::Lasting)
-            .then(|| Tracer::attach(pid, observe))
-            .flatten();
+
         Self {
             pid,
             may_trace: tracing != Tracing::Never,
             tracer,
-            observed,
+            evidence,
             history: Mutex::default(),
         }
     }
@@ -64,7 +62,7 @@ impl CrashWatch {
 
     /// Whether the tracer has seen that the process is ending abnormally.
     pub fn is_fatal(&self) -> bool {
-        self.observed.lock().is_fatal
+        self.evidence.lock().is_fatal
     }
 
     /// Checks whether any thread is running the handler of a crash signal. Returns `Suspect` if the
@@ -75,121 +73,146 @@ impl CrashWatch {
             // tracer has not processed yet.
             self.catch_up();
         }
-        let is_complete = self
+
+        let has_seen_all_signals = self
             .tracer
             .as_ref()
-            .is_some_and(|tracer| !tracer.facts().has_gaps);
-        let (handled, deliveries) = {
-            let observed = self.observed.lock();
-            (observed.handled.clone(), observed.deliveries)
-        };
-        if is_complete && handled.is_empty() {
+            .is_some_and(|tracer| !tracer.status().has_gaps);
+        let evidence = self.evidence.lock();
+        let deliveries = evidence.latest_deliveries.clone();
+        let delivery_count = evidence.delivery_count;
+        drop(evidence);
+        if has_seen_all_signals && deliveries.is_empty() {
             return Condition::Healthy;
         }
+
         let mut history = self.history.lock();
-        let last = history.running.as_ref().map(|running| running.handler.tid);
-        let search = Search {
+        let search = HandlerSearch {
             pid: self.pid,
-            handled,
-            is_complete,
-            last,
+            deliveries,
+            has_seen_all_signals,
+            previous_tid: history.running_tid(),
             may_trace: self.may_trace,
             depth,
         };
         let found = match search.run() {
-            InHandler::Yes(handler) => {
-                Some(handler).filter(|handler| !self.may_be_paused_in(handler, deliveries))
+            HandlerSearchResult::Found(handler) => {
+                let may_be_harmless = self.may_be_paused_in(&handler, delivery_count);
+                (!may_be_harmless).then_some(handler)
             }
-            InHandler::Unknown
-                if history.running.as_ref().is_none_or(|running| {
-                    running.last_seen.elapsed() < CRASH_INSPECTION_TIMEOUT
-                }) =>
-            {
+            HandlerSearchResult::Unknown if !history.has_lost_handler() => {
                 return Condition::Suspect;
             }
-            InHandler::Unknown | InHandler::No => None,
+            HandlerSearchResult::Unknown | HandlerSearchResult::NotFound => None,
         };
         if found.is_none() {
             // Let the tracer catch up, because a handler that has just returned may have left a
             // fatal signal pending.
             self.catch_up();
         }
-        let delivery = found
+
+        let delivery_number = found
             .as_ref()
-            .and_then(|handler| Some(search.handled.get(&handler.tid)?.number));
-        let signal = history.record(found, delivery);
-        if self.may_trace && !is_complete {
+            .and_then(|handler| search.deliveries.get(&handler.tid))
+            .map(|delivery| delivery.number);
+        let crash_signal = history.record_check(found, delivery_number);
+        if self.may_trace && !has_seen_all_signals {
             history.watch_for_recurrence(self.pid);
         }
-        signal.map_or(Condition::Healthy, Condition::InCrashHandler)
+        crash_signal.map_or(Condition::Healthy, Condition::InCrashHandler)
     }
 
     fn catch_up(&self) {
-        self.tracer.iter().for_each(|tracer| tracer.catch_up());
+        if let Some(tracer) = &self.tracer {
+            tracer.catch_up();
+        }
     }
 
     /// Whether a signal such as SIGSTOP has paused the process inside a handler that may be
     /// harmless. Such a handler might return once the process resumes.
-    fn may_be_paused_in(&self, handler: &Handler, deliveries: u64) -> bool {
+    fn may_be_paused_in(&self, handler: &Handler, delivery_count: u64) -> bool {
         let is_stopped = self.is_stopped()
             || ProcessTableEntry::read(self.pid).is_some_and(|process| process.is_stopped());
-        is_stopped && deliveries != 1 && handler.signal != Signal::ABORT.as_raw()
+
+        // The handler of an abort, or of the first fault of the process, is not taken for routine
+        // work.
+        let may_be_routine = delivery_count != 1 && handler.signal != Signal::ABORT.as_raw();
+        is_stopped && may_be_routine
     }
 
     /// Returns a note for the user if tracing may have changed the behaviour of the process.
     pub fn remark(&self) -> Option<String> {
-        let what = match self.tracer.as_ref()?.facts().difference? {
-            Difference::IgnoredSignal(signal) => {
+        let description = match self.tracer.as_ref()?.status().side_effect? {
+            SideEffect::IgnoredSignal(signal) => {
                 format!(
                     "it received signal {signal}, which it ignores; under tracing, even an ignored \
                      signal can interrupt or delay a traced system call"
                 )
             }
-            Difference::ManyFaults => "tracing paused after many handled faults, so a crash in \
+            SideEffect::ManyFaults => "tracing paused after many handled faults, so a crash in \
                                        that pause has no location"
                 .to_owned(),
-            Difference::InterruptedCall => "an ignored signal interrupted one of the process's \
+            SideEffect::InterruptedCall => "an ignored signal interrupted one of the process's \
                                             system calls, so tracing was stopped"
                 .to_owned(),
-            Difference::ForeignWait => "a `wait` or `waitpid(-1)` in the test process returned a \
+            SideEffect::ForeignWait => "a `wait` or `waitpid(-1)` in the test process returned a \
                                         traced thread, so tracing was stopped"
                 .to_owned(),
         };
         Some(format!(
-            "the process was traced: {what}; set PEER_TRACE=0 to run it without tracing"
+            "the process was traced: {description}; set PEER_TRACE=0 to run it without tracing"
         ))
     }
 
     /// Returns the crash location of a process that has exited for `reason`, if it is known.
     pub async fn report(&self, reason: &Reason) -> Option<CrashReport> {
+        let site = self.take_site(reason)?;
+        let is_overflow = site.is_overflow;
+
+        let (sender, receiver) = oneshot::channel();
+        let symbolize = move || {
+            // The caller may have timed out.
+            let _ = sender.send(site.report());
+        };
+        threads::spawn("peer-names", symbolize).ok()?;
+
+        match interrupt::within(BACKTRACE_TIMEOUT, receiver).await {
+            Some(report) => report.ok(),
+            None => Some(CrashReport {
+                is_overflow,
+                ..CrashReport::symbolization_timed_out()
+            }),
+        }
+    }
+
+    /// Takes the crash site that explains an exit for `reason`. That is the site that the tracer
+    /// has seen, or else that of a handler that never returned.
+    fn take_site(&self, reason: &Reason) -> Option<CrashSite> {
+        let stuck_handler = self.history.lock().running.take();
+        let traced_site = self.evidence.lock().site.take();
+
         let is_crash = match reason {
             Reason::Killed(signal) => os::CRASH_SIGNALS.contains(signal),
-            other => matches!(other, Reason::Exited(_)),
+            Reason::Exited(_) => true,
+            _ => false,
         };
-        let stuck = self
-            .history
-            .lock()
-            .running
-            .take()
-            .filter(|running| *reason == Reason::Killed(running.handler.signal));
-        let site = self
-            .observed
-            .lock()
-            .site
-            .take()
-            .filter(|_| is_crash)
-            .or_else(|| stuck?.site)?;
-        let ((found, report), is_overflow) = (oneshot::channel(), site.is_overflow);
-        // The caller may have timed out.
-        threads::spawn("peer-names", move || drop(found.send(site.report()))).ok()?;
-        let overdue = CrashReport {
-            is_overflow,
-            ..CrashReport::symbolization_timed_out()
-        };
-        interrupt::within(BACKTRACE_TIMEOUT, report)
-            .await
-            .map_or(Some(overdue), Result::ok)
+        if is_crash && traced_site.is_some() {
+            return traced_site;
+        }
+
+        stuck_handler
+            .filter(|running| *reason == Reason::Killed(running.handler.signal))
+            .and_then(|running| running.site)
     }
+}
+
+/// Traces a process, and adds each of its stops to `evidence`. Tracing ends if the process executes
+/// a program that is not traceable.
+fn attach_tracer(pid: u32, evidence: Arc<Mutex<CrashEvidence>>) -> Option<Tracer> {
+    Tracer::attach(pid, move |stop: &Stop| {
+        evidence.lock().record_stop(stop);
+        stop.cause != StopCause::Exec || is_traceable(&processes::executable(pid))
+    })
 }
 
 impl fmt::Debug for CrashWatch {

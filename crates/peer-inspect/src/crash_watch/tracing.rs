@@ -44,10 +44,14 @@ pub enum Condition {
 /// Whether an executable contains Rust code and a symbol table, and was built without a sanitizer.
 #[cfg(stacks)]
 pub fn is_traceable(program: &Path) -> bool {
-    crate::elf::Elf::open(program).is_some_and(|elf| {
-        let is_sanitized = || elf.has(".preinit_array") || elf.mentions(".dynstr", "san.so");
-        elf.has(".symtab") && elf.mentions(".comment", "rustc") && !is_sanitized()
-    })
+    let Some(elf) = crate::elf::Elf::open(program) else {
+        return false;
+    };
+
+    // A sanitizer's runtime is either linked in, and then runs before the constructors, or it is a
+    // shared library such as `libasan.so`.
+    let is_sanitized = || elf.has(".preinit_array") || elf.section_contains(".dynstr", "san.so");
+    elf.has(".symtab") && elf.section_contains(".comment", "rustc") && !is_sanitized()
 }
 
 /// Returns `false`, because this build cannot trace processes.

@@ -2,8 +2,10 @@
 
 use peer_base::os::procfs::ProcDir;
 
+use super::thread::parse_hex;
+
 /// The system calls that read from or write to the descriptor in their first argument.
-const TRANSFERS: [libc::c_long; 8] = [
+const TRANSFER_CALLS: [libc::c_long; 8] = [
     libc::SYS_read,
     libc::SYS_readv,
     libc::SYS_recvfrom,
@@ -33,12 +35,15 @@ pub(crate) fn blocked_call(pid: u32, tid: u32) -> Option<BlockedCall> {
         .ok()?;
     let mut fields = text.split_whitespace();
     let number = fields.next()?.parse().ok()?;
-    let mut words =
-        fields.filter_map(|field| u64::from_str_radix(field.strip_prefix("0x")?, 16).ok());
-    let (first, stack_pointer) = (words.next()?, words.nth(5)?);
+    let mut words = fields.filter_map(parse_hex);
+    let first_argument = words.next()?;
+    // Skip the other five arguments.
+    let stack_pointer = words.nth(5)?;
+
     // The kernel ignores the upper half of a descriptor argument.
+    let descriptor = u64::from(first_argument as u32);
     Some(BlockedCall {
-        descriptor: TRANSFERS.contains(&number).then_some((first as u32).into()),
+        descriptor: TRANSFER_CALLS.contains(&number).then_some(descriptor),
         stack_pointer,
     })
 }

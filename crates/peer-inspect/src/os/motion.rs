@@ -3,8 +3,16 @@
 //!
 //! The kernel counts how often a thread has begun to wait. A `ptrace` stop is such a wait, and a
 //! thread that was asleep begins its own wait again afterwards. Any test may stop a shared node at
-//! any time, and a tracer stops a thread for each signal. So the tracer reports each stop to
-//! [`discount`], and [`Counters`] subtracts those waits.
+//! any time, and a tracer stops a thread for each signal. So the tracer reports each stop to this
+//! module, and [`Counters`] subtracts those waits:
+//!
+//! ```text
+//!                                  kernel's count   caused   own waits
+//! the thread sleeps                7                0        7
+//! the tracer has interrupted it    8                1        7
+//! it returns to its wait           8                2        6
+//! it sleeps again                  9                2        7
+//! ```
 
 use std::collections::HashMap;
 use std::sync::LazyLock;
@@ -16,22 +24,34 @@ use peer_base::util::mutex::Mutex;
 use super::thread::{ThreadStatus, run_state};
 
 /// The CPU time that a thread must use before it counts as spinning.
-const SPIN: Duration = Duration::from_millis(25);
+const MIN_SPIN_TIME: Duration = Duration::from_millis(25);
 /// The maximum number of brief waits that a thread may have and still count as spinning.
-const BRIEF_WAITS: i64 = 16;
+const MAX_WAITS_WHILE_SPINNING: i64 = 16;
+/// A thread with such waits must have run for this many twentieths of the time, which is 95 %.
+const MIN_BUSY_TWENTIETHS: u32 = 19;
 
 /// For each thread id, the number of waits that this process has caused.
-static CAUSED: LazyLock<Mutex<HashMap<u32, i64>>> = LazyLock::new(Mutex::default);
+static CAUSED_WAITS: LazyLock<Mutex<HashMap<u32, i64>>> = LazyLock::new(Mutex::default);
 
-/// Records a stop of a thread. Call it before the thread resumes. `is_woken` means that the thread
-/// would not have woken up without a tracer, and so waits once more if it was asleep.
-pub(super) fn discount(tid: u32, is_woken: bool) {
-    *CAUSED.lock().entry(tid).or_default() += 1 + i64::from(is_woken);
+/// Records the stop of a thread that would also have been awake without a tracer. Call it before
+/// the thread resumes.
+pub(super) fn record_stop(tid: u32) {
+    add_caused_waits(tid, 1);
+}
+
+/// Like [`record_stop`], for a thread that would not have woken up without a tracer. If that thread
+/// was asleep, it waits once more when it resumes.
+pub(super) fn record_wakeup_and_stop(tid: u32) {
+    add_caused_waits(tid, 2);
+}
+
+fn add_caused_waits(tid: u32, count: i64) {
+    *CAUSED_WAITS.lock().entry(tid).or_default() += count;
 }
 
 /// Forgets a thread that has exited.
-pub(super) fn forget(tid: u32) {
-    CAUSED.lock().remove(&tid);
+pub(super) fn forget_thread(tid: u32) {
+    CAUSED_WAITS.lock().remove(&tid);
 }
 
 /// What a thread did between two readings of its counters.
@@ -51,7 +71,7 @@ pub(crate) enum Motion {
 /// The counters of a thread at one moment.
 #[derive(Clone, Copy)]
 pub(crate) struct Counters {
-    at: Instant,
+    read_at: Instant,
     state: RunState,
     /// The number of times that the thread has begun a wait of its own. It is too low by one while
     /// the thread returns to its wait after a stop, and stays so if the thread was not asleep.
@@ -63,57 +83,52 @@ pub(crate) struct Counters {
 impl Counters {
     /// Returns `None` if the thread has ended.
     pub(crate) fn of(tid: u32) -> Option<Self> {
-        // The order matters. If the first reading includes a stop, then either the second one shows
-        // that the stop lasts, or `CAUSED` includes it, too.
-        let all = ThreadStatus::read(tid)?.waits()?.cast_signed();
+        // The order matters. If the kernel's count includes a stop, then either `state` shows that
+        // the stop lasts, or `CAUSED_WAITS` includes it, too.
+        let all_waits = ThreadStatus::read(tid)?.voluntary_switches()?.cast_signed();
         let state = run_state(tid)?;
-        let caused = CAUSED.lock().get(&tid).copied().unwrap_or_default()
-            + i64::from(state == RunState::Traced);
-        let schedule = ProcDir::Task(tid, tid)
-            .read_text("schedstat")
-            .unwrap_or_default();
-        let nanos = schedule
-            .split(' ')
-            .next()
-            .and_then(|time| time.parse().ok())
-            .filter(|time| *time > 0);
+        let mut caused_waits = CAUSED_WAITS.lock().get(&tid).copied().unwrap_or_default();
+        if state == RunState::Traced {
+            caused_waits += 1;
+        }
+
+        let cpu_time = read_cpu_time(tid);
         Some(Self {
-            at: Instant::now(),
+            read_at: Instant::now(),
             state,
-            waits: all - caused,
-            cpu_time: nanos.map(Duration::from_nanos),
+            waits: all_waits - caused_waits,
+            cpu_time,
         })
     }
 
     /// Returns whether the thread is runnable and has already used some CPU time.
     pub(crate) fn may_spin(self) -> bool {
-        self.state == RunState::Runnable && self.cpu_time.is_none_or(|time| time >= SPIN)
+        self.state == RunState::Runnable && self.cpu_time.is_none_or(|time| time >= MIN_SPIN_TIME)
     }
 
     /// Returns whether the thread got CPU time between this reading and `later`. On a loaded
     /// machine, it may get none.
-    pub(crate) fn ran(self, later: Self) -> bool {
+    pub(crate) fn has_run_until(self, later: Self) -> bool {
         later.waits > self.waits || !self.run_time_until(later).is_zero()
     }
 
     /// Returns whether the thread has stayed in one wait, or has stayed awake, between this reading
     /// and `later`.
-    pub(crate) fn is_unchanged(self, later: Self) -> bool {
+    pub(crate) fn is_unchanged_until(self, later: Self) -> bool {
         later.waits <= self.waits && later.state.is_asleep() == self.state.is_asleep()
     }
 
     pub(crate) fn time_until(self, later: Self) -> Duration {
-        later.at.saturating_duration_since(self.at)
+        later.read_at.saturating_duration_since(self.read_at)
     }
 
     /// Returns the thread's CPU time between this reading and `later`. If the kernel does not
     /// report CPU time, returns the elapsed time.
     pub(crate) fn run_time_until(self, later: Self) -> Duration {
-        self.cpu_time
-            .zip(later.cpu_time)
-            .map_or(self.time_until(later), |(before, after)| {
-                after.saturating_sub(before)
-            })
+        match (self.cpu_time, later.cpu_time) {
+            (Some(before), Some(after)) => after.saturating_sub(before),
+            _ => self.time_until(later),
+        }
     }
 
     /// Classifies what the thread did between this reading and `later`.
@@ -121,17 +136,33 @@ impl Counters {
     /// Take this reading while the thread is stopped. Directly after a stop, the kernel may show a
     /// thread as asleep before it has counted that wait.
     pub(crate) fn until(self, later: Self) -> Motion {
-        let (waits, run_time) = (later.waits - self.waits, self.run_time_until(later));
+        let new_waits = later.waits - self.waits;
+        let has_waited = new_waits > 0;
+        let run_time = self.run_time_until(later);
+
         // A spinning thread may still block briefly in the kernel. For example, it may wait for a
         // page while this process reads its memory.
-        let is_busy = waits <= BRIEF_WAITS && run_time >= self.time_until(later) * 19 / 20;
-        match later.state.is_asleep() {
-            true if waits <= 0 => Motion::Sleeps,
-            false if (waits <= 0 || is_busy) && run_time >= SPIN => Motion::Spins,
-            false if waits <= 0 => Motion::Undecided,
-            _ => Motion::Moves,
+        let is_busy = new_waits <= MAX_WAITS_WHILE_SPINNING
+            && run_time >= self.time_until(later) * MIN_BUSY_TWENTIETHS / 20;
+        let is_asleep = later.state.is_asleep();
+
+        if !is_asleep && (!has_waited || is_busy) && run_time >= MIN_SPIN_TIME {
+            Motion::Spins
+        } else if has_waited {
+            Motion::Moves
+        } else if is_asleep {
+            Motion::Sleeps
+        } else {
+            Motion::Undecided
         }
     }
+}
+
+/// Returns the CPU time of a thread, or `None` if the kernel does not report it or reports zero.
+fn read_cpu_time(tid: u32) -> Option<Duration> {
+    let statistics = ProcDir::Task(tid, tid).read_text("schedstat").ok()?;
+    let nanos: u64 = statistics.split(' ').next()?.parse().ok()?;
+    (nanos > 0).then(|| Duration::from_nanos(nanos))
 }
 
 #[cfg(test)]
@@ -141,26 +172,26 @@ mod tests {
     #[test]
     fn a_thread_that_returns_from_a_stop_does_not_move() {
         let first = Counters {
-            at: Instant::now(),
+            read_at: Instant::now(),
             state: RunState::Traced,
             waits: 7,
-            cpu_time: Some(SPIN * 4),
+            cpu_time: Some(MIN_SPIN_TIME * 4),
         };
         let motion = |state, waits, run_time| {
             first.until(Counters {
-                at: first.at + SPIN * 8,
+                read_at: first.read_at + MIN_SPIN_TIME * 8,
                 state,
                 waits,
-                cpu_time: Some(SPIN * 4 + run_time),
+                cpu_time: Some(MIN_SPIN_TIME * 4 + run_time),
             })
         };
-        let little = SPIN / 100;
+        let little = MIN_SPIN_TIME / 100;
         assert_eq!(motion(RunState::Traced, 7, little), Motion::Undecided);
         assert_eq!(motion(RunState::Runnable, 6, little), Motion::Undecided);
         assert_eq!(motion(RunState::Sleeping, 6, little), Motion::Sleeps);
         assert_eq!(motion(RunState::Sleeping, 7, little), Motion::Sleeps);
         assert_eq!(motion(RunState::Sleeping, 8, little), Motion::Moves);
-        assert_eq!(motion(RunState::Runnable, 8, SPIN), Motion::Moves);
-        assert_eq!(motion(RunState::Runnable, 6, SPIN), Motion::Spins);
+        assert_eq!(motion(RunState::Runnable, 8, MIN_SPIN_TIME), Motion::Moves);
+        assert_eq!(motion(RunState::Runnable, 6, MIN_SPIN_TIME), Motion::Spins);
     }
 }

@@ -10,44 +10,44 @@ const GENERAL_REGISTERS: usize = 1;
 
 /// Reads the registers of a stopped thread that the caller traces.
 pub(super) fn snapshot(tid: u32) -> io::Result<RegisterSnapshot> {
-    let all = read_all(tid)?;
+    let general = read_general_registers(tid)?;
 
     #[cfg(target_arch = "x86_64")]
     let frame = FrameRegisters {
-        pc: all.rip,
-        sp: all.rsp,
-        frame: all.rbp,
+        pc: general.rip,
+        sp: general.rsp,
+        frame: general.rbp,
         link: 0,
     };
     #[cfg(target_arch = "aarch64")]
     let frame = FrameRegisters {
-        pc: all.pc,
-        sp: all.sp,
-        frame: all.regs[29],
-        link: all.regs[30],
+        pc: general.pc,
+        sp: general.sp,
+        frame: general.regs[29],
+        link: general.regs[30],
     };
 
     #[cfg(target_arch = "x86_64")]
-    let syscall = [all.orig_rax, all.rdi];
+    let syscall = [general.orig_rax, general.rdi];
     // If a system call will be restarted, the kernel has already restored its first argument in
     // `regs[0]`.
     #[cfg(target_arch = "aarch64")]
-    let syscall = [all.regs[8], all.regs[0]];
+    let syscall = [general.regs[8], general.regs[0]];
 
     Ok(RegisterSnapshot { frame, syscall })
 }
 
 /// The registers of a stopped thread that is in a system call, or has just left one.
 #[derive(Clone, Copy)]
-pub(super) struct Call(libc::user_regs_struct);
+pub(super) struct SyscallRegisters(libc::user_regs_struct);
 
-impl Call {
+impl SyscallRegisters {
     /// Whether a tracer can restart a finished system call. It cannot on aarch64, where the result
     /// overwrites the first argument.
     pub(super) const CAN_REPEAT: bool = cfg!(target_arch = "x86_64");
 
     pub(super) fn read(tid: u32) -> Option<Self> {
-        read_all(tid).ok().map(Self)
+        read_general_registers(tid).ok().map(Self)
     }
 
     /// Writes these registers to the stopped thread. Has no effect if the thread has been killed.
@@ -70,7 +70,7 @@ impl Call {
 }
 
 #[cfg(target_arch = "x86_64")]
-impl Call {
+impl SyscallRegisters {
     /// Returns the system call number, or a negative value if the thread is not in a system call.
     pub(super) fn number(&self) -> i64 {
         // The `syscall` instruction saves its return address in `rcx`. If `rip` differs from `rcx`,
@@ -83,9 +83,9 @@ impl Call {
         }
     }
 
-    /// Returns the instruction pointer and the stack pointer.
-    pub(super) fn place(&self) -> [u64; 2] {
-        [self.0.rip, self.0.rsp]
+    /// Whether both have the same instruction pointer and the same stack pointer.
+    pub(super) fn has_same_call_site(&self, other: &Self) -> bool {
+        self.0.rip == other.0.rip && self.0.rsp == other.0.rsp
     }
 
     pub(super) fn arguments(&self) -> [u64; 6] {
@@ -107,40 +107,41 @@ impl Call {
     }
 
     /// Returns the registers for the same system call, with its buffer advanced past the first
-    /// `done` bytes.
-    pub(super) fn after(self, done: u64) -> Self {
+    /// `transferred` bytes.
+    pub(super) fn with_buffer_advanced(self, transferred: u64) -> Self {
         Self(libc::user_regs_struct {
-            rsi: self.0.rsi + done,
-            rdx: self.0.rdx - done,
+            rsi: self.0.rsi + transferred,
+            rdx: self.0.rdx - transferred,
             ..self.0
         })
     }
 
-    /// Returns the registers with which the `syscall` instruction at `rip` makes another system
-    /// call.
-    pub(super) fn redirected(
+    /// Returns the registers with which the `syscall` instruction at the address `instruction`
+    /// makes another system call.
+    pub(super) fn redirected_to_call(
         self,
-        rip: u64,
+        instruction: u64,
         number: i64,
-        [rdi, rsi, rdx, r10, r8, r9]: [u64; 6],
+        arguments: [u64; 6],
     ) -> Self {
         Self(libc::user_regs_struct {
-            rip,
+            rip: instruction,
             rax: number.cast_unsigned(),
-            rdi,
-            rsi,
-            rdx,
-            r10,
-            r8,
-            r9,
-            ..self.0
+            ..self.with_arguments(arguments).0
         })
     }
 
     /// Returns the registers for another system call in place of the present one.
-    pub(super) fn replaced(self, number: i64, [rdi, rsi, rdx, r10, r8, r9]: [u64; 6]) -> Self {
+    pub(super) fn with_call(self, number: i64, arguments: [u64; 6]) -> Self {
         Self(libc::user_regs_struct {
             orig_rax: number.cast_unsigned(),
+            ..self.with_arguments(arguments).0
+        })
+    }
+
+    fn with_arguments(self, arguments: [u64; 6]) -> Self {
+        let [rdi, rsi, rdx, r10, r8, r9] = arguments;
+        Self(libc::user_regs_struct {
             rdi,
             rsi,
             rdx,
@@ -153,7 +154,7 @@ impl Call {
 
     /// Marks the thread as not being in a system call. This keeps a later stop from changing the
     /// system call's result.
-    pub(super) fn finished(self) -> Self {
+    pub(super) fn marked_finished(self) -> Self {
         Self(libc::user_regs_struct {
             orig_rax: u64::MAX,
             ..self.0
@@ -161,16 +162,19 @@ impl Call {
     }
 }
 
+/// The tracer neither repeats nor edits system calls on aarch64, so the methods that would change
+/// the registers return them as they are.
 #[cfg(target_arch = "aarch64")]
-impl Call {
+impl SyscallRegisters {
     pub(super) fn number(&self) -> i64 {
         self.0.regs[8].cast_signed()
     }
 
-    pub(super) fn place(&self) -> [u64; 2] {
-        [self.0.pc, self.0.sp]
+    pub(super) fn has_same_call_site(&self, other: &Self) -> bool {
+        self.0.pc == other.0.pc && self.0.sp == other.0.sp
     }
 
+    /// The result has overwritten the first argument, so a placeholder stands for it.
     pub(super) fn arguments(&self) -> [u64; 6] {
         [
             u64::MAX,
@@ -190,36 +194,38 @@ impl Call {
         self
     }
 
-    pub(super) fn replaced(self, _: i64, _: [u64; 6]) -> Self {
+    pub(super) fn with_call(self, _: i64, _: [u64; 6]) -> Self {
         self
     }
 
-    pub(super) fn after(self, _: u64) -> Self {
+    pub(super) fn with_buffer_advanced(self, _: u64) -> Self {
         self
     }
 
-    pub(super) fn finished(self) -> Self {
+    pub(super) fn marked_finished(self) -> Self {
         self
     }
 }
 
-fn read_all(tid: u32) -> io::Result<libc::user_regs_struct> {
+fn read_general_registers(tid: u32) -> io::Result<libc::user_regs_struct> {
     // SAFETY: zeroes are valid registers.
-    let mut all: libc::user_regs_struct = unsafe { std::mem::zeroed() };
+    let mut general: libc::user_regs_struct = unsafe { std::mem::zeroed() };
     let mut vector = libc::iovec {
-        iov_base: (&raw mut all).cast(),
-        iov_len: size_of_val(&all),
+        iov_base: (&raw mut general).cast(),
+        iov_len: size_of_val(&general),
     };
+
     // SAFETY: the kernel writes at most `iov_len` bytes, which is the size of the register struct.
-    match unsafe {
+    let result = unsafe {
         libc::ptrace(
             libc::PTRACE_GETREGSET,
             tid,
             GENERAL_REGISTERS,
             &raw mut vector,
         )
-    } {
-        -1 => Err(io::Error::last_os_error()),
-        _ => Ok(all),
+    };
+    if result == -1 {
+        return Err(io::Error::last_os_error());
     }
+    Ok(general)
 }

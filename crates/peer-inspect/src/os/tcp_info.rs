@@ -10,13 +10,14 @@ const STATE: usize = 0;
 const LAST_DATA_SENT: usize = 11;
 const LAST_DATA_RECEIVED: usize = 13;
 const LAST_ACK_RECEIVED: usize = 14;
-const SEGMENTS_REPEATED: usize = 25;
+const SEGMENTS_RETRANSMITTED: usize = 25;
 const BYTES_RECEIVED: usize = 32;
 const DATA_SEGMENTS_IN: usize = 38;
 const DATA_SEGMENTS_OUT: usize = 39;
 const BYTES_SENT: usize = 50;
-const BYTES_REPEATED: usize = 52;
+const BYTES_RETRANSMITTED: usize = 52;
 
+/// `TCP_ESTABLISHED`, as the first byte of the word at [`STATE`] has it.
 const ESTABLISHED: u8 = 1;
 
 /// The traffic in one direction of a connection, counted since the connection was opened.
@@ -44,28 +45,30 @@ pub(crate) struct TcpCounters {
 
 /// Returns the counters of an established TCP connection, or `None` for any other descriptor.
 pub(crate) fn tcp_counters(descriptor: RawFd) -> Option<TcpCounters> {
-    let info: [u32; BYTES_REPEATED + 2] = option(descriptor, libc::TCP_INFO)?;
+    let info: [u32; BYTES_RETRANSMITTED + 2] = tcp_option(descriptor, libc::TCP_INFO)?;
     if info[STATE].to_ne_bytes()[0] != ESTABLISHED {
         return None;
     }
-    let [quick_ack] = option(descriptor, libc::TCP_QUICKACK)?;
-    let age = |at: usize| Duration::from_millis(info[at].into());
-    let long = |at: usize| {
+    let [quick_ack] = tcp_option(descriptor, libc::TCP_QUICKACK)?;
+
+    let age = |index: usize| Duration::from_millis(info[index].into());
+    let read_u64 = |index: usize| {
         let [low, high] = if cfg!(target_endian = "little") {
-            [at, at + 1]
+            [index, index + 1]
         } else {
-            [at + 1, at]
+            [index + 1, index]
         };
-        u64::from(info[high]) << 32 | u64::from(info[low])
+        (u64::from(info[high]) << 32) | u64::from(info[low])
     };
+
     Some(TcpCounters {
         sent: Flow {
-            bytes: long(BYTES_SENT).saturating_sub(long(BYTES_REPEATED)),
-            segments: info[DATA_SEGMENTS_OUT].wrapping_sub(info[SEGMENTS_REPEATED]),
+            bytes: read_u64(BYTES_SENT).saturating_sub(read_u64(BYTES_RETRANSMITTED)),
+            segments: info[DATA_SEGMENTS_OUT].wrapping_sub(info[SEGMENTS_RETRANSMITTED]),
             age: age(LAST_DATA_SENT),
         },
         received: Flow {
-            bytes: long(BYTES_RECEIVED),
+            bytes: read_u64(BYTES_RECEIVED),
             segments: info[DATA_SEGMENTS_IN],
             age: age(LAST_DATA_RECEIVED),
         },
@@ -74,7 +77,8 @@ pub(crate) fn tcp_counters(descriptor: RawFd) -> Option<TcpCounters> {
     })
 }
 
-fn option<const WORDS: usize>(descriptor: RawFd, name: libc::c_int) -> Option<[u32; WORDS]> {
+/// Reads a socket option of the TCP level, as 4-byte words.
+fn tcp_option<const WORDS: usize>(descriptor: RawFd, name: libc::c_int) -> Option<[u32; WORDS]> {
     let mut value = [0; WORDS];
     let mut size = libc::socklen_t::try_from(size_of_val(&value)).ok()?;
     // SAFETY: the kernel writes at most `size` bytes. The call only reads, so it is harmless if the
@@ -95,9 +99,9 @@ fn option<const WORDS: usize>(descriptor: RawFd, name: libc::c_int) -> Option<[u
 /// or reused.
 pub(crate) fn socket_inode(descriptor: RawFd) -> Option<u64> {
     // SAFETY: `fstat` only reads, so it is harmless if the descriptor has been closed or reused.
-    rustix::fs::fstat(unsafe { BorrowedFd::borrow_raw(descriptor) })
-        .ok()
-        .map(|stat| stat.st_ino)
+    let descriptor = unsafe { BorrowedFd::borrow_raw(descriptor) };
+    let stat = rustix::fs::fstat(descriptor).ok()?;
+    Some(stat.st_ino)
 }
 
 /// Returns the local and the remote address of a connected socket. The socket may be in any network
@@ -107,8 +111,8 @@ pub(crate) fn connection_addresses(descriptor: RawFd) -> Option<(SocketAddr, Soc
     // reused.
     let descriptor = unsafe { BorrowedFd::borrow_raw(descriptor) };
     let socket = socket2::SockRef::from(&descriptor);
-    Some((
-        socket.local_addr().ok()?.as_socket()?,
-        socket.peer_addr().ok()?.as_socket()?,
-    ))
+
+    let local = socket.local_addr().ok()?.as_socket()?;
+    let remote = socket.peer_addr().ok()?.as_socket()?;
+    Some((local, remote))
 }

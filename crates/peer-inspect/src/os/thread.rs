@@ -22,18 +22,18 @@ impl ThreadStatus {
         ProcDir::Id(tid).status().ok().map(Self)
     }
 
-    /// The signals that the thread blocks. Signal 1 is the lowest bit.
-    pub(crate) fn blocked(&self) -> u64 {
+    /// Returns the mask of the signals that the thread blocks.
+    pub(crate) fn blocked_signals(&self) -> u64 {
         self.0.signals("SigBlk")
     }
 
     pub(crate) fn blocks_any(&self, signals: &[c_int]) -> bool {
-        self.blocked() & set_of(signals) != 0
+        self.blocked_signals() & signal_mask(signals) != 0
     }
 
     /// Whether the thread's process has a handler for any of these signals.
     pub(crate) fn catches_any(&self, signals: &[c_int]) -> bool {
-        self.0.signals("SigCgt") & set_of(signals) != 0
+        self.0.signals("SigCgt") & signal_mask(signals) != 0
     }
 
     /// Whether the thread's process ignores `signal`, explicitly or by default.
@@ -41,7 +41,7 @@ impl ThreadStatus {
         if IGNORED_BY_DEFAULT.contains(&signal) {
             !self.catches_any(&[signal])
         } else {
-            self.0.signals("SigIgn") & set_of(&[signal]) != 0
+            self.0.signals("SigIgn") & signal_mask(&[signal]) != 0
         }
     }
 
@@ -50,27 +50,27 @@ impl ThreadStatus {
     }
 
     /// Returns the thread's number of voluntary context switches, including those for a tracer.
-    pub(super) fn waits(&self) -> Option<u64> {
+    pub(super) fn voluntary_switches(&self) -> Option<u64> {
         self.0.voluntary_switches()
     }
 }
 
-pub(super) fn set_of(signals: &[c_int]) -> u64 {
+/// Returns a set of signals as the kernel stores it, with signal 1 in the lowest bit.
+pub(super) fn signal_mask(signals: &[c_int]) -> u64 {
     signals
         .iter()
-        .fold(0, |set, signal| set | 1 << (signal - 1))
+        .fold(0, |mask, signal| mask | (1 << (signal - 1)))
 }
 
 /// Returns the program counter and the stack pointer of a blocked or stopped thread, with the other
 /// registers set to 0. Returns `None` if the thread is running or has exited.
-pub(crate) fn waiting_at(tid: u32) -> Option<FrameRegisters> {
+pub(crate) fn blocked_registers(tid: u32) -> Option<FrameRegisters> {
+    // The last two fields of the file are the stack pointer and the program counter.
     let line = ProcDir::Id(tid).read_text("syscall").ok()?;
-    let mut last = line
-        .trim_end()
-        .rsplit(' ')
-        .map(|word| u64::from_str_radix(word.strip_prefix("0x")?, 16).ok());
-    let pc = last.next()??;
-    let sp = last.next()??;
+    let mut fields_from_end = line.trim_end().rsplit(' ');
+    let pc = parse_hex(fields_from_end.next()?)?;
+    let sp = parse_hex(fields_from_end.next()?)?;
+
     Some(FrameRegisters {
         pc,
         sp,
@@ -79,15 +79,20 @@ pub(crate) fn waiting_at(tid: u32) -> Option<FrameRegisters> {
     })
 }
 
+/// Parses a number such as `0x7ffc10`.
+pub(super) fn parse_hex(text: &str) -> Option<u64> {
+    u64::from_str_radix(text.strip_prefix("0x")?, 16).ok()
+}
+
 /// Copies up to `size` bytes at `address` from the process of thread `tid`. Stops at unreadable
 /// memory.
 pub(crate) fn read_memory(tid: u32, address: u64, size: usize) -> Vec<u8> {
     let mut bytes = Vec::<u8>::with_capacity(size);
-    let here = libc::iovec {
+    let local = libc::iovec {
         iov_base: bytes.as_mut_ptr().cast(),
         iov_len: size,
     };
-    let there = libc::iovec {
+    let remote = libc::iovec {
         iov_base: std::ptr::without_provenance_mut(address as usize),
         iov_len: size,
     };
@@ -96,9 +101,9 @@ pub(crate) fn read_memory(tid: u32, address: u64, size: usize) -> Vec<u8> {
     unsafe {
         let read = libc::process_vm_readv(
             tid.cast_signed(),
-            &raw const here,
+            &raw const local,
             1,
-            &raw const there,
+            &raw const remote,
             1,
             0,
         );
@@ -107,7 +112,7 @@ pub(crate) fn read_memory(tid: u32, address: u64, size: usize) -> Vec<u8> {
     bytes
 }
 
-/// The 64-bit word at an offset.
-pub(super) fn word(bytes: &[u8], at: usize) -> Option<u64> {
-    Some(u64::from_ne_bytes(*bytes.get(at..)?.first_chunk()?))
+/// Returns the 64-bit word at a byte offset.
+pub(super) fn word_at(bytes: &[u8], offset: usize) -> Option<u64> {
+    Some(u64::from_ne_bytes(*bytes.get(offset..)?.first_chunk()?))
 }

@@ -1,13 +1,55 @@
 //! Traces the threads of a process, either for the lifetime of the process or just long enough to
 //! read their registers, to prepare a new program or to change a system call.
 //!
-//! The kernel accepts ptrace requests only from the thread that attached, so all work on a traced
-//! process goes to the thread of its `family`. The keeper must not be the tracer, because it would
-//! mistake the stops of traced threads for exits of its children.
+//! The kernel accepts ptrace requests only from the thread that attached. So each traced process
+//! has a `Session` on one `TracingThread`, and other threads send their work there as jobs. The
+//! keeper must not be the tracer, because it would mistake the stops of traced threads for exits of
+//! its children.
 //!
 //! A healthy program must behave the same with and without a tracer, which `tests/differential/`
 //! checks. Where the tracer cannot hide its effects, it detaches. It records each possible effect
-//! as a `Difference` for the report.
+//! as a [`SideEffect`] for the report.
+//!
+//! # The states of a thread
+//! | state | meaning |
+//! |---|---|
+//! | untraced | The tracer has not attached to the thread, or has detached from it. |
+//! | running | The thread runs or sleeps as usual. It stops for each signal, when it starts a thread, executes a program or exits, and when the tracer interrupts it. |
+//! | stepping | Like running, but the thread also stops whenever it enters or leaves a system call. |
+//! | stopped | The thread waits for the tracer. Only now can the tracer read or write its registers, or detach from it. |
+//! | paused | A signal such as SIGSTOP has stopped the whole process. The thread stops for the tracer again when SIGCONT arrives. |
+//! | exiting | The thread has had its exit stop, and never stops again. |
+//!
+//! Attaching takes a thread from untraced to running, and does not wake it. All later transitions
+//! of a live thread pass through stopped, where `session/stops.rs` picks the first rule that
+//! applies:
+//!
+//! ```text
+//! stopped -> stepping   the tracer repeats or edits a system call of the thread
+//! stopped -> untraced   the process has no reason left to be traced
+//! stopped -> untraced   the thread has handled too many faults; the tracer attaches again later
+//! stopped -> running    in all other cases
+//! ```
+//!
+//! After a job-control stop, a thread that stays traced is paused instead of running or stepping.
+//! After its exit stop, it is exiting. A thread that never stops again cannot be detached. It
+//! becomes untraced when the tracing thread exits.
+//!
+//! # Example
+//! A thread calls `epoll_wait` with a time-out of 10 s. After 3 s it receives SIGCHLD, which its
+//! process ignores. Without a tracer, the kernel would discard that signal, and the thread would
+//! sleep on.
+//!
+//! ```text
+//! time  state     event
+//!  0 s  running   The thread blocks. The next round notes when it was first seen asleep.
+//!  3 s  stopped   SIGCHLD has ended the call with EINTR. The tracer discards the signal, and
+//!                 changes the registers so that the kernel restarts the call.
+//!       stepping  The thread enters the call again, with a new time-out of 10 s.
+//! 10 s  stopped   The tracer has interrupted the call at its original deadline. It replaces
+//!                 the result EINTR by 0, which means that the call has timed out.
+//!       running   The thread continues, and has noticed nothing.
+//! ```
 //!
 //! # What tracing changes
 //! `docs/src/limitations.md` lists the main effects. These are the details:
@@ -32,41 +74,44 @@ mod blocking;
     allow(unused, unreachable_pub, reason = "only a clock edits system calls")
 )]
 mod editor;
-mod family;
+mod halt;
 #[cfg(exec)]
 pub(crate) mod intercepted;
 #[cfg(exec)]
-mod program;
+mod new_program;
 mod reasons;
 mod repeat;
 mod rounds;
 mod session;
-mod shared;
-mod sleeps;
+mod sleep_start;
+mod status;
+mod tracee;
+mod tracing_thread;
 
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
-#[cfg(exec)]
-pub use editor::{Editor, Moment, RESTART, RESTART_ALWAYS, RESTART_BY_ACTION, SystemCall};
-use family::NAME;
-#[cfg(exec)]
-pub use program::{Execution, NewProgram};
-use reasons::Observer;
-use session::Session;
-use shared::HaltRequest;
-pub(crate) use shared::{Difference, Facts, Halt};
-
-use super::ptrace::Stop;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
 use peer_base::util::timeouts::{CRASH_INSPECTION_TIMEOUT, Deadline, PENDING_INPUT_TIMEOUT};
 
+use super::ptrace::Stop;
+#[cfg(exec)]
+pub use editor::{Editor, Moment, RESTART, RESTART_ALWAYS, RESTART_BY_ACTION, SystemCall};
+pub(crate) use halt::Halt;
+use halt::HaltRequest;
+#[cfg(exec)]
+pub use new_program::{Execution, NewProgram};
+use reasons::Observer;
+use session::{AttachTarget, Session};
+pub(crate) use status::{SideEffect, TracingStatus};
+use tracing_thread::THREAD_NAME;
+
 /// Keeps a process traced for an observer. That ends soon after the handle is dropped.
 pub(crate) struct Tracer {
     pid: u32,
-    observer: u64,
-    facts: Arc<Mutex<Facts>>,
+    observer_id: u64,
+    status: Arc<Mutex<TracingStatus>>,
 }
 
 impl Tracer {
@@ -77,7 +122,7 @@ impl Tracer {
         pid: u32,
         observe: impl FnMut(&Stop) -> bool + Send + 'static,
     ) -> Option<Self> {
-        Self::begin(pid, None, Observer::new(observe))
+        Self::add_observer(pid, AttachTarget::StoppedProcess, Observer::new(observe))
     }
 
     /// Like [`attach`](Self::attach), for one thread of a running process. The thread is not
@@ -87,41 +132,53 @@ impl Tracer {
         tid: u32,
         observe: impl FnMut(&Stop) -> bool + Send + 'static,
     ) -> Option<Self> {
-        Self::begin(pid, Some(tid), Observer::new(observe))
+        Self::add_observer(pid, AttachTarget::Thread(tid), Observer::new(observe))
     }
 
-    fn begin(pid: u32, only: Option<u32>, observer: Observer) -> Option<Self> {
-        let ((attached, outcome), id) = (mpsc::channel(), observer.id);
-        let sent = family::send(pid, move |family| {
-            if only.is_none() {
-                // The thread that has followed the first `execve` may be about to exit.
-                family::wait_for_other_tracer(pid, Deadline::after(CRASH_INSPECTION_TIMEOUT));
+    fn add_observer(pid: u32, target: AttachTarget, observer: Observer) -> Option<Self> {
+        let observer_id = observer.id;
+        let (status_sender, status_receiver) = mpsc::channel();
+
+        tracing_thread::send(pid, move |tracer| {
+            if target == AttachTarget::StoppedProcess {
+                // A clock's tracing thread may have followed the first `execve` of the process,
+                // and may be about to exit.
+                let deadline = Deadline::after(CRASH_INSPECTION_TIMEOUT);
+                tracing_thread::wait_for_other_tracer(pid, deadline);
             }
-            // The receiver waits for this.
-            let _ = attached.send(family.session(pid).observe(only, observer));
-        });
-        sent.ok()?;
+
+            let status = tracer.session(pid).add_observer(target, observer);
+            // Sending cannot fail, because the receiver waits without a time limit.
+            let _ = status_sender.send(status);
+        })
+        .ok()?;
+
+        let status = status_receiver.recv().ok().flatten()?;
         Some(Self {
             pid,
-            observer: id,
-            facts: outcome.recv().ok()??,
+            observer_id,
+            status,
         })
     }
 
-    pub(crate) fn facts(&self) -> Facts {
-        *self.facts.lock()
+    pub(crate) fn status(&self) -> TracingStatus {
+        *self.status.lock()
     }
 
     /// Waits until the `observe` callback has been called for all stops that have happened so far.
     pub(crate) fn catch_up(&self) {
-        drop(halt_traced(self.pid, &[], Duration::ZERO));
+        // A halt begins by handling the pending stops, even if it has no threads to stop.
+        drop(halt_on_tracing_thread(self.pid, &[], Duration::ZERO));
     }
 }
 
 impl Drop for Tracer {
     fn drop(&mut self) {
-        let Self { pid, observer, .. } = *self;
-        family::send_if_traced(pid, move |family| family.session(pid).dismiss(observer));
+        let pid = self.pid;
+        let observer_id = self.observer_id;
+        tracing_thread::send_if_traced(pid, move |tracer| {
+            tracer.session(pid).remove_observer(observer_id);
+        });
     }
 }
 
@@ -131,28 +188,29 @@ impl Drop for Tracer {
     allow(unreachable_pub, reason = "only a clock asks from another crate")
 )]
 pub fn is_stopped(pid: u32) -> bool {
-    family::facts(pid).is_some_and(|facts| facts.is_stopped)
+    tracing_thread::status(pid).is_some_and(|status| status.is_stopped)
 }
 
 /// Stops the threads `tids` until the result is dropped. This works whether or not the process has
 /// a [`Tracer`].
 ///
 /// A thread is omitted if it has exited, if the kernel refuses to trace it, or if it does not stop
-/// within `limit`. A thread can be slow to stop while it waits for a disk or a processor.
-pub(crate) fn halt(pid: u32, tids: &[u32], limit: Duration) -> Option<Halt> {
-    halt_traced(pid, tids, limit).or_else(|| {
-        let (request, answer) = HaltRequest::new(tids, limit);
-        threads::spawn(NAME, move || {
-            Session::new(pid, Arc::default()).halt(request)
-        })
-        .ok()?;
-        answer.recv_timeout(limit + PENDING_INPUT_TIMEOUT).ok()
-    })
+/// within `timeout`. A thread can be slow to stop while it waits for a disk or a processor.
+pub(crate) fn halt(pid: u32, tids: &[u32], timeout: Duration) -> Option<Halt> {
+    halt_on_tracing_thread(pid, tids, timeout).or_else(|| halt_on_new_thread(pid, tids, timeout))
 }
 
-/// Returns `None` if the process has no tracing thread.
-fn halt_traced(pid: u32, tids: &[u32], limit: Duration) -> Option<Halt> {
-    let (request, answer) = HaltRequest::new(tids, limit);
-    family::send_if_traced(pid, move |family| family.session(pid).halt(request));
-    answer.recv_timeout(limit + PENDING_INPUT_TIMEOUT).ok()
+/// Returns `None` if the process has no tracing thread, or if that thread does not answer in time.
+fn halt_on_tracing_thread(pid: u32, tids: &[u32], timeout: Duration) -> Option<Halt> {
+    let (request, answer) = HaltRequest::new(tids, timeout);
+    tracing_thread::send_if_traced(pid, move |tracer| tracer.session(pid).halt(request));
+    answer.recv_timeout(timeout + PENDING_INPUT_TIMEOUT).ok()
+}
+
+/// Halts the threads from a thread that traces them only for this one request.
+fn halt_on_new_thread(pid: u32, tids: &[u32], timeout: Duration) -> Option<Halt> {
+    let (request, answer) = HaltRequest::new(tids, timeout);
+    let serve = move || Session::new(pid, Arc::default()).halt(request);
+    threads::spawn(THREAD_NAME, serve).ok()?;
+    answer.recv_timeout(timeout + PENDING_INPUT_TIMEOUT).ok()
 }

@@ -26,6 +26,7 @@ pub(super) struct Actor {
     /// What the actor waits for. A `select!` has several waits. Timers are listed only if there is
     /// no other wait.
     pub(super) waits: Vec<Wait>,
+    /// The resources that the actor holds, or may hold.
     pub(super) holds: Vec<Holding>,
     /// Whether the wait is wrapped in a timeout that will end it.
     pub(super) has_timeout: bool,
@@ -44,11 +45,13 @@ pub(super) struct Actor {
     pub(super) computed: Option<Duration>,
 }
 
+/// What an actor did while it was watched.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) enum Progress {
     /// No progress was observed.
     #[default]
     None,
+    /// The actor makes progress.
     Moves,
     /// The actor has run for a long time without waiting.
     Spins,
@@ -77,8 +80,10 @@ pub(super) enum Resource {
     Stream(u64, u64),
 }
 
+/// What is known about a resource that an actor may hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Holding {
+    /// The actor is known to hold this resource.
     Sure(Resource),
     /// This address was found on the thread's stack. It may be left over from an earlier call.
     Guess(u64),
@@ -94,9 +99,7 @@ pub(super) enum Holding {
     Multiplexer(u64),
     /// The actor holds the receiver of a channel with queued messages. `received` counts the
     /// messages received so far.
-    UnreadMessages {
-        received: u64,
-    },
+    UnreadMessages { received: u64 },
 }
 
 impl Holding {
@@ -112,6 +115,7 @@ impl Holding {
 }
 
 impl Actor {
+    /// Returns the word for this actor in a report.
     pub(super) fn kind(&self) -> &'static str {
         if self.is_thread { "thread" } else { "task" }
     }
@@ -131,10 +135,9 @@ impl Actor {
 
     /// Returns the address of the lock, channel or task that the actor waits for.
     pub(super) fn awaited_address(&self) -> Option<u64> {
-        if let Resource::Memory(address) = self.wait()?.resource? {
-            Some(address)
-        } else {
-            None
+        match self.wait()?.resource? {
+            Resource::Memory(address) => Some(address),
+            _ => None,
         }
     }
 
@@ -142,6 +145,7 @@ impl Actor {
         self.waits.iter().any(|wait| wait.kind == kind)
     }
 
+    /// Returns whether the actor contends for a resource, such as a lock.
     pub(super) fn is_contended(&self) -> bool {
         self.wait().is_some_and(|wait| wait.kind.is_contention())
     }
@@ -184,24 +188,23 @@ impl Actor {
         })
     }
 
+    /// Returns whether the user code has called `block_on`, and waits there.
     pub(super) fn is_in_block_on(&self) -> bool {
         self.frames
             .first()
             .is_some_and(|callee| callee.function.contains("block_on"))
     }
 
+    /// Returns the innermost frame of user code.
     pub(super) fn innermost(&self) -> Option<&StackFrame> {
         self.frames.iter().find(|frame| frame.is_user_code())
     }
 
     /// Returns the resources that the actor is known to hold.
     pub(super) fn resources(&self) -> impl Iterator<Item = Resource> {
-        self.holds.iter().filter_map(|held| {
-            if let Holding::Sure(resource) = held {
-                Some(*resource)
-            } else {
-                None
-            }
+        self.holds.iter().filter_map(|held| match held {
+            Holding::Sure(resource) => Some(*resource),
+            _ => None,
         })
     }
 }

@@ -11,17 +11,16 @@ use peer_base::diag::location::Location;
 use peer_base::diag::stack_frame::{StackFrame, versioned_package_name};
 use peer_base::diag::user_frames;
 
-use super::code::names::Lines;
+use super::code::names::LineScope;
 use super::sample::{self, Sample};
-use super::thread::Thread;
-use super::unwind;
+use super::symbolize;
 use crate::os::ProcDir;
 use crate::os::stack_copy::ProcessStackCopy;
 
 /// The maximum number of bytes that are copied from the stack.
-const STACK: usize = 64 << 10;
+const MAX_STACK_SIZE: usize = 64 << 10;
 /// The crates that only pass a system call on.
-const WRAPPERS: [&str; 6] = ["fs-err", "libc", "memmap2", "nix", "rustix", "tokio"];
+const WRAPPER_CRATES: [&str; 6] = ["fs-err", "libc", "memmap2", "nix", "rustix", "tokio"];
 
 /// A copy of the stack of a blocked thread. It is cheap to take, and can be symbolized after the
 /// process has ended.
@@ -38,26 +37,34 @@ impl fmt::Debug for BlockedStack {
 impl BlockedStack {
     /// Copies the stack of the thread `tid`, without stopping or tracing it.
     pub fn take(tid: u32) -> Self {
-        Self(copy(tid))
+        Self(copy_blocked_thread(tid))
     }
 
     /// Describes where a dependency has made the call, if one has, and where the user's code is.
     /// Returns `None` without debug information.
     pub fn path(&self) -> Option<String> {
-        let sample = Sample::of_blocked(self.0.as_ref()?).ok()?;
-        let Thread {
-            frames, is_guessed, ..
-        } = unwind::threads(&sample, Lines::All).pop()?;
+        let sample = Sample::from_local_copy(self.0.as_ref()?).ok()?;
+        let thread = symbolize::only_thread(&sample, LineScope::AllCode)?;
+        let frames = &thread.frames;
+
         let library = frames
             .iter()
             .take_while(|frame| !frame.is_user_code())
-            .find_map(in_dependency);
-        let first = frames
-            .iter()
-            .position(StackFrame::is_user_code)
-            .filter(|_| is_guessed)
-            .unwrap_or(0);
-        match (library, user_frames::format_with_callers(&frames[first..])) {
+            .find_map(location_in_dependency);
+
+        // With a guessed frame pointer, the callee of the user's code may be a call that has
+        // already returned. So it is left out.
+        let first_trusted = if thread.is_guessed {
+            frames
+                .iter()
+                .position(StackFrame::is_user_code)
+                .unwrap_or(0)
+        } else {
+            0
+        };
+        let user = user_frames::format_with_callers(&frames[first_trusted..]);
+
+        match (library, user) {
             (Some(library), Some(user)) => Some(format!("at {library}\n  called {user}")),
             (Some(library), None) => Some(format!("at {library}")),
             (None, user) => user,
@@ -65,35 +72,43 @@ impl BlockedStack {
     }
 }
 
-fn copy(tid: u32) -> Option<ProcessStackCopy> {
+/// Copies only what is needed to symbolize the stack later, so that the copy is small.
+fn copy_blocked_thread(tid: u32) -> Option<ProcessStackCopy> {
     let process = ProcDir::for_pid(tid);
-    let (mut thread, maps) = (
-        sample::read_blocked(&process.open_memory().ok()?, tid, STACK)?,
-        process.maps().ok()?,
-    );
+    let memory = process.open_memory().ok()?;
+    let mut thread = sample::copy_blocked_stack(&memory, tid, MAX_STACK_SIZE)?;
+    let maps = process.maps().ok()?;
+
     thread.trim(&maps);
     thread.stack.shrink_to_fit();
-    let maps = maps
+    let code_maps = maps
         .split_inclusive('\n')
         .filter(|line| line.contains(" r-xp "))
         .collect();
+
     Some(ProcessStackCopy {
         threads: vec![thread],
-        maps,
+        maps: code_maps,
         executable: process.executable_name().ok()?,
         status: String::new(),
     })
 }
 
 /// Returns the location of a frame in a downloaded crate, such as `redb-4.1.0/src/db.rs:7:5`.
-fn in_dependency(frame: &StackFrame) -> Option<Location> {
-    let location @ Location { file, .. } = frame.location.as_ref()?;
-    let mut folders = file.match_indices("/src/").map(|(at, _)| &file[..at]);
-    let package = folders.find(|folder| {
-        versioned_package_name(folder).is_some_and(|name| !WRAPPERS.contains(&name))
-    })?;
+fn location_in_dependency(frame: &StackFrame) -> Option<Location> {
+    let location = frame.location.as_ref()?;
+    let file = &location.file;
+
+    let package_folder = file
+        .match_indices("/src/")
+        .map(|(end, _)| &file[..end])
+        .find(|folder| {
+            versioned_package_name(folder).is_some_and(|name| !WRAPPER_CRATES.contains(&name))
+        })?;
+    let package_name_start = package_folder.rfind('/').map_or(0, |slash| slash + 1);
+
     Some(Location {
-        file: file[package.rfind('/').map_or(0, |at| at + 1)..].to_owned(),
+        file: file[package_name_start..].to_owned(),
         ..*location
     })
 }

@@ -12,45 +12,60 @@ use super::module;
 use super::sample::Sample;
 use super::tasks::{Task, TaskTypes, Tasks};
 
+/// The tasks of this process. They are searched only once.
+struct OwnTasks {
+    types: &'static Mutex<TaskTypes>,
+    image: Range<u64>,
+    tasks: Vec<Task>,
+}
+
+static OWN_TASKS: LazyLock<OwnTasks> = LazyLock::new(find_own_tasks);
+
 /// Reads each task of this process as if `input` had overwritten the task's memory. The first byte
 /// of `input` chooses the offset within the task, and the remaining bytes are the data. The process
 /// must have full debug information, and its tasks must never finish.
 pub fn tasks(input: &[u8]) {
-    static OWN: LazyLock<(&Mutex<TaskTypes>, Range<u64>, Vec<Task>)> = LazyLock::new(|| {
-        let sample =
-            Sample::copied(std::process::id(), Vec::new()).expect("a sample of this process");
-        let (module, image) = module::executable(&sample).expect("its executable");
-        let (tasks, mut notes) = (
-            Tasks {
-                types: module.tasks(),
-                memory: &memory(),
-                image,
-            },
-            BTreeSet::new(),
-        );
-        let found = tasks.find(Deadline::after(UNLIMITED), &mut notes);
-        assert!(
-            found
-                .iter()
-                .any(|task| !tasks.read(*task).branches.is_empty()),
-            "no task is readable: {notes:?}"
-        );
-        (module.tasks(), tasks.image, found)
-    });
-    let ((types, image, found), [offset, bytes @ ..]) = (&*OWN, input) else {
+    let own = &*OWN_TASKS;
+    let [offset_in_words, garbage @ ..] = input else {
         return;
     };
-    for task in found {
-        let memory = memory().with_garbage(task.address, 8 * usize::from(*offset), bytes);
-        Tasks {
-            types,
+    let offset = size_of::<u64>() * usize::from(*offset_in_words);
+
+    for task in &own.tasks {
+        let memory = own_memory().with_garbage(task.address, offset, garbage);
+        let reader = Tasks {
+            types: own.types,
             memory: &memory,
-            image: image.clone(),
-        }
-        .read(*task);
+            image: own.image.clone(),
+        };
+        reader.read(*task);
     }
 }
 
-fn memory() -> Memory {
+fn find_own_tasks() -> OwnTasks {
+    let sample = Sample::without_threads(std::process::id()).expect("a sample of this process");
+    let (module, image) = module::executable(&sample).expect("its executable");
+    let reader = Tasks {
+        types: module.tasks(),
+        memory: &own_memory(),
+        image,
+    };
+
+    let mut notes = BTreeSet::new();
+    let tasks = reader.find(Deadline::after(UNLIMITED), &mut notes);
+    let is_readable = |task: &Task| !reader.read(*task).branches.is_empty();
+    assert!(
+        tasks.iter().any(is_readable),
+        "no task is readable: {notes:?}"
+    );
+
+    OwnTasks {
+        types: module.tasks(),
+        image: reader.image,
+        tasks,
+    }
+}
+
+fn own_memory() -> Memory {
     Memory::of(std::process::id()).expect("the memory of this process")
 }

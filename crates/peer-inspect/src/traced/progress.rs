@@ -1,6 +1,7 @@
 //! Reads the counters of a node's threads over time: before its stacks are sampled, and while its
 //! tasks are watched.
 
+use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::time::Duration;
 
@@ -9,79 +10,97 @@ use peer_base::util::timeouts::{Deadline, PROGRESS_WINDOW};
 
 use crate::os::{self, Counters, ProcDir};
 
-/// The number of sampling rounds for an idle node, and for a busy node. A busy node needs more
-/// rounds, because a few samples can miss a task that spins and yields. Such a task is neither
-/// running nor scheduled while its thread polls for I/O.
-const ROUNDS: u32 = 10;
-const BUSY_ROUNDS: u32 = 40;
+/// The number of sampling rounds for an idle node.
+const IDLE_NODE_ROUNDS: u32 = 10;
+/// The number of sampling rounds for a busy node. It needs more rounds, because a few samples can
+/// miss a task that spins and yields. Such a task is neither running nor scheduled while its thread
+/// polls for I/O.
+const BUSY_NODE_ROUNDS: u32 = 40;
 /// The maximum number of threads that are checked to decide whether a node is busy.
-const BUSIEST: usize = 8;
+const MAX_WATCHED_THREADS: usize = 8;
 /// How long sampling may wait in total for a node that gets no CPU time.
-const STARVED: Duration = Duration::from_secs(2);
+const STARVATION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Delays each sampling round until the node has run. On a loaded machine, the node may get no CPU
 /// time between two samples, which would then be identical.
 pub(super) struct Pace {
-    /// The threads with the most CPU time. A spinning task may migrate between them.
-    threads: Vec<u32>,
+    /// The threads with the most CPU time. A spinning task may migrate between them. The list is
+    /// empty for an idle node.
+    busiest_tids: Vec<u32>,
     deadline: Deadline,
     /// Whether some thread ran during a round and was still runnable afterwards.
     was_busy: bool,
-    /// How many rounds have passed.
-    taken: u32,
+    completed_rounds: u32,
     /// The number of rounds in which no thread was runnable.
-    idle: u32,
+    idle_rounds: u32,
+}
+
+/// What the watched threads have done since a round began.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RoundActivity {
+    /// No thread is runnable.
+    Idle,
+    /// Threads are runnable, but none of them has had CPU time.
+    Starved,
+    /// A thread has run, and is still runnable.
+    Busy,
 }
 
 impl Pace {
     /// If `has_runnable_task` is set, the node counts as busy even if none of its threads is
     /// runnable at this moment.
     pub(super) fn new(tids: impl Iterator<Item = u32>, has_runnable_task: bool) -> Self {
-        let mut all: Vec<_> = tids
+        let mut threads: Vec<(u32, Counters)> = tids
             .filter_map(|tid| Some((tid, Counters::of(tid)?)))
             .collect();
-        let may_spin = has_runnable_task || all.iter().any(|(_, it)| it.may_spin());
-        sort::by_key(&mut all, |(_, it)| {
-            std::cmp::Reverse((it.may_spin(), it.cpu_time))
-        });
-        let threads = all
-            .iter()
-            .take(if may_spin { BUSIEST } else { 0 })
-            .map(|(tid, _)| *tid)
-            .collect();
+
+        let is_busy = has_runnable_task || threads.iter().any(|(_, counters)| counters.may_spin());
+        if is_busy {
+            sort::by_key(&mut threads, |(_, counters)| {
+                Reverse((counters.may_spin(), counters.cpu_time))
+            });
+            threads.truncate(MAX_WATCHED_THREADS);
+        } else {
+            threads.clear();
+        }
+
         Self {
-            threads,
-            deadline: Deadline::after(STARVED),
+            busiest_tids: threads.iter().map(|(tid, _)| *tid).collect(),
+            deadline: Deadline::after(STARVATION_TIMEOUT),
             was_busy: false,
-            taken: 0,
-            idle: 0,
+            completed_rounds: 0,
+            idle_rounds: 0,
         }
     }
 
     /// Returns how many sampling rounds to take before judging the node's progress.
     pub(super) fn rounds(&self) -> u32 {
-        if self.threads.is_empty() {
-            ROUNDS
+        if self.busiest_tids.is_empty() {
+            IDLE_NODE_ROUNDS
         } else {
-            BUSY_ROUNDS
+            BUSY_NODE_ROUNDS
         }
     }
 
+    /// Returns how many rounds have passed.
     pub(super) fn taken(&self) -> u32 {
-        self.taken
+        self.completed_rounds
     }
 
     /// Returns whether a task spins. `running` counts the rounds in which the task was running, and
     /// `runnable` those in which it was running or scheduled. `is_alone` means that no other work
     /// can have delayed the task in the run queue.
     pub(super) fn shows_spin(&self, running: u32, runnable: u32, is_alone: bool) -> bool {
+        let is_mostly_runnable = runnable > self.completed_rounds / 2;
+        let is_nearly_always_runnable = runnable > self.completed_rounds * 3 / 4;
         // On a loaded machine, a worker tends to be preempted just after it schedules the task and
         // wakes another worker. In that case, every sample may find the task scheduled but not
         // running.
-        let is_polled = running > 0 || is_alone && runnable > self.taken * 3 / 4;
-        // Require few idle rounds: a task that pauses between pieces of work lets all threads
-        // sleep, and is not spinning.
-        self.was_busy && self.idle <= self.taken / 10 && is_polled && runnable > self.taken / 2
+        let is_polled = running > 0 || (is_alone && is_nearly_always_runnable);
+        // A task that pauses between pieces of work lets all threads sleep, and is not spinning.
+        let was_rarely_idle = self.idle_rounds <= self.completed_rounds / 10;
+
+        self.was_busy && was_rarely_idle && is_polled && is_mostly_runnable
     }
 
     /// Waits until the next sample can differ from the last one.
@@ -90,63 +109,98 @@ impl Pace {
         reason = "no event says that a task does not move"
     )]
     pub(super) fn next_round(&mut self) {
-        let read = || self.threads.iter().map(|tid| Counters::of(*tid));
-        let before: Vec<_> = read().collect();
-        loop {
+        let at_start = self.read_counters();
+        let activity = loop {
             std::thread::sleep(PROGRESS_WINDOW / self.rounds());
-            let pairs = before
-                .iter()
-                .zip(read())
-                .filter_map(|(before, now)| before.zip(now));
-            let runnable: Vec<_> = pairs.filter(|(_, now)| now.may_spin()).collect();
-            let has_run = runnable.iter().any(|(before, now)| before.ran(*now));
-            if has_run || runnable.is_empty() || self.deadline.remaining().is_zero() {
-                self.was_busy |= has_run;
-                (self.taken, self.idle) =
-                    (self.taken + 1, self.idle + u32::from(runnable.is_empty()));
-                return;
+            let activity = self.activity_since(&at_start);
+            if activity != RoundActivity::Starved || self.deadline.remaining().is_zero() {
+                break activity;
+            }
+        };
+
+        self.completed_rounds += 1;
+        match activity {
+            RoundActivity::Idle => self.idle_rounds += 1,
+            RoundActivity::Busy => self.was_busy = true,
+            RoundActivity::Starved => {}
+        }
+    }
+
+    /// Reads the counters of the watched threads. A thread that has ended has none.
+    fn read_counters(&self) -> Vec<Option<Counters>> {
+        let tids = self.busiest_tids.iter();
+        tids.map(|tid| Counters::of(*tid)).collect()
+    }
+
+    fn activity_since(&self, at_start: &[Option<Counters>]) -> RoundActivity {
+        let mut activity = RoundActivity::Idle;
+        for (before, now) in at_start.iter().zip(self.read_counters()) {
+            if let (Some(before), Some(now)) = (before, now)
+                && now.may_spin()
+            {
+                if before.has_run_until(now) {
+                    return RoundActivity::Busy;
+                }
+                activity = RoundActivity::Starved;
             }
         }
+        activity
     }
 }
 
-/// Records how long each thread has gone without a voluntary context switch. Maps each thread id to
-/// two values: the first reading of the counters after the thread's last such switch, and the
-/// thread's stack pointer if it is blocked.
+/// Records how long each thread has gone without a voluntary context switch, by thread id.
 #[derive(Clone, Default)]
-pub(super) struct Unchanged(HashMap<u32, (Counters, Option<u64>)>);
+pub(super) struct Unchanged(HashMap<u32, FirstReading>);
+
+/// The first reading of a thread after its last voluntary context switch.
+#[derive(Clone, Copy)]
+struct FirstReading {
+    counters: Counters,
+    /// The thread's stack pointer, if it was blocked.
+    stack_pointer: Option<u64>,
+}
 
 impl Unchanged {
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Reads the threads of these processes again.
+    /// Reads the threads of these processes again, and forgets all other threads.
     pub(super) fn update(&mut self, pids: impl Iterator<Item = u32>) {
-        let oldest = |(pid, tid): (u32, u32)| {
-            let now = Counters::of(tid)?;
-            let before = self.0.get(&tid).filter(|(it, _)| it.is_unchanged(now));
-            let new = || {
-                (
-                    now,
-                    os::blocked_call(pid, tid).map(|call| call.stack_pointer),
-                )
-            };
-            Some((tid, before.copied().unwrap_or_else(new)))
-        };
-        self.0 = pids
-            .flat_map(|pid| ProcDir::for_pid(pid).threads().map(move |tid| (pid, tid)))
-            .filter_map(oldest)
-            .collect();
+        let mut readings = HashMap::new();
+        for pid in pids {
+            for tid in ProcDir::for_pid(pid).threads() {
+                if let Some(reading) = self.first_reading(pid, tid) {
+                    readings.insert(tid, reading);
+                }
+            }
+        }
+        self.0 = readings;
+    }
+
+    /// Returns the known reading of a thread if the thread is unchanged since then, or else a new
+    /// one. Returns `None` if the thread has ended.
+    fn first_reading(&self, pid: u32, tid: u32) -> Option<FirstReading> {
+        let counters = Counters::of(tid)?;
+        if let Some(known) = self.0.get(&tid)
+            && known.counters.is_unchanged_until(counters)
+        {
+            return Some(*known);
+        }
+
+        Some(FirstReading {
+            counters,
+            stack_pointer: os::blocked_call(pid, tid).map(|call| call.stack_pointer),
+        })
     }
 }
 
-/// The state of a node's threads when their stacks were sampled.
+/// The state of a node's threads when their stacks were sampled, by thread id.
 #[derive(Default)]
-pub(super) struct Baseline(HashMap<u32, History>);
+pub(super) struct Baseline(HashMap<u32, ThreadBaseline>);
 
 #[derive(Clone, Copy)]
-pub(super) struct History {
+pub(super) struct ThreadBaseline {
     pub(super) counters: Counters,
     /// How long the thread is known to have gone without a voluntary context switch before its
     /// stack was sampled.
@@ -156,26 +210,27 @@ pub(super) struct History {
 }
 
 impl Baseline {
-    /// `before` must have been updated just before the stacks were sampled.
-    pub(super) fn new(sampled: &[(u32, Counters)], before: &Unchanged) -> Self {
-        let history = |&(tid, counters): &(u32, Counters)| {
-            let before = before.0.get(&tid);
-            let unchanged_for = before
-                .map(|(before, _)| before.time_until(counters))
+    /// `sampled` has the counters of each thread id at the moment of the sample. `unchanged` must
+    /// have been updated just before that moment.
+    pub(super) fn new(sampled: &[(u32, Counters)], unchanged: &Unchanged) -> Self {
+        let mut threads = HashMap::new();
+        for &(tid, counters) in sampled {
+            let first_reading = unchanged.0.get(&tid);
+            let unchanged_for = first_reading
+                .map(|first| first.counters.time_until(counters))
                 .unwrap_or_default();
-            (
-                tid,
-                History {
-                    counters,
-                    unchanged_for,
-                    asleep_at: before.and_then(|(_, at)| *at),
-                },
-            )
-        };
-        Self(sampled.iter().map(history).collect())
+
+            let thread = ThreadBaseline {
+                counters,
+                unchanged_for,
+                asleep_at: first_reading.and_then(|first| first.stack_pointer),
+            };
+            threads.insert(tid, thread);
+        }
+        Self(threads)
     }
 
-    pub(super) fn of(&self, tid: u32) -> Option<History> {
+    pub(super) fn of(&self, tid: u32) -> Option<ThreadBaseline> {
         self.0.get(&tid).copied()
     }
 }
@@ -187,22 +242,21 @@ mod tests {
     #[test]
     fn a_task_that_is_always_scheduled_spins_unless_something_holds_it_up() {
         let pace = |was_busy| Pace {
-            threads: vec![0],
+            busiest_tids: vec![0],
             deadline: Deadline::at(None),
             was_busy,
-            taken: BUSY_ROUNDS,
-            idle: 0,
+            completed_rounds: BUSY_NODE_ROUNDS,
+            idle_rounds: 0,
         };
-        assert!(pace(true).shows_spin(0, BUSY_ROUNDS - 1, true));
-        assert!(!pace(true).shows_spin(0, BUSY_ROUNDS, false));
-        assert!(!pace(false).shows_spin(0, BUSY_ROUNDS, true));
+        assert!(pace(true).shows_spin(0, BUSY_NODE_ROUNDS - 1, true));
+        assert!(!pace(true).shows_spin(0, BUSY_NODE_ROUNDS, false));
+        assert!(!pace(false).shows_spin(0, BUSY_NODE_ROUNDS, true));
         assert!(!pace(true).shows_spin(3, 5, true));
-        assert!(
-            !Pace {
-                idle: 10,
-                ..pace(true)
-            }
-            .shows_spin(30, 30, true)
-        );
+
+        let often_idle = Pace {
+            idle_rounds: 10,
+            ..pace(true)
+        };
+        assert!(!often_idle.shows_spin(30, 30, true));
     }
 }

@@ -6,6 +6,9 @@ use std::os::fd::RawFd;
 
 use crate::os::procfs::{ProcDir, TcpRow, TcpState};
 
+/// The inode number that the TCP table shows for a connection that no process has open.
+const NO_INODE: u64 = 0;
+
 /// One end of a connection. A listener has no remote address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Endpoint {
@@ -17,11 +20,15 @@ impl Endpoint {
     /// Creates an endpoint with canonical addresses, because an IPv6 socket reports IPv4
     /// connections with IPv4-mapped addresses.
     pub(super) fn new(local: SocketAddr, remote: SocketAddr) -> Self {
-        let [local, remote] =
-            [local, remote].map(|it| SocketAddr::new(it.ip().to_canonical(), it.port()));
-        Self { local, remote }
+        let canonical =
+            |address: SocketAddr| SocketAddr::new(address.ip().to_canonical(), address.port());
+        Self {
+            local: canonical(local),
+            remote: canonical(remote),
+        }
     }
 
+    /// Returns the other end of the connection.
     pub(super) fn other(self) -> Self {
         Self {
             local: self.remote,
@@ -37,6 +44,21 @@ pub(super) struct Socket {
     /// Whether the other end is closed.
     pub(super) is_hung_up: bool,
     pub(super) has_unread_data: bool,
+}
+
+impl Socket {
+    fn from_row(row: &TcpRow) -> Self {
+        let is_hung_up = row.state == TcpState::CloseWait;
+        // The kernel counts the end of the stream (FIN) as one queued byte.
+        let queued_without_data = if is_hung_up { 1 } else { 0 };
+
+        Self {
+            endpoint: Endpoint::new(row.local, row.remote),
+            is_listener: row.state == TcpState::Listening,
+            is_hung_up,
+            has_unread_data: row.queued > queued_without_data,
+        }
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -56,54 +78,56 @@ impl Sockets {
     /// read only once per network namespace.
     pub(super) fn of_all(pids: &[u32]) -> HashMap<u32, Self> {
         let mut tables = HashMap::new();
-        let of = |&pid: &u32| {
-            let descriptors = ProcDir::for_pid(pid).sockets();
+        let mut by_pid = HashMap::new();
+        for &pid in pids {
+            let process = ProcDir::for_pid(pid);
+            let descriptors = process.sockets();
             if descriptors.is_empty() {
-                return (pid, Self::default());
+                by_pid.insert(pid, Self::default());
+                continue;
             }
-            let namespace = ProcDir::for_pid(pid).network_namespace().map_err(|_| pid);
+
+            // A process whose namespace is unknown gets a table of its own.
+            let table_key = process.network_namespace().map_err(|_| pid);
             let table = tables
-                .entry(namespace)
-                .or_insert_with(|| ProcDir::for_pid(pid).tcp_table());
-            (pid, Self::read(&descriptors, table))
-        };
-        pids.iter().map(of).collect()
+                .entry(table_key)
+                .or_insert_with(|| process.tcp_table());
+            by_pid.insert(pid, Self::select_from_table(&descriptors, table));
+        }
+        by_pid
     }
 
     /// Selects a process's sockets from the TCP table. `descriptors` lists pairs of file descriptor
     /// and inode.
-    fn read(descriptors: &[(RawFd, u64)], table: &[TcpRow]) -> Self {
+    fn select_from_table(descriptors: &[(RawFd, u64)], table: &[TcpRow]) -> Self {
         // A connection without an inode waits to be accepted, unless its owner has closed it or the
-        // handshake goes on.
-        let table = table
+        // handshake goes on. In those two cases, its state is transitional.
+        let rows = table
             .iter()
-            .filter(|row| row.inode != 0 || row.state != TcpState::Transitional);
-        let rows: Vec<(u64, Socket)> = table.map(|row| (row.inode, socket(row))).collect();
-        let by_inode: BTreeMap<u64, Socket> = rows.iter().copied().collect();
-        let open = descriptors.iter().filter_map(|(descriptor, inode)| {
-            Some((descriptor.unsigned_abs().into(), *by_inode.get(inode)?))
-        });
-        let listening = Self {
-            open: open.collect(),
-            unaccepted: Vec::new(),
-        };
-        let queued = rows
-            .iter()
-            .filter(|(inode, it)| *inode == 0 && listening.listener(it.endpoint.local).is_some());
-        Self {
-            unaccepted: queued.map(|(_, socket)| *socket).collect(),
-            ..listening
+            .filter(|row| row.inode != NO_INODE || row.state != TcpState::Transitional);
+        let by_inode: BTreeMap<u64, &TcpRow> = rows.clone().map(|row| (row.inode, row)).collect();
+
+        let mut sockets = Self::default();
+        for (descriptor, inode) in descriptors {
+            if let Some(row) = by_inode.get(inode) {
+                let descriptor = u64::from(descriptor.unsigned_abs());
+                sockets.open.insert(descriptor, Socket::from_row(row));
+            }
         }
+
+        for row in rows.filter(|row| row.inode == NO_INODE) {
+            let socket = Socket::from_row(row);
+            if sockets.listener(socket.endpoint.local).is_some() {
+                sockets.unaccepted.push(socket);
+            }
+        }
+        sockets
     }
 
     /// Returns whether the process has this endpoint as the server side of a connection.
     pub(super) fn serves(&self, endpoint: Endpoint) -> bool {
-        self.listener(endpoint.local).is_some()
-            && self
-                .open
-                .values()
-                .chain(&self.unaccepted)
-                .any(|it| it.endpoint == endpoint)
+        let mut sockets = self.open.values().chain(&self.unaccepted);
+        self.listener(endpoint.local).is_some() && sockets.any(|socket| socket.endpoint == endpoint)
     }
 
     /// Returns the process's listener for connections to this address.
@@ -114,28 +138,8 @@ impl Sockets {
         };
         self.open
             .values()
-            .find(|it| it.is_listener && accepts(it.endpoint.local))
-            .map(|it| it.endpoint)
-    }
-}
-
-fn socket(
-    &TcpRow {
-        local,
-        remote,
-        state,
-        queued,
-        ..
-    }: &TcpRow,
-) -> Socket {
-    let (is_listener, is_hung_up) = (state == TcpState::Listening, state == TcpState::CloseWait);
-    // The kernel counts the end of the stream (FIN) as one queued byte.
-    let has_unread_data = queued > u64::from(is_hung_up);
-    Socket {
-        endpoint: Endpoint::new(local, remote),
-        is_listener,
-        is_hung_up,
-        has_unread_data,
+            .find(|socket| socket.is_listener && accepts(socket.endpoint.local))
+            .map(|socket| socket.endpoint)
     }
 }
 
@@ -155,9 +159,10 @@ mod tests {
         let queued = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         client.write_all(b"get").unwrap();
         server.peek(&mut [0]).unwrap();
+
         let sockets = Sockets::of(std::process::id());
         let [client, server, queued] = [&client, &server, &queued]
-            .map(|it| sockets.open[&u64::try_from(it.as_raw_fd()).unwrap()]);
+            .map(|stream| sockets.open[&u64::try_from(stream.as_raw_fd()).unwrap()]);
         assert_eq!(client.endpoint.remote, listener.local_addr().unwrap());
         assert_eq!(
             (server.endpoint, server.has_unread_data),
@@ -168,17 +173,15 @@ mod tests {
             sockets
                 .unaccepted
                 .iter()
-                .any(|it| it.endpoint == queued.endpoint.other())
+                .any(|socket| socket.endpoint == queued.endpoint.other())
         );
     }
 
     #[test]
     fn a_mapped_address_is_one_of_ipv4() {
-        let [local, remote] =
-            ["[::ffff:127.0.0.1]:7000", "[::ffff:127.0.0.2]:54000"].map(|it| it.parse().unwrap());
-        let socket = socket(&TcpRow {
-            local,
-            remote,
+        let socket = Socket::from_row(&TcpRow {
+            local: "[::ffff:127.0.0.1]:7000".parse().unwrap(),
+            remote: "[::ffff:127.0.0.2]:54000".parse().unwrap(),
             state: TcpState::CloseWait,
             queued: 1,
             inode: 47,

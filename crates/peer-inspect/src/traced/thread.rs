@@ -3,8 +3,13 @@
 use peer_base::diag::libraries::tokio;
 use peer_base::diag::own_code;
 use peer_base::diag::stack_frame::StackFrame;
+use peer_base::diag::user_frames::short_function_name;
 
 use super::actor::{Actor, Resource, Wait, WaitKind};
+
+/// The writers of the standard library's `RwLock` sleep on the lock's second 32-bit word, which has
+/// this byte offset.
+const WRITER_FUTEX_OFFSET: u64 = 4;
 
 /// A thread of a node.
 #[derive(Clone, Debug, Default)]
@@ -13,6 +18,8 @@ pub(super) struct Thread {
     pub(super) tid: Option<u32>,
     /// The stack frames, innermost first.
     pub(super) frames: Vec<StackFrame>,
+    /// The frames of the functions that were not inlined, innermost first. An idle thread has only
+    /// these, and no `frames`.
     pub(super) calls: Vec<PhysicalFrame>,
     /// The futex address of the lock or event that the thread waits for.
     pub(super) futex: Option<u64>,
@@ -42,15 +49,17 @@ pub(super) struct PhysicalFrame {
 }
 
 impl Thread {
-    /// Returns the remote function that the thread is running, if any.
-    pub(super) fn running<'a>(&self, remote: &'a [String]) -> Option<&'a str> {
+    /// Returns the function among `remote_paths` that the thread is running, if any.
+    pub(super) fn outermost_remote_function<'a>(
+        &self,
+        remote_paths: &'a [String],
+    ) -> Option<&'a str> {
         // Search from the outermost frame, because only the outermost remote function was called
         // remotely. It may have called other remote functions as ordinary functions.
-        let of_frame = |frame: &StackFrame| remote.iter().find(|name| frame.is_part_of(name));
         self.frames
             .iter()
             .rev()
-            .find_map(of_frame)
+            .find_map(|frame| remote_paths.iter().find(|path| frame.is_part_of(path)))
             .map(String::as_str)
     }
 
@@ -73,48 +82,44 @@ impl Thread {
 
     /// Converts the thread to an actor. Returns `None` if the thread runs no user code.
     pub(super) fn actor(&self) -> Option<Actor> {
-        let (inner, outer) = self
-            .frames
-            .split_at(self.frames.iter().position(StackFrame::is_user_code)?);
+        let innermost_user_frame = self.frames.iter().position(StackFrame::is_user_code)?;
+        let (library_frames, outer_frames) = self.frames.split_at(innermost_user_frame);
+
+        // The library function that the user code has called.
+        let callee = library_frames.last();
         // Stop at the task boundary, because the code that started the runtime is not a caller of
         // the task.
-        let callers = outer
+        let user_frames = outer_frames
             .iter()
-            .take_while(|frame| !frame.function.starts_with(tokio::TASK_MODULE));
-        let frames = inner
-            .last()
-            .into_iter()
-            .chain(callers.filter(|frame| frame.is_user_code()))
-            .cloned()
-            .collect();
-        let wait = inner
-            .last()
-            .and_then(|callee| self.wait_in(&callee.function));
-        let wait = wait.map(|kind| Wait {
-            kind,
-            resource: self.lock().filter(|_| kind == WaitKind::Lock),
-        });
-        let is_in_runtime = outer.iter().find_map(|frame| {
-            let has = |parts: &[&str]| parts.iter().any(|part| frame.function.contains(part));
-            let may_block = has(&tokio::BLOCKING_FUNCTIONS);
-            (may_block || has(&tokio::SCHEDULERS)).then_some(!may_block)
-        });
-        let outermost = self.calls.iter().rfind(|call| call.users_line.is_some());
-        let spawned = outermost
-            .filter(|_| is_in_runtime.is_none() && !self.runs_closure())
-            .map_or(0, |call| call.start_in_file);
-        let waits = wait.into_iter().collect();
+            .take_while(|frame| !frame.function.starts_with(tokio::TASK_MODULE))
+            .filter(|frame| frame.is_user_code());
+        let wait = callee.and_then(|callee| self.wait_in(&callee.function));
+
+        let runs_closure = self.runs_closure();
+        let runtime_role = RuntimeRole::of(outer_frames);
         // An async closure has a thread of its own, so it may block.
-        let is_in_runtime = is_in_runtime == Some(true) && !self.runs_closure();
+        let is_in_runtime = runtime_role == Some(RuntimeRole::PollsTask) && !runs_closure;
+        let spawned = if runtime_role.is_none() && !runs_closure {
+            self.outermost_user_function().unwrap_or(0)
+        } else {
+            0
+        };
+
         Some(Actor {
             is_thread: true,
-            frames,
-            waits,
+            frames: callee.into_iter().chain(user_frames).cloned().collect(),
+            waits: wait.into_iter().collect(),
             is_in_runtime,
-            runs_closure: self.runs_closure(),
+            runs_closure,
             spawned,
             ..Actor::default()
         })
+    }
+
+    /// Returns the address that the outermost function of user code has in its file.
+    fn outermost_user_function(&self) -> Option<u64> {
+        let outermost = self.calls.iter().rfind(|call| call.users_line.is_some())?;
+        Some(outermost.start_in_file)
     }
 
     /// Returns whether the stack hides what a running thread was spawned for. That is so if the
@@ -127,43 +132,96 @@ impl Thread {
         }
     }
 
-    /// Returns the standard library lock that contains the awaited futex. The writers of an
-    /// `RwLock` sleep on the lock's second 32-bit word, so for them the lock begins 4 bytes before
-    /// the futex.
-    fn lock(&self) -> Option<Resource> {
-        let offset = if self.is_in("write_contended") { 4 } else { 0 };
-        Some(Resource::Memory(self.futex?.checked_sub(offset)?))
-    }
-
     /// Returns the part of the stack that belongs to the library code that the user code called, as
     /// 64-bit words.
     pub(super) fn words_of_callee(&self) -> &[u64] {
-        let caller = self.calls.iter().find(|call| call.users_line.is_some());
-        let bytes = caller.map_or(0, |call| {
-            call.registers[0].saturating_sub(self.stack_pointer)
-        });
-        &self.words[..self.words.len().min((bytes / 8) as usize)]
+        let Some(caller) = self.calls.iter().find(|call| call.users_line.is_some()) else {
+            return &[];
+        };
+
+        let [caller_stack_pointer, _] = caller.registers;
+        let byte_count = caller_stack_pointer.saturating_sub(self.stack_pointer);
+        let word_count = byte_count as usize / size_of::<u64>();
+        &self.words[..self.words.len().min(word_count)]
     }
 
-    /// Infers the kind of wait from `callee`, the function that the user code called.
-    fn wait_in(&self, callee: &str) -> Option<WaitKind> {
-        let name = peer_base::diag::user_frames::short_function_name(callee)
+    /// Infers what the thread waits for from `callee`, the function that the user code called.
+    fn wait_in(&self, callee: &str) -> Option<Wait> {
+        let kind = self.wait_kind_in(callee)?;
+        let resource = match kind {
+            WaitKind::Lock => self.awaited_lock(),
+            _ => None,
+        };
+        Some(Wait { kind, resource })
+    }
+
+    fn wait_kind_in(&self, callee: &str) -> Option<WaitKind> {
+        // Without its prefix, tokio's `blocking_send` does not match "lock".
+        let name = short_function_name(callee)
             .to_lowercase()
             .replace("blocking_", "");
-        let has = |parts: &[&str]| parts.iter().any(|part| name.contains(part));
-        let is_parked = self.futex.is_some();
+        let is_on_futex = self.futex.is_some();
         let is_contended = self.is_in("_contended") || self.is_in("dashmap::lock");
-        Some(match () {
-            () if has(&["block_on", "recv", "iter::next"]) => WaitKind::Message,
-            () if has(&["sleep"]) => WaitKind::Timer,
-            () if has(&["condvar", "barrier", "park"]) => WaitKind::Event,
-            () if is_contended || is_parked && has(&["lock"]) => WaitKind::Lock,
-            () if is_parked && has(&["send"]) => WaitKind::FullChannel,
-            () if is_parked && has(&["join"]) => WaitKind::Join,
-            () if has(&["accept", "incoming", "read", "lines", "poll"]) => WaitKind::Io,
-            () => return None,
-        })
+
+        // The order matters: `block_on` contains "lock", and `RwLock::read` contains "read".
+        if contains_any(&name, &["block_on", "recv", "iter::next"]) {
+            Some(WaitKind::Message)
+        } else if name.contains("sleep") {
+            Some(WaitKind::Timer)
+        } else if contains_any(&name, &["condvar", "barrier", "park"]) {
+            Some(WaitKind::Event)
+        } else if is_contended || (is_on_futex && name.contains("lock")) {
+            Some(WaitKind::Lock)
+        } else if is_on_futex && name.contains("send") {
+            Some(WaitKind::FullChannel)
+        } else if is_on_futex && name.contains("join") {
+            Some(WaitKind::Join)
+        } else if contains_any(&name, &["accept", "incoming", "read", "lines", "poll"]) {
+            Some(WaitKind::Io)
+        } else {
+            None
+        }
     }
+
+    /// Returns the standard library lock that contains the awaited futex.
+    fn awaited_lock(&self) -> Option<Resource> {
+        let futex = self.futex?;
+        let address = if self.is_in("write_contended") {
+            futex.checked_sub(WRITER_FUTEX_OFFSET)?
+        } else {
+            futex
+        };
+        Some(Resource::Memory(address))
+    }
+}
+
+/// How a tokio runtime runs the user code of a thread.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RuntimeRole {
+    /// A scheduler polls the code as a task, so it must not block.
+    PollsTask,
+    /// The code runs where it may block.
+    MayBlock,
+}
+
+impl RuntimeRole {
+    /// Returns the role that the innermost of tokio's frames shows, or `None` if no frame shows
+    /// one.
+    fn of(frames: &[StackFrame]) -> Option<Self> {
+        for frame in frames {
+            if contains_any(&frame.function, &tokio::BLOCKING_FUNCTIONS) {
+                return Some(Self::MayBlock);
+            }
+            if contains_any(&frame.function, &tokio::SCHEDULERS) {
+                return Some(Self::PollsTask);
+            }
+        }
+        None
+    }
+}
+
+fn contains_any(text: &str, parts: &[&str]) -> bool {
+    parts.iter().any(|part| text.contains(part))
 }
 
 #[cfg(test)]
@@ -175,31 +233,30 @@ mod tests {
     /// Returns a thread with these functions, innermost first. Those of the crate `kv` are user
     /// code.
     fn thread(functions: &[&str]) -> Thread {
-        let file = |function: &str| {
-            if function.starts_with("kv::") {
-                "src/kv.rs:1:5"
-            } else {
-                "/rustc/0/lib.rs:1:5"
-            }
+        Thread {
+            frames: functions.iter().copied().map(stack_frame).collect(),
+            calls: functions.iter().copied().map(physical_frame).collect(),
+            ..Thread::default()
+        }
+    }
+
+    fn stack_frame(function: &str) -> StackFrame {
+        let location = if function.starts_with("kv::") {
+            "src/kv.rs:1:5"
+        } else {
+            "/rustc/0/lib.rs:1:5"
         };
-        let frames = functions
-            .iter()
-            .map(|it| {
-                StackFrame::with_location((*it).to_owned(), Location::parse(file(it)).unwrap(), "")
-            })
-            .collect();
-        let call = |function: &&str| PhysicalFrame {
-            function: (*function).to_owned(),
+        StackFrame::with_location(function.to_owned(), Location::parse(location).unwrap(), "")
+    }
+
+    fn physical_frame(function: &str) -> PhysicalFrame {
+        PhysicalFrame {
+            function: function.to_owned(),
             start: 0,
             address: 0,
             start_in_file: 0,
             users_line: None,
             registers: [0; 2],
-        };
-        Thread {
-            frames,
-            calls: functions.iter().map(call).collect(),
-            ..Thread::default()
         }
     }
 
@@ -223,12 +280,12 @@ mod tests {
             "",
         )];
         let remote = ["bank::trans".to_owned(), "bank::transfer".to_owned()];
+        let thread = Thread {
+            frames,
+            ..Thread::default()
+        };
         assert_eq!(
-            Thread {
-                frames,
-                ..Thread::default()
-            }
-            .running(&remote),
+            thread.outermost_remote_function(&remote),
             Some("bank::transfer")
         );
     }

@@ -2,78 +2,85 @@
 //! time.
 //!
 //! Each round checks for missed stops and records which threads are blocked. Neither can change
-//! while no thread of the process runs.
+//! while no thread of the process runs. So the interval grows with the idle time of the process:
+//!
+//! ```text
+//! idle time   up to 200 ms   1 s      2 s      4 s or more
+//! interval    50 ms          250 ms   500 ms   1 s
+//! ```
 
 use std::time::{Duration, Instant};
 
 /// The interval between two rounds for a process that runs. A repeated system call can exceed its
 /// time-out by up to the current interval.
-const SHORTEST: Duration = Duration::from_millis(50);
-/// For an idle process, the interval is its idle time divided by `PART_OF_IDLE`, and at most
-/// `LONGEST`.
-const PART_OF_IDLE: u32 = 4;
-const LONGEST: Duration = Duration::from_secs(1);
+const MIN_INTERVAL: Duration = Duration::from_millis(50);
+/// The interval between two rounds for a process that has long been idle.
+const MAX_INTERVAL: Duration = Duration::from_secs(1);
+/// Between these limits, the interval is the idle time of the process divided by this number.
+const IDLE_TIME_DIVISOR: u32 = 4;
 /// How many threads are sampled per round, in round-robin order. The threads that usually receive
 /// signals are sampled in addition to this number.
-pub(super) const THREADS_IN_TURN: usize = 4;
+pub(super) const THREADS_SAMPLED_PER_ROUND: usize = 4;
 
-pub(super) struct Rounds {
-    last: Instant,
-    /// The CPU time of the process, and since when it has had this value.
+pub(super) struct RoundSchedule {
+    last_round: Instant,
+    /// The CPU time of the process at the last round.
     cpu_time: Option<Duration>,
+    /// When a round first saw the present value of `cpu_time`.
     idle_since: Instant,
     /// How many threads have had their turn since the process last ran.
-    sampled: usize,
+    sampled_threads: usize,
 }
 
-impl Default for Rounds {
+impl Default for RoundSchedule {
     fn default() -> Self {
         Self::new(Instant::now())
     }
 }
 
-impl Rounds {
+impl RoundSchedule {
     fn new(now: Instant) -> Self {
         Self {
-            last: now,
+            last_round: now,
             cpu_time: None,
             idle_since: now,
-            sampled: 0,
+            sampled_threads: 0,
         }
     }
 
-    /// Returns when the next round is due. With `is_urgent`, the idle time of the process does not
-    /// delay it.
-    pub(super) fn next(&self, is_urgent: bool) -> Instant {
-        let idle = if is_urgent {
-            Duration::ZERO
-        } else {
-            self.last - self.idle_since
-        };
-        self.last + (idle / PART_OF_IDLE).clamp(SHORTEST, LONGEST)
+    pub(super) fn earliest_next_round(&self) -> Instant {
+        self.last_round + MIN_INTERVAL
     }
 
-    pub(super) fn latest(&self) -> Instant {
-        self.last + LONGEST
+    pub(super) fn latest_next_round(&self) -> Instant {
+        self.last_round + MAX_INTERVAL
+    }
+
+    pub(super) fn next_round_by_idle_time(&self) -> Instant {
+        let idle_time = self.last_round - self.idle_since;
+        self.last_round + (idle_time / IDLE_TIME_DIVISOR).clamp(MIN_INTERVAL, MAX_INTERVAL)
     }
 
     /// Begins a round for a process with this CPU time and number of threads. Returns whether the
     /// round must sample threads, because some may have run since their last turn.
-    pub(super) fn begin(
+    pub(super) fn begin_round(
         &mut self,
         now: Instant,
         cpu_time: Option<Duration>,
-        threads: usize,
+        thread_count: usize,
     ) -> bool {
-        if cpu_time.is_none() || cpu_time != self.cpu_time {
-            *self = Self {
-                cpu_time,
-                ..Self::new(now)
-            };
+        self.last_round = now;
+
+        let may_have_run = cpu_time.is_none() || cpu_time != self.cpu_time;
+        if may_have_run {
+            self.cpu_time = cpu_time;
+            self.idle_since = now;
+            self.sampled_threads = 0;
         }
-        let is_needed = self.sampled < threads;
-        (self.last, self.sampled) = (now, threads.min(self.sampled + THREADS_IN_TURN));
-        is_needed
+
+        let must_sample = self.sampled_threads < thread_count;
+        self.sampled_threads = thread_count.min(self.sampled_threads + THREADS_SAMPLED_PER_ROUND);
+        must_sample
     }
 }
 
@@ -81,17 +88,30 @@ impl Rounds {
 mod tests {
     use super::*;
 
+    /// Begins the next round for a process with nine threads, and returns whether it samples them.
+    fn run_round(rounds: &mut RoundSchedule, cpu_time_units: u32) -> bool {
+        let now = rounds.next_round_by_idle_time();
+        rounds.begin_round(now, Some(MIN_INTERVAL * cpu_time_units), 9)
+    }
+
     #[test]
     fn an_idle_process_is_sampled_once_and_then_checked_seldom() {
-        let mut rounds = Rounds::new(Instant::now());
-        let round =
-            |rounds: &mut Rounds, used| rounds.begin(rounds.next(false), Some(SHORTEST * used), 9);
-        assert_eq!((0..30).filter(|_| round(&mut rounds, 1)).count(), 3);
+        let mut rounds = RoundSchedule::new(Instant::now());
+
+        assert_eq!((0..30).filter(|_| run_round(&mut rounds, 1)).count(), 3);
+        let next_rounds = [
+            rounds.next_round_by_idle_time(),
+            rounds.earliest_next_round(),
+        ];
         assert_eq!(
-            [false, true].map(|is_urgent| rounds.next(is_urgent) - rounds.last),
-            [LONGEST, SHORTEST]
+            next_rounds.map(|next| next - rounds.last_round),
+            [MAX_INTERVAL, MIN_INTERVAL]
         );
-        assert!(round(&mut rounds, 2));
-        assert_eq!(rounds.next(false) - rounds.last, SHORTEST);
+
+        assert!(run_round(&mut rounds, 2));
+        assert_eq!(
+            rounds.next_round_by_idle_time() - rounds.last_round,
+            MIN_INTERVAL
+        );
     }
 }

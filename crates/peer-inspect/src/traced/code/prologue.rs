@@ -12,12 +12,15 @@ const FRAME_SETUP: [u8; 4] = [0x55, 0x48, 0x89, 0xe5];
 pub(crate) fn frame_size(code: &[u8]) -> Option<u64> {
     // An early return may precede the prologue.
     let start = memchr::memmem::find(code, &FRAME_SETUP)? + FRAME_SETUP.len();
-    let (mut code, mut size) = (&code[start..], 0);
+    let mut code = &code[start..];
+
+    let mut size = 0;
     loop {
-        let (more, rest) = match code {
+        // Decode one instruction, and find out by how many bytes it grows the frame.
+        let (growth, rest) = match code {
             // `push` of a register
             [0x50..=0x57, rest @ ..] | [0x41, 0x50..=0x57, rest @ ..] => (8, rest),
-            // `sub $N, %rsp`
+            // `sub $N, %rsp`, where N is a positive number of 8 or 32 bits
             [0x48, 0x83, 0xec, n @ 0..0x80, rest @ ..] => (u32::from(*n), rest),
             [0x48, 0x81, 0xec, a, b, c, d @ 0..0x80, rest @ ..] => {
                 (u32::from_le_bytes([*a, *b, *c, *d]), rest)
@@ -25,10 +28,13 @@ pub(crate) fn frame_size(code: &[u8]) -> Option<u64> {
             // `movq $0, (%rsp)`, which probes each page of a large frame
             [0x48, 0xc7, 0x04, 0x24, 0, 0, 0, 0, rest @ ..] => (0, rest),
             // `and $N, %rsp` aligns the stack, and `mov %rsp, %r11` begins a loop of probes.
+            // The size cannot be read from the next instructions then.
             [0x48, 0x81 | 0x83, 0xe4, ..] | [0x49, 0x89, 0xe3, ..] => return None,
+            // Any other instruction ends the prologue.
             _ => return Some(size),
         };
-        (size, code) = (size + u64::from(more), rest);
+        size += u64::from(growth);
+        code = rest;
     }
 }
 
@@ -38,11 +44,11 @@ mod tests {
 
     fn size(hex: &str) -> Option<u64> {
         let hex = hex.replace(' ', "");
-        frame_size(&Vec::from_iter(
-            (0..hex.len())
-                .step_by(2)
-                .map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()),
-        ))
+        let code: Vec<u8> = (0..hex.len())
+            .step_by(2)
+            .map(|start| u8::from_str_radix(&hex[start..start + 2], 16).unwrap())
+            .collect();
+        frame_size(&code)
     }
 
     #[test]

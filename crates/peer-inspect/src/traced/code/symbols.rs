@@ -6,31 +6,49 @@ use std::ffi::CStr;
 use object::NativeEndian;
 use object::elf::{STT_FUNC, Sym64};
 
-use super::sections::{MappedElf, section};
+use super::sections::{MappedElf, Section, section_data};
 
 /// The size of the address range that one bucket of functions covers, in bytes.
-const BUCKET: u64 = 16 << 10;
+const BUCKET_SIZE: u64 = 16 << 10;
+/// Buckets exist only up to this address, which limits their number.
+const MAX_CODE_ADDRESS: u64 = u32::MAX as u64;
+/// Reading the length of a crate name stops when it has reached this value, so that it cannot
+/// overflow.
+const CRATE_NAME_LENGTH_LIMIT: usize = 1000;
+
+type Symbol = Sym64<NativeEndian>;
 
 pub(crate) struct Symbols {
-    /// The functions, by their address divided by [`BUCKET`].
-    buckets: Vec<Vec<&'static Sym64<NativeEndian>>>,
+    /// The functions, by their address divided by [`BUCKET_SIZE`]. A bucket is not sorted.
+    buckets: Vec<Vec<&'static Symbol>>,
+    /// The string table, which has the names of the symbols.
     strings: &'static [u8],
 }
 
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct FunctionSymbol {
+    /// The address of the function in its file.
+    pub(crate) start: u64,
+    /// The demangled name.
+    pub(crate) name: String,
+}
+
 impl Symbols {
-    pub(crate) fn of(object: MappedElf) -> Self {
-        let data = |name| section(object, name).map(|(_, data)| data);
-        let tables = data(".symtab")
-            .zip(data(".strtab"))
-            .or_else(|| data(".dynsym").zip(data(".dynstr")));
-        let (table, strings) = tables.unwrap_or_default();
-        let end = section(object, ".text").map_or(0, |(range, _)| range.end.min(u32::MAX.into()));
-        let mut buckets = vec![Vec::new(); (end / BUCKET + 1) as usize];
-        for symbol in
-            object::pod::slice_from_all_bytes::<Sym64<NativeEndian>>(table).unwrap_or_default()
-        {
+    pub(crate) fn read(object: MappedElf) -> Self {
+        let read_pair =
+            |table, strings| section_data(object, table).zip(section_data(object, strings));
+        // A stripped file still has its dynamic symbols.
+        let (table, strings) = read_pair(".symtab", ".strtab")
+            .or_else(|| read_pair(".dynsym", ".dynstr"))
+            .unwrap_or_default();
+        let symbols = object::pod::slice_from_all_bytes::<Symbol>(table).unwrap_or_default();
+
+        let code_end = Section::read(object, ".text").map_or(0, |text| text.addresses.end);
+        let bucket_count = bucket_index(code_end.min(MAX_CODE_ADDRESS)) + 1;
+        let mut buckets = vec![Vec::new(); bucket_count];
+        for symbol in symbols {
             if symbol.st_type() == STT_FUNC
-                && let Some(bucket) = buckets.get_mut((address(symbol) / BUCKET) as usize)
+                && let Some(bucket) = buckets.get_mut(bucket_index(start_of(symbol)))
             {
                 bucket.push(symbol);
             }
@@ -38,20 +56,25 @@ impl Symbols {
         Self { buckets, strings }
     }
 
-    /// The address and the name of the function that contains an address.
-    pub(crate) fn containing(&self, at: u64) -> Option<(u64, String)> {
-        let mut before = self.buckets.get(..=(at / BUCKET) as usize)?.iter().rev();
-        let symbol = before.find_map(|all| {
-            all.iter()
-                .filter(|it| address(it) <= at)
-                .max_by_key(|it| address(it))
+    /// Returns the function that contains an address of the file.
+    pub(crate) fn function_at(&self, address: u64) -> Option<FunctionSymbol> {
+        // The function may begin in an earlier bucket.
+        let buckets = self.buckets.get(..=bucket_index(address))?;
+        let nearest = buckets.iter().rev().find_map(|bucket| {
+            bucket
+                .iter()
+                .filter(|symbol| start_of(symbol) <= address)
+                .max_by_key(|symbol| start_of(symbol))
         })?;
-        let name = CStr::from_bytes_until_nul(self.name(symbol))
-            .ok()?
-            .to_str()
-            .ok()?;
-        (at - address(symbol) < symbol.st_size.get(NativeEndian))
-            .then(|| (address(symbol), demangled(name)))
+
+        let start = start_of(nearest);
+        if address - start >= nearest.st_size.get(NativeEndian) {
+            return None;
+        }
+
+        let mangled = CStr::from_bytes_until_nul(self.unterminated_name(nearest)).ok()?;
+        let name = demangle(mangled.to_str().ok()?);
+        Some(FunctionSymbol { start, name })
     }
 
     /// Returns the address and the mangled path of each Rust function. The path is the part of the
@@ -62,41 +85,52 @@ impl Symbols {
         of_crate: Option<&'a str>,
     ) -> impl Iterator<Item = (u64, &'static [u8])> + 'a {
         self.buckets.iter().flatten().filter_map(move |symbol| {
-            let (name, path) = split_crate(self.name(symbol))?;
-            of_crate
-                .is_none_or(|of| of.as_bytes() == name)
-                .then(|| (address(symbol), path))
+            let (crate_name, path) = split_crate(self.unterminated_name(symbol))?;
+            let is_wanted = of_crate.is_none_or(|wanted| wanted.as_bytes() == crate_name);
+            is_wanted.then(|| (start_of(symbol), path))
         })
     }
 
     /// Returns the rest of the string table, starting at the symbol's name.
-    fn name(&self, symbol: &Sym64<NativeEndian>) -> &'static [u8] {
+    fn unterminated_name(&self, symbol: &Symbol) -> &'static [u8] {
         self.strings
             .get(symbol.st_name.get(NativeEndian) as usize..)
             .unwrap_or_default()
     }
 }
 
-fn address(symbol: &Sym64<NativeEndian>) -> u64 {
+fn start_of(symbol: &Symbol) -> u64 {
     symbol.st_value.get(NativeEndian)
 }
 
-/// Splits a mangled name into its crate and the rest: `_ZN2kv4main..`, or `_RNvCs1f_2kv4main`.
+fn bucket_index(address: u64) -> usize {
+    (address / BUCKET_SIZE) as usize
+}
+
+/// Splits a mangled name into its crate and the rest. Both `_ZN2kv4main` (the legacy scheme) and
+/// `_RNvCs1f_2kv4main` (the v0 scheme) give `kv` and `4main`.
 fn split_crate(name: &[u8]) -> Option<(&[u8], &[u8])> {
     let mut rest = match name {
         [b'_', b'Z', b'N', rest @ ..] => rest,
-        [b'_', b'R', rest @ ..] => &rest[rest.iter().position(|byte| *byte == b'_')? + 1..],
+        [b'_', b'R', rest @ ..] => {
+            let prefix_end = rest.iter().position(|byte| *byte == b'_')?;
+            &rest[prefix_end + 1..]
+        }
         _ => return None,
     };
+
+    // The name of the crate follows its length in decimal digits.
     let mut length = 0;
-    while let [digit @ b'0'..=b'9', more @ ..] = rest
-        && length < 1000
+    while let [digit @ b'0'..=b'9', after_digit @ ..] = rest
+        && length < CRATE_NAME_LENGTH_LIMIT
     {
-        (length, rest) = (length * 10 + (digit - b'0') as usize, more);
+        length = length * 10 + (digit - b'0') as usize;
+        rest = after_digit;
     }
     rest.split_at_checked(length)
 }
 
-pub(super) fn demangled(name: &str) -> String {
+/// Demangles a name, without the hash at its end.
+pub(super) fn demangle(name: &str) -> String {
     format!("{:#}", rustc_demangle::demangle(name))
 }

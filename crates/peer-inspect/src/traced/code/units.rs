@@ -4,63 +4,63 @@
 //! Users build this crate without optimization, so parsing is slow. Only the units of the user's
 //! stack frames and of live tasks are parsed.
 
+use std::convert::Infallible;
 use std::ops::Range;
 use std::sync::OnceLock;
 use std::thread;
 
 use addr2line::gimli::{self, Dwarf, EndianSlice, NativeEndian, SectionId, UnitHeader, UnitRef};
 
-use super::sections::{MappedElf, section};
+use super::sections::{MappedElf, section_data};
 
+/// The bytes of a section of debug information.
 pub(crate) type Data = EndianSlice<'static, NativeEndian>;
 pub(crate) type Unit = UnitRef<'static, Data>;
-type Parsed = OnceLock<Option<gimli::Unit<Data>>>;
 
 /// The alignment of functions. A gap between two functions that is smaller than this is only
 /// padding.
-const PADDING: u64 = 16;
+const FUNCTION_ALIGNMENT: u64 = 16;
+/// The linker gives code that it has discarded a placeholder address, which is at most this.
+const MAX_DISCARDED_ADDRESS: u64 = 1;
 
 pub(crate) struct Units {
-    pub(super) dwarf: Dwarf<Data>,
+    dwarf: Dwarf<Data>,
     /// The compilation units, sorted by offset.
-    units: Vec<(UnitHeader<Data>, Parsed)>,
-    /// The address ranges of code and data, each with the offset of its compilation unit.
-    ranges: Vec<(Range<u64>, usize)>,
+    units: Vec<LazyUnit>,
+    /// The address ranges of code and data, sorted by their start.
+    ranges: Vec<UnitRange>,
+}
+
+struct LazyUnit {
+    header: UnitHeader<Data>,
+    /// This holds `None` if the unit cannot be parsed.
+    parsed: OnceLock<Option<gimli::Unit<Data>>>,
+}
+
+/// Addresses that belong to one compilation unit.
+struct UnitRange {
+    addresses: Range<u64>,
+    unit_offset: usize,
 }
 
 impl Units {
     pub(crate) fn of(object: MappedElf) -> Self {
-        let dwarf = load(object);
-        let units: Vec<_> = dwarf
+        let dwarf = load_dwarf(object);
+        let units: Vec<LazyUnit> = dwarf
             .units()
             .map_while(Result::ok)
-            .map(|header| (header, OnceLock::new()))
+            .map(|header| LazyUnit {
+                header,
+                parsed: OnceLock::new(),
+            })
             .collect();
-        let (mut ranges, mut headers) = (Vec::new(), dwarf.debug_aranges.headers());
-        while let Ok(Some(header)) = headers.next() {
-            let (unit, mut entries) = (header.debug_info_offset().0, header.entries());
-            while let Ok(Some(entry)) = entries.next_raw() {
-                add(
-                    &mut ranges,
-                    entry.address()..entry.address().wrapping_add(entry.length()),
-                    unit,
-                );
-            }
-        }
+
+        let mut ranges = ranges_from_index(&dwarf);
         if ranges.is_empty() {
-            for unit in units
-                .iter()
-                .filter_map(|(header, _)| dwarf.unit(*header).ok())
-            {
-                let Ok(mut all) = dwarf.unit_ranges(&unit) else {
-                    continue;
-                };
-                while let Ok(Some(range)) = all.next() {
-                    add(&mut ranges, range.begin..range.end, unit.header.offset().0);
-                }
-            }
+            ranges = ranges_from_units(&dwarf, &units);
         }
-        ranges.sort_by_key(|(range, _)| range.start);
+        ranges.sort_by_key(|range| range.addresses.start);
+
         Self {
             dwarf,
             units,
@@ -68,52 +68,54 @@ impl Units {
         }
     }
 
-    /// The unit that defines the function or the variable at an address of the file.
+    /// Returns the unit that defines the function or the variable at an address of the file.
     pub(crate) fn at_address(&'static self, address: u64) -> Option<Unit> {
-        let (range, unit) = self.ranges[..self
+        let ranges_before = self
             .ranges
-            .partition_point(|(range, _)| range.start <= address)]
-            .last()?;
-        range.contains(&address).then(|| self.at_offset(*unit))?
+            .partition_point(|range| range.addresses.start <= address);
+        let range = self.ranges[..ranges_before].last()?;
+
+        if !range.addresses.contains(&address) {
+            return None;
+        }
+        self.at_offset(range.unit_offset)
     }
 
-    /// The unit that contains an offset of `.debug_info`.
+    /// Returns the unit that contains an offset of `.debug_info`.
     pub(crate) fn at_offset(&'static self, offset: usize) -> Option<Unit> {
-        let before = self
+        let units_before = self
             .units
-            .partition_point(|(header, _)| header.offset().0 <= offset);
-        let (header, unit) = self.units[..before].last()?;
-        Some(
-            unit.get_or_init(|| self.dwarf.unit(*header).ok())
-                .as_ref()?
-                .unit_ref(&self.dwarf),
-        )
+            .partition_point(|unit| unit.header.offset().0 <= offset);
+        let unit = self.units[..units_before].last()?;
+
+        let parsed = unit
+            .parsed
+            .get_or_init(|| self.dwarf.unit(unit.header).ok());
+        Some(parsed.as_ref()?.unit_ref(&self.dwarf))
     }
 }
 
-fn load(object: MappedElf) -> Dwarf<Data> {
-    let read = |id: SectionId| {
-        section(object, id.name())
-            .map(|(_, data)| data)
-            .unwrap_or_default()
-    };
+/// Loads the sections of the debug information, except the location lists.
+fn load_dwarf(object: MappedElf) -> Dwarf<Data> {
+    let read = |id: SectionId| section_data(object, id.name()).unwrap_or_default();
+
     thread::scope(|scope| {
         // Load the string section on a second thread, because it makes up half of the data that may
         // need decompressing.
-        let strings = thread::Builder::new().spawn_scoped(scope, || read(SectionId::DebugStr));
+        let strings_loader =
+            thread::Builder::new().spawn_scoped(scope, || read(SectionId::DebugStr));
+
         let Ok(dwarf) = Dwarf::load(|id| {
-            let is_skipped = matches!(
-                id,
-                SectionId::DebugStr | SectionId::DebugLoc | SectionId::DebugLocLists
-            );
-            Ok::<_, std::convert::Infallible>(Data::new(
-                if is_skipped { &[] } else { read(id) },
-                NativeEndian,
-            ))
+            let data = match id {
+                SectionId::DebugStr | SectionId::DebugLoc | SectionId::DebugLocLists => &[],
+                _ => read(id),
+            };
+            Ok::<_, Infallible>(Data::new(data, NativeEndian))
         });
-        let strings = strings
+
+        let strings = strings_loader
             .ok()
-            .and_then(|thread| thread.join().ok())
+            .and_then(|loader| loader.join().ok())
             .unwrap_or_else(|| read(SectionId::DebugStr));
         Dwarf {
             debug_str: Data::new(strings, NativeEndian).into(),
@@ -122,24 +124,64 @@ fn load(object: MappedElf) -> Dwarf<Data> {
     })
 }
 
-fn add(ranges: &mut Vec<(Range<u64>, usize)>, range: Range<u64>, unit: usize) {
-    // Skip the placeholder ranges that the linker assigns to code that it has discarded.
-    if range.start <= 1 || range.end <= range.start {
+/// Reads the address ranges from the index in `.debug_aranges`, which a file may lack.
+fn ranges_from_index(dwarf: &Dwarf<Data>) -> Vec<UnitRange> {
+    let mut ranges = Vec::new();
+    let mut headers = dwarf.debug_aranges.headers();
+    while let Ok(Some(header)) = headers.next() {
+        let unit_offset = header.debug_info_offset().0;
+        let mut entries = header.entries();
+        while let Ok(Some(entry)) = entries.next_raw() {
+            let addresses = entry.address()..entry.address().wrapping_add(entry.length());
+            add_range(&mut ranges, addresses, unit_offset);
+        }
+    }
+    ranges
+}
+
+/// Reads the address ranges from the units themselves. That is slow, because it parses each unit.
+fn ranges_from_units(dwarf: &Dwarf<Data>, units: &[LazyUnit]) -> Vec<UnitRange> {
+    let mut ranges = Vec::new();
+    for LazyUnit { header, .. } in units {
+        let Ok(unit) = dwarf.unit(*header) else {
+            continue;
+        };
+        let Ok(mut entries) = dwarf.unit_ranges(&unit) else {
+            continue;
+        };
+        while let Ok(Some(entry)) = entries.next() {
+            add_range(&mut ranges, entry.begin..entry.end, header.offset().0);
+        }
+    }
+    ranges
+}
+
+/// Adds a range, or extends the previous one if only padding separates the two.
+fn add_range(ranges: &mut Vec<UnitRange>, addresses: Range<u64>, unit_offset: usize) {
+    let is_discarded = addresses.start <= MAX_DISCARDED_ADDRESS || addresses.is_empty();
+    if is_discarded {
         return;
     }
-    match ranges.last_mut() {
-        Some((last, of)) if *of == unit && range.start.wrapping_sub(last.end) < PADDING => {
-            last.end = range.end
-        }
-        _ => ranges.push((range, unit)),
+
+    if let Some(previous) = ranges.last_mut()
+        && previous.unit_offset == unit_offset
+        && addresses.start.wrapping_sub(previous.addresses.end) < FUNCTION_ALIGNMENT
+    {
+        previous.addresses.end = addresses.end;
+    } else {
+        ranges.push(UnitRange {
+            addresses,
+            unit_offset,
+        });
     }
 }
 
-/// The directory in which the compiler ran.
+/// Returns the directory in which the compiler ran, or an empty string if it is unknown.
 pub(crate) fn directory(unit: Unit) -> &'static str {
     unit.comp_dir.map_or("", text)
 }
 
+/// Returns the bytes as a string, or an empty string if they are not UTF-8.
 pub(crate) fn text(data: Data) -> &'static str {
     data.to_string().unwrap_or_default()
 }

@@ -1,0 +1,124 @@
+//! Finds where a single thread or future is in the user's code.
+
+use std::fmt;
+use std::pin::Pin;
+
+use peer_base::diag::trace::UserTrace;
+use peer_base::diag::user_frames;
+use peer_base::util::timeouts::{Deadline, THREAD_STOP_TIMEOUT};
+
+use super::code::names::LineScope;
+use super::memory::Memory;
+use super::sample::{self, Sample};
+use super::tasks::Tasks;
+use super::thread::Thread;
+use super::{module, symbolize};
+use crate::os;
+use crate::os::stack_copy::ThreadSample;
+
+/// Returns the current source location of user code in a process's main thread, or in the future
+/// that the main thread is blocked on.
+pub fn place_of_main(pid: u32) -> Option<String> {
+    let sample = sample::sample_all(&[Some(pid)]).pop().flatten()?;
+    let main_thread = symbolize::threads(&sample, LineScope::UserCode)
+        .into_iter()
+        .find(|thread| thread.tid == Some(pid))?;
+
+    if main_thread.actor()?.is_in_block_on()
+        && let Some(location) = locate_awaited_future(pid, &sample, &main_thread)
+    {
+        return Some(location);
+    }
+    user_frames::format_location(&main_thread.frames)
+}
+
+/// Returns the source location of the future for which `thread` waits in `block_on`.
+fn locate_awaited_future(pid: u32, sample: &Sample, thread: &Thread) -> Option<String> {
+    let (module, image) = module::executable(sample)?;
+    let memory = Memory::of(pid).ok()?;
+    let tasks = Tasks {
+        types: module.tasks(),
+        memory: &memory,
+        image,
+    };
+
+    let future = tasks.read(tasks.blocked_on(thread)?);
+    user_frames::format_location(&future.branches.first()?.frames)
+}
+
+/// A copy of the stack of the thread that created this value.
+pub struct OwnStack(Option<ThreadSample>);
+
+impl fmt::Debug for OwnStack {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("OwnStack")
+            .field("is_copied", &self.0.is_some())
+            .finish_non_exhaustive()
+    }
+}
+
+impl OwnStack {
+    /// Copies the stack of the calling thread.
+    pub fn take() -> Self {
+        Self(os::copy_own_stack())
+    }
+
+    /// Returns the frames of user code in this stack.
+    pub fn trace(self) -> Option<UserTrace> {
+        trace_own_stack(self.0?)
+    }
+}
+
+/// A thread of this process.
+#[derive(Clone, Copy, Debug)]
+pub struct OwnThread(u32);
+
+impl OwnThread {
+    /// Returns the calling thread.
+    pub fn current() -> Self {
+        Self(os::thread_id())
+    }
+
+    /// Returns the current frames of user code in this thread.
+    pub fn trace(self) -> Option<UserTrace> {
+        let stack = os::copy_stack(self.0, Deadline::after(THREAD_STOP_TIMEOUT))?;
+        trace_own_stack(stack)
+    }
+}
+
+/// Returns the frames of user code in the copied stack of a thread of this process.
+fn trace_own_stack(stack: ThreadSample) -> Option<UserTrace> {
+    let sample = Sample::with_threads(std::process::id(), vec![stack]).ok()?;
+    let thread = symbolize::only_thread(&sample, LineScope::UserCode)?;
+    user_frames::extract_trace(&thread.frames)
+}
+
+/// A suspended future of this process.
+#[derive(Clone, Copy, Debug)]
+pub struct OwnFuture(u64);
+
+impl OwnFuture {
+    /// Remembers the address of the pointer to a future.
+    pub fn at<T>(pointer: &Pin<Box<dyn Future<Output = T>>>) -> Self {
+        Self(std::ptr::from_ref(pointer).addr() as u64)
+    }
+
+    /// Reads the future's state, and returns the `await` at which it is suspended. The result is
+    /// arbitrary if the pointer has moved since [`at`](Self::at).
+    pub fn trace(self) -> Option<UserTrace> {
+        let pid = std::process::id();
+        let sample = Sample::without_threads(pid).ok()?;
+        let (module, image) = module::executable(&sample)?;
+        let tasks = Tasks {
+            types: module.tasks(),
+            memory: &Memory::of(pid).ok()?,
+            image,
+        };
+
+        let future = tasks.read(tasks.boxed(self.0)?);
+        future
+            .branches
+            .iter()
+            .find_map(|branch| user_frames::extract_trace(&branch.frames))
+    }
+}

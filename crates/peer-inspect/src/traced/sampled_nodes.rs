@@ -1,0 +1,405 @@
+//! The samples of several nodes, and their inspection. The stacks are unwound on first use.
+//!
+//! A report uses the same moment for all nodes: the present, or the last snapshot of an unanswered
+//! request if that shows more of the request. For example, a client gives up on a request after a
+//! time-out, and the test fails. The server has dropped the handler by then, so only the snapshot
+//! still shows what the handler was waiting for.
+
+use std::collections::HashMap;
+use std::ops::Range;
+use std::sync::OnceLock;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use peer_base::diag::hang::{HangEvidence, MissingParties, PartyActivity};
+use peer_base::diag::node_id::NodeId;
+use peer_base::util::timeouts;
+
+use super::code::names::LineScope;
+use super::hangs::findings::Findings;
+use super::hangs::graph::NodeState;
+use super::hangs::inspect::Inspection;
+use super::hangs::requests::{self, Clients, Framing};
+use super::hangs::{listing, missing};
+use super::progress::Baseline;
+use super::sample::Sample;
+use super::thread::Thread;
+use super::traffic::connections::Tracked;
+use super::traffic::snapshots::Past;
+use super::traffic::unanswered;
+use super::{module, symbolize};
+use crate::view::{NodeStacks, ObservedConnection, RemoteFunctionPaths};
+
+pub(super) struct SampledNode {
+    pub(super) id: NodeId,
+    /// The node's process id, if it runs on this machine.
+    pub(super) pid: Option<u32>,
+    pub(super) sample: Sample,
+    pub(super) baseline: Baseline,
+}
+
+#[derive(Default)]
+pub(super) struct SampledNodes {
+    pub(super) nodes: Vec<SampledNode>,
+    /// The threads of each node, in the order of `nodes`.
+    threads: OnceLock<Vec<Vec<Thread>>>,
+    results: OnceLock<InspectionResults>,
+}
+
+/// The results of inspecting all nodes.
+pub(super) struct InspectionResults {
+    pub(super) hang: HangEvidence,
+    pub(super) nodes: Vec<NodeStacks>,
+    pub(super) connections: Vec<ObservedConnection>,
+}
+
+struct InspectedNode<'a> {
+    sampled: &'a SampledNode,
+    threads: &'a [Thread],
+    inspection: Inspection,
+}
+
+/// The nodes at one moment, and the conclusions from their states.
+struct Analysis<'a> {
+    states: Vec<NodeState<'a>>,
+    findings: Findings,
+    /// How long before the failure this moment was. It is `None` for the present.
+    age: Option<Duration>,
+}
+
+impl SampledNodes {
+    pub(super) fn new(nodes: Vec<SampledNode>) -> Self {
+        Self {
+            nodes,
+            ..Self::default()
+        }
+    }
+
+    /// Returns each node with its threads.
+    pub(super) fn with_threads(&self) -> impl Iterator<Item = (&SampledNode, &[Thread])> {
+        let threads = self.threads.get_or_init(|| {
+            self.nodes
+                .iter()
+                .map(|node| symbolize::threads(&node.sample, LineScope::UserCode))
+                .collect()
+        });
+        self.nodes.iter().zip(threads.iter().map(Vec::as_slice))
+    }
+
+    /// Returns the results of the first call of [`inspect`](Self::inspect).
+    pub(super) fn results(&self) -> Option<&InspectionResults> {
+        self.results.get()
+    }
+
+    /// Inspects the nodes, which must still be running. Requests count if they were unanswered in
+    /// `period`, which ends with the failure.
+    pub(super) fn inspect(
+        &self,
+        period: &Range<Instant>,
+        scan_time: Duration,
+        functions: &RemoteFunctionPaths,
+    ) {
+        let failed_at = period.end;
+        let pids: Vec<u32> = self.nodes.iter().filter_map(|node| node.pid).collect();
+        let (connections, read_at) = if pids.is_empty() {
+            (Vec::new(), failed_at)
+        } else {
+            unanswered::read_connections()
+        };
+        // Fetch the earlier snapshots before the slow inspection, because a later request may
+        // replace them.
+        let past = unanswered::past(&pids, &connections, period);
+
+        let nodes = self.inspect_in_parallel(past.as_ref(), scan_time);
+        let framings: Vec<Framing> = nodes.iter().map(InspectedNode::framing).collect();
+        let clients = Clients {
+            connections: &connections,
+            framings: &framings,
+            period,
+            read_at,
+        };
+
+        let present_states: Vec<_> = nodes.iter().map(InspectedNode::present_state).collect();
+        let mut analysis = Analysis {
+            states: present_states.clone(),
+            findings: Findings::of(&present_states, clients, functions),
+            age: None,
+        };
+        if let Some(past) = &past
+            && nodes.iter().any(InspectedNode::has_past_actors)
+        {
+            let states: Vec<_> = nodes.iter().map(|node| node.past_state(past)).collect();
+            let mut findings = Findings::of(&states, clients, functions);
+            let present_hang = &analysis.findings.hang;
+
+            if is_past_more_revealing(&findings.hang, present_hang) {
+                let age = failed_at.saturating_duration_since(past.at);
+                mark_past_requests(&mut findings.hang, present_hang, age, past);
+                mark_past_cycles(&mut findings.hang, present_hang, age);
+                analysis = Analysis {
+                    states,
+                    findings,
+                    age: Some(age),
+                };
+            }
+        }
+
+        analysis.findings.hang.stopped = self.stopped_nodes();
+        analysis.findings.hang.missing = find_missing_parties(&nodes);
+        let listings = nodes
+            .iter()
+            .enumerate()
+            .map(|(index, node)| node.list_stacks(index, &analysis))
+            .collect();
+
+        self.results.get_or_init(|| InspectionResults {
+            hang: analysis.findings.hang,
+            nodes: listings,
+            connections: connections_to_nodes(&present_states, clients),
+        });
+    }
+
+    /// Inspects each node on a thread of its own.
+    fn inspect_in_parallel(
+        &self,
+        past: Option<&Past>,
+        scan_time: Duration,
+    ) -> Vec<InspectedNode<'_>> {
+        let inspect = |node: &SampledNode, threads: &[Thread]| {
+            let process = node.pid.map(|pid| (pid, &node.baseline));
+            let heap_copy = past.and_then(|past| past.memories.get(&node.pid?));
+            Inspection::of((&node.sample, process), threads, heap_copy, scan_time)
+        };
+
+        thread::scope(|scope| {
+            let mut workers = Vec::new();
+            for (sampled, threads) in self.with_threads() {
+                let worker = thread::Builder::new()
+                    .name("peer-tasks".to_owned())
+                    .spawn_scoped(scope, move || inspect(sampled, threads));
+                workers.push(worker);
+            }
+
+            let mut inspected = Vec::new();
+            for ((sampled, threads), worker) in self.with_threads().zip(workers) {
+                let inspection = match worker {
+                    Ok(worker) => worker.join().unwrap_or_else(|_| Inspection::failed()),
+                    // No thread could be started, so this one does the work.
+                    Err(_) => inspect(sampled, threads),
+                };
+                inspected.push(InspectedNode {
+                    sampled,
+                    threads,
+                    inspection,
+                });
+            }
+            inspected
+        })
+    }
+
+    /// Returns the nodes that a signal such as SIGSTOP had stopped.
+    fn stopped_nodes(&self) -> Vec<NodeId> {
+        self.nodes
+            .iter()
+            .filter(|node| node.sample.is_stopped())
+            .map(|node| node.id.clone())
+            .collect()
+    }
+}
+
+impl InspectedNode<'_> {
+    fn present_state(&self) -> NodeState<'_> {
+        NodeState {
+            id: &self.sampled.id,
+            actors: &self.inspection.actors,
+            sockets: &self.inspection.sockets,
+        }
+    }
+
+    /// Whether the inspection has read the node's actors from an earlier heap copy, too.
+    fn has_past_actors(&self) -> bool {
+        self.inspection.earlier.is_some()
+    }
+
+    /// Returns the node's state in the `past` snapshot. Parts that the snapshot lacks are taken
+    /// from the present state.
+    fn past_state<'a>(&'a self, past: &'a Past) -> NodeState<'a> {
+        let past_actors = self.inspection.earlier.as_ref();
+        let past_sockets = self.sampled.pid.and_then(|pid| past.sockets.get(&pid));
+        NodeState {
+            id: &self.sampled.id,
+            actors: past_actors.unwrap_or(&self.inspection.actors),
+            sockets: past_sockets.unwrap_or(&self.inspection.sockets),
+        }
+    }
+
+    /// Infers from the node's executable how requests are framed on its connections.
+    fn framing(&self) -> Framing {
+        let Some((module, _)) = module::executable(&self.sampled.sample) else {
+            return Framing::Unknown;
+        };
+
+        if self.inspection.sockets.open.is_empty() {
+            Framing::Unknown
+        } else if module.has_hyper() {
+            Framing::Http2
+        } else if module.is_rust() && self.inspection.is_complete() {
+            Framing::Plain
+        } else {
+            Framing::Unknown
+        }
+    }
+
+    /// Whether all background work of the node is known, so that it can be compared with that of
+    /// other nodes.
+    fn is_comparable(&self) -> bool {
+        let awake_tids = &self.sampled.sample.awake_tids;
+        let has_hidden_work = self.threads.iter().any(|thread| {
+            thread.tid.is_some_and(|tid| awake_tids.contains(&tid)) && thread.hides_its_work()
+        });
+        // A node that runs no user code has a different role.
+        let runs_user_code = !self.inspection.spawned.is_empty();
+
+        self.inspection.is_complete() && runs_user_code && !has_hidden_work
+    }
+
+    /// Lists the threads and tasks of this node, which has the position `index` in `analysis`.
+    fn list_stacks(&self, index: usize, analysis: &Analysis<'_>) -> NodeStacks {
+        let state = &analysis.states[index];
+        let marks = &analysis.findings.marks;
+        let stacks = listing::stacks(&self.inspection, state.actors, |actor| {
+            marks.get(&(index, actor)).map_or(&[], Vec::as_slice)
+        });
+
+        let age_note = match analysis.age {
+            Some(age) if self.has_past_actors() => Some(format!(
+                "this node's async tasks are shown as they were {} before the failure",
+                timeouts::format_tenths(age)
+            )),
+            _ => None,
+        };
+        let executable = module::executable(&self.sampled.sample);
+
+        NodeStacks {
+            node: state.id.name.to_string(),
+            stacks,
+            is_rust: executable.is_some_and(|(module, _)| module.is_rust()),
+            notes: self.inspection.notes.iter().cloned().collect(),
+            unrecognised: self.inspection.unrecognised.clone(),
+            copied: age_note,
+        }
+    }
+}
+
+/// Finds missing threads and tasks by comparing nodes that run the same executable.
+fn find_missing_parties(nodes: &[InspectedNode<'_>]) -> Vec<MissingParties> {
+    let mut by_executable = HashMap::<_, Vec<_>>::new();
+    for node in nodes.iter().filter(|node| node.is_comparable()) {
+        let siblings = by_executable
+            .entry(&node.sampled.sample.executable.path)
+            .or_default();
+        siblings.push((node.present_state(), &node.inspection.spawned));
+    }
+    missing::of(by_executable.values().map(Vec::as_slice))
+}
+
+/// Whether the earlier heap copies reveal more about the unanswered requests than the present state
+/// does.
+fn is_past_more_revealing(past: &HangEvidence, present: &HangEvidence) -> bool {
+    // A report that is based on the copies would omit the newer cycles and stalls.
+    let would_omit_findings =
+        present.cycles.len() > past.cycles.len() || present.stalls.len() > past.stalls.len();
+    !would_omit_findings && explanation_score(past) > explanation_score(present)
+}
+
+/// Rates how well the evidence explains the unanswered requests. A higher score is better.
+fn explanation_score(hang: &HangEvidence) -> usize {
+    /// The points for a request whose wait chain begins with a party that makes progress.
+    const MOVING_PARTY: usize = 1;
+    /// The points for a request whose wait chain begins with a party that waits, spins or blocks.
+    const STUCK_PARTY: usize = 2;
+    /// The points that are added once if a deadlock holds up any request.
+    const DEADLOCK: usize = 1;
+
+    let mut score = 0;
+    for request in &hang.requests {
+        score += match request.chain.parties.first() {
+            Some(party) if party.state == PartyActivity::Moves => MOVING_PARTY,
+            Some(_) => STUCK_PARTY,
+            None => 0,
+        };
+    }
+    if hang.cycles.iter().any(|cycle| cycle.holds_up_request) {
+        score += DEADLOCK;
+    }
+    score
+}
+
+/// Sets `age` on the requests that appear in the earlier heap copies, but not in the present state.
+fn mark_past_requests(
+    past_hang: &mut HangEvidence,
+    present_hang: &HangEvidence,
+    age: Duration,
+    past: &Past,
+) {
+    for request in &mut past_hang.requests {
+        let still_exists = present_hang
+            .requests
+            .iter()
+            .any(|present| present.chain == request.chain);
+        if still_exists {
+            request.age = None;
+            continue;
+        }
+        request.age = Some(age);
+
+        // The request may be gone because it has been answered since the snapshot.
+        if let Some((port, waited)) = past.answered
+            && port == request.port
+            && request.waited.is_none()
+        {
+            request.waited = Some(waited);
+            request.is_answered = true;
+        }
+    }
+}
+
+/// Sets `age` on the cycles that appear in the earlier heap copies, but not in the present state.
+fn mark_past_cycles(past_hang: &mut HangEvidence, present_hang: &HangEvidence, age: Duration) {
+    for cycle in &mut past_hang.cycles {
+        let still_exists = present_hang.cycles.iter().any(|present| {
+            let mut members = cycle.members.iter();
+            members.all(|member| present.members.contains(member))
+        });
+        cycle.age = if still_exists { None } else { Some(age) };
+    }
+}
+
+/// Returns the connections of this process that lead to these nodes.
+fn connections_to_nodes(nodes: &[NodeState<'_>], clients: Clients<'_>) -> Vec<ObservedConnection> {
+    clients
+        .connections
+        .iter()
+        .filter_map(|connection| describe_connection(connection, nodes, clients))
+        .collect()
+}
+
+/// Returns `None` if none of the nodes serves the connection.
+fn describe_connection(
+    connection: &Tracked,
+    nodes: &[NodeState<'_>],
+    clients: Clients<'_>,
+) -> Option<ObservedConnection> {
+    let endpoint = connection.endpoint;
+    let server_index = requests::server(nodes.iter().map(|node| node.sockets), endpoint)?;
+    let unanswered_since = clients
+        .last_request(connection, server_index, None)
+        .and_then(|request| request.unanswered_since());
+
+    Some(ObservedConnection {
+        node: nodes[server_index].id.clone(),
+        port: endpoint.remote.port(),
+        seen: connection.seen,
+        unanswered_since,
+    })
+}
