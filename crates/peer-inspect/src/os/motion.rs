@@ -27,8 +27,8 @@ use super::thread::{ThreadStatus, run_state};
 const MIN_SPIN_TIME: Duration = Duration::from_millis(25);
 /// The maximum number of brief waits that a thread may have and still count as spinning.
 const MAX_WAITS_WHILE_SPINNING: i64 = 16;
-/// A thread with such waits must have run for this many twentieths of the time, which is 95 %.
-const MIN_BUSY_TWENTIETHS: u32 = 19;
+/// A thread with such waits must have run for this percentage of the time.
+const MIN_BUSY_PERCENT: u32 = 95;
 
 /// For each thread id, the number of waits that this process has caused.
 static CAUSED_WAITS: LazyLock<Mutex<HashMap<u32, i64>>> = LazyLock::new(Mutex::default);
@@ -143,7 +143,7 @@ impl Counters {
         // A spinning thread may still block briefly in the kernel. For example, it may wait for a
         // page while this process reads its memory.
         let is_busy = new_waits <= MAX_WAITS_WHILE_SPINNING
-            && run_time >= self.time_until(later) * MIN_BUSY_TWENTIETHS / 20;
+            && run_time >= self.time_until(later) * MIN_BUSY_PERCENT / 100;
         let is_asleep = later.state.is_asleep();
 
         if !is_asleep && (!has_waited || is_busy) && run_time >= MIN_SPIN_TIME {

@@ -88,12 +88,7 @@ pub(super) fn run_all(editors: &mut Vec<Box<dyn Editor>>, stop: &Stop) -> EditOu
     };
 
     let mut call = original;
-    for mut editor in std::mem::take(editors) {
-        let needs_next_stop = editor.edit(&mut call, moment);
-        if needs_next_stop {
-            editors.push(editor);
-        }
-    }
+    editors.retain_mut(|editor| editor.edit(&mut call, moment));
 
     let has_changed_call = call != original;
     if has_changed_call {
