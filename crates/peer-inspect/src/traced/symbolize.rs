@@ -119,15 +119,11 @@ impl Symbolizer {
     fn physical_frame(&mut self, frame: &RawFrame) -> Option<PhysicalFrame> {
         let address = frame.address;
         let loaded = self.unwinder.module_at(address)?;
+        let file_address = loaded.file_address(address);
         let symbol = self
             .symbols
             .entry(address)
-            .or_insert_with(|| {
-                loaded
-                    .module
-                    .symbols()
-                    .function_at(loaded.file_address(address))
-            })
+            .or_insert_with(|| loaded.module.symbols().function_at(file_address))
             .clone()?;
 
         Some(PhysicalFrame {
@@ -142,12 +138,11 @@ impl Symbolizer {
 
     /// Looks an address of the process up in the debug information.
     fn source_frames(&self, address: u64) -> Vec<StackFrame> {
-        match self.unwinder.module_at(address) {
-            Some(loaded) => loaded
-                .module
-                .frames_at(loaded.file_address(address), self.scope),
-            None => Vec::new(),
-        }
+        let Some(loaded) = self.unwinder.module_at(address) else {
+            return Vec::new();
+        };
+        let file_address = loaded.file_address(address);
+        loaded.module.frames_at(file_address, self.scope)
     }
 }
 
