@@ -39,7 +39,7 @@ pub use none::{
     may_hang, of_crash, place_of_main, replies,
 };
 #[cfg(exec)]
-pub use os::process::{copy_descriptor, started};
+pub use os::process::started;
 #[cfg(exec)]
 pub use os::tracer::intercepted::{edit_calls, follow_exec, guard, is_repeating, make_way};
 #[cfg(exec)]

@@ -30,4 +30,4 @@ pub(crate) use ptrace::{Stop, StopCause};
 pub(crate) use readable::readable_sockets;
 pub(crate) use signal_frame::{SignalFrame, returns_from_handler};
 pub(crate) use tcp_info::{Flow, TcpCounters, connection_addresses, socket_inode, tcp_counters};
-pub(crate) use thread::{ThreadStatus, blocked_registers, read_memory, run_state};
+pub(crate) use thread::{ThreadStatus, blocked_registers, copy_memory, run_state};

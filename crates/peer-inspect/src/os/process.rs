@@ -1,22 +1,13 @@
-//! Reads the start time, the CPU time and the descriptors of another process.
+//! Reads the start time and the CPU time of another process.
 
-use std::io;
-use std::os::fd::{OwnedFd, RawFd};
 use std::time::Duration;
 
-use peer_base::os::processes::{self, ProcessTableEntry};
-use rustix::process::{PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
+use peer_base::os::processes::ProcessTableEntry;
 
 /// Returns the start time of a process, which distinguishes it from a later process with the same
 /// id.
 pub fn started(pid: u32) -> Option<u64> {
     ProcessTableEntry::read(pid).map(|process| process.start_time)
-}
-
-/// Duplicates a descriptor of process `pid` into this process. Requires Linux 5.6.
-pub fn copy_descriptor(pid: u32, descriptor: RawFd) -> io::Result<OwnedFd> {
-    let process = pidfd_open(processes::checked_pid(pid)?, PidfdFlags::empty())?;
-    Ok(pidfd_getfd(process, descriptor, PidfdGetfdFlags::empty())?)
 }
 
 /// Returns the CPU time of all threads of a process, or `None` if the process has ended. The kernel

@@ -3,10 +3,8 @@
 use std::os::fd::RawFd;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::io::Errno;
-use rustix::process::{PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
-use peer_base::os::processes;
+use peer_base::os::copy_descriptor;
 use peer_base::os::procfs::{ProcDir, TcpRow, TcpState};
 
 /// Returns the inodes of the sockets that have unread data, a closed other end or a connection to
@@ -20,14 +18,12 @@ pub(crate) fn readable_sockets(pid: u32) -> Vec<u64> {
 
 /// Polls a copy of each socket. `sockets` lists pairs of descriptor and inode.
 fn poll_sockets(pid: u32, sockets: &[(RawFd, u64)]) -> Option<Vec<u64>> {
-    let process = pidfd_open(processes::checked_pid(pid).ok()?, PidfdFlags::empty()).ok()?;
-
     let mut readable = Vec::new();
     for &(descriptor, inode) in sockets {
-        let copy = match pidfd_getfd(&process, descriptor, PidfdGetfdFlags::empty()) {
+        let copy = match copy_descriptor(pid, descriptor) {
             Ok(copy) => copy,
             // The process has closed the socket since it was listed.
-            Err(Errno::BADF) => continue,
+            Err(error) if error.raw_os_error() == Some(libc::EBADF) => continue,
             Err(_) => return None,
         };
 

@@ -9,7 +9,7 @@ use std::ops::Range;
 
 use libc::c_int;
 
-use super::thread::{read_memory, signal_mask, word_at};
+use super::thread::{copy_memory, signal_mask, word_at};
 use crate::os::CRASH_SIGNALS;
 use crate::os::crash_notice::FrameRegisters;
 use crate::os::find_bytes;
@@ -280,7 +280,7 @@ fn alternate_stack(context: &[u8]) -> Option<Range<u64>> {
 /// Whether the code at `address` is the `rt_sigreturn` trampoline. The code is read from the
 /// process of thread `tid`.
 pub(crate) fn returns_from_handler(tid: u32, address: u64) -> bool {
-    let code = read_memory(tid, address, MAX_SIGRETURN_SIZE);
+    let code = copy_memory(tid, address, MAX_SIGRETURN_SIZE);
     SIGRETURN_CODE
         .iter()
         .any(|expected| code.starts_with(expected))

@@ -4,21 +4,7 @@ use std::net::SocketAddr;
 use std::os::fd::{BorrowedFd, RawFd};
 use std::time::Duration;
 
-/// Field offsets in `struct tcp_info` of `linux/tcp.h`, in 4-byte words. The C library's struct
-/// lacks the later fields.
-const STATE: usize = 0;
-const LAST_DATA_SENT: usize = 11;
-const LAST_DATA_RECEIVED: usize = 13;
-const LAST_ACK_RECEIVED: usize = 14;
-const SEGMENTS_RETRANSMITTED: usize = 25;
-const BYTES_RECEIVED: usize = 32;
-const DATA_SEGMENTS_IN: usize = 38;
-const DATA_SEGMENTS_OUT: usize = 39;
-const BYTES_SENT: usize = 50;
-const BYTES_RETRANSMITTED: usize = 52;
-
-/// `TCP_ESTABLISHED`, as the first byte of the word at [`STATE`] has it.
-const ESTABLISHED: u8 = 1;
+use peer_base::os::TcpInfo;
 
 /// The traffic in one direction of a connection, counted since the connection was opened.
 #[derive(Clone, Copy, Debug, Default)]
@@ -45,54 +31,47 @@ pub(crate) struct TcpCounters {
 
 /// Returns the counters of an established TCP connection, or `None` for any other descriptor.
 pub(crate) fn tcp_counters(descriptor: RawFd) -> Option<TcpCounters> {
-    let info: [u32; BYTES_RETRANSMITTED + 2] = tcp_option(descriptor, libc::TCP_INFO)?;
-    if info[STATE].to_ne_bytes()[0] != ESTABLISHED {
+    // SAFETY: the calls below only read, so they are harmless if the descriptor has been closed or
+    // reused.
+    let socket = unsafe { BorrowedFd::borrow_raw(descriptor) };
+    let info = TcpInfo::read(socket).ok()?;
+    if info.state != TcpInfo::ESTABLISHED {
         return None;
     }
-    let [quick_ack] = tcp_option(descriptor, libc::TCP_QUICKACK)?;
-
-    let age = |index: usize| Duration::from_millis(info[index].into());
-    let read_u64 = |index: usize| {
-        let [low, high] = if cfg!(target_endian = "little") {
-            [index, index + 1]
-        } else {
-            [index + 1, index]
-        };
-        (u64::from(info[high]) << 32) | u64::from(info[low])
-    };
+    let has_replied = is_in_ping_pong_mode(descriptor)?;
 
     Some(TcpCounters {
         sent: Flow {
-            bytes: read_u64(BYTES_SENT).saturating_sub(read_u64(BYTES_RETRANSMITTED)),
-            segments: info[DATA_SEGMENTS_OUT].wrapping_sub(info[SEGMENTS_RETRANSMITTED]),
-            age: age(LAST_DATA_SENT),
+            bytes: info.bytes_sent_once(),
+            segments: info.data_segs_out.wrapping_sub(info.total_retrans),
+            age: Duration::from_millis(info.last_data_sent.into()),
         },
         received: Flow {
-            bytes: read_u64(BYTES_RECEIVED),
-            segments: info[DATA_SEGMENTS_IN],
-            age: age(LAST_DATA_RECEIVED),
+            bytes: info.bytes_received,
+            segments: info.data_segs_in,
+            age: Duration::from_millis(info.last_data_recv.into()),
         },
-        ack_age: age(LAST_ACK_RECEIVED),
-        has_replied: quick_ack == 0,
+        ack_age: Duration::from_millis(info.last_ack_recv.into()),
+        has_replied,
     })
 }
 
-/// Reads a socket option of the TCP level, as 4-byte words.
-fn tcp_option<const WORDS: usize>(descriptor: RawFd, name: libc::c_int) -> Option<[u32; WORDS]> {
-    let mut value = [0; WORDS];
-    let mut size = libc::socklen_t::try_from(size_of_val(&value)).ok()?;
+/// The kernel reports `TCP_QUICKACK` as off exactly while a socket is in ping-pong mode.
+fn is_in_ping_pong_mode(descriptor: RawFd) -> Option<bool> {
+    let mut quick_ack: libc::c_int = 0;
+    let mut size = size_of_val(&quick_ack) as libc::socklen_t;
     // SAFETY: the kernel writes at most `size` bytes. The call only reads, so it is harmless if the
     // descriptor has been closed or reused.
     let status = unsafe {
         libc::getsockopt(
             descriptor,
             libc::IPPROTO_TCP,
-            name,
-            value.as_mut_ptr().cast(),
+            libc::TCP_QUICKACK,
+            (&raw mut quick_ack).cast(),
             &raw mut size,
         )
     };
-    (status == 0).then_some(value)
+    (status == 0).then_some(quick_ack == 0)
 }
 
 /// Returns the inode number of a socket, which identifies it even if its descriptor is duplicated

@@ -86,29 +86,10 @@ pub(super) fn parse_hex(text: &str) -> Option<u64> {
 
 /// Copies up to `size` bytes at `address` from the process of thread `tid`. Stops at unreadable
 /// memory.
-pub(crate) fn read_memory(tid: u32, address: u64, size: usize) -> Vec<u8> {
-    let mut bytes = Vec::<u8>::with_capacity(size);
-    let local = libc::iovec {
-        iov_base: bytes.as_mut_ptr().cast(),
-        iov_len: size,
-    };
-    let remote = libc::iovec {
-        iov_base: std::ptr::without_provenance_mut(address as usize),
-        iov_len: size,
-    };
-    // SAFETY: the kernel writes at most `size` bytes, for which the vector has room, and returns
-    // how many it has written.
-    unsafe {
-        let read = libc::process_vm_readv(
-            tid.cast_signed(),
-            &raw const local,
-            1,
-            &raw const remote,
-            1,
-            0,
-        );
-        bytes.set_len(usize::try_from(read).unwrap_or_default());
-    }
+pub(crate) fn copy_memory(tid: u32, address: u64, size: usize) -> Vec<u8> {
+    let mut bytes = vec![0; size];
+    let count = peer_base::os::read_memory(tid, address, &mut bytes).unwrap_or(0);
+    bytes.truncate(count);
     bytes
 }
 

@@ -118,7 +118,7 @@ pub(crate) fn find_running_handler(
 }
 
 fn read_stack(tid: u32, stack_pointer: u64, depth: StackDepth) -> Vec<u8> {
-    let stack = os::read_memory(tid, stack_pointer, USUAL_STACK_SIZE);
+    let stack = os::copy_memory(tid, stack_pointer, USUAL_STACK_SIZE);
 
     let may_continue = stack.len() == USUAL_STACK_SIZE;
     if depth == StackDepth::Deep
@@ -127,7 +127,7 @@ fn read_stack(tid: u32, stack_pointer: u64, depth: StackDepth) -> Vec<u8> {
         && let Some(end) = end_of_stack(&maps, stack_pointer)
     {
         let size = (end - stack_pointer).min(DEEP_STACK_SIZE);
-        return os::read_memory(tid, stack_pointer, size as usize);
+        return os::copy_memory(tid, stack_pointer, size as usize);
     }
     stack
 }

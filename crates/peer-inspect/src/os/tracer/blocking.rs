@@ -10,9 +10,9 @@ use rustix::io::Errno;
 use rustix::net::sockopt::{self, Timeout};
 use rustix::net::{AddressFamily, SocketType};
 
-use crate::os::process::copy_descriptor;
+use crate::os::copy_descriptor;
 use crate::os::registers::SyscallRegisters;
-use crate::os::thread::{read_memory, word_at};
+use crate::os::thread::{copy_memory, word_at};
 
 // The results of failed system calls, as the registers show them.
 pub(super) const INTERRUPTED: i64 = -(libc::EINTR as i64);
@@ -231,7 +231,7 @@ fn has_any_flag(flags: u64, wanted: i32) -> bool {
 
 /// Adds up the lengths of the buffers of the `msghdr` at `address`.
 fn read_message_size(tid: u32, address: u64) -> Option<u64> {
-    let header = read_memory(tid, address, offset_of!(libc::msghdr, msg_control));
+    let header = copy_memory(tid, address, offset_of!(libc::msghdr, msg_control));
     let iovecs = word_at(&header, offset_of!(libc::msghdr, msg_iov))?;
     let count = word_at(&header, offset_of!(libc::msghdr, msg_iovlen))?;
     read_iovecs_size(tid, iovecs, count)
@@ -240,7 +240,7 @@ fn read_message_size(tid: u32, address: u64) -> Option<u64> {
 /// Adds up the lengths in the array of `iovec` at `address`.
 fn read_iovecs_size(tid: u32, address: u64, count: u64) -> Option<u64> {
     let iovec_size = size_of::<libc::iovec>();
-    let iovecs = read_memory(tid, address, count.min(MAX_IOVECS) as usize * iovec_size);
+    let iovecs = copy_memory(tid, address, count.min(MAX_IOVECS) as usize * iovec_size);
 
     let mut total: u64 = 0;
     for iovec in iovecs.chunks_exact(iovec_size) {
@@ -251,7 +251,7 @@ fn read_iovecs_size(tid: u32, address: u64, count: u64) -> Option<u64> {
 }
 
 fn read_timespec(tid: u32, address: u64) -> Option<Duration> {
-    let bytes = read_memory(tid, address, size_of::<libc::timespec>());
+    let bytes = copy_memory(tid, address, size_of::<libc::timespec>());
     let seconds = word_at(&bytes, offset_of!(libc::timespec, tv_sec))?;
     let nanos = word_at(&bytes, offset_of!(libc::timespec, tv_nsec))?;
     Duration::from_secs(seconds).checked_add(Duration::from_nanos(nanos))
