@@ -50,19 +50,20 @@ impl<T: Serialize> Acks<T> {
     /// If the value cannot be serialized, or cannot be written into the test's directory.
     #[track_caller]
     pub fn record(&self, value: T) {
-        // A single append keeps the records of concurrent threads and processes apart.
-        let append = |record: Vec<u8>| {
-            File::options()
-                .append(true)
-                .open(&self.log)?
-                .write_all(&record)
-        };
-        if let Err(error) = encode(&value).and_then(append) {
+        if let Err(error) = self.append(&value) {
             panic!(
                 "cannot record an acknowledgement in `{}`: {error}",
                 self.log.display()
             );
         }
+    }
+
+    fn append(&self, value: &T) -> io::Result<()> {
+        let record = encode(value)?;
+
+        // A single append keeps the records of concurrent threads and processes apart.
+        let mut log = File::options().append(true).open(&self.log)?;
+        log.write_all(&record)
     }
 }
 
@@ -81,24 +82,21 @@ impl<T> fmt::Debug for Acks<T> {
     }
 }
 
-/// A record is a length of four bytes and a MessagePack value.
+/// Encodes a record: a little-endian length of four bytes, and a MessagePack value.
 fn encode(value: &impl Serialize) -> io::Result<Vec<u8>> {
     let bytes = rmp_serde::to_vec_named(value).map_err(io::Error::other)?;
-    Ok([
-        &u32::try_from(bytes.len())
-            .map_err(io::Error::other)?
-            .to_le_bytes()[..],
-        &bytes,
-    ]
-    .concat())
+    let length = u32::try_from(bytes.len()).map_err(io::Error::other)?;
+    Ok([&length.to_le_bytes()[..], &bytes].concat())
 }
 
 /// Splits a log into its values. An incomplete last record was still being appended, and does not
 /// count.
 pub(super) fn records(mut log: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
-        let length = u32::from_le_bytes(*log.split_off(..4)?.first_chunk()?);
-        log.split_off(..length as usize)
+        let (length, rest) = log.split_first_chunk()?;
+        let (value, rest) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+        log = rest;
+        Some(value)
     })
 }
 

@@ -2,7 +2,6 @@
 
 use std::io;
 use std::panic::Location;
-use std::sync::Arc;
 use std::time::Duration;
 
 use peer_base::util::{setting, variables};
@@ -18,21 +17,21 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::acks::{self, Acks};
-use super::checker::{Check, Checked, Checker};
+use super::checker::{BoxedCheck, CheckResult, Checker};
 use super::coverage::Coverage;
-use super::finding::{error, io_error, unused_state};
-use super::original::{Hidden, Original};
-use super::recording::{OPERATION, Session};
+use super::failure::{exploration_error, io_error, unused_state_error};
+use super::recording::{OPERATION, RecordingSession};
 use super::saved::{self, SavedState};
 use super::search::{Search, Settings};
 use super::state::CrashState;
+use super::workload_node::{HiddenDirectory, WorkloadNode};
 
 // With these defaults, an exploration that finds a hang usually ends within the default time limit
 // of a test.
-const BUDGET: Duration = Duration::from_secs(20);
-const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
-const STATES_PER_SYNC: usize = 32;
-const MOST_STATES_PER_SYNC: usize = 10_000;
+const DEFAULT_BUDGET: Duration = Duration::from_secs(20);
+const DEFAULT_CHECK_TIMEOUT: Duration = Duration::from_secs(10);
+const DEFAULT_STATES_PER_SYNC: usize = 32;
+const MAX_STATES_PER_SYNC: usize = 10_000;
 
 /// Runs a workload once, and then checks that the store recovers from a power loss at each of its
 /// syncs. Needs the feature `faults`.
@@ -151,26 +150,24 @@ impl Exploration {
     /// [`disk`](peer_runtime::StartOptions::disk). The syncs that the node makes before
     /// [`run`](Self::run) are not explored.
     pub fn new(node: &Peer) -> Self {
-        let (seed, cores) = (
-            UnwrapErr(SysRng).next_u32().into(),
-            std::thread::available_parallelism(),
-        );
-        let parallel = cores.map_or(1, usize::from);
+        let seed = u64::from(UnwrapErr(SysRng).next_u32());
+        let parallel = std::thread::available_parallelism().map_or(1, usize::from);
         let settings = Settings {
             seed,
-            budget: BUDGET,
-            states_per_sync: STATES_PER_SYNC,
+            budget: DEFAULT_BUDGET,
+            states_per_sync: DEFAULT_STATES_PER_SYNC,
             parallel,
         };
+
         Self {
             node: node.clone(),
             settings,
-            check_timeout: CHECK_TIMEOUT,
+            check_timeout: DEFAULT_CHECK_TIMEOUT,
         }
     }
 
-    /// Sets for how long new checks begin. The default is 20 s. The remaining states are skipped
-    /// and counted.
+    /// Sets the time after which no further check begins. The default is 20 s. The remaining states
+    /// are skipped and counted.
     ///
     /// The workload takes additional time. So does shrinking: up to half of the budget, or 10 s if
     /// that is more. Leave room for both in the `timetrap`.
@@ -237,170 +234,202 @@ impl Exploration {
         check: impl AsyncFn(CrashState<T>) -> Result,
     ) -> impl Future<Output = Result<Coverage>> {
         let caller = Location::caller();
-        let failure = move |error: Error| Failure::from(error).located(caller);
+        let to_failure = move |error: Error| Failure::from(error).located(caller);
+
         async move {
-            let typed = &check;
-            let check: Check<'_> = Box::new(move |site, log| {
-                let state = CrashState {
-                    acknowledged: acks::decode(log)?,
-                    site,
-                };
-                Ok(Box::pin(async move { typed(state).await }))
-            });
-            let (run, replayed) = self
+            let check = box_check(&check);
+            let (run, saved_state) = self
                 .prepare()
-                .map_err(|why| failure(error(DetailedKind::BadOption, why)))?;
-            let coverage = if let Some(saved) = replayed {
+                .map_err(|why| to_failure(exploration_error(DetailedKind::BadOption, why)))?;
+
+            let result = if let Some(saved) = saved_state {
                 run.replay(saved, check).await
             } else {
-                let session = Session::begin(&run.test, &run.node)
+                let session = RecordingSession::begin(&run.test, &run.node)
                     .await
-                    .map_err(failure)?;
-                workload(Acks::new(session.log.clone())).await?;
+                    .map_err(to_failure)?;
+                workload(Acks::new(session.ack_log.clone())).await?;
                 run.explore(session, check).await
             };
             run.test.progress().finish();
-            coverage
-                .inspect(|coverage| run.test.record_exploration(coverage.to_string()))
-                .map_err(failure)
+
+            let coverage = result.map_err(to_failure)?;
+            run.test.record_exploration(coverage.to_string());
+            Ok(coverage)
         }
     }
 
-    /// Applies the environment variables, and validates the settings.
-    fn prepare(self) -> Result<(Run, Option<SavedState>), String> {
-        let Self {
-            node,
-            mut settings,
-            check_timeout,
-        } = self;
+    /// Validates the settings, and applies the environment variables. Also returns the state that
+    /// this exploration is to replay, if `PEER_CRASH_STATE` names one.
+    fn prepare(self) -> Result<(ExplorationRun, Option<SavedState>), String> {
         let test = scope::scope();
-        if !(1..=MOST_STATES_PER_SYNC).contains(&settings.states_per_sync) {
-            return Err(format!(
-                "`states_per_sync` must be between 1 and {MOST_STATES_PER_SYNC}"
-            ));
-        }
-        if settings.parallel == 0 || check_timeout.is_zero() {
-            return Err("`parallel` and `check_timeout` must be greater than 0".to_owned());
-        }
-        settings.seed = setting::seed()
-            .map_err(|error| error.to_string())?
-            .unwrap_or(settings.seed);
-        let jobs = setting::parse_variable("PEER_JOBS", |text| {
-            setting::parse_number(text, 1..=usize::MAX)
-        })
-        .map_err(|error| error.to_string())?;
-        settings.parallel = settings.parallel.min(jobs.unwrap_or(usize::MAX));
-        let timeout = setting::scale_limit(check_timeout).map_err(|error| error.to_string())?;
+        self.validate()?;
+        let settings = apply_variables(self.settings)?;
+        let check_timeout =
+            setting::scale_limit(self.check_timeout).map_err(|error| error.to_string())?;
+
+        // A test can have several explorations, and the saved state belongs to one of them.
         let ordinal = test.next_exploration_index();
-        let replayed = SavedState::requested(test.name())?.filter(|saved| saved.ordinal == ordinal);
-        if replayed.is_some() {
+        let saved_state =
+            SavedState::read_requested(test.name())?.filter(|saved| saved.ordinal == ordinal);
+        if saved_state.is_some() {
             variables::mark_used(saved::VARIABLE);
         }
-        Ok((
-            Run {
-                test,
-                node,
-                settings,
-                timeout,
-                ordinal,
-            },
-            replayed,
-        ))
+
+        let run = ExplorationRun {
+            test,
+            node: self.node,
+            settings,
+            check_timeout,
+            ordinal,
+        };
+        Ok((run, saved_state))
     }
+
+    fn validate(&self) -> Result<(), String> {
+        if !(1..=MAX_STATES_PER_SYNC).contains(&self.settings.states_per_sync) {
+            return Err(format!(
+                "`states_per_sync` must be between 1 and {MAX_STATES_PER_SYNC}"
+            ));
+        }
+        if self.settings.parallel == 0 || self.check_timeout.is_zero() {
+            return Err("`parallel` and `check_timeout` must be greater than 0".to_owned());
+        }
+        Ok(())
+    }
+}
+
+/// Applies `PEER_SEED` and `PEER_JOBS`.
+fn apply_variables(mut settings: Settings) -> Result<Settings, String> {
+    if let Some(seed) = setting::seed().map_err(|error| error.to_string())? {
+        settings.seed = seed;
+    }
+
+    let parse_jobs = |text: &str| setting::parse_number(text, 1..=usize::MAX);
+    let jobs =
+        setting::parse_variable("PEER_JOBS", parse_jobs).map_err(|error| error.to_string())?;
+    if let Some(jobs) = jobs {
+        settings.parallel = settings.parallel.min(jobs);
+    }
+    Ok(settings)
+}
+
+/// Wraps the user's check in a function that first decodes the acknowledgements.
+fn box_check<'a, T: DeserializeOwned + 'a>(
+    check: &'a impl AsyncFn(CrashState<T>) -> Result,
+) -> BoxedCheck<'a> {
+    Box::new(move |context, ack_log| {
+        let state = CrashState {
+            acknowledged: acks::decode(ack_log)?,
+            context,
+        };
+        Ok(Box::pin(async move { check(state).await }))
+    })
 }
 
 /// An exploration that has begun.
-struct Run {
+struct ExplorationRun {
     test: Scope,
     node: Peer,
     settings: Settings,
-    timeout: Duration,
+    check_timeout: Duration,
+    /// How many explorations the test had begun before this one.
     ordinal: usize,
 }
 
-impl Run {
-    async fn explore(&self, session: Session<'_>, check: Check<'_>) -> Result<Coverage, Error> {
-        let (recording, log) = session.finish().await?;
-        if log.is_empty() {
+impl ExplorationRun {
+    /// Ends the recording of the workload, and checks its crash states.
+    async fn explore(
+        &self,
+        session: RecordingSession<'_>,
+        check: BoxedCheck<'_>,
+    ) -> Result<Coverage, Error> {
+        let (recording, ack_log) = session.finish().await?;
+        if ack_log.is_empty() {
             self.test
                 .incidents()
                 .raise_warning(WarningMessage::NothingAcknowledged);
         }
-        let (checker, mut hidden) = self.checker(check)?;
-        let coverage = Search {
+
+        let (checker, mut hidden_directory) = self.prepare_checks(check)?;
+        let search = Search {
             checker,
             recording,
-            log,
+            ack_log,
             ordinal: self.ordinal,
             settings: self.settings,
-        }
-        .run()
-        .await;
-        let restored = hidden.restore();
+        };
+        let searched = search.run().await;
+
+        let restored = hidden_directory.restore();
+        // The disk must not take the renames of its directory for changes that the test has made.
         let excused = crate::disk::device(&self.node, OPERATION)?
             .excuse_move()
             .await;
-        let coverage = conclude(coverage, restored)?;
-        excused
-            .map(|()| coverage)
-            .map_err(io_error("move the node's directory back"))
+
+        let coverage = combine_results(searched, restored)?;
+        excused.map_err(io_error("move the node's directory back"))?;
+        Ok(coverage)
     }
 
-    async fn replay(&self, saved: SavedState, check: Check<'_>) -> Result<Coverage, Error> {
+    /// Checks only a saved state, without running the workload.
+    async fn replay(&self, saved: SavedState, check: BoxedCheck<'_>) -> Result<Coverage, Error> {
         self.node.handle.current().kill(OPERATION).await;
-        let (checker, mut hidden) = self.checker(check)?;
-        let coverage = Self::check_saved(saved, checker).await;
-        conclude(coverage, hidden.restore())
+
+        let (checker, mut hidden_directory) = self.prepare_checks(check)?;
+        let checked = check_saved_state(saved, checker).await;
+        let restored = hidden_directory.restore();
+        combine_results(checked, restored)
     }
 
-    async fn check_saved(saved: SavedState, checker: Checker<'_>) -> Result<Coverage, Error> {
-        let mut finding = match checker.apart(saved.disk.clone(), &saved.log).await? {
-            Checked::Passed => {
-                return Ok(Coverage {
-                    planned: 1,
-                    ran: 1,
-                    ..Coverage::default()
-                });
-            }
-            Checked::Unused => return Err(unused_state()),
-            Checked::Failed(finding) => finding,
-        };
-        if let Ok(Checked::Failed(again)) = checker.in_test(saved.disk, &saved.log).await {
-            finding.update(again);
-        }
-        Err(finding.report(
-            &saved.description,
-            &["this run replayed a saved state".into()],
-        ))
-    }
-
-    fn checker<'a>(&self, check: Check<'a>) -> Result<(Checker<'a>, Hidden), Error> {
-        let original = Original::new(
-            self.node.options(),
-            &self.node.priv_dir()?,
-            self.settings.parallel == 1,
-        )
-        .map_err(io_error("find the node's directory"))?;
-        let hidden = original
-            .hide()
+    /// Hides the node's directory from the checks, and creates their checker.
+    fn prepare_checks<'a>(
+        &self,
+        check: BoxedCheck<'a>,
+    ) -> Result<(Checker<'a>, HiddenDirectory), Error> {
+        let directory = self.node.priv_dir()?;
+        let workload_node =
+            WorkloadNode::new(self.node.options(), &directory, self.settings.parallel)
+                .map_err(io_error("find the node's directory"))?;
+        let hidden_directory = workload_node
+            .hide_directory()
             .map_err(io_error("move the node's directory aside"))?;
-        Ok((
-            Checker {
-                test: self.test.clone(),
-                original: Arc::new(original),
-                check,
-                timeout: self.timeout,
-                passed_on: Default::default(),
-                has_used_a_state: Default::default(),
-            },
-            hidden,
-        ))
+
+        let checker = Checker::new(self.test.clone(), workload_node, check, self.check_timeout);
+        Ok((checker, hidden_directory))
     }
+}
+
+async fn check_saved_state(saved: SavedState, checker: Checker<'_>) -> Result<Coverage, Error> {
+    let first_check = checker.check_in_nested_scope(saved.disk.clone(), &saved.log);
+    let mut failure = match first_check.await? {
+        CheckResult::Passed => {
+            return Ok(Coverage {
+                planned: 1,
+                ran: 1,
+                ..Coverage::default()
+            });
+        }
+        CheckResult::Unused => return Err(unused_state_error()),
+        CheckResult::Failed(failure) => failure,
+    };
+
+    // Check the state once more, so that the test's report has the output of the recovery.
+    let second_check = checker.check_in_test_scope(saved.disk, &saved.log);
+    if let Ok(CheckResult::Failed(later)) = second_check.await {
+        failure.update(later);
+    }
+
+    let remarks = ["this run replayed a saved state".to_owned()];
+    Err(failure.to_error(&saved.description, &remarks))
 }
 
 /// Combines the result of the checks with that of restoring the node's directory, so that neither
 /// error hides the other.
-fn conclude(checked: Result<Coverage, Error>, restored: io::Result<()>) -> Result<Coverage, Error> {
+fn combine_results(
+    checked: Result<Coverage, Error>,
+    restored: io::Result<()>,
+) -> Result<Coverage, Error> {
     match (checked, restored) {
         (checked, Ok(())) => checked,
         (Ok(_), Err(why)) => Err(io_error("move the node's directory back")(why)),

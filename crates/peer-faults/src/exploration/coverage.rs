@@ -21,10 +21,11 @@ pub struct Coverage {
     pub(super) unrecorded: usize,
     /// The syncs that have more states than the plan takes from one sync.
     pub(super) sampled: usize,
+    /// The states that the plan has chosen.
     pub(super) planned: usize,
     /// The states on which the check has run.
     pub(super) ran: usize,
-    /// Those of them that the check did not look at.
+    /// The states on which the check has passed without looking at them.
     pub(super) unused: usize,
     /// The syncs of which the check has looked at a state.
     pub(super) reached: usize,
@@ -51,12 +52,10 @@ impl Coverage {
         self.planned - self.checked() + self.unrecorded
     }
 
+    /// Returns the line that a running exploration prints.
     pub(super) fn progress(&self) -> String {
-        format!(
-            "checked {} of {}",
-            self.ran,
-            count(self.planned as u64, "crash state")
-        )
+        let planned = count(self.planned as u64, "crash state");
+        format!("checked {} of {planned}", self.ran)
     }
 }
 
@@ -65,39 +64,30 @@ impl fmt::Display for Coverage {
         let Some(seed) = self.seed else {
             return f.write_str("checked only the replayed crash state, which passed");
         };
-        let [states, syncs] = [
-            count(self.checked() as u64, "crash state"),
-            count(self.syncs as u64, "sync"),
-        ];
+
+        let states = count(self.checked() as u64, "crash state");
+        let syncs = count(self.syncs as u64, "sync");
+        let took = timeouts::format_tenths(self.took);
+        let skipped = self.skipped();
         write!(
             f,
-            "checked {states} of {syncs} in {}, and skipped {}",
-            timeouts::format_tenths(self.took),
-            self.skipped()
+            "checked {states} of {syncs} in {took}, and skipped {skipped}"
         )?;
+
         if self.ran < self.planned {
             f.write_str("; raise `budget` to check more")?;
         }
         if self.unused > 0 {
-            write!(
-                f,
-                "; the check did not look at {}",
-                count(self.unused as u64, "state")
-            )?;
+            let states = count(self.unused as u64, "state");
+            write!(f, "; the check did not look at {states}")?;
         }
         if self.unrecorded > 0 {
-            write!(
-                f,
-                "; {} could not be recorded",
-                count(self.unrecorded as u64, "sync")
-            )?;
+            let syncs = count(self.unrecorded as u64, "sync");
+            write!(f, "; {syncs} could not be recorded")?;
         }
         if self.sampled > 0 {
-            write!(
-                f,
-                "; `states_per_sync` limited the choice at {}",
-                count(self.sampled as u64, "sync")
-            )?;
+            let syncs = count(self.sampled as u64, "sync");
+            write!(f, "; `states_per_sync` limited the choice at {syncs}")?;
         }
         write!(f, " (seed {seed})")
     }

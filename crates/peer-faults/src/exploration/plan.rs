@@ -1,9 +1,26 @@
 //! Chooses the crash states of an exploration, and their order.
+//!
+//! The budget may end an exploration anywhere, so each beginning of the plan must be a fair sample:
+//!
+//! - In each *turn*, each crash point gets one state. So no point gets its second state before all
+//!   have had their first.
+//! - A turn goes through a long workload in several *passes*, each of which spans all of it.
+//! - Each pass begins with another kind of state.
+//!
+//! For example, take passes of 3 points, and the points 0 to 5, of which 5 is the end of the
+//! workload. Each has the states A (loses everything), B (loses nothing) and C (torn):
+//!
+//! ```text
+//!           pass 0      pass 1
+//! first                 5B          this state tests the check itself
+//! turn 0    0A 2A 4A    1B 3B 5C
+//! turn 1    0B 2B 4B    1C 3C 5A
+//! turn 2    0C 2C 4C    1A 3A
+//! ```
 
 use peer_disk::crash::{Recipe, Snapshot};
 
-/// The number of crash points in one pass through the workload.
-const PASS: usize = 64;
+const MAX_POINTS_PER_PASS: usize = 64;
 
 pub(super) struct StatePlan {
     /// The index of a crash point, and the recipe for one of its states.
@@ -12,41 +29,62 @@ pub(super) struct StatePlan {
     pub(super) sampled: usize,
 }
 
+/// A chosen state, with its place in the order of the plan.
+struct ChosenState {
+    turn: usize,
+    pass: usize,
+    point: usize,
+    recipe: Recipe,
+}
+
 impl StatePlan {
-    /// The last snapshot is the end of the workload. The first state is that snapshot without any
-    /// loss, which tests the check itself.
-    ///
-    /// A budget may end the exploration anywhere. So each crash point gets its first state before
-    /// any gets its second. A long workload is covered in passes that each span all of it, and each
-    /// pass begins with another kind of state.
-    pub(super) fn new(snapshots: &[&Snapshot], seed: u64, per_sync: usize) -> Self {
-        let (passes, end) = (snapshots.len().div_ceil(PASS), snapshots.len() - 1);
-        let (mut states, mut sampled) = (Vec::new(), 0);
+    /// The last of the `snapshots` is the end of the workload.
+    pub(super) fn new(snapshots: &[&Snapshot], seed: u64, states_per_sync: usize) -> Self {
+        let passes = snapshots.len().div_ceil(MAX_POINTS_PER_PASS);
+        let last_point = snapshots.len() - 1;
+
+        let mut chosen = Vec::new();
+        let mut sampled = 0;
         for (point, snapshot) in snapshots.iter().enumerate() {
-            let seed = seed.rotate_left(32).wrapping_add(point as u64);
-            let mut recipes = Recipe::plan(snapshot, seed, per_sync.saturating_add(1));
-            sampled += usize::from(recipes.len() > per_sync && point != end);
-            recipes.truncate(per_sync);
-            let (pass, count) = (point % passes, recipes.len());
-            recipes.rotate_left(pass % count);
-            recipes.retain(|recipe| point != end || !recipe.losses(snapshot).is_empty());
-            states.extend(
-                recipes
-                    .into_iter()
-                    .enumerate()
-                    .map(|(round, recipe)| ((round, pass), point, recipe)),
-            );
+            // Ask for one recipe too many, to learn whether the limit leaves any out.
+            let limit = states_per_sync.saturating_add(1);
+            let mut recipes = Recipe::plan(snapshot, seed_of_point(seed, point), limit);
+            if recipes.len() > states_per_sync && point != last_point {
+                sampled += 1;
+            }
+            recipes.truncate(states_per_sync);
+
+            let pass = point % passes;
+            let first_recipe = pass % recipes.len();
+            recipes.rotate_left(first_recipe);
+            if point == last_point {
+                // The plan already begins with this point's state without losses.
+                recipes.retain(|recipe| !recipe.losses(snapshot).is_empty());
+            }
+
+            for (turn, recipe) in recipes.into_iter().enumerate() {
+                chosen.push(ChosenState {
+                    turn,
+                    pass,
+                    point,
+                    recipe,
+                });
+            }
         }
-        states.sort_by_key(|(order, ..)| *order);
-        let states = states.into_iter().map(|(_, point, recipe)| (point, recipe));
-        Self {
-            states: [(end, Recipe::LOSE_NOTHING)]
-                .into_iter()
-                .chain(states)
-                .collect(),
-            sampled,
-        }
+
+        // The sort is stable, so each pass has its points in the order of the workload.
+        chosen.sort_by_key(|state| (state.turn, state.pass));
+
+        let mut states = vec![(last_point, Recipe::LOSE_NOTHING)];
+        states.extend(chosen.into_iter().map(|state| (state.point, state.recipe)));
+        Self { states, sampled }
     }
+}
+
+/// Gives each crash point its own seed. The rotation keeps neighbouring seeds of explorations from
+/// sharing the seeds of their points.
+fn seed_of_point(seed: u64, point: usize) -> u64 {
+    seed.rotate_left(32).wrapping_add(point as u64)
 }
 
 #[cfg(test)]

@@ -13,38 +13,40 @@ use peer_runtime::scope::{self, Scope};
 use peer_runtime::verdicts::observation::Observation;
 use peer_runtime::verdicts::pending_warning::WarningMessage;
 
-use super::finding::{error, io_error};
-use super::strays::Strays;
+use super::failure::{exploration_error, io_error};
+use super::stray_files::StrayFiles;
 
 /// The name of the operation in the node's console.
 pub(super) const OPERATION: &str = "Exploration::run";
 
 /// A recording in progress. Dropping it discards the crash points.
-pub(super) struct Session<'a> {
+pub(super) struct RecordingSession<'a> {
     node: &'a Peer,
     device: Device,
-    /// The log of acknowledgements.
-    pub(super) log: PathBuf,
+    /// The path of the log of acknowledgements.
+    pub(super) ack_log: PathBuf,
     test: &'a Scope,
-    strays: Strays,
+    strays_before: StrayFiles,
 }
 
-impl<'a> Session<'a> {
+impl<'a> RecordingSession<'a> {
     pub(super) async fn begin(test: &'a Scope, node: &'a Peer) -> Result<Self, Error> {
         let device = crate::disk::device(node, OPERATION)?;
-        let log = scope::priv_dir()?.join(random_name("acks"));
-        let file =
-            File::create_new(&log).map_err(io_error("create the log of acknowledgements"))?;
+        let ack_log = scope::priv_dir()?.join(random_name("acks"));
+        let log_file =
+            File::create_new(&ack_log).map_err(io_error("create the log of acknowledgements"))?;
+
+        // Create the session first, so that its drop cancels the recording if this call is dropped.
         let session = Self {
             node,
             device,
-            strays: Strays::list(test, &log),
-            log,
+            strays_before: StrayFiles::list(test, &ack_log),
+            ack_log,
             test,
         };
         session
             .device
-            .record(file)
+            .record(log_file)
             .await
             .map_err(io_error("record the workload"))?;
         Ok(session)
@@ -52,19 +54,8 @@ impl<'a> Session<'a> {
 
     /// Kills the node. Returns its crash points and the log of acknowledgements.
     pub(super) async fn finish(self) -> Result<(Recording, Vec<u8>), Error> {
-        let current = self.node.handle.current();
-        current.kill(OPERATION).await;
-        if let Some(exit) = current
-            .lifecycle
-            .unexpected_exit()
-            .filter(|it| it.is_unobserved_crash())
-        {
-            exit.observations.add(Observation::Error);
-            return Err(error(
-                DetailedKind::Returned,
-                format!("during the workload, {exit}"),
-            ));
-        }
+        self.kill_node().await?;
+
         let recording = self
             .device
             .finish_recording()
@@ -73,49 +64,61 @@ impl<'a> Session<'a> {
         if recording.syncs == 0 {
             let what = "the node made no sync in its directory during the workload, so there is no \
                         sync to crash at";
-            return Err(error(DetailedKind::Returned, what)
+            return Err(exploration_error(DetailedKind::Returned, what)
                 .on(self.node.node())
-                .hint(why_no_sync(&recording)));
+                .hint(no_sync_hint(&recording)));
         }
-        if let Some(path) = Strays::list(self.test, &self.log).first_changed(&self.strays) {
+
+        let strays = StrayFiles::list(self.test, &self.ack_log);
+        if let Some(path) = strays.first_changed(&self.strays_before) {
             self.test
                 .incidents()
                 .raise_warning(WarningMessage::StrayFile(path));
         }
-        Ok((
-            recording,
-            fs::read(&self.log).map_err(io_error("read the log of acknowledgements"))?,
-        ))
+
+        let ack_log =
+            fs::read(&self.ack_log).map_err(io_error("read the log of acknowledgements"))?;
+        Ok((recording, ack_log))
+    }
+
+    /// Fails if the node had already crashed, and the test has not noticed that.
+    async fn kill_node(&self) -> Result<(), Error> {
+        let process = self.node.handle.current();
+        process.kill(OPERATION).await;
+
+        if let Some(exit) = process.lifecycle.unexpected_exit()
+            && exit.is_unobserved_crash()
+        {
+            // The test receives the crash as this error.
+            exit.observations.add(Observation::Error);
+            let what = format!("during the workload, {exit}");
+            return Err(exploration_error(DetailedKind::Returned, what));
+        }
+        Ok(())
     }
 }
 
-impl Drop for Session<'_> {
+impl Drop for RecordingSession<'_> {
     fn drop(&mut self) {
         self.device.cancel_recording();
     }
 }
 
-fn why_no_sync(
-    Recording {
-        points,
-        synced_outside,
-        exempt,
-        ..
-    }: &Recording,
-) -> String {
-    if let Some(path) = synced_outside {
-        format!("the node synced {path:?}; make it keep its data in its working directory")
-    } else if let Some(path) = points
-        .last()
-        .and_then(|point| point.snapshot.range_synced())
+/// Returns the most specific advice for a workload that has made no sync.
+fn no_sync_hint(recording: &Recording) -> String {
+    if let Some(path) = &recording.synced_outside {
+        return format!("the node synced {path:?}; make it keep its data in its working directory");
+    }
+    if let Some(end) = recording.points.last()
+        && let Some(path) = end.snapshot.range_synced()
     {
-        format!("{path:?} was never synced: {RANGE_SYNC}")
-    } else if let Some(path) = exempt {
-        format!(
+        return format!("{path:?} was never synced: {RANGE_SYNC}");
+    }
+    if let Some(path) = &recording.exempt {
+        return format!(
             "the node writes {path:?} with `O_SYNC` or `O_DSYNC`, and such writes are no crash \
              points; make it use `fsync`"
-        )
-    } else {
-        "make the workload wait for its writes, and turn on the store's durable commits".to_owned()
+        );
     }
+    "make the workload wait for its writes, and turn on the store's durable commits".to_owned()
 }

@@ -12,13 +12,14 @@ use serde::{Deserialize, Serialize};
 pub(super) const FILE: &str = "crash-state.bin";
 pub(super) const VARIABLE: &str = "PEER_CRASH_STATE";
 /// Ends the description of a state that has secrets. The report and each replay show it.
-pub(super) const MASKED: &str = "\nnote: secrets are masked in `crash-state.bin`, so its replay \
-                                 may fail for that reason; rerun with the seed to be certain";
+pub(super) const MASKED_SECRETS_NOTE: &str = "\nnote: secrets are masked in `crash-state.bin`, so \
+    its replay may fail for that reason; rerun with the seed to be certain";
 const MAGIC: &str = "peer crash state ";
 const VERSION: &str = "1\n";
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct SavedState {
+    /// The name of the test.
     pub(super) test: String,
     /// How many explorations the test had begun before this one.
     pub(super) ordinal: usize,
@@ -46,7 +47,8 @@ pub(crate) enum ReplayError {
 
 impl SavedState {
     pub(crate) fn encode(&self) -> postcard::Result<Vec<u8>> {
-        postcard::to_extend(self, [MAGIC, VERSION].concat().into_bytes())
+        let header = [MAGIC, VERSION].concat();
+        postcard::to_extend(self, header.into_bytes())
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, ReplayError> {
@@ -56,36 +58,45 @@ impl SavedState {
         let bytes = bytes
             .strip_prefix(VERSION.as_bytes())
             .ok_or(ReplayError::Version)?;
+
+        // Refuse trailing bytes, and paths that could lead out of the state's directory.
         match postcard::take_from_bytes::<Self>(bytes) {
             Ok((saved, [])) if saved.disk.is_tree() => Ok(saved),
             _ => Err(ReplayError::Damaged),
         }
     }
 
-    /// Reads the state that the environment asks the test `test` to replay.
-    pub(super) fn requested(test: &str) -> Result<Option<Self>, String> {
+    /// Reads the state that `PEER_CRASH_STATE` names, if that is set. Fails unless the state
+    /// belongs to the test with this name.
+    pub(super) fn read_requested(test: &str) -> Result<Option<Self>, String> {
         let Some(path) = setting::read_file_path(VARIABLE, FILE) else {
             return Ok(None);
         };
-        let saved = read(&path)
-            .map_err(ReplayError::Io)
-            .and_then(|bytes| Self::decode(&bytes));
-        let saved = saved.and_then(|saved| match saved.test == test {
-            true => Ok(Some(saved)),
-            false => Err(ReplayError::OtherTest(saved.test)),
-        });
-        saved.map_err(|why| {
-            format!(
+
+        match Self::read_for_test(&path, test) {
+            Ok(saved) => Ok(Some(saved)),
+            Err(why) => Err(format!(
                 "cannot replay `{}`, which {VARIABLE} names: {why}",
                 path.display()
-            )
-        })
+            )),
+        }
+    }
+
+    fn read_for_test(path: &Path, test: &str) -> Result<Self, ReplayError> {
+        let bytes = read_file(path).map_err(ReplayError::Io)?;
+        let saved = Self::decode(&bytes)?;
+        if saved.test != test {
+            return Err(ReplayError::OtherTest(saved.test));
+        }
+        Ok(saved)
     }
 }
 
-/// Reads only the start of a file that has another format.
-fn read(path: &Path) -> io::Result<Vec<u8>> {
-    let (mut file, mut bytes) = (File::open(path)?, Vec::new());
+/// Reads a whole file if it begins with [`MAGIC`], and otherwise only its first bytes.
+fn read_file(path: &Path) -> io::Result<Vec<u8>> {
+    let mut file = File::open(path)?;
+    let mut bytes = Vec::new();
+
     (&file).take(MAGIC.len() as u64).read_to_end(&mut bytes)?;
     if bytes == MAGIC.as_bytes() {
         file.read_to_end(&mut bytes)?;
@@ -109,10 +120,8 @@ mod tests {
 
     #[test]
     fn version_1_is_read_and_written() {
-        let (saved, root) = (
-            SavedState::decode(&pinned()).unwrap(),
-            peer_runtime::priv_dir().unwrap().join("pinned"),
-        );
+        let saved = SavedState::decode(&pinned()).unwrap();
+        let root = peer_runtime::priv_dir().unwrap().join("pinned");
         std::fs::create_dir(&root).unwrap();
         saved.disk.write(&root).unwrap();
         assert_eq!(std::fs::read(root.join("ln/f")).unwrap(), b"hi");

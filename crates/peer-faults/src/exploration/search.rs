@@ -1,4 +1,18 @@
 //! Checks the crash states of a recording in parallel, and turns the first failure into a report.
+//!
+//! The checks begin in the order of the [`StatePlan`], until the budget is used up or a check
+//! fails. The checks that are running at that moment still finish. If several fail, the search
+//! takes the earliest state of the plan, whichever check has finished first. With `parallel(2)`:
+//!
+//! ```text
+//! state 0  passes                    the first check runs alone
+//! state 1          passes
+//! state 2          ........ fails    this state is reported
+//! state 3                 fails      no further check begins
+//! ```
+//!
+//! The search then shrinks the failed state, saves the result for a replay, and checks it once more
+//! in the test's own scope.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -6,30 +20,33 @@ use std::time::Duration;
 use peer_base::text::secrets;
 use peer_base::util::io_thread;
 use peer_base::util::timeouts::{self, Deadline};
-use peer_disk::crash::{DiskState, Loss, Recording};
+use peer_disk::crash::{DiskState, Loss, Recipe, Recording, Snapshot};
 use peer_node::diag::error::{DetailedKind, Error};
 use peer_runtime::resources;
 use peer_runtime::scope::ReplayAttachment;
 use peer_runtime::state::handle::OwningScope;
 use peer_runtime::verdicts::pending_warning::WarningMessage;
 
-use super::checker::{self, Checked, Checker, Running};
+use super::checker::{CheckResult, Checker, LocalBoxFuture, write_state};
 use super::coverage::Coverage;
-use super::finding::{Finding, describe, error, io_error, unused_state};
+use super::failure::{
+    RecoveryFailure, describe_state, exploration_error, io_error, unused_state_error,
+};
 use super::plan::StatePlan;
 use super::saved::{self, SavedState};
 use super::shrink::shrink;
 
 /// The directory in which the test keeps the files of the failing state.
-const DIRECTORY: &str = "crash-state";
+const FAILED_STATE_DIRECTORY: &str = "crash-state";
 /// Shrinking may take half of the budget in addition to it, and at least this long.
-const LEAST_SHRINKING: Duration = Duration::from_secs(10);
+const MIN_TIME_FOR_SHRINKING: Duration = Duration::from_secs(10);
 
 pub(super) struct Search<'a> {
     pub(super) checker: Checker<'a>,
     pub(super) recording: Recording,
     /// The whole log of acknowledgements.
-    pub(super) log: Vec<u8>,
+    pub(super) ack_log: Vec<u8>,
+    /// How many explorations the test had begun before this one.
     pub(super) ordinal: usize,
     pub(super) settings: Settings,
 }
@@ -42,267 +59,292 @@ pub(super) struct Settings {
     pub(super) parallel: usize,
 }
 
-/// A crash state from which the recovery has failed.
-struct Bad {
+struct FinishedCheck {
+    plan_index: usize,
+    /// The index of the crash point in the recording.
     point: usize,
     losses: Vec<Loss>,
-    finding: Finding,
+    result: Result<CheckResult, Error>,
+}
+
+/// A crash state from which the recovery has failed.
+struct FailedState {
+    plan_index: usize,
+    point: usize,
+    losses: Vec<Loss>,
+    failure: RecoveryFailure,
 }
 
 impl Search<'_> {
-    pub(super) async fn run(&self) -> Result<Coverage, Error> {
-        let (
-            Recording { points, syncs, .. },
-            Settings {
-                seed,
-                states_per_sync,
-                ..
-            },
-        ) = (&self.recording, self.settings);
-        let plan = StatePlan::new(
-            &Vec::from_iter(points.iter().map(|point| &point.snapshot)),
-            seed,
-            states_per_sync,
-        );
+    pub(super) async fn run(self) -> Result<Coverage, Error> {
+        let Recording { points, syncs, .. } = &self.recording;
+        let seed = self.settings.seed;
+        let snapshots: Vec<_> = points.iter().map(|point| &point.snapshot).collect();
+        let plan = StatePlan::new(&snapshots, seed, self.settings.states_per_sync);
+
         let mut coverage = Coverage {
             syncs: *syncs,
+            // There is a point for each recorded sync, and one for the end of the workload.
             unrecorded: syncs + 1 - points.len(),
             sampled: plan.sampled,
             planned: plan.states.len(),
             seed: Some(seed),
             ..Coverage::default()
         };
-        match self.find(&plan, &mut coverage).await? {
-            Some(bad) => Err(self.explain(bad, &coverage).await?),
-            None if coverage.reached == 0 => Err(error(
-                DetailedKind::Returned,
-                format!(
-                    "no crash state of any sync was checked, at most the end of the workload: \
-                     {coverage}"
-                ),
-            )),
-            None => {
-                if coverage.skipped() > 0 {
-                    let doubt = WarningMessage::StatesSkipped {
-                        states: coverage.skipped(),
-                        whole_syncs: syncs - coverage.reached,
-                    };
-                    self.checker.test.incidents().raise_warning(doubt);
-                }
-                Ok(coverage)
-            }
+        if let Some(failed) = self.find_failed_state(&plan, &mut coverage).await? {
+            return Err(self.explain(failed, &coverage).await?);
         }
+
+        if coverage.reached == 0 {
+            let what = format!(
+                "no crash state of any sync was checked, at most the end of the workload: \
+                 {coverage}"
+            );
+            return Err(exploration_error(DetailedKind::Returned, what));
+        }
+        if coverage.skipped() > 0 {
+            let warning = WarningMessage::StatesSkipped {
+                states: coverage.skipped(),
+                whole_syncs: syncs - coverage.reached,
+            };
+            self.checker.test.incidents().raise_warning(warning);
+        }
+        Ok(coverage)
     }
 
     /// Returns the first state of the plan that fails within the budget.
-    async fn find(&self, plan: &StatePlan, coverage: &mut Coverage) -> Result<Option<Bad>, Error> {
-        let (began, deadline) = (
-            timeouts::now(),
-            Deadline::after_unless_debugging(self.settings.budget),
-        );
-        let (mut states, mut running, mut failed) = (
-            plan.states.iter().enumerate(),
-            Vec::<Running<'_, _>>::new(),
-            Vec::new(),
-        );
-        self.checker.test.progress().update(coverage.progress());
-        let mut reached = HashSet::new();
+    async fn find_failed_state(
+        &self,
+        plan: &StatePlan,
+        coverage: &mut Coverage,
+    ) -> Result<Option<FailedState>, Error> {
+        let began = timeouts::now();
+        let deadline = Deadline::after_unless_debugging(self.settings.budget);
+        let progress = self.checker.test.progress();
+        progress.update(coverage.progress());
+
+        let mut unchecked = plan.states.iter().enumerate();
+        let mut running = Vec::new();
+        let mut failed = Vec::new();
+        let mut reached_syncs = HashSet::new();
         loop {
-            // The first check runs alone. It shows whether the check works at all, and whether
-            // checks can overlap.
-            let width = if coverage.ran == 0 || self.checker.original.is_serial() {
-                1
-            } else {
-                self.settings.parallel
-            };
-            let room = if failed.is_empty() && !deadline.remaining().is_zero() {
-                width.saturating_sub(running.len())
-            } else {
-                0
-            };
-            for (index, &(point, recipe)) in states.by_ref().take(room) {
-                let losses = recipe.losses(&self.recording.points[point].snapshot);
-                running.push(Box::pin(async move {
-                    (index, point, self.check(point, &losses).await, losses)
-                }));
-            }
-            let Some((index, point, checked, losses)) =
-                io_thread::next_completed(&mut running).await
-            else {
-                break;
-            };
-            match checked? {
-                Checked::Failed(finding) => failed.push((
-                    index,
-                    Bad {
-                        point,
-                        losses,
-                        finding,
-                    },
-                )),
-                Checked::Unused if index == 0 => return Err(unused_state()),
-                Checked::Unused => coverage.unused += 1,
-                Checked::Passed => {
-                    reached.extend(
-                        self.recording.points[point]
-                            .sync
-                            .as_ref()
-                            .map(|sync| sync.number),
-                    );
-                    coverage.reached = reached.len();
+            if failed.is_empty() && !deadline.remaining().is_zero() {
+                let room = self.max_running(coverage).saturating_sub(running.len());
+                for (plan_index, &(point, recipe)) in unchecked.by_ref().take(room) {
+                    running.push(self.begin_check(plan_index, point, recipe));
                 }
             }
-            (coverage.ran, coverage.took) = (coverage.ran + 1, timeouts::now() - began);
-            self.checker.test.progress().update(coverage.progress());
+
+            let Some(finished) = io_thread::next_completed(&mut running).await else {
+                break;
+            };
+            match finished.result? {
+                CheckResult::Failed(failure) => failed.push(FailedState {
+                    plan_index: finished.plan_index,
+                    point: finished.point,
+                    losses: finished.losses,
+                    failure,
+                }),
+                CheckResult::Unused if finished.plan_index == 0 => return Err(unused_state_error()),
+                CheckResult::Unused => coverage.unused += 1,
+                CheckResult::Passed => {
+                    if let Some(sync) = &self.recording.points[finished.point].sync {
+                        reached_syncs.insert(sync.number);
+                    }
+                    coverage.reached = reached_syncs.len();
+                }
+            }
+
+            coverage.ran += 1;
+            coverage.took = timeouts::now() - began;
+            progress.update(coverage.progress());
         }
-        Ok(failed
-            .into_iter()
-            .min_by_key(|(index, _)| *index)
-            .map(|(_, bad)| bad))
+
+        Ok(failed.into_iter().min_by_key(|state| state.plan_index))
     }
 
-    /// Shrinks a bad state, saves it, and checks it once more for the test's report.
-    async fn explain(
+    /// Returns how many checks may run at once.
+    fn max_running(&self, coverage: &Coverage) -> usize {
+        // The first check runs alone. It shows whether the check works at all, and whether checks
+        // can overlap.
+        if coverage.ran == 0 || self.checker.workload_node.needs_serial_checks() {
+            1
+        } else {
+            self.settings.parallel
+        }
+    }
+
+    fn begin_check(
         &self,
-        Bad {
-            point,
-            mut losses,
-            mut finding,
-        }: Bad,
-        coverage: &Coverage,
-    ) -> Result<Error, Error> {
-        let progress = self.checker.test.progress();
+        plan_index: usize,
+        point: usize,
+        recipe: Recipe,
+    ) -> LocalBoxFuture<'_, FinishedCheck> {
+        let losses = recipe.losses(self.snapshot(point));
+        Box::pin(async move {
+            let result = self.check(point, &losses).await;
+            FinishedCheck {
+                plan_index,
+                point,
+                losses,
+                result,
+            }
+        })
+    }
+
+    /// Shrinks a failed state, saves it, and checks it once more for the test's report. `Ok` has
+    /// the error that describes the state, and `Err` says why the state could not be saved.
+    async fn explain(&self, mut failed: FailedState, coverage: &Coverage) -> Result<Error, Error> {
         // Save the state now, in case the test's time limit ends the shrinking.
-        self.save(point, &losses)?;
-        progress.print_line(format!(
-            "{}, and one fails; shrinking it",
-            coverage.progress()
-        ));
-        let deadline =
-            Deadline::after_unless_debugging(LEAST_SHRINKING.max(self.settings.budget / 2));
+        self.save(failed.point, &failed.losses)?;
+
+        let line = format!("{}, and one fails; shrinking it", coverage.progress());
+        self.checker.test.progress().print_line(line);
         let mut remarks = Vec::new();
-        let fails = async |candidate: &[Loss]| {
-            if deadline.remaining().is_zero() {
-                return None;
+        let is_fully_shrunk = self.shrink_state(&mut failed, &mut remarks).await;
+
+        let saved = self.save(failed.point, &failed.losses)?;
+        let last_check = self.checker.check_in_test_scope(saved.disk, &saved.log);
+        match last_check.await {
+            Ok(CheckResult::Failed(failure)) => {
+                failed.failure.update(failure);
             }
-            progress.update("shrinking the crash state that fails".to_owned());
-            match self
-                .check(point, candidate)
-                .await
-                .map_err(|error| remarks.push(error.to_string()))
-                .ok()?
-            {
-                Checked::Failed(again) => Some(finding.update(again)),
-                Checked::Passed | Checked::Unused => Some(false),
-            }
-        };
-        let is_shrunk = shrink(&self.recording.points[point].snapshot, &mut losses, fails)
-            .await
-            .is_some();
-        let SavedState {
-            description,
-            disk,
-            log,
-            ..
-        } = self.save(point, &losses)?;
-        match self.checker.in_test(disk, &log).await {
-            Ok(Checked::Failed(again)) => _ = finding.update(again),
-            Err(error) => remarks.push(error.to_string()),
-            _ => remarks.push(
+            Ok(CheckResult::Passed | CheckResult::Unused) => remarks.push(
                 "the same state passed when it was checked again, so the failure depends on \
                  timing; if the checks share a port or a file, or block their thread, set \
                  `parallel(1)`"
                     .to_owned(),
             ),
+            Err(error) => remarks.push(error.to_string()),
         }
-        remarks.extend(
-            self.first_check_hint(&finding)
-                .filter(|_| coverage.ran == 1)
-                .map(str::to_owned),
-        );
-        remarks.extend(
-            (!is_shrunk)
-                .then(|| "shrinking stopped early, so fewer losses may also fail".to_owned()),
-        );
-        remarks.push(format!(
-            "{} with seed {}",
-            coverage.progress(),
-            self.settings.seed
-        ));
-        remarks.extend(
-            self.keep_files(self.state(point, &losses))
-                .await
-                .err()
-                .map(|error| error.to_string()),
-        );
-        Ok(finding.report(&description, &remarks))
+
+        if coverage.ran == 1
+            && let Some(hint) = self.first_check_hint(&failed.failure)
+        {
+            remarks.push(hint.to_owned());
+        }
+        if !is_fully_shrunk {
+            remarks.push("shrinking stopped early, so fewer losses may also fail".to_owned());
+        }
+        let seed = self.settings.seed;
+        remarks.push(format!("{} with seed {seed}", coverage.progress()));
+
+        let disk = self.disk_state(failed.point, &failed.losses);
+        if let Err(error) = self.keep_files(disk).await {
+            remarks.push(error.to_string());
+        }
+        Ok(failed.failure.to_error(&saved.description, &remarks))
     }
 
-    /// The first state has lost nothing, so its failure often comes from a mistake in the check.
-    fn first_check_hint(&self, finding: &Finding) -> Option<&'static str> {
-        if !self.checker.has_used_a_state.get() {
+    /// Removes the losses that the failure does not need. Returns false if the time limit or an
+    /// error has stopped that early. Such an error is added to `remarks`.
+    async fn shrink_state(&self, failed: &mut FailedState, remarks: &mut Vec<String>) -> bool {
+        let time_limit = MIN_TIME_FOR_SHRINKING.max(self.settings.budget / 2);
+        let deadline = Deadline::after_unless_debugging(time_limit);
+        let progress = self.checker.test.progress();
+
+        let still_fails = async |candidate: &[Loss]| {
+            if deadline.remaining().is_zero() {
+                return None;
+            }
+            progress.update("shrinking the crash state that fails".to_owned());
+
+            match self.check(failed.point, candidate).await {
+                Ok(CheckResult::Failed(failure)) => Some(failed.failure.update(failure)),
+                Ok(CheckResult::Passed | CheckResult::Unused) => Some(false),
+                Err(error) => {
+                    remarks.push(error.to_string());
+                    None
+                }
+            }
+        };
+        let snapshot = self.snapshot(failed.point);
+        let completed = shrink(snapshot, &mut failed.losses, still_fails).await;
+        completed.is_some()
+    }
+
+    /// Returns a hint for a failure of the first state. That state has lost nothing, so its failure
+    /// often comes from a mistake in the check.
+    fn first_check_hint(&self, failure: &RecoveryFailure) -> Option<&'static str> {
+        if !self.checker.has_used_a_state() {
             return Some(
                 "the check must use `state.start()` or `state.directory()`; the workload's node \
                  and its directory are not available to it",
             );
         }
-        let hint = "if the store or the check uses the absolute path of the node's directory, set \
-                    `parallel(1)`, and `state.start()` makes that path lead to the state";
-        (self.settings.parallel > 1 && !self.checker.original.is_serial() && !finding.is_timeout())
-            .then_some(hint)
+
+        let is_parallel =
+            self.settings.parallel > 1 && !self.checker.workload_node.needs_serial_checks();
+        if is_parallel && !failure.is_timeout() {
+            return Some(
+                "if the store or the check uses the absolute path of the node's directory, set \
+                 `parallel(1)`, and `state.start()` makes that path lead to the state",
+            );
+        }
+        None
     }
 
     /// Adds a state to the bundle that the test leaves if it fails.
     fn save(&self, point: usize, losses: &[Loss]) -> Result<SavedState, Error> {
-        let (test, log) = (&self.checker.test, self.log_at(point));
-        let mut saved = SavedState {
+        let test = &self.checker.test;
+        let ack_log = self.ack_log_at(point);
+        let mut state = SavedState {
             test: test.name().to_owned(),
             ordinal: self.ordinal,
-            description: describe(&self.recording, point, losses, log),
-            log: log.to_vec(),
-            disk: self.state(point, losses),
+            description: describe_state(&self.recording, point, losses, ack_log),
+            log: ack_log.to_vec(),
+            disk: self.disk_state(point, losses),
         };
-        let encode = |saved: &SavedState| {
-            saved
-                .encode()
-                .map_err(|why| error(DetailedKind::Codec, why.to_string()))
-        };
-        let mut bytes = encode(&saved)?;
-        if secrets::known().mask_bytes(&bytes) != bytes {
-            saved.description += saved::MASKED;
-            bytes = encode(&saved)?;
+
+        let mut bytes = encode(&state)?;
+        let has_secrets = secrets::known().mask_bytes(&bytes) != bytes;
+        if has_secrets {
+            state.description += saved::MASKED_SECRETS_NOTE;
+            bytes = encode(&state)?;
         }
+
         test.attach(saved::FILE, bytes);
         test.set_replay_attachment(ReplayAttachment {
             variable: saved::VARIABLE,
             file: saved::FILE,
             seed: self.settings.seed,
         });
-        Ok(saved)
+        Ok(state)
     }
 
     /// Leaves the files of a state in the test's directory, as they are before any recovery.
     async fn keep_files(&self, disk: DiskState) -> Result<(), Error> {
         let test = &self.checker.test;
-        resources::remove(&test.make_dir(DIRECTORY)?)
-            .map_err(io_error("remove an earlier crash state"))?;
-        checker::write(test, disk, test.make_dir(DIRECTORY)?).await
+        let earlier = test.make_dir(FAILED_STATE_DIRECTORY)?;
+        resources::remove(&earlier).map_err(io_error("remove an earlier crash state"))?;
+
+        let directory = test.make_dir(FAILED_STATE_DIRECTORY)?;
+        write_state(test, disk, directory).await
     }
 
-    async fn check(&self, point: usize, losses: &[Loss]) -> Result<Checked, Error> {
-        self.checker
-            .apart(self.state(point, losses), self.log_at(point))
-            .await
+    async fn check(&self, point: usize, losses: &[Loss]) -> Result<CheckResult, Error> {
+        let disk = self.disk_state(point, losses);
+        let ack_log = self.ack_log_at(point);
+        self.checker.check_in_nested_scope(disk, ack_log).await
     }
 
-    fn state(&self, point: usize, losses: &[Loss]) -> DiskState {
-        self.recording.points[point].snapshot.state(losses)
+    fn snapshot(&self, point: usize) -> &Snapshot {
+        &self.recording.points[point].snapshot
     }
 
-    fn log_at(&self, point: usize) -> &[u8] {
-        &self.log[..self
-            .log
-            .len()
-            .min(self.recording.points[point].log_length as usize)]
+    fn disk_state(&self, point: usize, losses: &[Loss]) -> DiskState {
+        self.snapshot(point).state(losses)
     }
+
+    /// Returns the part of the log of acknowledgements that existed at a crash point.
+    fn ack_log_at(&self, point: usize) -> &[u8] {
+        let length = self.recording.points[point].log_length as usize;
+        &self.ack_log[..length.min(self.ack_log.len())]
+    }
+}
+
+fn encode(state: &SavedState) -> Result<Vec<u8>, Error> {
+    state
+        .encode()
+        .map_err(|why| exploration_error(DetailedKind::Codec, why.to_string()))
 }

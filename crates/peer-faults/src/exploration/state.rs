@@ -11,7 +11,7 @@ use peer_runtime::options::StartOptions;
 use peer_runtime::scope::Scope;
 use peer_runtime::state::handle::ScopeMembership;
 
-use super::original::Original;
+use super::workload_node::WorkloadNode;
 
 /// What a disk may hold after a power loss, in a directory of its own. An
 /// [`Exploration`](super::Exploration) passes it to its check. Needs the feature `faults`.
@@ -27,17 +27,17 @@ use super::original::Original;
 /// ```
 pub struct CrashState<T> {
     pub(super) acknowledged: Vec<T>,
-    pub(super) site: Arc<Site>,
+    pub(super) context: Arc<CheckContext>,
 }
 
-/// Where a check runs.
-pub(super) struct Site {
+/// The scope and the directory in which one check runs.
+pub(super) struct CheckContext {
     pub(super) scope: Scope,
     /// The name of the peer that recovers the state. `directory` is the directory of that name in
     /// `scope`.
     pub(super) name: String,
     pub(super) directory: PathBuf,
-    pub(super) original: Arc<Original>,
+    pub(super) workload_node: Arc<WorkloadNode>,
     /// Whether the check has started a process on the state, or has asked for its directory.
     pub(super) is_used: AtomicBool,
 }
@@ -51,8 +51,8 @@ impl<T> CrashState<T> {
 
     /// Returns the directory with the files of this state. The check may change them.
     pub fn directory(&self) -> &Path {
-        self.site.is_used.store(true, Ordering::Relaxed);
-        &self.site.directory
+        self.context.is_used.store(true, Ordering::Relaxed);
+        &self.context.directory
     }
 
     /// Starts a fresh process in the [`directory`](Self::directory), with the options of the
@@ -67,7 +67,8 @@ impl<T> CrashState<T> {
     /// # Errors
     /// The same errors as [`start`](peer_runtime::start).
     pub fn start(&self) -> Start {
-        match self.site.original.options_for(&self.site.directory) {
+        let context = &self.context;
+        match context.workload_node.prepare_start(&context.directory) {
             Ok(options) => self.start_with(options),
             Err(error) => {
                 let what = format!("cannot link the node's directory to the crash state: {error}");
@@ -81,19 +82,19 @@ impl<T> CrashState<T> {
     /// for each state. It gets its name and its disk from the state, and is outside the test's
     /// network unless the options name an endpoint.
     pub fn start_with(&self, options: impl Into<StartOptions>) -> Start {
-        let mut options = options.into().name(&self.site.name).disk(true);
+        let mut options = options.into().name(&self.context.name).disk(true);
+        // Without the option `network`, the process would join the network of the test.
         options.network.get_or_insert(None);
         let membership = ScopeMembership {
             linked: true,
             label: Some("recovery".into()),
             loan: None,
         };
-        let (site, start) = (
-            Arc::clone(&self.site),
-            self.site.scope.start(options, membership),
-        );
+
+        let context = Arc::clone(&self.context);
+        let start = context.scope.start(options, membership);
         Start::new(async move {
-            site.is_used.store(true, Ordering::Relaxed);
+            context.is_used.store(true, Ordering::Relaxed);
             start.await
         })
     }
@@ -102,7 +103,7 @@ impl<T> CrashState<T> {
 impl<T: fmt::Debug> fmt::Debug for CrashState<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("CrashState")
-            .field("directory", &self.site.directory)
+            .field("directory", &self.context.directory)
             .field("acknowledged", &self.acknowledged)
             .finish()
     }
